@@ -35,6 +35,8 @@
 #define DATA_INLINE_BYTES_MAX 1024u /* data up to this size is stored in the node's row */
 /* Maximum length of the holder (user.znode.holder) that is stored in a node's row. */
 #define HOLDER_BYTES_MAX 255u
+/* The name of the program that has a lock. Linux keeps no more of the name of a process. */
+#define LOCK_PROGRAM_BYTES_MAX 15u
 /* Maximum length of the last writer's identity. The identity is stored in the node's row. */
 #define WRITER_BYTES_MAX 160u
 #define ACL_BYTES_MAX    (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */

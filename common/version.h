@@ -37,6 +37,9 @@ extern const char version_text[];
 #define FEATURE_NEW_FILES 11u /* unfinished files, CreateOp.posix_acl, Rights.none_set */
 #define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
 #define FEATURE_SUBTREES  12u /* one entry removes many nodes */
+#define FEATURE_PASSING   13u /* lock requests pass the queue to break a cycle; programs of locks */
+#define FEATURE_AS_LOCAL \
+    13u /* a write keeps the times that were seen, and a member's set-group-ID */
 #define FEATURE_REPLACED  13u /* a file records whether its last change replaced its content */
 #define FEATURE_ALONE     13u /* a replica without a leader answers a Reclaim */
 #define FEATURE_LEVEL_MAX FEATURE_REPLACED

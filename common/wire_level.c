@@ -93,6 +93,7 @@ static const struct row rows[] = {
     {&wire__write_op__descriptor, 16, 17, FEATURE_GUARDS, NEEDED},
     {&wire__write_op__descriptor, 18, 18, FEATURE_POSIX, HINT},
     {&wire__write_op__descriptor, 19, 19, FEATURE_POSIX, NEEDED},
+    {&wire__write_op__descriptor, 20, 22, FEATURE_AS_LOCAL, HINT},
     {&wire__range__descriptor, 1, 2, FEATURE_BASE, NEEDED},
     {&wire__stage_op__descriptor, 1, 5, FEATURE_FILES, NEEDED},
     {&wire__setattr_op__descriptor, 1, 13, FEATURE_BASE, NEEDED},
@@ -125,6 +126,7 @@ static const struct row rows[] = {
 
     /* locks, lifetimes and quotas */
     {&wire__lock_op__descriptor, 1, 9, FEATURE_FILES, NEEDED},
+    {&wire__lock_op__descriptor, 10, 10, FEATURE_PASSING, HINT},
     {&wire__lock_space__descriptor, 0, 2, FEATURE_FILES, NEEDED},
     {&wire__lock_space__descriptor, 3, 3, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__lock_type__descriptor, 0, 2, FEATURE_FILES, NEEDED},

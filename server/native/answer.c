@@ -137,7 +137,8 @@ void answer_write(struct replica *replica, struct client *client, uint64_t call,
     Wire__Answer *answer = WIRE(
         Answer, answer, .call = call, .err = (int32_t)result->err, .zxid = result->zxid,
         .name = wire_bytes(result->name.bytes, result->name.len), .queued = result->queued,
-        .removed_nodes = result->removed_nodes, .removed_ino = result->removed ? result->ino : 0);
+        .removed_nodes = result->removed_nodes, .removed_ino = result->removed ? result->ino : 0,
+        .time_ns = tree_applied_time_ns(replica->tree));
     Wire__Attr attrs[4];
 
     /* A client with tell_me has asked for the events of its own write. Such a client does not cache the answer, so it

@@ -21,6 +21,7 @@ struct complete_change {
         Wire__WriteOp write;
         Wire__SetattrOp setattr;
         Wire__RemoveOp remove;
+        Wire__LockOp lock;
     };
 };
 
@@ -38,6 +39,11 @@ static Wire__WriteOp complete_write(const struct op_context *context, const Wire
     write.keeps_face = context->keeps_face && !is_part && context->level >= FEATURE_GUARDS;
     write.fence = context->level >= FEATURE_GUARDS ? context->fence : 0;
     write.null_data = write.null_data && context->level >= FEATURE_POSIX;
+    if (context->level < FEATURE_AS_LOCAL) {
+        write.seen_mtime_ns = 0;
+        write.seen_ctime_ns = 0;
+        write.by_group_member = false;
+    }
     return write;
 }
 
@@ -106,6 +112,11 @@ static void *complete(const struct op_context *context, void *message, bool is_p
             change->setattr.acl = wire_bytes(context->acl->data, context->acl->len);
         }
         return &change->setattr;
+    }
+    if (type == &wire__lock_op__descriptor && context->level < FEATURE_PASSING) {
+        change->lock = *(const Wire__LockOp *)message;
+        change->lock.program = wire_bytes(NULL, 0);
+        return &change->lock;
     }
     if (type == &wire__remove_op__descriptor && context->is_old) {
         change->remove = *(const Wire__RemoveOp *)message;

@@ -121,11 +121,11 @@ static void send_pong(struct replica *replica, struct client *client)
 {
     struct native_client *native = native_of(client);
     uint64_t confirmed_ping = PLANT(LEASE_ALONE, client->ping, native->confirmed_ping);
-    Wire__Pong *pong =
-        WIRE(Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
-             .applied_zxid = replica->applied_index, .leader = replica->leader,
-             .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
-             .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
+    Wire__Pong *pong = WIRE(Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
+                            .applied_zxid = replica->applied_index, .leader = replica->leader,
+                            .file_bytes_max = command_file_bytes_max(replica),
+                            .mark = restored_mark(replica), .time_ns = replica->time_ns,
+                            .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
 
     native->is_leaderless = replica->leader == 0;
     if (confirmed_ping > native->reported_ping) {
@@ -183,6 +183,7 @@ static void send_opened(struct replica *replica, struct client *client, enum err
         opened.zxid = replica->applied_index;
         opened.mark = restored_mark(replica);
         opened.restored = restored;
+        opened.time_ns = tree_applied_time_ns(replica->tree);
     }
     native_send(replica, client, WIRE_TO_CLIENT(OPENED, .opened = &opened));
 }

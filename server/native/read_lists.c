@@ -264,6 +264,7 @@ struct lock_page {
     Wire__Lock rows[LOCKS_PAGE_MAX];
     Wire__ClientName names[LOCKS_PAGE_MAX];
     struct tree_session sessions[LOCKS_PAGE_MAX];
+    char programs[LOCKS_PAGE_MAX][LOCK_PROGRAM_BYTES_MAX + 1];
 };
 
 static bool lock_add(void *arg, enum lock_space space, bool waits, const struct tree_lock *lock)
@@ -274,6 +275,7 @@ static bool lock_add(void *arg, enum lock_space space, bool waits, const struct 
     *row = *WIRE(Lock, lock, .space = (Wire__LockSpace)space, .type = (Wire__LockType)lock->type,
                  .waits = waits, .start = lock->start, .end = lock->end, .session = lock->session,
                  .pid = lock->pid, .since_ns = lock->since_ns);
+    memcpy(page->programs[page->count], lock->program, sizeof lock->program);
     page->pointers[page->count++] = row;
     return page->count < LOCKS_PAGE_MAX;
 }
@@ -288,8 +290,10 @@ static void name_clients(const struct read *read, struct lock_page *page)
         struct tree_session *session = &page->sessions[i];
         if (tree_session_get(read->tree, page->rows[i].session, session) &&
             (!origin->is_bound || session->key == origin->key)) {
+            const char *program =
+                page->programs[i][0] != '\0' ? page->programs[i] : session->client.program;
             page->names[i] = *WIRE(ClientName, client_name, .host = wire_text(session->client.host),
-                                   .program = wire_text(session->client.program));
+                                   .program = wire_text(program));
             page->rows[i].client = &page->names[i];
         }
     }

@@ -212,10 +212,12 @@ struct tree_lock {
     uint64_t start;
     uint64_t end;  /* last byte */
     uint64_t zxid; /* zxid of the grant; for a waiting request, its ticket */
-    uint64_t
-        asked; /* zxid of the request for this held lock; 0 once its range is merged or split */
+    /* zxid of the request for this held lock; 0 once its range is merged or split */
+    uint64_t asked;
     int64_t since_ns; /* time of the log entry `zxid`; 0 below FEATURE_CLIENTS */
     uint32_t pid;
+    bool passes; /* a waiting request that only held locks block, to break a cycle */
+    char program[LOCK_PROGRAM_BYTES_MAX + 1]; /* of `pid`; empty for the client itself */
 };
 
 /* True if a lock of another owner conflicts with `wanted`. For LOCK_SLOTS, true if all slots are taken. Sets *out to

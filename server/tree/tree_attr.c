@@ -111,6 +111,7 @@ static void change_times(const struct apply *apply, struct node_attr *attr,
             attr->children_mtime_ns = mtime_ns;
         } else {
             attr->mtime_ns = mtime_ns;
+            attr->entry_mtime_ns = 0;
             reapable_renew(apply->tree, attr);
         }
     }
@@ -306,6 +307,7 @@ enum err tree_stamp(struct apply *apply, const void *message)
     attr->aversion = op->aversion;
     attr->birth_ns = op->birth_ns;
     attr->mtime_ns = op->mtime_ns;
+    attr->entry_mtime_ns = 0;
     if (op->whole) {
         restore_all(at->node, op);
     }

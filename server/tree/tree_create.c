@@ -152,8 +152,7 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
 
     set_lifetime(apply, op, dir, &attr);
     if (op->content != NULL) { /* an O_TMPFILE file already has its group and times */
-        attr.mtime_ns = op->content->set_mtime ? op->content->mtime_ns : attr.mtime_ns;
-        attr.atime_ns = op->content->set_atime ? op->content->atime_ns : attr.atime_ns;
+        write_set_times(apply, &attr, op->content);
     } else if ((dir->mode & MODE_SETGID) != 0) {
         attr.gid = dir->gid;
         if (attr.kind == NODE_DIR) {

@@ -9,6 +9,9 @@
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
 
+/* How far a time that a client has shown may be ahead of the entry. A new leader's clock can be behind by this much. */
+#define SEEN_AHEAD_NS_MAX INT64_C(10000000000)
+
 /* Computes the lengths in the plan. Fails with ERR_FILE_TOO_BIG if the file would exceed the size limit. A file can
  * already exceed the limit if it was written through a replica with a higher limit. Such a file is allowed to keep its
  * length but must not grow. */
@@ -71,13 +74,63 @@ enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t 
     return err != ERR_OK ? err : measure(out, old_bytes);
 }
 
-static void change_attr(const struct apply *apply, struct node_attr *attr, const Wire__WriteOp *op)
+/* True if a time that the writer's host has shown may be stored. One wrong clock must not date files in the future. */
+static bool is_plausible(const struct apply *apply, int64_t seen_ns)
 {
+    return seen_ns > 0 && seen_ns - SEEN_AHEAD_NS_MAX <= apply->now_ns;
+}
+
+void write_set_times(const struct apply *apply, struct node_attr *attr, const Wire__WriteOp *op)
+{
+    bool keeps_seen = !op->set_mtime && is_plausible(apply, op->seen_mtime_ns);
+
     attr->mtime_ns = op->set_mtime ? op->mtime_ns : apply->now_ns;
+    attr->entry_mtime_ns = 0;
+    if (keeps_seen) {
+        attr->mtime_ns = op->seen_mtime_ns;
+        /* The row stores the time of the entry only together with a writer. */
+        attr->entry_mtime_ns = apply->who.writer_len != 0 ? apply->now_ns : 0;
+    }
     if (op->set_atime) {
         attr->atime_ns = op->atime_ns;
     }
+}
+
+/* True if the file gets the ctime that the writer's host has shown. A ctime never goes back, because backup programs
+ * rely on it. But deferred rights may just have changed it, in the same entry. */
+static bool keeps_seen_ctime(const struct apply *apply, const struct node_attr *attr,
+                             const Wire__WriteOp *op)
+{
+    bool is_behind_rights = apply->who.trusted && attr->azxid == apply->zxid;
+
+    return is_plausible(apply, op->seen_ctime_ns) &&
+           (op->seen_ctime_ns >= attr->ctime_ns || is_behind_rights);
+}
+
+/* True if a write by a user other than root clears set-group-ID (fs/attr.c of Linux, setattr_should_drop_sgid). */
+static bool clears_sgid(const struct apply *apply, const struct node_attr *attr,
+                        const Wire__WriteOp *op)
+{
+    const struct tree_identity *who = &apply->who;
+    uint32_t level = apply->tree->feature_level;
+
+    if ((attr->mode & MODE_GROUP_EXECS) != 0) {
+        return true;
+    }
+    if (level < FEATURE_AS_LOCAL) {
+        return level >= FEATURE_FILES;
+    }
+    return who->trusted ? !op->by_group_member
+                        : who->zookeeper_len != 0 || !access_in_group(who, attr->gid);
+}
+
+static void change_attr(const struct apply *apply, struct node_attr *attr, const Wire__WriteOp *op)
+{
+    int64_t ctime_ns = keeps_seen_ctime(apply, attr, op) ? op->seen_ctime_ns : apply->now_ns;
+
+    write_set_times(apply, attr, op);
     attr_touch(apply, attr);
+    attr->ctime_ns = ctime_ns;
     attr->mzxid = apply->zxid;
     attr->version++;
     attr->null_data = op->null_data;
@@ -85,12 +138,9 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->rights_set = 0;
     reapable_renew(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
-    /* A write that clears set-user-ID also clears set-group-ID, as Linux does for a writer outside the file's group.
-     * At feature levels before FEATURE_FILES, set-group-ID is cleared only if the group has execute permission. */
-    bool always_clears = apply->tree->feature_level >= FEATURE_FILES;
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {
         attr->mode &= ~MODE_SETUID;
-        if (always_clears || (attr->mode & MODE_GROUP_EXECS) != 0) {
+        if (clears_sgid(apply, attr, op)) {
             attr->mode &= ~MODE_SETGID;
         }
     }

@@ -4,7 +4,8 @@
  *
  * The queue is fair: a request waits for all earlier requests that conflict with it. However, an owner skips the queue
  * if it already holds a lock on the same node and in the same lock space. Otherwise the owner could wait behind a
- * request that needs the owner's lock. That would be a deadlock.
+ * request that needs the owner's lock. That would be a deadlock. For the same reason a request passes the queue if its
+ * place there would close a cycle of waiting owners.
  *
  * Invariants:
  *   1. Overlapping held locks of different owners are all read locks. The exception is a semaphore (LOCK_SLOTS), where
@@ -107,7 +108,8 @@ static bool is_blocked(struct tree *tree, struct lock_set set, const struct tree
     if (search_holders(tree, set, &search)) {
         return true;
     }
-    if (!PLANT(QUEUE_SKIPPED, true, !lock_each_of_owner(tree, set, wanted, lock_stop, NULL))) {
+    if (!wanted->passes &&
+        !PLANT(QUEUE_SKIPPED, true, !lock_each_of_owner(tree, set, wanted, lock_stop, NULL))) {
         lock_each(tree, set, LOCK_WAITS, find_conflict, &search);
     }
     return search.is_found;
@@ -167,7 +169,28 @@ void lock_place(struct tree *tree, struct lock_set set, struct tree_lock wanted)
     buffer_done(&own);
 }
 
-static enum err acquire(struct apply *apply, struct lock_set set, const struct tree_lock *wanted,
+/* Makes sure that waiting for the range `wanted` closes no cycle of waiting owners. Fails with ERR_DEADLOCK if held
+ * locks alone form the cycle. Any other cycle comes from the order of a queue. Then `wanted` passes its queue, and if
+ * that is not enough, so do the requests that it waits for. */
+static enum err avoid_cycle(struct apply *apply, struct lock_set set, struct tree_lock *wanted)
+{
+    struct tree *tree = apply->tree;
+
+    if (!lock_closes_cycle(tree, set, wanted, /* through_queues */ true)) {
+        return ERR_OK;
+    }
+    if (tree->feature_level < FEATURE_PASSING ||
+        lock_closes_cycle(tree, set, wanted, /* through_queues */ false)) {
+        return ERR_DEADLOCK;
+    }
+    wanted->passes = true;
+    if (lock_closes_cycle(tree, set, wanted, /* through_queues */ true)) {
+        lock_let_blockers_pass(apply, set, wanted);
+    }
+    return ERR_OK;
+}
+
+static enum err acquire(struct apply *apply, struct lock_set set, struct tree_lock *wanted,
                         bool wait)
 {
     struct tree *tree = apply->tree;
@@ -183,16 +206,18 @@ static enum err acquire(struct apply *apply, struct lock_set set, const struct t
         lock_remove(tree, set, LOCK_HELD, &held);
         lock_grant(apply, set);
     }
-    if (!is_blocked(tree, set, wanted)) {
+    bool must_wait = is_blocked(tree, set, wanted);
+    if (must_wait && !wait) {
+        return ERR_LOCKED;
+    }
+    enum err err = must_wait && set.space == LOCK_RANGE ? avoid_cycle(apply, set, wanted) : ERR_OK;
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (!must_wait || (wanted->passes && !is_blocked(tree, set, wanted))) {
         lock_place(tree, set, *wanted);
         lock_grant(apply, set);
         return ERR_OK;
-    }
-    if (!wait) {
-        return ERR_LOCKED;
-    }
-    if (set.space == LOCK_RANGE && lock_is_deadlock(tree, set, wanted)) {
-        return ERR_DEADLOCK;
     }
     lock_store(tree, set, LOCK_WAITS, wanted);
     apply->out->queued = true;
@@ -262,6 +287,9 @@ enum err tree_lock(struct apply *apply, const void *message)
         .pid = op->pid,
     };
 
+    if (op->program.len != 0) {
+        memcpy(wanted.program, op->program.data, MIN(op->program.len, LOCK_PROGRAM_BYTES_MAX));
+    }
     apply->out->ino = op->ino;
     if (op->cancel != 0) {
         return cancel(apply, set, op->cancel);

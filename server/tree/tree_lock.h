@@ -119,8 +119,14 @@ bool lock_spans_find(const struct lock_spans *spans, const struct tree_lock *wan
 /* Grants all waiting requests that are no longer blocked. */
 void lock_grant(struct apply *apply, struct lock_set set);
 
-/* True if waiting for the range `wanted` would close a cycle of waiting owners. */
-bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_lock *wanted);
+/* True if waiting for the range `wanted` would close a cycle of waiting owners. A request waits for the held locks
+ * that conflict with it and, if `through_queues` is set, for such requests in front of it. */
+bool lock_closes_cycle(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
+                       bool through_queues);
+/* Finds the owners that `wanted` would wait for, directly or through others. Lets their requests pass the queues, and
+ * grants those that no held lock blocks. */
+void lock_let_blockers_pass(struct apply *apply, struct lock_set set,
+                            const struct tree_lock *wanted);
 
 /* ---- for the rest of the tree ---- */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Deadlock detection for byte-range locks.
+ * Finds cycles of owners that wait for each other's byte-range locks.
  *
  * The search first finds the owners that block the wanted range. It then repeats this step for each range that those
  * owners wait for. The locks of each node are read once. Each blocking lock is visited only once, because a second
@@ -23,7 +23,8 @@ struct node_locks {
 
 struct deadlock {
     struct tree *tree;
-    const struct tree_lock *wanted; /* there is a deadlock if the search reaches this owner */
+    const struct tree_lock *wanted; /* there is a cycle if the search reaches this owner */
+    bool through_queues;
     bool is_found;
     struct node_locks *nodes;
     size_t owner_count;
@@ -60,21 +61,27 @@ static struct node_locks *locks_of(struct deadlock *deadlock, struct lock_set se
     return node;
 }
 
-static void note_owner(struct deadlock *deadlock, const struct tree_lock *lock)
+/* Returns the slot of the lock's owner in the hash table. The slot is free if the search has not reached the owner. */
+static uint16_t *slot_of(struct deadlock *deadlock, const struct tree_lock *lock)
 {
     uint64_t hash = (lock->session * 0x9e3779b97f4a7c15u + lock->owner) * 0x9e3779b97f4a7c15u;
     size_t slot = (size_t)(hash >> 32) % OWNERS_SLOTS;
 
-    deadlock->is_found = lock_is_same_owner(lock, deadlock->wanted);
-    while (deadlock->slots[slot] != 0) {
-        if (lock_is_same_owner(&deadlock->owners[deadlock->slots[slot] - 1u], lock)) {
-            return;
-        }
+    while (deadlock->slots[slot] != 0 &&
+           !lock_is_same_owner(&deadlock->owners[deadlock->slots[slot] - 1u], lock)) {
         slot = (slot + 1) % OWNERS_SLOTS;
     }
-    if (deadlock->owner_count < OWNERS_MAX) {
+    return &deadlock->slots[slot];
+}
+
+static void note_owner(struct deadlock *deadlock, const struct tree_lock *lock)
+{
+    uint16_t *slot = slot_of(deadlock, lock);
+
+    deadlock->is_found = deadlock->is_found || lock_is_same_owner(lock, deadlock->wanted);
+    if (*slot == 0 && deadlock->owner_count < OWNERS_MAX) {
         deadlock->owners[deadlock->owner_count++] = *lock;
-        deadlock->slots[slot] = (uint16_t)deadlock->owner_count;
+        *slot = (uint16_t)deadlock->owner_count;
     }
 }
 
@@ -83,7 +90,7 @@ static void note_blockers(struct deadlock *deadlock, const struct buffer *list,
 {
     size_t i = 0;
 
-    while (!deadlock->is_found && lock_spans_find(spans, wanted, below, &i)) {
+    while (lock_spans_find(spans, wanted, below, &i)) {
         lock_spans_remove(spans, i);
         note_owner(deadlock, lock_list_at(list, i));
     }
@@ -111,7 +118,8 @@ static void follow_wait(struct deadlock *deadlock, struct node_locks *node,
                         const struct tree_lock *wanted)
 {
     note_blockers(deadlock, &node->held, &node->held_spans, wanted, UINT64_MAX);
-    if (find(&node->held, wanted, lock_compare_owners) == NULL) {
+    if (deadlock->through_queues && !wanted->passes &&
+        find(&node->held, wanted, lock_compare_owners) == NULL) {
         note_blockers(deadlock, &node->waits, &node->waits_spans, wanted, wanted->zxid);
     }
 }
@@ -124,7 +132,7 @@ static bool follow_ticket(void *arg, const struct indexed_lock *found)
 
     CHECK(wanted != NULL);
     follow_wait(deadlock, node, wanted);
-    return !deadlock->is_found;
+    return true;
 }
 
 static void done(struct deadlock *deadlock)
@@ -141,22 +149,50 @@ static void done(struct deadlock *deadlock)
     free(deadlock);
 }
 
-bool lock_is_deadlock(struct tree *tree, struct lock_set set, const struct tree_lock *wanted)
+/* Finds all owners that `wanted` would wait for. The caller passes the result to done(). */
+static struct deadlock *search(struct tree *tree, struct lock_set set,
+                               const struct tree_lock *wanted, bool through_queues)
 {
-    struct deadlock *deadlock = NULL;
+    struct deadlock *deadlock = calloc(1, sizeof(*deadlock));
 
-    if (!lock_owner_is_known(tree, wanted)) {
-        return false; /* nobody can be waiting for this owner */
-    }
-    deadlock = calloc(1, sizeof(*deadlock));
     CHECK(deadlock != NULL);
     deadlock->tree = tree;
     deadlock->wanted = wanted;
+    deadlock->through_queues = through_queues;
     follow_wait(deadlock, locks_of(deadlock, set), wanted);
-    for (size_t i = 0; i < deadlock->owner_count && !deadlock->is_found; i++) {
+    for (size_t i = 0; i < deadlock->owner_count; i++) {
         lock_each_range_wait(tree, &deadlock->owners[i], follow_ticket, deadlock);
     }
+    return deadlock;
+}
+
+bool lock_closes_cycle(struct tree *tree, struct lock_set set, const struct tree_lock *wanted,
+                       bool through_queues)
+{
+    if (!lock_owner_is_known(tree, wanted)) {
+        return false; /* nobody can be waiting for this owner */
+    }
+    struct deadlock *deadlock = search(tree, set, wanted, through_queues);
     bool is_found = deadlock->is_found;
     done(deadlock);
     return is_found;
+}
+
+void lock_let_blockers_pass(struct apply *apply, struct lock_set set,
+                            const struct tree_lock *wanted)
+{
+    struct deadlock *deadlock = search(apply->tree, set, wanted, /* through_queues */ true);
+
+    for (const struct node_locks *node = deadlock->nodes; node != NULL; node = node->next) {
+        for (size_t i = 0; i < lock_list_count(&node->waits); i++) {
+            struct tree_lock request = *lock_list_at(&node->waits, i);
+            if (!request.passes && *slot_of(deadlock, &request) != 0) {
+                lock_remove(apply->tree, node->set, LOCK_WAITS, &request);
+                request.passes = true;
+                lock_store(apply->tree, node->set, LOCK_WAITS, &request);
+            }
+        }
+        lock_grant(apply, node->set);
+    }
+    done(deadlock);
 }

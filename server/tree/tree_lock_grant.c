@@ -186,7 +186,8 @@ static bool grant_of_list(struct apply *apply, struct lock_set set, const struct
         struct owner *owner = &owners.owners[owners.of[i]];
         size_t at = 0;
         if (lock_spans_find(&held, wanted, UINT64_MAX, &at) ||
-            (!owner->holds && lock_spans_find(&before, wanted, UINT64_MAX, &at))) {
+            (!owner->holds && !wanted->passes &&
+             lock_spans_find(&before, wanted, UINT64_MAX, &at))) {
             lock_spans_add(&before, i);
             owner->is_blocked = true;
             continue;

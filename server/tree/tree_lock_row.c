@@ -13,20 +13,30 @@
 #define LOCK_FORMAT_BASE  1u
 #define LOCK_FORMAT_ASKED 2u /* from FEATURE_ZOOKEEPER on */
 #define LOCK_FORMAT_SINCE 3u /* from FEATURE_CLIENTS on */
-#define LOCK_ROW_BYTES    62u
+#define LOCK_FORMAT_NAMED 4u /* from FEATURE_PASSING on */
+#define LOCK_ROW_BYTES    (63u + LOCK_PROGRAM_BYTES_MAX)
 
 /* A lock's row holds a format byte and these fields. LOCK_FORMAT_BASE ends before `asked`. LOCK_FORMAT_ASKED ends
- * before `since_ns`. */
+ * before `since_ns`. LOCK_FORMAT_SINCE ends before `passes`. */
 static const struct row_field lock_fields[] = {
-    ROW_FIELD(tree_lock, type, 1),     ROW_FIELD(tree_lock, session, 8),
-    ROW_FIELD(tree_lock, owner, 8),    ROW_FIELD(tree_lock, start, 8),
-    ROW_FIELD(tree_lock, end, 8),      ROW_FIELD(tree_lock, zxid, 8),
-    ROW_FIELD(tree_lock, pid, 4),      ROW_FIELD(tree_lock, asked, 8),
-    ROW_FIELD(tree_lock, since_ns, 8), {0},
+    ROW_FIELD(tree_lock, type, 1),
+    ROW_FIELD(tree_lock, session, 8),
+    ROW_FIELD(tree_lock, owner, 8),
+    ROW_FIELD(tree_lock, start, 8),
+    ROW_FIELD(tree_lock, end, 8),
+    ROW_FIELD(tree_lock, zxid, 8),
+    ROW_FIELD(tree_lock, pid, 4),
+    ROW_FIELD(tree_lock, asked, 8),
+    ROW_FIELD(tree_lock, since_ns, 8),
+    ROW_FIELD(tree_lock, passes, 1),
+    ROW_FIELD(tree_lock, program, LOCK_PROGRAM_BYTES_MAX),
+    {0},
 };
 
-static const size_t row_bytes[] = {
-    [LOCK_FORMAT_BASE] = 46, [LOCK_FORMAT_ASKED] = 54, [LOCK_FORMAT_SINCE] = LOCK_ROW_BYTES};
+static const size_t row_bytes[] = {[LOCK_FORMAT_BASE] = 46,
+                                   [LOCK_FORMAT_ASKED] = 54,
+                                   [LOCK_FORMAT_SINCE] = 62,
+                                   [LOCK_FORMAT_NAMED] = LOCK_ROW_BYTES};
 
 /* Offsets in the key of a 'K' row. */
 enum index_offset {
@@ -40,6 +50,9 @@ enum index_offset {
 
 static uint8_t format_of(const struct tree *tree)
 {
+    if (tree->feature_level >= FEATURE_PASSING) {
+        return LOCK_FORMAT_NAMED;
+    }
     if (tree->feature_level >= FEATURE_CLIENTS) {
         return LOCK_FORMAT_SINCE;
     }
@@ -48,7 +61,7 @@ static uint8_t format_of(const struct tree *tree)
 
 static void decode(const uint8_t *row, size_t len, struct tree_lock *out)
 {
-    CHECK(row[0] <= LOCK_FORMAT_SINCE && len == row_bytes[row[0]]);
+    CHECK(row[0] <= LOCK_FORMAT_NAMED && len == row_bytes[row[0]]);
     *out = (struct tree_lock){0};
     fields_decode(lock_fields, row + 1, len - 1, out);
 }

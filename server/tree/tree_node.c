@@ -8,6 +8,7 @@
  *     ROW_FORMAT_FLAGS    a flags byte and the fields that it announces
  *     ROW_FORMAT_WRITER   as FLAGS (the byte may be 0), then byte(length) writer; the time of writing is the mtime
  *     ROW_FORMAT_TIMED    as WRITER, with be64(time of writing) before the length, since the mtime was set later
+ *     ROW_FORMAT_SEEN     as TIMED, and the time of writing is node_attr.entry_mtime_ns
  *
  * Invariants:
  *   1. Data of up to DATA_INLINE_BYTES_MAX bytes is stored in the node's row, and longer data in 'D' rows, never in
@@ -22,6 +23,7 @@
 #define ROW_FORMAT_FLAGS  2u
 #define ROW_FORMAT_WRITER 4u /* 3 is the format of a link (tree_link.c) */
 #define ROW_FORMAT_TIMED  5u /* with a writer and the time of writing */
+#define ROW_FORMAT_SEEN   6u /* from FEATURE_AS_LOCAL on */
 
 #define WRITER_HEAD_BYTES 9u /* size of the optional time plus the length byte */
 
@@ -142,16 +144,21 @@ static size_t writer_at(const uint8_t *row)
     return ROW_HOLDER + (has_flags(row) ? extra_bytes(row[ROW_FLAGS]) : 0);
 }
 
+static bool is_timed(const uint8_t *row)
+{
+    return row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED ||
+           row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_SEEN;
+}
+
 static bool has_writer(const uint8_t *row)
 {
-    return row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_WRITER ||
-           row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED;
+    return row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_WRITER || is_timed(row);
 }
 
 /* Returns the offset of the byte that holds the length of the writer's name. */
 static size_t writer_len_at(const uint8_t *row)
 {
-    return writer_at(row) + (row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED ? sizeof(uint64_t) : 0);
+    return writer_at(row) + (is_timed(row) ? sizeof(uint64_t) : 0);
 }
 
 static size_t holder_at(const uint8_t *row)
@@ -315,6 +322,9 @@ void node_attr_decode(const uint8_t *row, size_t len, uint64_t parent, struct no
         out->subdirs = get_be64(row + ROW_SUBDIRS);
     } else {
         out->links += get_be64(row + ROW_SUBDIRS);
+    }
+    if (row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_SEEN) {
+        out->entry_mtime_ns = (int64_t)get_be64(row + writer_at(row));
     }
     mode_decode(get_be16(row + ROW_MODE), out);
     owner_decode(get_be64(row + ROW_OWNER), out);
@@ -492,6 +502,10 @@ static void keep_time_of_writer(const struct node_attr *attr, struct buffer *row
         put_be64(row->data + at, (uint64_t)time_ns);
         row->data[ROW_VERSION_OF_FORMAT] = ROW_FORMAT_TIMED;
     }
+    if (is_timed(row->data)) {
+        row->data[ROW_VERSION_OF_FORMAT] =
+            attr->entry_mtime_ns != 0 ? ROW_FORMAT_SEEN : ROW_FORMAT_TIMED;
+    }
 }
 
 void node_store(struct tree *tree, struct node *node)
@@ -571,13 +585,12 @@ struct node_name node_writer(const struct node *node, int64_t *out_time_ns)
 {
     const uint8_t *row = node->row.data;
     size_t at = writer_len_at(row);
-    bool is_timed = row[ROW_VERSION_OF_FORMAT] == ROW_FORMAT_TIMED;
 
     *out_time_ns = 0;
     if (!has_writer(row)) {
         return name_of(NULL, 0);
     }
-    *out_time_ns = (int64_t)get_be64(is_timed ? row + writer_at(row) : row + ROW_MTIME);
+    *out_time_ns = (int64_t)get_be64(is_timed(row) ? row + writer_at(row) : row + ROW_MTIME);
     return name_of(row + at + 1, row[at]);
 }
 

@@ -59,6 +59,8 @@ struct write_plan {
  * (tree_file.c). Fails with ERR_STAGE_LOST, ERR_FILE_TOO_BIG, or an error from reading the source. */
 enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,
                          struct write_plan *out);
+/* Sets the mtime and atime that a write gives to a node (tree_file.c). */
+void write_set_times(const struct apply *apply, struct node_attr *attr, const Wire__WriteOp *op);
 /* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop. Returns
  * false if the work needs another turn. In that case nothing is visible yet, and the caller must apply the same log
  * entry again. */

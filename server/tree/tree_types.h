@@ -57,6 +57,8 @@ struct node_attr {
     uint64_t data_bytes;
     int64_t atime_ns;
     int64_t mtime_ns;
+    /* If not 0, ZooKeeper clients see this mtime. It is the time of the entry that set a WriteOp.seen_mtime_ns. */
+    int64_t entry_mtime_ns;
     int64_t children_mtime_ns;
     int64_t ctime_ns;
     int64_t birth_ns;

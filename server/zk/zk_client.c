@@ -94,7 +94,8 @@ void zk_put_stat(const struct tree *tree, struct jute_out *out, const struct nod
     jute_put_long(out, (int64_t)tree_zookeeper_zxid(tree, attr->czxid));
     jute_put_long(out, (int64_t)tree_zookeeper_zxid(tree, attr->mzxid));
     jute_put_long(out, attr->birth_ns / 1000000);
-    jute_put_long(out, attr->mtime_ns / 1000000);
+    jute_put_long(out,
+                  (attr->entry_mtime_ns != 0 ? attr->entry_mtime_ns : attr->mtime_ns) / 1000000);
     jute_put_int(out, (int32_t)attr->version);
     jute_put_int(out, (int32_t)attr->cversion);
     jute_put_int(out, (int32_t)attr->aversion);

@@ -275,3 +275,55 @@ TEST_F(copying_a_file_needs_read_permission)
     assert_ok(copy("/", "/to")); /* The root has no data. */
     expect_data("/to", "+");
 }
+
+/* ---- as on a local disk ---- */
+
+TEST_F(a_write_stores_the_times_that_were_seen_and_keeps_the_time_of_its_entry_beside_them)
+{
+    raise_level(FEATURE_AS_LOCAL);
+    tested->identity.writer = wire_text("host 0 git");
+    tested->now_ns = 9000;
+    assert_ok(write_with("/f", .seen_mtime_ns = 5000, .seen_ctime_ns = 6000));
+    reopen();
+    expect_attr("/f", .mtime_ns == 5000, .ctime_ns == 6000, .entry_mtime_ns == 9000);
+    change_mode("/f", 0600);
+    assert_ok(rename_node("/f", "/g"));
+    expect_attr("/g", .mtime_ns == 5000, .entry_mtime_ns == 9000);
+    assert_ok(set_attr("/g", .set_mtime = true, .mtime_ns = 77));
+    expect_attr("/g", .mtime_ns == 77, .entry_mtime_ns == 0);
+
+    assert_ok(write_with("/g", .seen_mtime_ns = 9500, .seen_ctime_ns = 9500, .set_mtime = true,
+                         .mtime_ns = 88));
+    expect_attr("/g", .mtime_ns == 88, .ctime_ns == 9500, .entry_mtime_ns == 0);
+    expect_data("/g", "0123456789");
+}
+
+TEST_F(seen_times_do_not_take_a_ctime_back_or_date_a_file_far_ahead)
+{
+    raise_level(FEATURE_AS_LOCAL);
+    tested->now_ns = 9000;
+    assert_ok(write_with("/f", .seen_ctime_ns = attr_of("/f").ctime_ns - 1));
+    expect_attr("/f", .ctime_ns == 9000);
+    assert_ok(write_with("/f", .seen_mtime_ns = INT64_MAX, .seen_ctime_ns = INT64_C(11000000000)));
+    expect_attr("/f", .mtime_ns == 9001, .ctime_ns == 9001);
+}
+
+/* Returns the mode that is left after a user of this group has written a file of group 50 with this mode. */
+static uint32_t mode_after_write(uint32_t mode, uint32_t gid)
+{
+    become_trusted();
+    assert_ok(set_attr("/f", .set_gid = true, .gid = 50, .set_mode = true, .mode = mode));
+    fixture_become(tested, 7, gid);
+    assert_ok(write_text("/f", "x"));
+    return attr_of("/f").mode;
+}
+
+TEST_F(a_member_of_the_group_keeps_set_group_id_unless_the_group_may_execute)
+{
+    raise_level(FEATURE_AS_LOCAL - 1);
+    assert_int_equal(mode_after_write(06666, 50), 0666);
+    raise_level(FEATURE_AS_LOCAL);
+    assert_int_equal(mode_after_write(06666, 50), 02666);
+    assert_int_equal(mode_after_write(06676, 50), 0676);
+    assert_int_equal(mode_after_write(06666, 51), 0666);
+}

@@ -174,6 +174,41 @@ TEST_F(a_wait_that_would_deadlock_is_refused)
     queued(range(2, 8, LOCK_READ, 0, 0, WAIT)); /* Another owner of that session may wait. */
 }
 
+/* Two threads of one process wait for a lock, and another process is between them. Returns the last answer. */
+static enum err wait_twice_around_another(void)
+{
+    assert_ok(range(0, 1, LOCK_WRITE, 0, END, TRY));
+    queued(range(1, 1, LOCK_WRITE, 0, END, WAIT));
+    queued(range(2, 1, LOCK_WRITE, 0, END, WAIT));
+    return range(1, 1, LOCK_WRITE, 0, END, WAIT);
+}
+
+TEST_F(the_order_of_the_queue_is_no_deadlock_except_at_older_levels)
+{
+    queued(wait_twice_around_another());
+    start_tree(FEATURE_PASSING - 1);
+    open_sessions();
+    assert_err(wait_twice_around_another(), ERR_DEADLOCK);
+}
+
+TEST_F(a_reader_passes_a_writer_if_the_holder_waits_for_that_reader)
+{
+    make_file("/f", "");
+    uint64_t other = RESULT.ino;
+    assert_ok(range(0, 1, LOCK_READ, 0, END, TRY));
+    uint64_t writer = queued(range(1, 1, LOCK_WRITE, 0, END, WAIT));
+    tested->session = sessions[2];
+    assert_ok(lock_with(LOCK_RANGE, LOCK_WRITE, .ino = other, .owner = 1));
+    uint64_t reader = queued(range(2, 1, LOCK_READ, 0, END, WAIT));
+
+    tested->session = sessions[0];
+    assert_ok(lock_with(LOCK_RANGE, LOCK_WRITE, .ino = other, .owner = 1, .wait = true));
+    expect_result(.queued);
+    expect_grants(reader, 0);
+    assert_true(tree_lock_waits(TREE, ROOT_INO, LOCK_RANGE, writer));
+    queued(range(2, 2, LOCK_READ, 0, END, WAIT)); /* Other readers keep their place. */
+}
+
 TEST_F(a_cancelled_request_no_longer_waits)
 {
     assert_ok(flock(0, LOCK_READ, TRY));
@@ -485,6 +520,7 @@ struct request {
     enum lock_type type;
     size_t start;
     size_t end;
+    bool passes;
 };
 
 static enum lock_type held[OWNERS][FILE_BYTES];
@@ -510,7 +546,7 @@ static bool conflicts(enum lock_type a, enum lock_type b)
 /* True if `owner` blocks the request, either by a lock that it holds or as one of the first `before` waiters. */
 static bool blocks(size_t owner, const struct request *request, size_t before)
 {
-    bool must_queue = strongest(request->owner, 0, FILE_BYTES - 1) == LOCK_NONE;
+    bool must_queue = !request->passes && strongest(request->owner, 0, FILE_BYTES - 1) == LOCK_NONE;
     bool is_blocked = conflicts(strongest(owner, request->start, request->end), request->type);
 
     for (const struct request *other = waits; must_queue && other < waits + before; other++) {
@@ -531,18 +567,24 @@ static unsigned blockers(const struct request *request, size_t before)
     return owners;
 }
 
-/* True if a blocker of the request waits for the request's owner, directly or through other owners. */
-static bool would_deadlock(const struct request *request)
+/* Returns the owners that the request would wait for, directly or through other owners. */
+static unsigned awaited(const struct request *request, bool through_queue)
 {
-    unsigned reached = blockers(request, wait_count);
+    unsigned reached = blockers(request, through_queue ? wait_count : 0);
 
     for (unsigned before = 0; reached != before;) {
         before = reached;
         for (size_t i = 0; i < wait_count; i++) {
-            reached |= (reached & 1u << waits[i].owner) != 0 ? blockers(&waits[i], i) : 0;
+            bool is_reached = (reached & 1u << waits[i].owner) != 0;
+            reached |= is_reached ? blockers(&waits[i], through_queue ? i : 0) : 0;
         }
     }
-    return (reached & 1u << request->owner) != 0;
+    return reached;
+}
+
+static bool closes_cycle(const struct request *request, bool through_queue)
+{
+    return (awaited(request, through_queue) & 1u << request->owner) != 0;
 }
 
 static void grant(const struct request *request)
@@ -552,11 +594,10 @@ static void grant(const struct request *request)
     }
 }
 
-/* Grants the waits that the model allows, which must be those that the last entry has granted. */
-static void grant_waits(void)
+/* Grants the waits that the model allows. They must be the last entry's grants from number `granted` on. Returns the
+ * number of the next grant. */
+static size_t grant_waits(size_t granted)
 {
-    size_t granted = 0;
-
     for (size_t i = 0; i < wait_count;) {
         if (blockers(&waits[i], i) != 0) {
             i++;
@@ -569,7 +610,22 @@ static void grant_waits(void)
         memmove(&waits[i], &waits[i + 1], (wait_count - i) * sizeof(waits[0]));
         i = 0;
     }
-    assert_int_equal(granted, RESULT.grant_count);
+    return granted;
+}
+
+/* Breaks the cycle that the request closes through the queue, if any. Returns the number of grants that this causes. */
+static size_t pass_queue(struct request *request)
+{
+    request->passes = closes_cycle(request, true);
+    if (!closes_cycle(request, true)) {
+        return 0;
+    }
+    unsigned owners = awaited(request, true);
+    for (size_t i = 0; i < wait_count; i++) {
+        waits[i].passes |= (owners & 1u << waits[i].owner) != 0;
+    }
+    assert_false(closes_cycle(request, true));
+    return grant_waits(0);
 }
 
 static void request_random_range(uint64_t random)
@@ -587,16 +643,18 @@ static void request_random_range(uint64_t random)
 
     enum err err =
         range(wanted.owner / 2, wanted.owner % 2, wanted.type, wanted.start, wanted.end, wait);
+    bool is_deadlock = wait && closes_cycle(&wanted, false);
+    size_t granted = wait && !is_deadlock ? pass_queue(&wanted) : 0;
     if (blockers(&wanted, wait_count) == 0) {
         expect_result(.err == ERR_OK, .queued == false);
         grant(&wanted);
-    } else if (!wait || would_deadlock(&wanted)) {
+    } else if (!wait || is_deadlock) {
         expect_result(.err == (wait ? ERR_DEADLOCK : ERR_LOCKED), .queued == false);
     } else {
         wanted.ticket = queued(err);
         waits[wait_count++] = wanted;
     }
-    grant_waits();
+    assert_int_equal(grant_waits(granted), RESULT.grant_count);
 }
 
 static void expect_locks_on(size_t byte)
