@@ -29,6 +29,7 @@
 /* The longest wait for a pong, in multiples of pong_limit_ms. After this wait the client disconnects, even if no other
  * replica answers. */
 #define OVERDUE_PONGS_MAX 4u
+#define CLOCK_JUMP_NS     UINT64_C(10000000000) /* the clocks of healthy replicas differ by less */
 
 static void phase_set(struct client *client, enum phase phase)
 {
@@ -92,6 +93,7 @@ static void send_open(struct client *client)
              .marked_zxid = client->marked_zxid, .mark = client->mark);
     link_send(client->link, TO_REPLICA(OPEN, open, open));
     client->open_boot_ms = clock_boottime_ms();
+    client->open_ns = clock_monotonic_ns();
     client->deadline_ms = uv_now(client->loop) + scaled_ms(client, client->timers.open_ms);
     phase_set(client, PHASE_OPENING);
 }
@@ -122,6 +124,7 @@ static void send_ping(struct client *client, uint64_t now_ms)
     link_send(client->link, TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = number)));
     client->ping_last_ms = now_ms;
     client->silent_since_ms = now_ms;
+    client->is_behind_events = false;
 }
 
 /* ---- disconnecting and connecting ---- */
@@ -426,6 +429,7 @@ static void session_attached(struct client *client, const Wire__Opened *opened)
     client->zxid_seen = MAX(client->zxid_seen, opened->zxid);
     client->status.replica_zxid = opened->zxid;
     note_mark(client, opened->zxid, opened->mark);
+    client_note_time(client, opened->time_ns, client->open_ns);
     client->lease_until_ms = client->open_boot_ms + (uint64_t)client->timeout_ms * 3 / 4;
     phase_set(client, PHASE_OPENED);
     note_worked(client);
@@ -490,6 +494,18 @@ static bool lease_renew(struct client *client, uint64_t confirmed_ping)
     return true;
 }
 
+/* Follows a jump of the ensemble's clock. Smaller errors are left to the next write, because a replica's own time can
+ * differ from that of the leader, which dates the entries. */
+static void note_clock_jump(struct client *client, int64_t time_ns, uint64_t took_ms)
+{
+    uint64_t now_ns = clock_monotonic_ns();
+    uint64_t error_ns = (uint64_t)time_ns - now_ns - (uint64_t)client->status.clock_offset_ns;
+
+    if (MIN(error_ns, -error_ns) > CLOCK_JUMP_NS) {
+        client_note_time(client, time_ns, now_ns - MIN(took_ms * 1000000u, now_ns));
+    }
+}
+
 static void on_pong(struct client *client, const Wire__Pong *pong)
 {
     /* A pong must not refer to a ping that we have not sent. But a pong is allowed to repeat an old number. When the
@@ -501,6 +517,7 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     }
     if (pong->ping == client->last_ping && client->silent_since_ms != 0) {
         uint64_t took_ms = uv_now(client->loop) - client->ping_last_ms;
+        note_clock_jump(client, pong->time_ns, took_ms);
         client->slow_ms = MAX(took_ms, client->slow_ms - client->slow_ms / 8);
         client->silent_since_ms = 0;
         client->is_pong_overdue = false;
@@ -555,6 +572,7 @@ static void on_health(struct client *client, const Wire__Health *health)
 static void on_event(struct client *client, const Wire__Event *event)
 {
     client->zxid_seen = MAX(client->zxid_seen, event->zxid);
+    client->is_behind_events = true;
     if (client->options.event != NULL && !client->closing) {
         client->options.event(client->options.arg, event);
     }
@@ -640,8 +658,29 @@ static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
     return true;
 }
 
+/* Returns the time at which the client gives up the events in front of a pong, or UINT64_MAX. The client waits until
+ * a third of the lease is left, which is enough to attach again. The new connection has no backlog, and the reclaim
+ * then reports each changed node only once. */
+static uint64_t backlog_due_ms(const struct client *client)
+{
+    if (client->silent_since_ms == 0 || !client->is_behind_events ||
+        client->phase != PHASE_OPENED) {
+        return UINT64_MAX;
+    }
+    /* The lease and the loop use different clocks. The send time of the ping is known by both. */
+    uint64_t sent_boot_ms = client->ping_boot_ms[client->last_ping % PING_TIMES];
+    uint64_t due_boot_ms = client->lease_until_ms - client->timeout_ms / 4;
+    return client->ping_last_ms + MAX(due_boot_ms, sent_boot_ms + client->timeout_ms / 10) -
+           sent_boot_ms;
+}
+
 static void welcomed_tick(struct client *client, uint64_t now_ms)
 {
+    if (now_ms >= backlog_due_ms(client)) {
+        attach_leave(client, "events arrive faster than this host can process them",
+                     LEAVE_FOR_SAME);
+        return;
+    }
     if (client->silent_since_ms != 0 && now_ms >= silence_due_ms(client) &&
         !mark_pong_overdue(client, now_ms)) {
         attach_leave(client, "no answer to a ping", LEAVE_FOR_NEXT);
@@ -695,7 +734,7 @@ uint64_t attach_due_ms(const struct client *client)
     }
     if (client->silent_since_ms != 0) {
         /* A ping is unanswered, so no further ping is due. Wake up when the wait for its pong ends. */
-        due = silence_due_ms(client);
+        due = MIN(silence_due_ms(client), backlog_due_ms(client));
     }
     if (client->phase == PHASE_OPENING && client->leader != 0) {
         due = MIN(due, client->deadline_ms);

@@ -10,6 +10,7 @@
 #include <utlist.h>
 
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/frame.h"
 #include "common/version.h"
 #include "common/wire_level.h"
@@ -301,6 +302,7 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     }
     call->id = ++client->last_call;
     call->write = write;
+    call->made_ns = write ? clock_monotonic_ns() : 0;
     call->done = options->done;
     call->arg = options->arg;
     call->deadline_ms =
@@ -359,7 +361,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
         call_free(call);
         return NULL;
     }
-    client->status.calls++;
+    client->status.calls += options->is_upkeep ? 0 : 1;
     call_enter(client, call);
     struct call **list = call_list(client, call);
     DL_APPEND(*list, call);
@@ -398,6 +400,7 @@ void calls_answer(struct client *client, Wire__Answer *answer)
          * it reclaims all cached nodes after the attach. */
         answer->grant = client->options.promises && !answer->past ? 1 : 0;
     }
+    client_note_time(client, answer->time_ns, call->made_ns);
     /* Some errors concern the session or the replica rather than this call. After such an error the call is sent
      * again. */
     bool lacks_leader = err == ERR_NO_LEADER || err == ERR_NOT_LEADER;

@@ -23,6 +23,7 @@ struct call {
     uint64_t id;
     uint64_t sequence;    /* writes only: assigned at the first send */
     uint64_t deadline_ms; /* by the loop's clock; UINT64_MAX means no deadline */
+    uint64_t made_ns;     /* writes only: CLOCK_MONOTONIC */
     enum call_state state;
     /* The error that the caller gets if this write is canceled successfully. ERR_OK until the write is given up. */
     enum err give_up;

@@ -20,6 +20,9 @@
 
 /* A timer that fires this late means that the process was stalled. */
 #define STALL_MS 100u
+/* After delivering messages for this long, the client lets the loop run. Otherwise a flood of events would keep it
+ * from sending pings. */
+#define DELIVERY_NS 100000000u
 
 static const struct client_timers timers_default = {
     .connect_ms = 1000,
@@ -50,6 +53,22 @@ void client_notify_state(struct client *client, enum client_state state)
     if (client->options.state != NULL && !client->closing) {
         client->options.state(client->options.arg, state);
     }
+}
+
+/* The offset starts at this host's own clock, and moves only as far as an answer proves it wrong. So slow answers do
+ * not disturb it. A leader dates an entry by the start of its turn, so the result can be a little behind a right clock,
+ * as the entries are. */
+void client_note_time(struct client *client, int64_t time_ns, uint64_t asked_ns)
+{
+    if (time_ns <= 0) {
+        return;
+    }
+    int64_t now_ns = (int64_t)clock_monotonic_ns();
+    int64_t offset_ns = client->status.clock_offset_ns;
+
+    offset_ns = offset_ns != 0 ? offset_ns : clock_realtime_ns() - now_ns;
+    offset_ns = MAX(offset_ns, time_ns - now_ns);
+    client->status.clock_offset_ns = MIN(offset_ns, time_ns - (int64_t)asked_ns);
 }
 
 /* ---- the turn ---- */
@@ -100,6 +119,7 @@ static void client_turn(struct client *client)
     if (client->torn_down) {
         return;
     }
+    stream_hub_resume(&client->hub);
     calls_deliver(client);
     if (client->closing && close_is_over(client)) {
         attach_stop(client);
@@ -113,8 +133,7 @@ static void client_turn(struct client *client)
     calls_send(client);
     promises_send(client);
     watches_send(client);
-    (void)stream_hub_flush(&client->hub);
-    if (client->ending != NULL) {
+    if (stream_hub_flush(&client->hub) || client->ending != NULL) {
         (void)uv_idle_start(&client->idle, on_idle);
     } else {
         (void)uv_idle_stop(&client->idle);
@@ -229,6 +248,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
                        : servers_parse(options->servers, &client->servers, error);
     if (err == ERR_OK) {
         err = stream_hub_init(&client->hub, loop);
+        client->hub.turn_ns = DELIVERY_NS;
     }
     if (err != ERR_OK) {
         client_free(client);

@@ -102,6 +102,8 @@ struct call_options {
     uint32_t timeout_ms; /* 0 means no time limit */
     client_answer_fn *done;
     void *arg;
+    bool
+        is_upkeep; /* like a heartbeat, the call depends on time only, and client_status.calls leaves it out */
 };
 
 /* Sends a request, after filling in its `call`, `sequence`, `answered_below` and `zxid_seen`. The request is serialized
@@ -163,6 +165,8 @@ struct client_status {
      * far might be wrong. */
     uint64_t restores;
     uint64_t file_bytes_max;
+    /* The clock of the log entries minus CLOCK_MONOTONIC, or 0 if no replica has sent a time yet. */
+    int64_t clock_offset_ns;
     bool quotas;             /* the newest answer says that there are quotas */
     bool histories;          /* the newest answer says that there are histories */
     bool lease_valid;        /* no other session can have our locks at this moment */

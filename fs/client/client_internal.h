@@ -94,7 +94,7 @@ struct client {
     uv_timer_t timer;
     uv_prepare_t prepare;
     uv_check_t check;
-    uv_idle_t idle;    /* active while `ending` has calls, so that the loop does not block */
+    uv_idle_t idle;    /* active while calls or messages wait, so that the loop does not block */
     uint64_t timer_ms; /* when the timer fires, or UINT64_MAX if it is stopped */
     size_t handles;    /* handles and links not yet closed */
     enum client_state state;
@@ -135,6 +135,7 @@ struct client {
     uint64_t ping_last_ms;
     uint64_t silent_since_ms; /* start of the silence while a ping is unanswered; otherwise 0 */
     bool is_pong_overdue;     /* the pong is overdue, so other servers are probed (probe.c) */
+    bool is_behind_events;    /* events have arrived since the last ping was sent */
     uint64_t slow_ms;         /* recent round-trip time of pings (a maximum that decays) */
     uint32_t asked_ping_ms;   /* ping interval requested by the latest pong */
     uint64_t ping_boot_ms[PING_TIMES];
@@ -145,6 +146,7 @@ struct client {
     uint32_t timeout_ms;
     uint8_t password[PASSWORD_BYTES];
     uint64_t open_boot_ms; /* send time of OpenSession */
+    uint64_t open_ns;      /* the same by CLOCK_MONOTONIC */
     uint64_t lease_until_ms;
     uint64_t zxid_seen;
     /* zxid of the newest log entry whose hash is known, or 0; `mark` is that hash */
@@ -212,6 +214,10 @@ void client_handle_closed(struct client *client);
 
 /* Sets the state and calls the owner's state callback. That callback may call any function of client.h. */
 void client_notify_state(struct client *client, enum client_state state);
+
+/* Corrects status.clock_offset_ns. The ensemble's clock has shown `time_ns` between `asked_ns` (CLOCK_MONOTONIC) and
+ * now. Ignores a time of 0. */
+void client_note_time(struct client *client, int64_t time_ns, uint64_t asked_ns);
 
 /* ---- attach.c ---- */
 

@@ -102,8 +102,7 @@ static void on_closed(void *arg)
 
 struct link *link_open(struct client *client, size_t server)
 {
-    static const struct stream_events events = {.is_urgent = true,
-                                                .is_asking = true,
+    static const struct stream_events events = {.is_asking = true,
                                                 .connected = on_connected,
                                                 .frame = on_frame,
                                                 .broken = on_broken,

@@ -358,6 +358,50 @@ TEST_F(the_lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach)
     assert_true(status().lease_valid);
 }
 
+/* Runs the client's timer for the time `now_ms`, just after an event has arrived. */
+static void tick_in_flood(uint64_t now_ms)
+{
+    attach_message(bench.client, WIRE_TO_CLIENT(EVENT, .event = WIRE(Event, event, .zxid = 5000)));
+    bench.client->silent_since_ms = now_ms;
+    attach_tick(bench.client, now_ms);
+}
+
+TEST_F(a_client_whose_pong_is_behind_events_attaches_again_before_its_lease_ends)
+{
+    first->timeout_ms = 600000;
+    bench_attach(1);
+    first->mute = true;
+    RUN_UNTIL(bench.client->silent_since_ms != 0);
+    uint64_t lease_until_ms = status().lease_until_ms;
+    uint64_t sent_boot_ms = bench.client->ping_boot_ms[bench.client->last_ping % PING_TIMES];
+    uint64_t lease_end_ms = bench.client->ping_last_ms + lease_until_ms - sent_boot_ms;
+
+    tick_in_flood(lease_end_ms - first->timeout_ms / 4 - 1);
+    assert_int_equal(status().reconnects, 0);
+    tick_in_flood(lease_end_ms - first->timeout_ms / 4);
+    assert_int_equal(status().reconnects, 1);
+    first->mute = false;
+    wait_ready(2);
+    assert_int_equal(first->open_session, first->session);
+    assert_true(status().lease_valid);
+}
+
+TEST_F(the_client_corrects_its_view_of_the_ensembles_clock_only_as_far_as_answers_prove)
+{
+    const int64_t hour_ns = INT64_C(3600000000000);
+    bench_attach(1);
+    assert_int_equal(status().clock_offset_ns, 0);
+
+    uint64_t asked_ns = clock_monotonic_ns();
+    int64_t time_ns = clock_realtime_ns() - hour_ns;
+    client_note_time(bench.client, time_ns, asked_ns);
+    assert_int_equal(status().clock_offset_ns, time_ns - (int64_t)asked_ns);
+    client_note_time(bench.client, time_ns - 1000, asked_ns - 2000); /* a slower answer */
+    assert_int_equal(status().clock_offset_ns, time_ns - (int64_t)asked_ns);
+    client_note_time(bench.client, time_ns + 2 * hour_ns, asked_ns);
+    assert_in_range(status().clock_offset_ns - (time_ns - (int64_t)asked_ns), hour_ns, 2 * hour_ns);
+}
+
 TEST_F(the_session_of_a_process_that_is_gone_is_ended_by_its_key)
 {
     bench_attach(1);
