@@ -13,6 +13,7 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/release.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
@@ -26,7 +27,7 @@ enum err modules_new(struct mount *mount)
 {
     static enum err (*const news[])(struct mount * mount) = {
         order_new,     names_new, removals_new,   publishes_new,  tasks_new,      locks_new,
-        lifetimes_new, lease_new, prefetches_new, unfinished_new, view_nodes_new,
+        lifetimes_new, lease_new, prefetches_new, unfinished_new, view_nodes_new, opened_paths_new,
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
@@ -59,6 +60,7 @@ void modules_free(struct mount *mount)
     lease_free(mount->lease);
     lifetimes_free(mount->lifetimes);
     timer_free(mount->lock_timer);
+    timer_free(mount->path_timer);
     tasks_free(mount->tasks);
     publishes_free(mount->publishes);
     timer_free(mount->finish_timer);

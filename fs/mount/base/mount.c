@@ -6,6 +6,14 @@
 
 #include <string.h>
 
+#include "common/clock.h"
+
+int64_t mount_time_ns(const struct mount *mount)
+{
+    int64_t offset_ns = mount->client != NULL ? mount_status(mount).clock_offset_ns : 0;
+    return offset_ns != 0 ? (int64_t)clock_monotonic_ns() + offset_ns : clock_realtime_ns();
+}
+
 enum err mount_ask(const struct mount *mount, Wire__Request *request, client_answer_fn *done,
                    void *arg)
 {

@@ -86,6 +86,10 @@ struct mount {
     struct release *releases;     /* unlocks in progress */
     struct timer *lock_timer;     /* repeats calls that did not fit into the client's queue */
 
+    /* locks/opened_path.c */
+    struct timer *path_timer;
+    uint64_t path_barrier_ms; /* loop time at which the barrier in flight was sent, or 0 */
+
     /* ops_statfs.c */
     struct statvfs statfs; /* the last statistics received from the replica */
     bool statfs_in_flight;
@@ -128,6 +132,9 @@ static inline struct client_status mount_status(const struct mount *mount)
     client_status(mount->client, &status);
     return status;
 }
+
+/* Returns the time by the ensemble's clock, so that a wrong clock of this host dates no file. */
+int64_t mount_time_ns(const struct mount *mount);
 
 /* Sends a request on the mount's own behalf. No program waits for the answer. The timeout is the mount option `timeo`.
  * If this function returns an error, `done` is not called. */

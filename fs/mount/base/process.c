@@ -468,17 +468,33 @@ struct process process_open_relative(pid_t tid, enum process_relative relative)
     return found;
 }
 
+/* Returns the process of a thread, or the thread itself if /proc does not show it. tgkill sends no signal here; it only
+ * shows whether this is a main thread. For a main thread /proc is not read, so it need not be blocked on the mount. */
+static pid_t process_of(pid_t tid)
+{
+    pid_t tgid = tid == 0 || tgkill(tid, tid, 0) == 0 || errno == EPERM ? tid : process_tgid(tid);
+    return tgid != 0 ? tgid : tid;
+}
+
+void process_name(pid_t tid, char *name, size_t name_bytes)
+{
+    char text[PROGRAM_NAME_BYTES] = "";
+    (void)read_proc(process_of(tid), "comm", text, sizeof text);
+    const char *end = strrchr(text, '\n'); /* The name itself may contain newlines. */
+    (void)snprintf(name, name_bytes, "%.*s", end != NULL ? (int)(end - text) : 0, text);
+}
+
 void process_describe(pid_t tid, const char *host, char *text, size_t text_bytes)
 {
     struct utsname names;
-    char command[32] = "";
+    char command[PROGRAM_NAME_BYTES];
+    pid_t tgid = process_of(tid);
     if (host == NULL) {
         host = uname(&names) == 0 ? names.nodename : "";
     }
-    if (read_proc(tid, "comm", command, sizeof command)) {
-        command[strcspn(command, "\n")] = '\0';
-    }
-    (void)snprintf(text, text_bytes, "%.100s %d %s", host, (int)tid, command);
+    process_name(tgid, command, sizeof command);
+    command[strcspn(command, "\n")] = '\0';
+    (void)snprintf(text, text_bytes, "%.100s %d %s", host, (int)tgid, command);
 }
 
 void process_author(pid_t tid, uint32_t uid, struct author *author)
@@ -487,10 +503,7 @@ void process_author(pid_t tid, uint32_t uid, struct author *author)
         return;
     }
     *author = (struct author){.tid = tid, .uid = uid};
-    if (read_proc(tid, "comm", author->name, sizeof author->name)) {
-        char *end = strrchr(author->name, '\n'); /* The name itself may contain newlines. */
-        *(end != NULL ? end : author->name) = '\0';
-    }
+    process_name(tid, author->name, sizeof author->name);
 }
 
 void process_set_author(const struct author *author, Wire__Request *request)

@@ -104,7 +104,10 @@ bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end);
  * unknown. */
 bool process_is_admin(pid_t tid);
 
-/* process_describe writes `host tid command` as a C string. If `host` is NULL, it uses the machine's host name. */
+/* Writes the name of the thread's process as a C string, which is empty if the process is unknown. */
+void process_name(pid_t tid, char *name, size_t name_bytes);
+
+/* Writes `host pid command` of the thread's process as a C string. If `host` is NULL, uses the machine's host name. */
 #define PROCESS_TEXT_BYTES 160u
 void process_describe(pid_t tid, const char *host, char *text, size_t text_bytes);
 

@@ -28,7 +28,6 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
         .inode = inode,
         .flags = flags,
         .opened_ms = uv_now(mount->loop),
-        .opened_mark = mount->change_count,
         .opened_mzxid = inode->attr.mzxid,
         /* Request FLUSH for writers, and for readers of a file with byte-range locks. Those readers need it because a
          * process releases such locks at its first close(2). */

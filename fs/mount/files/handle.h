@@ -15,6 +15,13 @@
  * RELEASE. */
 #define HANDLE_WRITERS_MAX 16u
 
+/* Whether the path of an open(2) still led to the file that it got (locks/opened_path.h). */
+enum opened_path {
+    PATH_CONFIRMED,
+    PATH_UNCHECKED, /* no read barrier has followed the open yet */
+    PATH_DOUBTFUL,  /* the path may have been out of date, so locks are refused */
+};
+
 struct handle {
     struct inode *inode;     /* one reference */
     struct handle *previous; /* in inode->handles */
@@ -31,16 +38,14 @@ struct handle {
     bool is_locker;        /* a lock was requested through this handle */
     int flags;             /* open(2) flags */
     uint64_t opened_ms;    /* loop time of the open */
-    uint64_t opened_mark;  /* mount->change_count at the open */
+    uint64_t opened_mark;  /* path_age.mark of the open */
     uint64_t opened_mzxid; /* the file's mzxid at the open */
     /* True if this open created the file and readers on other hosts may be waiting for its content (unfinished.h). */
     bool owes_finish;
     /* True if this open created the file, and its close must still be reported to other hosts. Their watchers might be
      * waiting for CLOSE_WRITE (unfinished.c). */
     bool owes_close;
-    /* The file's name might have changed before the open. So the first lock request must check the name (lock.c). */
-    bool names_unchecked;
-    bool path_is_doubtful; /* locks are refused, because a directory on the path had just moved */
+    enum opened_path path;
     pid_t opener_tid;
     struct process opener;
     struct caller *caller; /* the opener's identity; one reference, or NULL */

@@ -328,7 +328,8 @@ enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes
                           .mtime_ns = patch->mtime_ns,
                           .set_atime = patch->set_atime,
                           .atime_ns = patch->atime_ns,
-                          .kill_suid_sgid = patch->kill_suid_sgid};
+                          .kill_suid_sgid = patch->kill_suid_sgid,
+                          .by_group_member = patch->by_group_member};
     struct buffer content = {0};
     enum err err = patch_apply(patch, base, base_bytes, &content);
     if (err == ERR_OK && content.len > 0) {
@@ -361,6 +362,7 @@ enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op)
     op->set_atime = patch->set_atime;
     op->atime_ns = patch->atime_ns;
     op->kill_suid_sgid = patch->kill_suid_sgid;
+    op->by_group_member = patch->by_group_member;
     return err;
 }
 

@@ -36,6 +36,7 @@ struct patch {
     bool set_atime;
     int64_t atime_ns;
     bool kill_suid_sgid;
+    bool by_group_member; /* all writers that caused kill_suid_sgid are in the file's group */
 };
 
 /* Frees the memory of the patch, which is then empty again. */

@@ -105,6 +105,20 @@ static void count_pending_bytes(struct publish *publish)
     publish->pending.bytes = bytes;
 }
 
+void publish_note_change(struct publish *publish)
+{
+    /* Each change must give a new ctime, although the mount knows the ensemble's clock only roughly. */
+    int64_t now_ns = mount_time_ns(publish->mount);
+    publish->pending.ctime_ns = MAX(now_ns, publish->inode->attr.ctime_ns + 1);
+}
+
+void publish_note_write(struct publish *publish)
+{
+    publish_note_change(publish);
+    publish->pending.mtime_ns = publish->pending.ctime_ns;
+    publish->pending.are_times_seen = false;
+}
+
 /* Call after each change of the pending patch, even a failed one. `length` is the file's length before the change. */
 static enum err end_change(struct publish *publish, uint64_t length, enum err err)
 {
@@ -114,7 +128,7 @@ static enum err end_change(struct publish *publish, uint64_t length, enum err er
     }
     count_pending_bytes(publish);
     if (err == ERR_OK) {
-        publish->changed_ns = clock_realtime_ns();
+        publish_note_write(publish);
         publish_view_drop(publish);
         kinodes_note_write(publish->mount, inode);
     }
@@ -223,14 +237,17 @@ enum err publish_touch(struct mount *mount, struct inode *inode)
     if (publish == NULL) {
         return ERR_MEMORY;
     }
-    publish_set_mtime(inode, clock_realtime_ns());
+    publish_set_mtime(inode, mount_time_ns(mount));
     return end_change(publish, publish_length(inode, NULL), ERR_OK);
 }
 
-void publish_kill_suid_sgid(struct inode *inode)
+void publish_kill_suid_sgid(struct inode *inode, bool by_group_member)
 {
     if (publish_is_pending(inode)) {
-        inode->publish->pending.patch.kill_suid_sgid = true;
+        struct patch *patch = &inode->publish->pending.patch;
+        patch->by_group_member =
+            by_group_member && (patch->by_group_member || !patch->kill_suid_sgid);
+        patch->kill_suid_sgid = true;
     }
 }
 
@@ -250,7 +267,7 @@ void publish_set_mtime(struct inode *inode, int64_t mtime_ns)
 void publish_set_mtime_now(struct inode *inode)
 {
     inode->publish->pending.patch.set_mtime = false;
-    inode->publish->changed_ns = clock_realtime_ns();
+    publish_note_write(inode->publish);
 }
 
 void publish_set_atime(struct inode *inode, int64_t atime_ns)

@@ -29,12 +29,12 @@ struct publish_view {
     int64_t atime_ns;
     int64_t mtime_ns;
     int64_t ctime_ns;
-    bool kills_suid_sgid; /* the publish clears these bits */
+    uint32_t cleared_mode; /* the mode bits that the publish clears: suid, sgid */
 };
 
 /* These functions describe the file including its unpublished changes. Conditional changes are included only if
  * `viewer` is the open file that made them. `viewer` is NULL for access by path. Functions without that parameter
- * behave as if it were NULL. */
+ * behave as if it were NULL. The times that publish_view returns stay the file's times after the publish. */
 struct publish_view publish_view(const struct inode *inode);
 uint64_t publish_length(const struct inode *inode, const struct handle *viewer);
 
@@ -46,8 +46,9 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
 enum err publish_touch(struct mount *mount, struct inode *inode); /* changes only the mtime */
 
 /* These functions set whether the next publish clears suid and sgid. Call publish_keep_suid_sgid after a chmod.
- * Otherwise the publish of earlier writes would clear the bits that the chmod has set. */
-void publish_kill_suid_sgid(struct inode *inode);
+ * Otherwise the publish of earlier writes would clear the bits that the chmod has set. Members of the file's group
+ * leave sgid, unless the group may execute the file. */
+void publish_kill_suid_sgid(struct inode *inode, bool by_group_member);
 void publish_keep_suid_sgid(struct inode *inode);
 
 /* Records the fence of the lock under which the last change was made (owner_guard). `fence` is 0 if there was no lock.
@@ -173,6 +174,7 @@ struct publishes {
     struct publish *first;  /* inodes with unpublished changes */
     struct publish *queued; /* started, but still waiting to be sent (publish_run.c) */
     uint64_t sent_bytes;    /* size of the patches sent and not answered */
+    uint64_t staged_bytes;  /* size of the patches that are being sent in parts */
     uint64_t progress_ms;   /* loop time of the last progress of any publish */
     struct timer *appends;
     uint64_t patch_bytes; /* size of all patches */

@@ -26,6 +26,10 @@ struct change {
     /* The time (CLOCK_MONOTONIC) at which this change emptied a non-empty file. 0 if the change emptied no such
      * file. */
     uint64_t replaces_ns;
+    int64_t mtime_ns; /* time of the last write, by mount_time_ns */
+    int64_t ctime_ns; /* time of the last change of any kind */
+    /* True if a program may have seen these times. The file then gets them instead of the time of the log entry. */
+    bool are_times_seen;
     struct precondition precondition;
     struct rights rights;
     /* The part of the new content that the mount refused to write. While a part is missing, a publish fails without
@@ -66,8 +70,8 @@ struct publish {
     struct publish *queued_next;
     bool is_queued;
     uint64_t sent_bytes;    /* this inode's share of publishes->sent_bytes */
+    uint64_t staged_bytes;  /* its share of publishes->staged_bytes */
     uint64_t progress_ms;   /* loop time at which the last part reached the log */
-    int64_t changed_ns;     /* time of the last local change */
     uint64_t append_due_ms; /* when pending appends must be published; 0 if there are none */
     struct content *view;   /* cache of publish_content, or NULL */
     uint32_t view_of;       /* inode->content_number that `view` was built on */
@@ -77,6 +81,12 @@ struct publish {
  * flight succeeds. publish_base_content returns a content with one reference, or NULL if memory runs out. */
 uint64_t publish_base_length(const struct inode *inode);
 struct content *publish_base_content(const struct publish *publish);
+
+/* These date the pending change. publish_note_write moves its mtime and ctime, publish_note_change only its ctime. */
+void publish_note_write(struct publish *publish);
+void publish_note_change(struct publish *publish);
+/* Returns the ctime that programs see with this change. A later chmod moves it on. */
+int64_t publish_shown_ctime_ns(const struct publish *publish, const struct change *change);
 
 /* Makes the pending patch hold the whole file, so that it no longer depends on earlier data. Fails with ERR_MEMORY. */
 enum err publish_collapse(struct publish *publish);

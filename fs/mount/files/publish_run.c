@@ -20,6 +20,9 @@
 /* Maximum number of bytes in flight, chosen to fit into the client's queue. Further patches wait in publishes->queued,
  * and their timeout starts only when they are sent. */
 #define SENT_BYTES_MAX (16u * MIB)
+/* Maximum size of all patches that are being sent in parts. The rest of the session's limit is for the headers of parts
+ * and ranges. */
+#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - 2u * MIB)
 
 static void publish_start(struct publish *publish);
 
@@ -207,6 +210,8 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     CHECK(publish->in_flight);
     publish->mount->publishes->sent_bytes -= publish->sent_bytes;
     publish->sent_bytes = 0;
+    publish->mount->publishes->staged_bytes -= publish->staged_bytes;
+    publish->staged_bytes = 0;
     if (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
         err = ERR_MALFORMED;
     }
@@ -289,13 +294,31 @@ static void leave_queue(struct publish *publish)
     }
 }
 
-/* Sends the queued patches in the order in which they were started. The order matters, because an unlock might wait
- * only for the last patch and assume that the earlier patches were sent before it. */
+/* Returns the room that the patch in flight needs in the session's stages. */
+static uint64_t bytes_to_stage(const struct publish *publish)
+{
+    return publish->sent.bytes > FILE_BYTES_MAX ? publish->sent.bytes : 0;
+}
+
+/* Returns the queued patch that is sent next, or NULL. Patches go in the order in which they were started, because an
+ * unlock might wait only for the last patch and assume that the earlier patches were sent before it. But an unlock
+ * awaits each large patch. So small patches overtake large ones that wait for room in the session's stages. */
+static struct publish *next_to_send(const struct publishes *publishes)
+{
+    struct publish *publish = publishes->queued;
+    if (publish != NULL && publishes->staged_bytes + bytes_to_stage(publish) > STAGING_BYTES_MAX) {
+        while (publish != NULL && bytes_to_stage(publish) != 0) {
+            publish = publish->queued_next;
+        }
+    }
+    return publish;
+}
+
 static void send_queued(struct mount *mount)
 {
     struct publishes *publishes = mount->publishes;
-    while (publishes->queued != NULL) {
-        struct publish *publish = publishes->queued;
+    struct publish *publish = NULL;
+    while ((publish = next_to_send(publishes)) != NULL) {
         /* Count a patch as at most 2 * FILE_BYTES_MAX bytes, because a larger patch is sent in parts and only a few
          * parts are in flight at once. */
         uint64_t bytes = MIN(patch_bytes(&publish->sent.patch), 2 * FILE_BYTES_MAX);
@@ -305,6 +328,8 @@ static void send_queued(struct mount *mount)
         leave_queue(publish);
         publish->sent_bytes = bytes;
         publishes->sent_bytes += bytes;
+        publish->staged_bytes = bytes_to_stage(publish);
+        publishes->staged_bytes += publish->staged_bytes;
         /* If no program is waiting for the result, use no timeout, so that the client retries as long as the session
          * lives. */
         publish->timeout_ms = is_reported(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0;
@@ -320,6 +345,11 @@ static void publish_start(struct publish *publish)
 {
     CHECK(!publish->in_flight && publish->sent.waiters == NULL);
     CHECK(!patch_is_empty(&publish->pending.patch));
+    /* If the writer does not wait for this publish, it can ask for the times before the log entry has any. */
+    if (!publish->pending.are_times_seen && !is_reported(publish->pending.waiters)) {
+        publish_note_write(publish);
+        publish->pending.are_times_seen = true;
+    }
     publish->sent = publish->pending;
     publish->pending = (struct change){0};
     publish->append_due_ms = 0;

@@ -9,6 +9,7 @@
 #include "fs/mount/files/publish_internal.h"
 
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 #include "fs/mount/files/handle.h"
@@ -107,23 +108,39 @@ uint64_t publish_length(const struct inode *inode, const struct handle *viewer)
     return inode->publish != NULL ? length_of(layers_of(inode, viewer), bytes) : bytes;
 }
 
+static uint32_t cleared_mode(const struct patch *patch, uint32_t mode)
+{
+    if (!patch->kill_suid_sgid) {
+        return 0;
+    }
+    return patch->by_group_member && (mode & S_IXGRP) == 0 ? S_ISUID : S_ISUID | S_ISGID;
+}
+
+int64_t publish_shown_ctime_ns(const struct publish *publish, const struct change *change)
+{
+    return MAX(change->ctime_ns, publish->inode->attr.ctime_ns);
+}
+
 struct publish_view publish_view(const struct inode *inode)
 {
     const Wire__Attr *attr = &inode->attr;
+    struct publish *publish = inode->publish;
     struct layers layers = layers_of(inode, NULL);
-    const struct patch *newest = patch_is_empty(layers.pending) ? layers.in_flight : layers.pending;
-    if (inode->publish == NULL || patch_is_empty(newest)) {
+    if (publish == NULL || (patch_is_empty(layers.pending) && patch_is_empty(layers.in_flight))) {
         return (struct publish_view){.bytes = attr->data_bytes,
                                      .atime_ns = attr->atime_ns,
                                      .mtime_ns = attr->mtime_ns,
                                      .ctime_ns = attr->ctime_ns};
     }
+    struct change *newest = patch_is_empty(layers.pending) ? &publish->sent : &publish->pending;
+    newest->are_times_seen = true;
     return (struct publish_view){
         .bytes = length_of(layers, attr->data_bytes),
-        .atime_ns = newest->set_atime ? newest->atime_ns : attr->atime_ns,
-        .mtime_ns = newest->set_mtime ? newest->mtime_ns : inode->publish->changed_ns,
-        .ctime_ns = inode->publish->changed_ns,
-        .kills_suid_sgid = layers.pending->kill_suid_sgid || layers.in_flight->kill_suid_sgid,
+        .atime_ns = newest->patch.set_atime ? newest->patch.atime_ns : attr->atime_ns,
+        .mtime_ns = newest->patch.set_mtime ? newest->patch.mtime_ns : newest->mtime_ns,
+        .ctime_ns = publish_shown_ctime_ns(publish, newest),
+        .cleared_mode =
+            cleared_mode(layers.pending, attr->mode) | cleared_mode(layers.in_flight, attr->mode),
     };
 }
 

@@ -12,7 +12,6 @@
 #include <sys/stat.h>
 
 #include "common/check.h"
-#include "common/clock.h"
 #include "common/version.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish_internal.h"
@@ -185,7 +184,7 @@ bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const str
                   .gid = inode->attr.gid,
                   .none_set = mount->feature_level >= FEATURE_NEW_FILES},
     };
-    publish->changed_ns = clock_realtime_ns();
+    publish_note_change(publish);
     return true;
 }
 

@@ -61,6 +61,10 @@ static enum err send_write(struct publish *publish, client_answer_fn *done)
     if (err != ERR_OK) {
         return err;
     }
+    if (change->are_times_seen) {
+        write->seen_mtime_ns = change->mtime_ns;
+        write->seen_ctime_ns = publish_shown_ctime_ns(publish, change);
+    }
     request->fence = change->fence;
     request->identity = change->caller != NULL ? &change->caller->identity : NULL;
     process_set_author(&change->author, request);
@@ -93,9 +97,12 @@ static void stage_dropped(void *arg, enum err err, const Wire__Answer *answer)
 static void stage_end(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct publish *publish = arg;
-    /* Drop the uploaded parts. If that call fails too, they are dropped when the session ends. */
+    /* Drop the uploaded parts, because they take the room of later uploads. The call has no timeout, so that it
+     * outlasts an outage. If it fails, the parts are dropped when the session ends. */
     if (err != ERR_OK) {
-        (void)call(publish, REQUEST_STAGE(publish->stage.id, .drop = true), stage_dropped);
+        enum err ignored = ERR_OK;
+        (void)client_call(publish->mount->client, REQUEST_STAGE(publish->stage.id, .drop = true),
+                          &(struct call_options){.done = stage_dropped}, &ignored);
     }
     publish_answered(publish, err, answer);
 }

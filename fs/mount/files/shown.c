@@ -63,8 +63,8 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
         out->st_nlink = (nlink_t)(inode->gone ? 0 : 2 + attr->subdirs);
         out->st_size = 4096;
         out->st_mtim = timespec_of(attr->children_mtime_ns);
-    } else if (view.kills_suid_sgid) {
-        out->st_mode &= ~(mode_t)(S_ISUID | S_ISGID);
+    } else {
+        out->st_mode &= ~view.cleared_mode;
     }
     out->st_blocks = (blkcnt_t)((uint64_t)out->st_size + 511) / 512;
 }

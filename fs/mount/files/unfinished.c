@@ -5,7 +5,6 @@
  */
 #include "fs/mount/files/unfinished.h"
 
-#include "common/clock.h"
 #include "fs/mount/base/timer.h"
 
 #define FINISH_MS 1000u
@@ -85,10 +84,10 @@ void unfinished_closed(struct mount *mount, struct handle *handle)
 
 /* True if another host has just written the file's first content, and the file has not been renamed or changed
  * since. */
-static bool is_just_finished(const struct inode *inode)
+static bool is_just_finished(const struct mount *mount, const struct inode *inode)
 {
     const Wire__Attr *attr = &inode->attr;
-    int64_t age_ns = clock_realtime_ns() - attr->ctime_ns;
+    int64_t age_ns = mount_time_ns(mount) - attr->ctime_ns;
     return attr->kind == WIRE__KIND__KIND_FILE && attr->version == 1 &&
            attr->azxid == attr->mzxid && inode->written_nodeid == 0 && age_ns >= 0 &&
            age_ns < RELATED_FILES_NS;
@@ -96,11 +95,11 @@ static bool is_just_finished(const struct inode *inode)
 
 bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)
 {
-    if (is_just_finished(inode)) {
+    if (is_just_finished(mount, inode)) {
         return true;
     }
     if (!inode->attr.unfinished || !inode->promised || inode->gone || mount->events_missing ||
-        clock_realtime_ns() - inode->attr.birth_ns > ABANDONED_NS) {
+        mount_time_ns(mount) - inode->attr.birth_ns > ABANDONED_NS) {
         return false;
     }
     const struct handle *handle = inode->handles;

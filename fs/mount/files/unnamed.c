@@ -93,12 +93,10 @@ void unnamed_name(const struct inode *inode, uint64_t parent, const char *name, 
     const Wire__Attr *attr = &inode->attr;
     memcpy(unnamed->name, name, len);
     unnamed->at = *WIRE(Address, address, .ino = parent, .name = wire_bytes(unnamed->name, len));
-    unnamed->create = *WIRE(CreateOp, create_op, .at = &unnamed->at, .kind = WIRE__KIND__KIND_FILE,
-                            .mode = publish_view(inode).kills_suid_sgid
-                                        ? attr->mode & ~(uint32_t)(S_ISUID | S_ISGID)
-                                        : attr->mode,
-                            .uid = attr->uid, .gid = attr->gid, .xattrs = unnamed->xattrs,
-                            .n_xattrs = unnamed->xattr_count);
+    unnamed->create =
+        *WIRE(CreateOp, create_op, .at = &unnamed->at, .kind = WIRE__KIND__KIND_FILE,
+              .mode = attr->mode & ~publish_view(inode).cleared_mode, .uid = attr->uid,
+              .gid = attr->gid, .xattrs = unnamed->xattrs, .n_xattrs = unnamed->xattr_count);
     move_acl_to_field(unnamed);
     unnamed->is_being_named = true;
 }

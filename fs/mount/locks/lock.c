@@ -14,8 +14,8 @@
  * request waits until a reconnect renews the lease, and then queries its ticket again.
  *
  * Invariant 4: no lock is granted through a descriptor if another host had already removed the file's name when the
- * descriptor was opened. The mount can only be sure of this after a read barrier. The open runs that barrier if it is
- * for writing or if the file is empty. For other descriptors, the first lock request runs it.
+ * descriptor was opened. The mount can only be sure of this after a read barrier (opened_path.h). If the descriptor has
+ * had none yet, the lock request runs it.
  */
 #include "fs/mount/locks/lock.h"
 
@@ -24,9 +24,9 @@
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/files/version.h"
 #include "fs/mount/locks/lease.h"
+#include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/locks/release.h"
-#include "fs/mount/nodes/moved.h"
 
 static struct release *note_of(const struct lock_task *lock)
 {
@@ -489,6 +489,11 @@ static void change(struct lock_task *lock)
         unlock(task);
         return;
     }
+    pid_t tgid = lock->wanted.holder.tgid;
+    if (tgid != 0 && lock->wanted.space == WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK) {
+        lock->wanted.pid = (uint32_t)tgid; /* The kernel names only the thread. */
+    }
+    process_name(tgid, lock->wanted.program, sizeof lock->wanted.program);
     enum err err = prepare(lock);
     if (err != ERR_OK) {
         task_fail(task, err);
@@ -497,18 +502,16 @@ static void change(struct lock_task *lock)
     }
 }
 
-/* Refuses the lock if the file had already lost its name at the time of the open. At this point the mount has seen
- * every change that was committed before the request. */
+/* Refuses the lock if the file may have lost its name before the open. If the path is unchecked, call only after a
+ * barrier. */
 static void check_names(struct task *task)
 {
-    struct handle *handle = task->handle;
-    if (handle->path_is_doubtful ||
-        moved_before_open(task->mount, task->inode, handle->opened_mark, handle->opened_ms)) {
+    opened_path_settle(task->mount, task->handle);
+    if (task->handle->path == PATH_DOUBTFUL) {
         task_fail(task, ERR_STALE);
-        return;
+    } else {
+        change((void *)task);
     }
-    handle->names_unchecked = false;
-    change((void *)task);
 }
 
 static void synced(struct task *task, enum err err, const Wire__Answer *answer)
@@ -537,10 +540,12 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         version_leave(lock->task.mount, lock->task.handle);
         unfinished_locked(lock->task.mount, lock->task.handle);
     }
-    if (!is_unlock && lock->task.handle->names_unchecked) {
+    if (is_unlock) {
+        change(lock);
+    } else if (lock->task.handle->path == PATH_UNCHECKED) {
         lock->task.has_no_deadline = wanted->wait;
         task_call(&lock->task, REQUEST_SYNC(), synced);
     } else {
-        change(lock);
+        check_names(&lock->task);
     }
 }

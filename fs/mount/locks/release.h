@@ -18,6 +18,7 @@ struct lock_wanted {
     uint64_t start;
     uint64_t end; /* last byte */
     uint32_t pid;
+    char program[LOCK_PROGRAM_BYTES_MAX + 1]; /* the name of `pid`; empty for an unlock */
     bool wait;
     struct process_family holder; /* the requesting process, which may exit before the unlock */
 };
@@ -26,7 +27,7 @@ struct lock_wanted {
 #define LOCK_REQUEST(ino, wanted)                                                                 \
     REQUEST_LOCK(ino, .space = (wanted)->space, .owner = (wanted)->owner, .type = (wanted)->type, \
                  .start = (wanted)->start, .end = (wanted)->end, .wait = (wanted)->wait,          \
-                 .pid = (wanted)->pid)
+                 .pid = (wanted)->pid, .program = wire_text((wanted)->program))
 
 /* The state of an owner's lock request. */
 enum owner_state {

@@ -68,6 +68,7 @@ struct inode {
     struct publish *publish;   /* unpublished changes, or NULL (publish.c) */
     uint32_t mappable_handles; /* number of open files that allow a writable mapping (mapped.c) */
     struct mapped *mapped;     /* the pages of those files, or NULL (mapped.c) */
+    struct replay_op *replays; /* the queued replays of this node, oldest first (replay.c) */
     struct owned *owned;       /* set if the node's lifetime is tied to an owner (lifetime.c) */
     /* ino of the directory that the node was moved out of, or 0 (replay_resync.c) */
     uint64_t moved_from;

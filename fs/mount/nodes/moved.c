@@ -9,11 +9,6 @@
  * of a changed name within this time. */
 #define LATELY_MS 1000u
 
-/* The event of a rename is assumed to arrive within this time. So if the event arrives more than this time after an
- * open, the rename happened after that open. Such a rename is harmless, because a lock on the file still excludes
- * programs that open the file by its new name. */
-#define EVENT_DELAY_MS 10000u
-
 void moved_note(const struct mount *mount, struct inode *inode)
 {
     inode->moves_often = moved_itself_lately(mount, inode);
@@ -49,12 +44,10 @@ bool moved_often_above(struct mount *mount, struct inode *inode)
     return false;
 }
 
-bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
-                       uint64_t opened_ms)
+bool moved_since(struct mount *mount, struct inode *inode, uint64_t mark)
 {
     for (unsigned steps = 0; inode != NULL && steps < INODE_DEPTH_MAX; steps++) {
-        if (inode->moved_mark > opened_mark &&
-            (inode->gone || inode->moved_ms - opened_ms < EVENT_DELAY_MS)) {
+        if (inode->moved_mark > mark) {
             return true;
         }
         inode = inode_parent(mount, inode);

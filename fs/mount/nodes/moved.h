@@ -19,7 +19,6 @@ bool moved_itself_lately(const struct mount *mount, const struct inode *inode);
 
 /* True if a directory above the node was recently moved twice in quick succession. */
 bool moved_often_above(struct mount *mount, struct inode *inode);
-/* True if the mount learned of a move of the file or an ancestor after an open, but the move might have happened before
- * that open. `opened_mark` (mount->change_count) and `opened_ms` (loop time) say when the open happened. */
-bool moved_before_open(struct mount *mount, struct inode *inode, uint64_t opened_mark,
-                       uint64_t opened_ms);
+
+/* True if the mount has learned of a move of the file or an ancestor since mount->change_count was `mark`. */
+bool moved_since(struct mount *mount, struct inode *inode, uint64_t mark);

@@ -170,6 +170,11 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, of
 void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_from,
                          struct fuse_file_info *fi_from, fuse_ino_t nodeid_to, off_t offset_to,
                          struct fuse_file_info *fi_to, size_t len, int flags);
+/* True if the file has set-group-ID and the caller is in its group. */
+bool ops_is_sgid_member(fuse_req_t req, const struct inode *inode);
+/* Makes the pending change of the file clear suid and sgid, as a write by this caller does. */
+void ops_kill_privilege(fuse_req_t req, struct inode *inode);
+
 /* Records who made a change through an open file, and under which lock. If `kills_privilege` is set, the change clears
  * suid and sgid. */
 void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege);

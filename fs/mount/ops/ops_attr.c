@@ -198,7 +198,7 @@ static void setattr_size(struct task *task)
         return;
     }
     if (task->kills_privilege) {
-        publish_kill_suid_sgid(inode);
+        ops_kill_privilege(task->req, inode);
     }
     owner_guard_path(inode, ops_tid(task));
     publish_note_author(inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
@@ -236,7 +236,7 @@ static void setattr_gone(struct task *task)
     if (sets(set, FUSE_SET_ATTR_GID)) {
         attr->gid = set->stat.st_gid;
     }
-    attr->ctime_ns = clock_realtime_ns();
+    attr->ctime_ns = mount_time_ns(task->mount);
     if (sets(set, FUSE_SET_ATTR_ATIME)) {
         attr->atime_ns =
             sets(set, FUSE_SET_ATTR_ATIME_NOW) ? attr->ctime_ns : clock_date_ns(&set->stat.st_atim);
@@ -289,7 +289,8 @@ static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
     const Wire__Attr *attr = &task->inode->attr;
     uint32_t mode = attr->mode;
     uint32_t kept = mode & ~(uint32_t)S_ISUID;
-    if ((mode & S_IXGRP) != 0 || (caller->uid != 0 && caller->gid != attr->gid)) {
+    if ((mode & S_IXGRP) != 0 ||
+        (caller->uid != 0 && !ops_is_sgid_member(task->req, task->inode))) {
         kept &= ~(uint32_t)S_ISGID;
     }
     if (set->face == FACE_FILE && kept != mode) {
@@ -391,7 +392,7 @@ static void setattr_times_to_patch(const struct attr_task *set)
 {
     struct inode *inode = set->task.inode;
     if (sets(set, FUSE_SET_ATTR_ATIME_NOW)) {
-        publish_set_atime(inode, clock_realtime_ns());
+        publish_set_atime(inode, mount_time_ns(set->task.mount));
     } else if (sets(set, FUSE_SET_ATTR_ATIME)) {
         publish_set_atime(inode, clock_date_ns(&set->stat.st_atim));
     }
@@ -410,7 +411,7 @@ static bool is_just_made(const struct mount *mount, const struct inode *inode)
 {
     return inode->promised && inode->attr.azxid == inode->attr.czxid && inode->handles != NULL &&
            uv_now(mount->loop) - inode->handles->opened_ms < TICK_MS &&
-           clock_realtime_ns() - inode->attr.ctime_ns < (int64_t)TICK_MS * 1000000;
+           mount_time_ns(mount) - inode->attr.ctime_ns < (int64_t)TICK_MS * 1000000;
 }
 
 /* True if the request can be skipped. rsync(1) creates each file with mkstemp(3), and then calls fchmod(2) with the

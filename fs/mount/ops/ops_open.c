@@ -24,6 +24,7 @@
 #include "fs/mount/files/version.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"
+#include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/overlay.h"
@@ -41,7 +42,6 @@ struct open_task {
     uint64_t nodeid;
     enum attempt attempt;
     uint64_t began_ns; /* CLOCK_MONOTONIC */
-    bool is_checked;   /* a read barrier has confirmed that the name refers to this file */
 };
 
 /* ---- the open file ---- */
@@ -69,7 +69,7 @@ static enum err empty_file(struct task *task, struct handle *handle)
     owner_guard(handle);
     publish_note_author(task->inode, handle->caller, caller->pid, caller->uid);
     if (task->kills_privilege) {
-        publish_kill_suid_sgid(task->inode);
+        ops_kill_privilege(task->req, task->inode);
     }
     return ERR_OK;
 }
@@ -210,7 +210,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
 /* True if an ancestor directory of the file is renamed often and no read barrier has confirmed the path yet. */
 static bool is_path_doubtful(const struct open_task *open)
 {
-    return open->attempt == ATTEMPT_FIRST && !open->is_checked &&
+    return open->attempt == ATTEMPT_FIRST && !open->task.path.is_synced &&
            moved_often_above(open->task.mount, open->task.inode);
 }
 
@@ -236,8 +236,7 @@ static void open_fetched(struct task *task, enum err err)
         task_fail_in_order(task, err);
         return;
     }
-    task_handle(&task->fi)->names_unchecked = !open->is_checked;
-    task_handle(&task->fi)->path_is_doubtful = is_path_doubtful(open);
+    opened_path_begin(mount, task_handle(&task->fi), task->path, is_path_doubtful(open));
     task_reply(task, open_reply);
 }
 
@@ -292,8 +291,12 @@ static bool look_up_again(struct open_task *open)
 static void open_start(struct task *task)
 {
     struct open_task *open = (void *)task;
-    if (has_lost_path(open) && look_up_again(open)) {
-        return;
+    if (has_lost_path(open)) {
+        if (look_up_again(open)) {
+            return;
+        }
+        /* No second try is possible. The path to a removed file is older than the removal. */
+        task->path = task->inode->gone ? (struct path_age){.mark = 0} : task->path;
     }
     if (must_wait(open)) {
         task_pause(task, open_start);
@@ -309,7 +312,9 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
         /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
-        ((struct open_task *)(void *)task)->is_checked = err == ERR_OK;
+        /* The barrier comes too late for a second try, whose path is not checked again. */
+        bool is_first = ((struct open_task *)(void *)task)->attempt <= ATTEMPT_UNKNOWN;
+        task->path.is_synced = task->path.is_synced || (err == ERR_OK && is_first);
         /* A reader can open the file even without a leader. After a reconnect, task_reply waits until the mount knows
          * which files were removed meanwhile. */
         task_reply(task, open_start);
@@ -325,6 +330,7 @@ static bool is_up_to_date(const struct mount *mount)
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
+    const struct path_age path = retry_path_age(mount, fuse_req_ctx(req)->pid);
     enum attempt attempt = retry_take(mount, fuse_req_ctx(req)->pid);
     bool may_change = handle_may_change(fi->flags);
     enum face face = FACE_FILE;
@@ -344,6 +350,7 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         return;
     }
     open->task.fi = *fi;
+    open->task.path = path;
     open->nodeid = nodeid;
     open->attempt = attempt;
     open->began_ns = clock_monotonic_ns();

@@ -9,7 +9,6 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-#include "common/clock.h"
 #include "common/version.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/unnamed.h"
@@ -35,7 +34,7 @@ static enum err make(struct tmpfile_task *tmpfile)
     struct task *task = &tmpfile->task;
     const struct fuse_ctx *caller = fuse_req_ctx(task->req);
     const Wire__Attr *parent = &tmpfile->parent->attr;
-    int64_t now_ns = clock_realtime_ns();
+    int64_t now_ns = mount_time_ns(task->mount);
     struct inode *inode = NULL;
     enum err err =
         unnamed_new(task->mount,

@@ -29,6 +29,25 @@ struct write_task {
     char *bytes; /* a copy of the data, or NULL if it is already in the patch */
 };
 
+bool ops_is_sgid_member(fuse_req_t req, const struct inode *inode)
+{
+    if ((inode->attr.mode & S_ISGID) == 0) {
+        return false;
+    }
+    struct caller *caller = task_read_caller(req);
+    bool is_member = fuse_req_ctx(req)->gid == inode->attr.gid;
+    for (size_t i = 0; caller != NULL && i < caller->identity.n_groups; i++) {
+        is_member = is_member || caller->groups[i] == inode->attr.gid;
+    }
+    caller_unref(caller);
+    return is_member;
+}
+
+void ops_kill_privilege(fuse_req_t req, struct inode *inode)
+{
+    publish_kill_suid_sgid(inode, ops_is_sgid_member(req, inode));
+}
+
 void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(req);
@@ -36,7 +55,7 @@ void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege
     owner_guard(handle);
     publish_note_author(handle->inode, handle->caller, caller->pid, caller->uid);
     if (kills_privilege) {
-        publish_kill_suid_sgid(handle->inode);
+        ops_kill_privilege(req, handle->inode);
     }
 }
 
@@ -114,7 +133,7 @@ static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bo
         (void)unnamed_set_xattr(handle->inode, "security.capability", NULL, 0);
     }
     if (kills_privilege) {
-        publish_kill_suid_sgid(handle->inode);
+        ops_kill_privilege(req, handle->inode);
     }
 }
 
@@ -503,7 +522,8 @@ void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_fr
              .write = WIRE(WriteOp, write_op, .at = AT_INO(to->inode->ino),
                            .from = AT_INO(from->inode->ino), .if_version = true,
                            .version = to->inode->attr.version,
-                           .kill_suid_sgid = fuse_req_ctx(req)->uid != 0)),
+                           .kill_suid_sgid = fuse_req_ctx(req)->uid != 0,
+                           .by_group_member = ops_is_sgid_member(req, to->inode))),
     };
     task_call(task, REQUEST_MULTI(parts, 2), copied);
 }

@@ -192,6 +192,7 @@ static void op_end(struct replay *replay, struct replay_op *op)
 {
     CHECK(op->order == NULL);
     DL_DELETE(replay->queue, op);
+    DL_DELETE2(op->node->replays, op, node_prev, node_next);
     replay->stats.waiting--;
     replay->moves -= replay_moves_dir(op) ? 1 : 0;
     if (replay_changes_names(op->what.kind)) {
@@ -318,6 +319,7 @@ void replay_queue(struct replay *replay, struct replay_op *op)
     replay->stats.waiting++;
     replay->moves += replay_moves_dir(op) ? 1 : 0;
     DL_APPEND(replay->queue, op);
+    DL_APPEND2(op->node->replays, op, node_prev, node_next);
     replay_workers_start(replay);
 }
 
@@ -357,9 +359,9 @@ bool replay_will_move(const struct mount *mount, const struct inode *dir)
 
 bool replay_will_open(const struct mount *mount, const struct inode *file)
 {
-    const struct replay_op *op = mount->replay != NULL ? mount->replay->queue : NULL;
-    while (op != NULL && (op->node != file || !replay_opens(op->what.kind))) {
-        op = op->next;
+    const struct replay_op *op = mount->replay != NULL ? file->replays : NULL;
+    while (op != NULL && !replay_opens(op->what.kind)) {
+        op = op->node_next;
     }
     return op != NULL;
 }

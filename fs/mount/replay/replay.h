@@ -30,6 +30,8 @@ struct replay_name {
 struct replay_op {
     struct replay_op *prev; /* in the queue, by commit order */
     struct replay_op *next;
+    struct replay_op *node_prev; /* in node->replays */
+    struct replay_op *node_next;
     struct replay_what what;
     struct replay_name at;
     struct replay_name to; /* RENAME, EXCHANGE */

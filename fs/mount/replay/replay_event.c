@@ -102,10 +102,9 @@ static bool merge(struct replay *replay, enum replay_kind kind,
 {
     struct replay_op *op = NULL;
     bool is_referenced = replay_is_referenced_dir(replay->mount, subject->parent);
-    DL_FOREACH(replay->queue, op)
+    DL_FOREACH2(subject->node->replays, op, node_next)
     {
-        if (op->what.kind != kind || op->node != subject->node || op->order != NULL ||
-            op->kinode != 0 ||
+        if (op->what.kind != kind || op->order != NULL || op->kinode != 0 ||
             (op->at.parent != subject->parent && is_referenced &&
              replay_is_referenced_dir(replay->mount, op->at.parent))) {
             continue;
@@ -129,11 +128,11 @@ void replay_queue_change(struct replay *replay, enum replay_kind kind,
 }
 
 /* True if an operation of this kind is already queued for the kinode and has not started. */
-static bool waits_for_kinode(const struct replay *replay, enum replay_kind kind, uint64_t nodeid)
+static bool waits_for_kinode(const struct inode *file, enum replay_kind kind, uint64_t nodeid)
 {
-    const struct replay_op *op = replay->queue;
+    const struct replay_op *op = file->replays;
     while (op != NULL && (op->kinode != nodeid || op->what.kind != kind || op->order != NULL)) {
-        op = op->next;
+        op = op->node_next;
     }
     return op != NULL;
 }
@@ -156,7 +155,7 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
     }
     for (const struct kinode *kinode = &file->kinode; kinode != NULL; kinode = kinode->next) {
         if (kinode->nodeid == nodeid || !kinode_has_lookups(file, kinode) ||
-            waits_for_kinode(replay, kind, kinode->nodeid)) {
+            waits_for_kinode(file, kind, kinode->nodeid)) {
             continue;
         }
         struct replay_op *op = op_new(replay, kind, file, FACE_FILE);

@@ -19,6 +19,7 @@ struct retry {
     uint64_t since_ms;
     enum purpose purpose;
     enum attempt attempt;
+    struct path_age path;
 };
 
 static void retry_free(struct mount *mount, struct retry *retry)
@@ -42,15 +43,19 @@ static bool has_expired(const struct mount *mount, const struct retry *retry)
     return retry->attempt == ATTEMPT_UNKNOWN && uv_now(mount->loop) - retry->since_ms > UNASKED_MS;
 }
 
-static bool retry_add(struct mount *mount, pid_t tid, enum attempt attempt, enum purpose purpose)
+static bool retry_add(struct mount *mount, pid_t tid, enum attempt attempt, enum purpose purpose,
+                      bool is_synced)
 {
     (void)retry_take(mount, tid);
     struct retry *retry = tid != 0 ? malloc(sizeof *retry) : NULL;
     if (retry == NULL) {
         return false;
     }
-    *retry = (struct retry){
-        .tid = tid, .since_ms = uv_now(mount->loop), .purpose = purpose, .attempt = attempt};
+    *retry = (struct retry){.tid = tid,
+                            .since_ms = uv_now(mount->loop),
+                            .purpose = purpose,
+                            .attempt = attempt,
+                            .path = {.is_synced = is_synced, .mark = mount->change_count}};
     HASH_ADD(hh, mount->retries, tid, sizeof retry->tid, retry);
     if (retry->hh.tbl == NULL) {
         free(retry);
@@ -62,7 +67,8 @@ static bool retry_add(struct mount *mount, pid_t tid, enum attempt attempt, enum
 bool retry_ask(struct task *task, enum purpose purpose)
 {
     pid_t tid = fuse_req_ctx(task->req)->pid;
-    if (process_reads(tid) || !retry_add(task->mount, tid, ATTEMPT_SAME_PATH, purpose)) {
+    if (process_reads(tid) ||
+        !retry_add(task->mount, tid, ATTEMPT_SAME_PATH, purpose, task->path.is_synced)) {
         return false;
     }
     task_fail(task, ERR_STALE);
@@ -73,7 +79,7 @@ void retry_may_come(struct mount *mount, pid_t tid)
 {
     const struct retry *retry = retry_find(mount, tid);
     if (retry == NULL || retry->attempt == ATTEMPT_UNKNOWN) {
-        (void)retry_add(mount, tid, ATTEMPT_UNKNOWN, FOR_ANYTHING);
+        (void)retry_add(mount, tid, ATTEMPT_UNKNOWN, FOR_ANYTHING, false /* is_synced */);
     }
 }
 
@@ -91,6 +97,15 @@ enum purpose retry_look_up(struct mount *mount, pid_t tid)
     }
     retry->attempt = ATTEMPT_LOOKED_UP;
     return retry->purpose;
+}
+
+struct path_age retry_path_age(struct mount *mount, pid_t tid)
+{
+    const struct retry *retry = retry_find(mount, tid);
+    if (retry == NULL || retry->attempt == ATTEMPT_UNKNOWN) {
+        return (struct path_age){.mark = mount->change_count};
+    }
+    return retry->path;
 }
 
 enum attempt retry_take(struct mount *mount, pid_t tid)

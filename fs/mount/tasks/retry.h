@@ -36,6 +36,10 @@ bool retry_is_possible(struct mount *mount, pid_t tid);
  * Otherwise returns FOR_ANYTHING. */
 enum purpose retry_look_up(struct mount *mount, pid_t tid);
 
+/* Returns the age of the path of the thread's request. Call before retry_take. A second try is as current as the mount
+ * was when it asked for that try. For a first try the caller must check for recent moves itself (moved.h). */
+struct path_age retry_path_age(struct mount *mount, pid_t tid);
+
 /* Returns whether the thread's request is a first or a second try, and deletes the record of the thread's retry. */
 enum attempt retry_take(struct mount *mount, pid_t tid);
 

@@ -20,6 +20,12 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 
+/* How current the path is that the kernel has resolved for a system call. */
+struct path_age {
+    bool is_synced; /* the path reflects all changes that were committed before the system call */
+    uint64_t mark;  /* otherwise it reflects the moves up to this mount->change_count */
+};
+
 /* A kernel request that waits. An operation that needs more state embeds the task as the first member of its own
  * struct. */
 struct task {
@@ -40,6 +46,7 @@ struct task {
     struct handle *handle; /* the open file of the request, or NULL */
     struct caller *caller; /* the requester, or the opener of `handle`; one reference, or NULL */
     uint64_t mark;         /* the value of mount->change_count when the answer arrived */
+    struct path_age path;  /* for OPEN */
 
     /* The things that a task can wait for, and their callbacks. */
     struct call *call;

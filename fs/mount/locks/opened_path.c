@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends the barriers that settle the paths of open files. One barrier serves all files that were opened before it.
+ */
+#include "fs/mount/locks/opened_path.h"
+
+#include "fs/mount/base/timer.h"
+#include "fs/mount/nodes/moved.h"
+
+/* A file gets a barrier once it has been open for this long. Most files are closed sooner, and cost no request. This is
+ * also the shortest time between two barriers. */
+#define OPEN_MS 100u
+
+void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age,
+                       bool is_doubtful)
+{
+    handle->opened_mark = age.mark;
+    if (is_doubtful) {
+        handle->path = PATH_DOUBTFUL;
+    } else if (!age.is_synced && !mount->options->nolock) {
+        handle->path = PATH_UNCHECKED;
+        timer_start(mount->path_timer, OPEN_MS);
+    }
+}
+
+void opened_path_settle(struct mount *mount, struct handle *handle)
+{
+    if (handle->path == PATH_UNCHECKED) {
+        bool has_moved = moved_since(mount, handle->inode, handle->opened_mark);
+        handle->path = has_moved ? PATH_DOUBTFUL : PATH_CONFIRMED;
+    }
+}
+
+static void barrier_answered(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct mount *mount = arg;
+    uint64_t sent_ms = mount->path_barrier_ms;
+    (void)answer;
+    mount->path_barrier_ms = 0;
+    if (err != ERR_OK || mount->events_missing) {
+        return; /* The timer tries again. */
+    }
+    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
+        if (handle->opened_ms < sent_ms) {
+            opened_path_settle(mount, handle);
+        }
+    }
+}
+
+static void on_timer(void *arg)
+{
+    struct mount *mount = arg;
+    const struct handle *oldest = mount->handles;
+    while (oldest != NULL && oldest->path != PATH_UNCHECKED) {
+        oldest = oldest->all_next;
+    }
+    if (oldest == NULL || mount->client == NULL) {
+        timer_stop(mount->path_timer);
+        return;
+    }
+    uint64_t now_ms = uv_now(mount->loop);
+    if (now_ms - oldest->opened_ms < OPEN_MS || mount->path_barrier_ms != 0 ||
+        mount_status(mount).leader == 0) {
+        return;
+    }
+    const struct call_options options = {.done = barrier_answered, .arg = mount, .is_upkeep = true};
+    enum err err = ERR_OK;
+    if (client_call(mount->client, REQUEST_SYNC(), &options, &err) != NULL) {
+        mount->path_barrier_ms = now_ms;
+    }
+}
+
+enum err opened_paths_new(struct mount *mount)
+{
+    return timer_new(mount->loop, on_timer, mount, &mount->path_timer);
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds out whether the path of an open(2) was still current. An open for reading does not ask the ensemble, so it can
+ * get a file that another host has already replaced or moved. A lock on that file would exclude nobody.
+ *
+ * A read barrier after the open shows every move that preceded the open. If the mount has seen no move by then, the
+ * path was current, and later moves do not matter. If it has seen one, it cannot know which came first.
+ */
+#pragma once
+
+#include "fs/mount/tasks/task.h"
+
+/* Sets handle->path for a new open file. If the file stays open, a barrier in the background soon settles the path. */
+void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age,
+                       bool is_doubtful);
+
+/* Settles a path that is PATH_UNCHECKED. Call after a barrier that began after the open, and only if the mount knows
+ * all changes that it has missed. */
+void opened_path_settle(struct mount *mount, struct handle *handle);
+
+/* Creates mount->path_timer. Fails with ERR_MEMORY. */
+enum err opened_paths_new(struct mount *mount);
