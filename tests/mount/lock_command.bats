@@ -111,7 +111,7 @@ has_locks() { "$QUORUMFS_BIN/quorumctl" locks "$A/file" | prints "$1" grep -cE '
     in_background flock "$B/file" true
     wait_for 10 has_locks 3
     [ "$(query '.locks | map("\(.state) \(.kind) \(.host) \(.program)") | join(",")')" = \
-        "holds flock $host quorumfs,waits flock $host quorumctl,waits flock $host quorumfs" ]
+        "holds flock $host flock,waits flock $host quorumctl,waits flock $host flock" ]
     [ "$(query '.locks[0].pid')" -eq "$holder" ]
     query '.locks[].since_ns' | while read -r since; do
         ((since >= begin - 1000000000 && since <= $(now)))
@@ -120,7 +120,7 @@ has_locks() { "$QUORUMFS_BIN/quorumctl" locks "$A/file" | prints "$1" grep -cE '
     start_python <<<"fcntl.lockf(os.open(f'{B}/file', O_RDWR), LOCK_EX, 10, 5); time.sleep(1000)"
     local other=$!
     wait_for 10 has_locks 4
-    "$QUORUMFS_BIN/quorumctl" locks "$A/file" | grep -E "^holds +fcntl +write +20..-.* $host $other quorumfs .bytes 5 to 14.$"
+    "$QUORUMFS_BIN/quorumctl" locks "$A/file" | grep -E "^holds +fcntl +write +20..-.* $host $other python3 .bytes 5 to 14.$"
     mkdir "$B/lock"
     "$QUORUMFS_BIN/quorumctl" locks "$B/lock" | grep -E "^made +node .* $host [0-9]+ mkdir$"
     # A client without read permission is refused.
