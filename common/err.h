@@ -93,6 +93,8 @@
     X(NO_HISTORY, 90, ENOENT, "the path has no history: start one with quorumctl history --keep")  \
     X(HISTORY_EXPIRED, 91, ENOENT, "the history does not reach back to that moment")               \
     X(HISTORY_FUTURE, 92, ENOENT, "that moment is in the future")                                  \
+    X(ACCESS_NOW, 96, EACCES, "permission denied: a file that is now private still has this data") \
+    X(PINNED, 97, EBUSY, "hosts are pinned here: end the pin first with quorumctl rollout all")    \
     X(ACL_INVALID, 100, EINVAL, "not a valid ACL")                                                 \
     X(OUT_OF_ORDER, 101, EAGAIN, "an earlier command of the session is missing")                   \
     X(NO_WATCHER, 102, ENOENT, "no such watch")                                                    \

@@ -52,6 +52,7 @@ static const struct row rows[] = {
     {&wire__history_read__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
     {&wire__log_read__descriptor, 1, 4, FEATURE_HISTORY, NEEDED},
     {&wire__rollout_read__descriptor, 1, 6, FEATURE_HISTORY, NEEDED},
+    {&wire__rollout_read__descriptor, 7, 7, FEATURE_ROLLOUTS, HINT},
 
     /* log entries, and the operations in them */
     {&wire__command__descriptor, 1, 6, FEATURE_BASE, NEEDED},
@@ -139,6 +140,7 @@ static const struct row rows[] = {
     {&wire__history_action__descriptor, 0, 3, FEATURE_HISTORY, NEEDED},
     {&wire__expire_op__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
     {&wire__report_op__descriptor, 1, 7, FEATURE_HISTORY, NEEDED},
+    {&wire__report_op__descriptor, 8, 10, FEATURE_ROLLOUTS, HINT},
     {&wire__rollout_op__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
 
     /* sessions and the ensemble */

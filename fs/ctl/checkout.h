@@ -6,6 +6,9 @@
  * root. Set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs and sockets are not copied. In the copy,
  * the owner is always allowed to read each file and change each directory. Symbolic links are copied and never
  * followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
+ *
+ * A copy of the past has the same kinds of nodes as a copy of the present. A subdirectory with a history of its own comes
+ * from that history. Ephemeral nodes and subdirectories without a history are copied as they are now.
  */
 #pragma once
 
@@ -13,17 +16,20 @@
 
 /* The caller can set the first three fields, and must zero the rest. */
 struct checkout {
-    size_t nodes_max;     /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
-    uint64_t bytes_max;   /* limit on the total data size; 0 means no limit */
-    bool is_strict;       /* a copy of the current state fails if any node changes meanwhile */
+    size_t nodes_max;   /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
+    uint64_t bytes_max; /* limit on the total data size; 0 means no limit */
+    /* The copy must not be newer than the given zxid, even if a subdirectory's own history has dropped that state. */
+    bool is_pinned;
     struct buffer folder; /* private folder (mode 0700) in $TMPDIR or /tmp; empty if none exists */
     struct buffer path;   /* path of the copy, inside `folder`; a C string */
     Wire__Attr attr;      /* attributes of the node that was copied */
     uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
+    size_t nodes;         /* number of nodes so far */
+    uint64_t bytes;       /* their data */
 };
 
-/* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state,
- * which may change during the copy. The caller must call checkout_done on *out, even after an error.
+/* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state.
+ * The caller must call checkout_done on *out, even after an error.
  *
  * Fails with:
  *   ERR_NO_NODE      if there is no such node;

@@ -8,6 +8,7 @@
 #include "common/text.h"
 #include "fs/ctl/journal.h"
 #include "fs/ctl/moment.h"
+#include "fs/ctl/rollout_table.h"
 
 #define SAMPLE_MAX 1000u /* number of recent changes that are searched for the busiest path */
 #define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
@@ -192,7 +193,14 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_end(ctl, ctl->argv[0], show(ctl));
     }
     request->op->history->at = AT_TARGET(ctl);
+    size_t pinned = ctl->given[NONE] || ctl->given[INHERIT] ? rollout_count_pinned(ctl) : 0;
     enum err err = ctl_ask(ctl, request, NULL);
+    if (err == ERR_OK && pinned != 0 && rollout_count_pinned(ctl) < pinned) {
+        (void)fprintf(stderr,
+                      "quorumctl: history %s: warning: its pins have ended, so all hosts take the "
+                      "next change\n",
+                      (const char *)ctl->path.data);
+    }
     return err == ERR_OK ? CTL_OK : refused(ctl, ctl->argv[0], err);
 }
 

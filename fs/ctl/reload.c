@@ -20,6 +20,7 @@
  *      that report.
  *   6. `running_content` is cleared when the --exec command fails, because the command might have installed half of the
  *      new state. The command therefore runs for the next state, even if that state equals the last one that worked.
+ *   7. A report never names a state with a change that this watch would not have got.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -30,6 +31,7 @@
 #include "fs/ctl/reload_report.h"
 #include "fs/ctl/reload_shell.h"
 #include "fs/ctl/reload_state.h"
+#include "fs/ctl/reload_undoer.h"
 #include "fs/ctl/watch.h"
 
 #define WAIT_FACTOR   10u   /* a round is delayed by at most this many debounce intervals */
@@ -50,12 +52,15 @@ struct rounds {
     const struct reload_options *options;
     struct shell shell;
     struct reporter reporter;
-    bool has_level;       /* all replicas support histories */
-    bool has_history;     /* the path had a history at the last query */
+    bool has_level;   /* all replicas support histories */
+    bool has_details; /* they also know the fields `pinned`, `shallow` and `undoes` of a report */
+    bool has_history; /* the path had a history at the last query */
     uint64_t asked_zxid;  /* the ensemble's zxid at the last query */
     uint64_t pinned_zxid; /* zxid of the state to which this host is pinned, or 0 */
-    /* According to the ensemble, this host has not yet sent a report for the newest change. */
-    bool is_waiting;
+    bool has_reported;    /* this process has reported since the path got its history */
+    size_t
+        name_reports; /* reports under this host's name at the last query; 2 stands for more too */
+    bool undoes;      /* the command has run `rollout wait --undo` (reload_undoer.h) */
 
     struct report report; /* result of the last round */
     int status;           /* exit status of the last --exec command */
@@ -64,7 +69,7 @@ struct rounds {
     /* hash of the content (state.content) that the host runs; 0 if unknown */
     uint64_t running_content;
     struct state running;      /* with --back: the last state that worked */
-    bool is_directory;         /* in the last state, the node was a directory or had children */
+    uint64_t last_version;     /* state.version of the last round that had a state */
     enum err no_state_printed; /* the last printed reason why there was no state to apply */
     enum err no_copy_printed;  /* the last printed reason why the directory was not copied */
 };
@@ -81,6 +86,10 @@ static void report_send(struct rounds *rounds, uint64_t zxid)
     struct report *report = &rounds->report;
 
     report->zxid = zxid;
+    report->pinned = rounds->has_details && rounds->pinned_zxid != 0;
+    report->shallow = rounds->has_details && !rounds->ctl->given['r'];
+    report->undoes = rounds->has_details && rounds->undoes;
+    rounds->has_reported = rounds->has_history;
     if (rounds->has_history) {
         reporter_send(&rounds->reporter, report);
     }
@@ -112,12 +121,13 @@ static void report_refusal(struct rounds *rounds, int status, const uint8_t *tex
 
 static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
 {
-    const Wire__HostReport *own = answer->n_reports != 0 ? answer->reports[0] : NULL;
+    const Wire__HostReport *own =
+        answer->n_reports != 0 ? answer->reports[answer->n_reports - 1] : NULL;
     struct report *report = &rounds->report;
 
     rounds->asked_zxid = answer->zxid;
-    rounds->pinned_zxid = answer->allowed_zxid;
-    rounds->is_waiting = own == NULL || own->state == WIRE__HOST_STATE__HOST_WAITING;
+    rounds->pinned_zxid = rounds->undoes ? 0 : answer->allowed_zxid;
+    rounds->name_reports = answer->n_reports;
     if (report->running_zxid > answer->zxid) {
         /* This host runs a state that is newer than the ensemble's newest state. So the ensemble must have been
          * restored from an older copy, and running_zxid is meaningless. */
@@ -143,6 +153,8 @@ static enum err ask_rollout(struct rounds *rounds)
 
     if (err == ERR_OK) {
         rounds->has_level = true;
+        rounds->has_details =
+            rounds->has_details || ctl_require_level(ctl, FEATURE_ROLLOUTS) == ERR_OK;
         err = ctl_ask(ctl, REQUEST(ROLLOUT, rollout, read), &answer);
     }
     if (err == ERR_OK) {
@@ -157,11 +169,12 @@ static enum err ask_rollout(struct rounds *rounds)
     return err;
 }
 
-/* True if retrying the copy is pointless: the error is permanent, or the directory changes too often. */
-static bool prevents_copy(enum err err)
+/* True if retrying the copy is pointless: the error is permanent, or the whole directory changes too often. With a
+ * history, only the parts outside it can change during a copy. */
+static bool prevents_copy(const struct rounds *rounds, enum err err)
 {
-    return err == ERR_ACCESS || err == ERR_TOO_BIG || err == ERR_IO || err == ERR_NAME_TOO_LONG ||
-           err == ERR_BAD_VERSION;
+    return err == ERR_ACCESS || err == ERR_ACCESS_NOW || err == ERR_TOO_BIG || err == ERR_IO ||
+           err == ERR_NAME_TOO_LONG || (err == ERR_BAD_VERSION && !rounds->has_history);
 }
 
 static void print_no_copy(const struct rounds *rounds, enum err err)
@@ -186,7 +199,7 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
     enum err err =
         rounds->options->copies ? state_copy(rounds->ctl, state, rounds->has_history) : ERR_OK;
 
-    if (err != ERR_OK && !prevents_copy(err)) {
+    if (err != ERR_OK && !prevents_copy(rounds, err)) {
         return err;
     }
     if (err != ERR_OK && err != rounds->no_copy_printed) {
@@ -209,12 +222,33 @@ static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t 
     if (asked != ERR_OK) {
         return asked;
     }
+    if (err == ERR_OK && out->attr.owner != 0) {
+        rounds->pinned_zxid = 0; /* An ephemeral node has no past to be pinned to. */
+    }
     if (rounds->pinned_zxid != 0 || (rounds->has_history && is_missing(err))) {
         *out_zxid = rounds->pinned_zxid != 0 ? rounds->pinned_zxid : rounds->asked_zxid;
         state_done(out);
         err = state_read(ctl, *out_zxid, out);
     }
     return err;
+}
+
+/* Like read_allowed, but first makes sure that the ensemble knows this watch. A rollout then waits for its first
+ * attempt, and notices if the attempt kills it. If others share its name, the ensemble must also learn that this watch
+ * is not one that they have succeeded. */
+static enum err announce_and_read(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
+{
+    enum err err = read_allowed(rounds, out, out_zxid);
+
+    if (!rounds->has_history || (err != ERR_OK && !is_missing(err)) ||
+        (rounds->has_reported && rounds->name_reports == 1)) {
+        return err;
+    }
+    report_send(rounds, rounds->report.zxid);
+    reporter_flush(&rounds->reporter);
+    /* Read again, because the ensemble might have noted the path's changes only from that report on. */
+    state_done(out);
+    return read_allowed(rounds, out, out_zxid);
 }
 
 /* ---- commands ---- */
@@ -232,10 +266,13 @@ static void print_status(const struct rounds *rounds, const struct state *state,
 /* Runs a command and returns its exit status. If the status is not 0, records a refusal in the report. */
 static int try_command(struct rounds *rounds, const struct state *state, const char *command)
 {
-    int status = shell_run(&rounds->shell, command, /* captures */ rounds->has_history);
+    struct buffer note = {0};
     struct buffer output = {0};
     struct buffer text = {0};
 
+    undoer_offer(rounds->options->may_undo && !rounds->undoes, &note);
+    int status = shell_run(&rounds->shell, command, /* captures */ rounds->has_history);
+    rounds->undoes = undoer_has_accepted(&note) || rounds->undoes;
     if (status != 0) {
         shell_tail(&rounds->shell, &output);
         state_rewrite_paths(rounds->ctl, state, output.data, output.len, &text);
@@ -333,7 +370,7 @@ static enum round run_commands(struct rounds *rounds, struct state *state)
 static enum round take_state(struct rounds *rounds, struct state *state)
 {
     rounds->no_state_printed = ERR_OK;
-    rounds->is_directory = state->attr.kind == WIRE__KIND__KIND_DIR || state->attr.children != 0;
+    rounds->last_version = state->version;
     if (state->version != 0 && state->version == rounds->refused_version) {
         return ROUND_SKIPPED;
     }
@@ -366,16 +403,24 @@ static void keep_current_state(struct rounds *rounds, enum err err, uint64_t zxi
     report_send(rounds, is_missing(err) ? zxid : running_zxid);
 }
 
-/* True if the host is pinned and the last round has already handled the pinned state. */
-static bool has_handled_pin(const struct rounds *rounds)
+/* True if the host is pinned and the last round has already handled this state. A pinned state can still change,
+ * because its copy includes the nodes that have no history. */
+static bool has_handled_pin(const struct rounds *rounds, const struct state *state)
 {
     return rounds->pinned_zxid != 0 && rounds->pinned_zxid == rounds->report.zxid &&
-           rounds->no_state_printed == ERR_OK;
+           rounds->no_state_printed == ERR_OK &&
+           (state->version == 0 || state->version == rounds->last_version);
 }
 
-static enum round fail(const struct rounds *rounds, enum err err)
+static enum round fail(struct rounds *rounds, enum err err)
 {
-    if (!rounds->ctl->interrupted) {
+    if (err == ERR_BAD_VERSION && rounds->no_copy_printed != err) {
+        (void)fprintf(stderr,
+                      "quorumctl: watch %s: nodes without a history keep changing while they are "
+                      "read; trying again\n",
+                      rounds->path);
+        rounds->no_copy_printed = err;
+    } else if (err != ERR_BAD_VERSION && !rounds->ctl->interrupted) {
         (void)ctl_fail(rounds->ctl, rounds->path, err);
     }
     return ROUND_FAILED;
@@ -385,56 +430,62 @@ static enum round run_round(struct rounds *rounds, struct state *state)
 {
     struct watching *watching = rounds->watching;
     uint64_t zxid = 0;
-    enum err err = read_allowed(rounds, state, &zxid);
-    bool is_pin_lost =
-        rounds->pinned_zxid != 0 && (err == ERR_HISTORY_EXPIRED || err == ERR_NO_HISTORY);
+    enum err err = announce_and_read(rounds, state, &zxid);
+    bool is_gone = is_missing(err);
 
-    if (is_missing(err) || is_pin_lost) {
-        keep_current_state(rounds, is_missing(err) ? ERR_NO_NODE : err, zxid);
+    if (err == ERR_OK) {
+        /* The state includes all changes up to its zxid, so only a newer change needs another round. */
+        watching->pending = watching->pending && watching->changed_zxid > zxid;
+        err = add_copy(rounds, state);
+    }
+    if (is_gone ||
+        (rounds->pinned_zxid != 0 && (err == ERR_HISTORY_EXPIRED || err == ERR_NO_HISTORY))) {
+        keep_current_state(rounds, is_gone ? ERR_NO_NODE : err, zxid);
         return ROUND_SKIPPED;
     }
     if (err != ERR_OK) {
         return fail(rounds, err);
     }
-    if (has_handled_pin(rounds)) {
+    if (has_handled_pin(rounds, state)) {
         return ROUND_SKIPPED;
     }
-    /* The state includes all changes up to its zxid, so only a newer change needs another round. */
-    watching->pending = watching->pending && watching->changed_zxid > zxid;
-    err = add_copy(rounds, state);
-    enum round round = err == ERR_OK ? take_state(rounds, state) : fail(rounds, err);
+    enum round round = take_state(rounds, state);
     /* Do not report a refusal after a signal, because the signal might have caused the command to fail. Such a report
      * would make `rollout wait --undo` revert a good change. */
     if (round != ROUND_FAILED && !(watching->ctl->interrupted && rounds->report.refused)) {
         report_send(rounds, zxid);
     }
+    /* A watch that has just turned out to be exempt from its pin needs a round for the newest state. */
+    watching->pending = watching->pending || (rounds->undoes && rounds->pinned_zxid != 0);
     return round;
 }
 
 /* ---- between rounds ---- */
 
-/* True if we must poll to learn whether the ensemble expects a report. Normally the watch tells us, but it misses two
- * events: somebody enables a history on the path, or a node changes deeper in the directory than a watch without -r can
- * see. */
+/* True if we must poll to learn whether the path has got a history. The watch does not tell us. */
 static bool needs_polls(const struct rounds *rounds)
 {
-    return rounds->report.zxid != 0 &&
-           (!rounds->has_history || (rounds->is_directory && !rounds->ctl->given['r']));
+    return rounds->report.zxid != 0 && !rounds->has_reported;
 }
 
-/* Sends a report if the ensemble expects one although no round was triggered (see needs_polls). Call this only while no
- * change is pending. */
+/* Reports the last result for the first state of a new history. Call this only while no change is pending. */
 static void poll_rollout(struct rounds *rounds)
 {
     struct report *report = &rounds->report;
     /* No change is pending. So the result of the last round is still valid at the watch's current zxid. */
-    uint64_t zxid = client_watch_zxid(rounds->watching->watch);
+    uint64_t valid_zxid = client_watch_zxid(rounds->watching->watch);
+    Wire__Answer *answer = NULL;
 
-    if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || !rounds->is_waiting ||
-        rounds->pinned_zxid != 0) {
+    if (ask_rollout(rounds) != ERR_OK || !rounds->has_history || rounds->pinned_zxid != 0 ||
+        ctl_ask(rounds->ctl, REQUEST_HISTORY_READ(AT_TARGET(rounds->ctl)), &answer) != ERR_OK) {
         return;
     }
-    zxid = zxid > report->zxid && zxid <= rounds->asked_zxid ? zxid : report->zxid;
+    uint64_t zxid = answer->history != NULL ? answer->history->since_zxid : UINT64_MAX;
+    ctl_free(answer);
+    if (zxid > valid_zxid) {
+        return;
+    }
+    zxid = zxid > report->zxid ? zxid : report->zxid;
     if (report->running_zxid == report->zxid) {
         report->running_zxid = zxid;
     }

@@ -15,7 +15,7 @@
 
 #define REFRESH_MS     (24u * 3600u * 1000u)
 #define RETRY_FIRST_MS 1000u /* doubles with each failure */
-#define LAST_WAIT_MS   2000u
+#define FLUSH_MS       2000u
 
 static void send_if_due(struct reporter *reporter);
 
@@ -78,12 +78,12 @@ static void send_if_due(struct reporter *reporter)
         status.state == CLIENT_LOST) {
         return;
     }
-    Wire__ReportOp *op =
-        WIRE(ReportOp, report_op, .at = AT_TARGET(reporter->ctl),
-             .host = wire_bytes(reporter->host, strlen(reporter->host)), .zxid = report->zxid,
-             .refused = report->refused, .running_zxid = report->running_zxid,
-             .exit_status = report->exit_status,
-             .output = wire_bytes(report->output, report->output_len));
+    Wire__ReportOp *op = WIRE(
+        ReportOp, report_op, .at = AT_TARGET(reporter->ctl),
+        .host = wire_bytes(reporter->host, strlen(reporter->host)), .zxid = report->zxid,
+        .refused = report->refused, .running_zxid = report->running_zxid,
+        .exit_status = report->exit_status, .pinned = report->pinned, .shallow = report->shallow,
+        .undoes = report->undoes, .output = wire_bytes(report->output, report->output_len));
     reporter->is_due = false;
     reporter->is_sending =
         client_call(reporter->client, REQUEST_OP(REPORT, report, op), &options, &err) != NULL;
@@ -129,17 +129,25 @@ static void on_closed(void *arg)
     reporter->client = NULL;
 }
 
+void reporter_flush(struct reporter *reporter)
+{
+    uv_loop_t *loop = &reporter->ctl->loop;
+
+    uv_update_time(loop);
+    uint64_t until_ms = uv_now(loop) + FLUSH_MS;
+    while (reporter->is_sending && uv_now(loop) < until_ms) {
+        ctl_wait(reporter->ctl, until_ms);
+    }
+}
+
 void reporter_done(struct reporter *reporter)
 {
     uv_loop_t *loop = &reporter->ctl->loop;
-    uint64_t until_ms = uv_now(loop) + LAST_WAIT_MS;
 
     if (reporter->client == NULL) {
         return;
     }
-    while (reporter->is_sending && uv_now(loop) < until_ms) {
-        ctl_wait(reporter->ctl, until_ms);
-    }
+    reporter_flush(reporter);
     reporter->is_closing = true;
     uv_close((uv_handle_t *)&reporter->timer, NULL);
     client_close(reporter->client, on_closed, reporter);

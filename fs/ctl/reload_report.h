@@ -12,6 +12,9 @@ struct report {
     uint64_t zxid;
     uint64_t running_zxid;
     bool refused;
+    bool pinned;
+    bool shallow;
+    bool undoes;
     int exit_status;
     size_t output_len;
     uint8_t output[REPORT_OUTPUT_BYTES_MAX];
@@ -34,5 +37,8 @@ struct reporter {
  * each new session and once a day. At the first of a series of failures, the reporter writes one line to stderr. */
 void reporter_send(struct reporter *reporter, const struct report *report);
 
-/* Waits a moment for a report that is in flight, then ends the session. */
+/* Waits a moment for a report that is in flight. */
+void reporter_flush(struct reporter *reporter);
+
+/* Calls reporter_flush, then ends the session. */
 void reporter_done(struct reporter *reporter);

@@ -21,7 +21,7 @@
 #include "fs/ctl/subtree.h"
 
 #define COPY_TRIES 3u
-/* The value of QUORUMFS_DIR if the directory could not be copied. An empty value would be dangerous, because
+/* The value of QUORUMFS_DIR if there is no copy. An empty value would be dangerous, because
  * "$QUORUMFS_DIR/" would expand to the host's root directory. */
 #define NO_COPY "/dev/null/no-copy"
 
@@ -120,6 +120,7 @@ enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out)
 
     if (err == ERR_OK) {
         out->zxid = zxid != 0 ? zxid : version.zxid;
+        out->is_earlier = zxid != 0;
         out->attr = version.attr;
         set_content(out, has_data(out) && out->attr.children == 0
                              ? hash_with(0, out->data.data, out->data.len)
@@ -130,8 +131,9 @@ enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out)
 
 static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid)
 {
-    state->copy = (struct checkout){
-        .nodes_max = RELOAD_NODES_MAX, .bytes_max = RELOAD_BYTES_MAX, .is_strict = true};
+    state->copy = (struct checkout){.nodes_max = RELOAD_NODES_MAX,
+                                    .bytes_max = RELOAD_BYTES_MAX,
+                                    .is_pinned = state->is_earlier};
     enum err err = checkout_make(ctl, &ctl->path, zxid, &state->copy);
 
     if (err == ERR_OK &&
@@ -151,16 +153,15 @@ enum err state_copy(struct ctl *ctl, struct state *state, bool is_past)
     if (!subtree_is_dir(&top)) {
         return ERR_OK;
     }
-    enum err err = is_past ? copy_once(ctl, state, state->zxid) : ERR_BAD_VERSION;
-    if (err == ERR_NO_NODE) {
-        /* The history lacks the directory, because ephemeral directories are not recorded. Copy the current state
-         * instead. */
-        err = copy_once(ctl, state, 0);
+    uint64_t zxid = is_past ? state->zxid : 0;
+    enum err err = ERR_BAD_VERSION;
+    for (unsigned i = 0; err == ERR_BAD_VERSION && i < COPY_TRIES; i++) {
+        err = copy_once(ctl, state, zxid);
+        if (err == ERR_NO_NODE && zxid != 0 && !state->is_earlier) {
+            /* The history does not record ephemeral directories. */
+            err = copy_once(ctl, state, 0);
+        }
     }
-    for (unsigned i = 0; err == ERR_BAD_VERSION && !is_past && i < COPY_TRIES; i++) {
-        err = copy_once(ctl, state, 0);
-    }
-    state->copy_failed = err != ERR_OK;
     set_content(state, err == ERR_OK ? hash_of_copy(state) : 0);
     return err;
 }
@@ -214,8 +215,6 @@ static void set_number(const char *name, uint64_t value)
 
 bool state_export(const struct ctl *ctl, struct state *state)
 {
-    const char *no_copy = state->copy_failed ? NO_COPY : NULL;
-
     if (has_data(state) && !make_file(&state->data, &state->file)) {
         return false;
     }
@@ -223,7 +222,7 @@ bool state_export(const struct ctl *ctl, struct state *state)
     set_number("QUORUMFS_ZXID", state->zxid);
     set_number("QUORUMFS_VERSION", state->attr.version);
     set_text("QUORUMFS_FILE", has_data(state) ? state->file.data : NULL);
-    set_text("QUORUMFS_DIR", has_copy(state) ? (const char *)state->copy.path.data : no_copy);
+    set_text("QUORUMFS_DIR", has_copy(state) ? (const char *)state->copy.path.data : NO_COPY);
     return true;
 }
 

@@ -8,12 +8,12 @@
 #include "fs/ctl/checkout.h"
 
 struct state {
-    uint64_t zxid; /* the state includes all log entries up to this zxid; 0 until it is read */
+    uint64_t zxid;   /* the state includes all log entries up to this zxid; 0 until it is read */
+    bool is_earlier; /* state_read was asked for this zxid */
     Wire__Attr attr;
     struct buffer data;
     struct buffer file;   /* name of the private file with the data; empty if there is none */
     struct checkout copy; /* private copy of the directory; copy.path is empty if there is none */
-    bool copy_failed;
     /* A hash of everything that the commands receive. The value is 0 (unknown) if the node's children were not
      * copied. */
     uint64_t content;
@@ -25,9 +25,9 @@ struct state {
  * *out first, and must call state_done on it even after an error. Fails with the errors of node_read. */
 enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out);
 
-/* Adds a copy of the subtree to the state, if the node is a directory. If `is_past` is set, the copy is read from the
- * history at state->zxid. Otherwise the current subtree is copied, which succeeds only if nothing changes during the
- * copy. On failure, sets copy_failed and returns the error of checkout_make. */
+/* Adds a copy of the subtree to the state, if the node is a directory. If `is_past` is set, all that the history records
+ * is read from it at state->zxid. Anything else is copied as it is now, which succeeds only if it does not change during
+ * the copy. Fails with the errors of checkout_make. */
 enum err state_copy(struct ctl *ctl, struct state *state, bool is_past);
 
 /* True if the state is complete enough for the commands, and its private copy is unchanged. */

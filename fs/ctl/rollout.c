@@ -10,60 +10,21 @@
 #include "common/clock.h"
 #include "common/parse.h"
 #include "common/version.h"
+#include "fs/ctl/reload_undoer.h"
 #include "fs/ctl/rollout_table.h"
 
 #define WAIT_S_MAX      (366u * 86400u)
 #define PAGES_PER_PAUSE 4u /* the pause between polls grows with the number of pages in the table */
 #define UNDO            1  /* id of --undo, which has no short option */
 
-/* The number of hosts that must have a change. */
-struct goal {
-    uint64_t hosts;   /* required number of hosts, or 0 if `percent` applies */
-    uint64_t percent; /* required percentage of hosts; hosts that are away or pinned do not count */
+/* One run of `status` or `wait`. */
+struct wait {
+    struct rollout_goal goal;
+    uint64_t begin_zxid; /* the ensemble's zxid when the wait began */
+    uint64_t until_ms;
 };
 
-/* ---- the verdict ---- */
-
-static bool is_enough(const Wire__Rollout *row, const struct goal *goal)
-{
-    if (goal->hosts != 0) {
-        return row->waiting == 0 || row->applied >= goal->hosts;
-    }
-    return row->applied * 100 >= goal->percent * (row->applied + row->waiting);
-}
-
-/* Finds the newest change among all paths, and returns the number of hosts that have applied it. A path is ignored if
- * all its hosts have the state "away". */
-static uint64_t hosts_with_newest(const struct rollout_table *table)
-{
-    uint64_t zxid = 0;
-    uint64_t count = 0;
-
-    for (size_t i = 0; i < table->row_count; i++) {
-        const Wire__Rollout *row = table->rows[i];
-        bool has_hosts = row->applied + row->refused + row->waiting + row->pinned != 0;
-        if (has_hosts && row->zxid >= zxid) {
-            count = row->applied + (row->zxid == zxid ? count : 0);
-            zxid = row->zxid;
-        }
-    }
-    return count;
-}
-
-/* Returns the exit status for the current table. Success requires that at least one host has applied the newest change,
- * even if no host is waiting. */
-static enum ctl_exit verdict(const struct rollout_table *table, const struct goal *goal)
-{
-    bool is_done = hosts_with_newest(table) >= (goal->hosts != 0 ? goal->hosts : 1);
-
-    for (size_t i = 0; i < table->row_count; i++) {
-        if (table->rows[i]->refused != 0) {
-            return CTL_REFUSED;
-        }
-        is_done = is_done && is_enough(table->rows[i], goal);
-    }
-    return is_done ? CTL_OK : CTL_INCOMPLETE;
-}
+/* ---- explanations ---- */
 
 /* If no host is able to apply the change, prints the reason with a hint and returns true. The table alone would not
  * show why the rollout makes no progress. */
@@ -71,37 +32,35 @@ static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *
 {
     const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
                       "if the hosts watch an ancestor directory, give that path instead";
-    uint64_t pinned = 0;
-    uint64_t away = 0;
+    const Wire__Rollout *row = rollout_unserved(table);
 
     for (size_t i = 0; i < table->row_count; i++) {
         if (table->rows[i]->waiting + table->rows[i]->refused != 0) {
             return false;
         }
-        pinned += table->rows[i]->pinned;
-        away += table->rows[i]->away;
     }
-    if (hosts_with_newest(table) != 0) {
+    if (rollout_verdict(table, &(struct rollout_goal){.percent = 100}) == CTL_OK) {
         return false;
     }
-    if (pinned != 0) {
+    if (row != NULL && row->pinned != 0) {
         why = "all hosts are pinned; let some take the change with 'quorumctl rollout only'";
-    } else if (away != 0) {
+    } else if (row != NULL) {
         why = "all hosts are away; 'quorumctl rollout status --long' names them";
     }
-    (void)fprintf(stderr, "quorumctl: rollout %s: %s\n", (const char *)ctl->path.data, why);
+    (void)fprintf(stderr, "quorumctl: rollout %s: %s\n",
+                  row != NULL ? ESCAPED(row->path) : (const char *)ctl->path.data, why);
     return true;
 }
 
 /* ---- status and wait ---- */
 
-static bool parse_goal(const struct ctl *ctl, struct goal *out)
+static bool parse_goal(const struct ctl *ctl, struct rollout_goal *out)
 {
     const char *text = ctl->given['n'] ? ctl->value['n'] : "100%";
     size_t len = strlen(text);
     char digits[8] = "";
 
-    *out = (struct goal){.hosts = 0};
+    *out = (struct rollout_goal){.hosts = 0};
     if (len != 0 && len <= sizeof digits && text[len - 1] == '%') {
         memcpy(digits, text, len - 1);
     }
@@ -136,28 +95,50 @@ static ProtobufCBinaryData variable(const char *name)
 
 /* Reads the table. If a `watch --exec` has started this command, that watch is left out of the table. The watch can
  * report only after this command has ended, so waiting for its report would be futile. */
-static enum err read_table(struct ctl *ctl, struct rollout_table *table)
+static enum err read_table(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
+                           struct rollout_table *table)
 {
-    return rollout_table_read(
-        ctl,
-        WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl), .all_reports = ctl->given['l'],
-             .except_path = variable("QUORUMFS_PATH"), .except_host = variable("QUORUMFS_HOST")),
-        table);
+    return rollout_table_read(ctl,
+                              WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
+                                   .all_reports = all_reports, .begin_zxid = begin_zxid,
+                                   .except_path = variable("QUORUMFS_PATH"),
+                                   .except_host = variable("QUORUMFS_HOST")),
+                              table);
+}
+
+/* True if more time would not change the outcome. A stuck host might return, but only a wait with a limit can hope for
+ * that. An undo needs to hear the other hosts, as long as only hosts refuse that were sick before. */
+static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
+                     const struct rollout_goal *goal)
+{
+    enum ctl_exit verdict = rollout_verdict(table, goal);
+    uint64_t waiting = 0;
+    uint64_t stuck = 0;
+    bool has_witness = false;
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        waiting += table->rows[i]->waiting;
+        stuck += table->rows[i]->stuck;
+        has_witness = has_witness || rollout_has_witness(table, table->rows[i]);
+    }
+    if (verdict == CTL_REFUSED) {
+        return !ctl->given[UNDO] || has_witness || waiting == stuck;
+    }
+    return verdict == CTL_OK || (!ctl->given['w'] && stuck != 0 && waiting == stuck);
 }
 
 /* Polls until the verdict is final or the time is up. */
-static enum err poll_table(struct ctl *ctl, const struct goal *goal, uint64_t until_ms,
-                           struct rollout_table *table)
+static enum err poll_table(struct ctl *ctl, const struct wait *wait, struct rollout_table *table)
 {
     bool has_explained = false;
 
     for (;;) {
-        enum err err = read_table(ctl, table);
-        if (err != ERR_OK || verdict(table, goal) != CTL_INCOMPLETE) {
+        enum err err = read_table(ctl, wait->begin_zxid, ctl->given['l'], table);
+        if (err != ERR_OK || is_final(ctl, table, &wait->goal)) {
             return err;
         }
         has_explained = has_explained || explain_no_hosts(ctl, table);
-        if (clock_monotonic_ms() >= until_ms) {
+        if (clock_monotonic_ms() >= wait->until_ms) {
             return ERR_OK;
         }
         for (size_t i = 0; i <= table->pages.count / PAGES_PER_PAUSE; i++) {
@@ -166,19 +147,32 @@ static enum err poll_table(struct ctl *ctl, const struct goal *goal, uint64_t un
     }
 }
 
-/* Prints the table, and undoes the refused changes if --undo was given. `begin_zxid` is the ensemble's zxid when the
- * wait began. */
-static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
-                            const struct goal *goal, uint64_t begin_zxid)
+/* The undo needs the reports of all hosts, which the polls leave out. */
+static void undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
+                 json_t *json)
 {
-    enum ctl_exit code = verdict(table, goal);
+    struct rollout_table all = {.row_count = 0};
+    enum err err = read_table(ctl, begin_zxid, /* all_reports */ true, &all);
+
+    if (err != ERR_OK) {
+        (void)fprintf(stderr, "quorumctl: rollout: cannot read the reports: %s\n", err_text(err));
+    }
+    rollout_undo(ctl, table, err == ERR_OK ? &all : NULL, begin_zxid, json);
+    rollout_table_done(&all);
+}
+
+/* Prints the table, and undoes the refused changes if --undo was given. */
+static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
+                            const struct wait *wait)
+{
+    enum ctl_exit code = rollout_verdict(table, &wait->goal);
     json_t *object = ctl->json ? rollout_json(table) : NULL;
 
     if (!ctl->json) {
         rollout_print(table, ctl->given['l']);
     }
     if (code == CTL_REFUSED && ctl->given[UNDO]) {
-        rollout_undo(ctl, table, begin_zxid, object);
+        undo(ctl, table, wait->begin_zxid, object);
     }
     if (ctl->json) {
         const char *result = code == CTL_REFUSED ? "refused" : "incomplete";
@@ -192,18 +186,21 @@ static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t u
 {
     struct rollout_table table = {.row_count = 0};
     struct client_status status;
-    struct goal goal;
+    struct wait wait = {.until_ms = until_ms};
 
-    if (!parse_goal(ctl, &goal)) {
+    if (!parse_goal(ctl, &wait.goal)) {
         return CTL_USAGE;
+    }
+    if (ctl->given[UNDO]) {
+        undoer_accept();
     }
     if (!open_synced(ctl, argument, /* session */ ctl->given[UNDO])) {
         return CTL_FAILED;
     }
     client_status(ctl->client, &status);
-    enum err err = poll_table(ctl, &goal, until_ms, &table);
-    enum ctl_exit code =
-        err == ERR_OK ? finish(ctl, &table, &goal, status.zxid_seen) : ctl_fail(ctl, argument, err);
+    wait.begin_zxid = status.zxid_seen;
+    enum err err = poll_table(ctl, &wait, &table);
+    enum ctl_exit code = err == ERR_OK ? finish(ctl, &table, &wait) : ctl_fail(ctl, argument, err);
     rollout_table_done(&table);
     return code;
 }
@@ -257,7 +254,7 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
         warn_if_missing(ctl);
     }
     /* Ignore a failure to read the table. The change was made, even if the user is not allowed to read the result. */
-    bool is_read = err == ERR_OK && read_table(ctl, &table) == ERR_OK;
+    bool is_read = err == ERR_OK && read_table(ctl, 0, /* all_reports */ false, &table) == ERR_OK;
     if (is_read && ctl->json) {
         ctl_json_print(rollout_json(&table));
     } else if (is_read) {
@@ -355,7 +352,8 @@ const struct command command_rollout = {
             "                         refused it, are still waiting for it, are pinned or\n"
             "                         away; show the reasons of refusals\n"
             "  wait                   wait until all hosts have applied it, or one refuses\n"
-            "                         it; hosts that are pinned or away do not count\n"
+            "                         it; hosts that are pinned, or were away before the\n"
+            "                         change, do not count\n"
             "  only HOSTS             let only these hosts take new changes, and pin all\n"
             "                         others to the present state; HOSTS are names or\n"
             "                         patterns, such as 'web1?,db3'\n"
@@ -366,8 +364,8 @@ const struct command command_rollout = {
             "                         change; N may be a percentage, such as 95%\n"
             "  -w, --wait S           wait: give up after S seconds (default: never)\n"
             "      --undo             wait: restore a refused path to the state that the\n"
-            "                         refusing hosts still run, unless it has changed since\n"
-            "                         the wait began\n"
+            "                         refusing hosts still run, but never behind a state\n"
+            "                         that most hosts have accepted\n"
             "\n"
             "Exit status of status and wait: 0 enough hosts have applied the change, 3 a host\n"
             "refused it, 4 too few hosts have it.\n",

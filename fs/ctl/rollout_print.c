@@ -7,8 +7,8 @@
 #include "common/text.h"
 #include "fs/ctl/rollout_table.h"
 
-#define REFUSALS_SHOWN 10u /* without --long */
-#define COLUMN_MAX     48  /* maximum column width; a longer name shifts the rest of its line */
+#define HOSTS_SHOWN 10u /* without --long */
+#define COLUMN_MAX  48  /* maximum column width; a longer name shifts the rest of its line */
 
 static const char *state_name(Wire__HostState state)
 {
@@ -141,13 +141,39 @@ static void print_refusals(const struct rollout_table *table, bool is_long)
         const Wire__HostReport *report = table->reports[i];
         bool is_refusal =
             is_long ? report->refused : report->state == WIRE__HOST_STATE__HOST_REFUSED;
-        if (is_refusal && (++count <= REFUSALS_SHOWN || is_long)) {
+        if (is_refusal && (++count <= HOSTS_SHOWN || is_long)) {
             (void)fputs(count == 1 ? "\n" : "", stdout);
             print_refusal(report, rollout_table_find(table, report->path));
         }
     }
-    if (count > REFUSALS_SHOWN && !is_long) {
-        (void)printf("%zu more hosts refused; --long shows all\n", count - REFUSALS_SHOWN);
+    if (count > HOSTS_SHOWN && !is_long) {
+        (void)printf("%zu more hosts refused; --long shows all\n", count - HOSTS_SHOWN);
+    }
+}
+
+static const char *stuck_name(Wire__Stuck stuck)
+{
+    return stuck == WIRE__STUCK__STUCK_SHALLOW ? "shallow" : "lost";
+}
+
+static void print_stuck(const struct rollout_table *table, bool is_long)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        if (report->stuck == WIRE__STUCK__STUCK_NO || (++count > HOSTS_SHOWN && !is_long)) {
+            continue;
+        }
+        (void)fputs(count == 1 ? "\n" : "", stdout);
+        print_word(report->host, 0);
+        bool is_shallow = report->stuck == WIRE__STUCK__STUCK_SHALLOW;
+        (void)fputs(is_shallow ? " watches " : " has gone away since the change of ", stdout);
+        print_word(report->path, 0);
+        (void)puts(is_shallow ? " without -r, so it does not see the change" : "");
+    }
+    if (count > HOSTS_SHOWN && !is_long) {
+        (void)printf("%zu more hosts are stuck; --long shows all\n", count - HOSTS_SHOWN);
     }
 }
 
@@ -159,6 +185,7 @@ void rollout_print(const struct rollout_table *table, bool is_long)
         print_hosts(table);
     }
     print_refusals(table, is_long);
+    print_stuck(table, is_long);
 }
 
 /* ---- as JSON ---- */
@@ -180,12 +207,14 @@ static json_t *row_json(const Wire__Rollout *row)
 
 static json_t *report_json(const Wire__HostReport *report)
 {
-    return OBJECT(FIELD("host", report->host), FIELD("path", report->path),
-                  FIELD("state", state_name(report->state)), FIELD("zxid", report->zxid),
-                  FIELD("running_zxid", report->running_zxid), FIELD("time_ns", report->time_ns),
-                  FIELD_IF(report->refused && report->exit_status != 0, "exit_status",
-                           (int64_t)report->exit_status),
-                  FIELD_IF(report->refused && !report->output_hidden, "output", report->output));
+    return OBJECT(
+        FIELD("host", report->host), FIELD("path", report->path),
+        FIELD("state", state_name(report->state)), FIELD("zxid", report->zxid),
+        FIELD("running_zxid", report->running_zxid), FIELD("time_ns", report->time_ns),
+        FIELD_IF(report->stuck != WIRE__STUCK__STUCK_NO, "stuck", stuck_name(report->stuck)),
+        FIELD_IF(report->refused && report->exit_status != 0, "exit_status",
+                 (int64_t)report->exit_status),
+        FIELD_IF(report->refused && !report->output_hidden, "output", report->output));
 }
 
 json_t *rollout_json(const struct rollout_table *table)

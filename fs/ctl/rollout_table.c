@@ -63,7 +63,11 @@ static Wire__Rollout *add_rows(Wire__Rollout *a, Wire__Rollout *b)
     if (other->zxid == sum->zxid) {
         sum->applied += other->applied;
         sum->refused += other->refused;
+        sum->undoers += other->undoers;
+        sum->stuck += other->stuck;
+        sum->missed += other->missed;
     } else {
+        sum->missed += other->away;
         sum->waiting += other->applied + other->refused;
     }
     sum->waiting += other->waiting;
@@ -136,4 +140,18 @@ const Wire__Rollout *rollout_table_find(const struct rollout_table *table, Proto
         bsearch(&key, table->rows, table->row_count, sizeof(Wire__Rollout *), compare_rows);
 
     return found != NULL ? *found : NULL;
+}
+
+size_t rollout_count_pinned(struct ctl *ctl)
+{
+    struct rollout_table table = {.row_count = 0};
+    size_t count = 0;
+
+    enum err err =
+        rollout_table_read(ctl, WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl)), &table);
+    for (size_t i = 0; err == ERR_OK && i < table.row_count; i++) {
+        count += table.rows[i]->only_zxid != 0;
+    }
+    rollout_table_done(&table);
+    return count;
 }

@@ -23,9 +23,33 @@ void rollout_table_done(struct rollout_table *table);
 const Wire__Rollout *rollout_table_find(const struct rollout_table *table,
                                         ProtobufCBinaryData path);
 
+/* Counts the pinned paths at and below ctl->path. Returns 0 if they cannot be read. */
+size_t rollout_count_pinned(struct ctl *ctl);
+
+/* ---- rollout_verdict.c ---- */
+
+/* The number of hosts that must have a change. */
+struct rollout_goal {
+    uint64_t hosts;   /* required number of hosts, or 0 if `percent` applies */
+    uint64_t percent; /* required percentage of hosts; hosts that are away or pinned do not count */
+};
+
+/* Returns CTL_OK, CTL_REFUSED or CTL_INCOMPLETE. */
+enum ctl_exit rollout_verdict(const struct rollout_table *table, const struct rollout_goal *goal);
+
+/* Returns a row with hosts whose newest change no host runs, or NULL. */
+const Wire__Rollout *rollout_unserved(const struct rollout_table *table);
+
+/* True if a host refuses the row's change although it worked before. The table must list the refusals. */
+bool rollout_has_witness(const struct rollout_table *table, const Wire__Rollout *row);
+
+/* Returns the newest state before the change of `row` that most hosts of its path, or of a path below it, have accepted.
+ * Returns 0 if there is none. `all` must list all reports. */
+uint64_t rollout_accepted_zxid(const struct rollout_table *all, const Wire__Rollout *row);
+
 /* ---- rollout_print.c ---- */
 
-/* Prints the counts, the pins and the refusals. If `is_long` is set, also prints a line for each host and omits no
+/* Prints the counts, the pins, the refusals and the stuck hosts. If `is_long` is set, also prints a line for each host and omits no
  * refusal. */
 void rollout_print(const struct rollout_table *table, bool is_long);
 /* Prints a line for each pin. */
@@ -37,6 +61,7 @@ json_t *rollout_json(const struct rollout_table *table);
 
 /* Undoes the changes that hosts have refused, by restoring each affected path of the table. A path is skipped if it has
  * changed again since `begin_zxid`. If `json` is NULL, prints the outcome for each path. Otherwise adds the outcomes to
- * `json` as the list "undo". The client must have a session. */
-void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
-                  json_t *json);
+ * `json` as the list "undo". `all` is the same table with all reports; if it is NULL, each undo fails. The client must
+ * have a session. */
+void rollout_undo(struct ctl *ctl, const struct rollout_table *table,
+                  const struct rollout_table *all, uint64_t begin_zxid, json_t *json);

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl rollout wait --undo: reverts a change that hosts have refused. The path gets back the state that these
- * hosts still run.
+ * hosts still run, or a newer one that most hosts have accepted.
  *
  * Invariants:
  *   1. An undo never reverts a change that was made after the wait began. The author of that change is expected to run
  *      `rollout wait` for it.
  *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
+ *   3. One sick host cannot take changes away from the others. An undo never goes behind a state that most hosts had
+ *      accepted before the refused change.
  */
 #include <string.h>
 
@@ -21,6 +23,7 @@ enum outcome {
     UNDO_CHANGED,
     UNDO_IS_UNDO,
     UNDO_UNKNOWN,
+    UNDO_ACCEPTED,
     UNDO_SAME,
     UNDO_FAILED,
 };
@@ -33,7 +36,8 @@ static const struct {
     [UNDO_CHANGED] = {"changed", "it has changed since the wait began"},
     [UNDO_IS_UNDO] = {"already_undone", "the refused change is itself an undo"},
     [UNDO_UNKNOWN] = {"no_good_state", "no earlier state has ever worked on the refusing hosts"},
-    [UNDO_SAME] = {"same", "it already equals the state that the refusing hosts run"},
+    [UNDO_ACCEPTED] = {"accepted", "most hosts run it, and the others were failing before it"},
+    [UNDO_SAME] = {"same", "it already equals the last state that worked"},
     [UNDO_FAILED] = {"failed", "the restore has failed"},
 };
 
@@ -97,13 +101,30 @@ static bool may_restore(struct ctl *ctl, void *arg)
     return undo->outcome == UNDO_RESTORED;
 }
 
+/* Chooses the state to restore, or sets the reason why there is none. */
+static void choose_state(const struct rollout_table *table, const struct rollout_table *all,
+                         const Wire__Rollout *row, struct undo *undo)
+{
+    uint64_t running = running_zxid(table, row);
+
+    if (running == 0) {
+        undo->outcome = UNDO_UNKNOWN;
+    } else if (!rollout_has_witness(table, row) && row->applied - row->undoers >= row->refused) {
+        undo->outcome = UNDO_ACCEPTED;
+    } else if (all == NULL) {
+        undo->outcome = UNDO_FAILED;
+    } else {
+        uint64_t accepted = rollout_accepted_zxid(all, row);
+        undo->request.at_zxid = accepted > running ? accepted : running;
+    }
+}
+
 static void undo_path(struct ctl *ctl, struct undo *undo)
 {
     struct restore_request *request = &undo->request;
     bool is_json = ctl->json;
 
     if (request->at_zxid == 0) {
-        undo->outcome = UNDO_UNKNOWN;
         return;
     }
     /* Print errors only on stderr, because the command's output must be a single JSON object. */
@@ -137,8 +158,8 @@ static json_t *outcome_json(const struct undo *undo)
                   FIELD("zxid", request->zxid));
 }
 
-void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
-                  json_t *json)
+void rollout_undo(struct ctl *ctl, const struct rollout_table *table,
+                  const struct rollout_table *all, uint64_t begin_zxid, json_t *json)
 {
     json_t *list = json != NULL ? json_array() : NULL;
     const Wire__Rollout *restored = NULL;
@@ -152,12 +173,10 @@ void rollout_undo(struct ctl *ctl, const struct rollout_table *table, uint64_t b
             continue;
         }
         (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
-        struct undo undo = {.request = {.path = path,
-                                        .at_zxid = running_zxid(table, row),
-                                        .program = PROGRAM,
-                                        .may_restore = may_restore,
-                                        .arg = &undo},
-                            .begin_zxid = begin_zxid};
+        struct undo undo = {
+            .request = {.path = path, .program = PROGRAM, .may_restore = may_restore, .arg = &undo},
+            .begin_zxid = begin_zxid};
+        choose_state(table, all, row, &undo);
         undo_path(ctl, &undo);
         restored = undo.outcome == UNDO_RESTORED ? row : restored;
         if (json != NULL) {

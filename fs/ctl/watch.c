@@ -236,6 +236,7 @@ static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_op
                                    .check = ctl->value['c'],
                                    .debounce_ms = DEBOUNCE_MS_DEFAULT,
                                    .copies = ctl->given['r'] && !ctl->given[NO_COPY],
+                                   .may_undo = ctl->given[NO_COPY],
                                    .goes_back = ctl->given[BACK]};
     if (!ctl_number(ctl, 'd', 0, DEBOUNCE_MS_MAX, &out->debounce_ms, "a number of milliseconds") ||
         !ctl_number(ctl, SPLAY, 0, SPLAY_S_MAX, &splay_s, "a number of seconds up to %u",
@@ -305,7 +306,8 @@ const struct command command_watch = {
             "The commands get the variables QUORUMFS_PATH, QUORUMFS_ZXID, QUORUMFS_VERSION\n"
             "and QUORUMFS_HOST. QUORUMFS_FILE names a private file with the data (not for a\n"
             "directory). With -r, QUORUMFS_DIR names a private copy of the directory as of\n"
-            "one moment. With --once --exec the exit status is that of the command.\n"
+            "one moment; without a copy, it names a path that cannot exist. With --once\n"
+            "--exec the exit status is that of the command.\n"
             "\n"
             "If PATH has a history, --exec reports each result to 'quorumctl rollout', obeys\n"
             "'rollout only', and does not run for a state that the host already runs.\n",

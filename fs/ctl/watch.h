@@ -35,6 +35,7 @@ struct reload_options {
     uint64_t debounce_ms;
     uint64_t splay_ms;
     bool copies;    /* the commands get a copy of a directory */
+    bool may_undo;  /* --no-copy: the command might be the undo service (reload_undoer.h) */
     bool goes_back; /* --back */
     char host[HOST_NAME_BYTES_MAX + 1];
 };

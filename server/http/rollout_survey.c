@@ -122,7 +122,9 @@ static bool add_page(struct rollout_survey *survey, struct tree *tree)
         add_rollout(row_of(survey->partial, page->rollouts[i]->path), page->rollouts[i]);
     }
     for (size_t i = 0; i < page->report_count && survey->refusal_count < REFUSALS_SHOWN; i++) {
-        add_refusal(survey, page->reports[i]);
+        if (page->reports[i]->state == WIRE__HOST_STATE__HOST_REFUSED) {
+            add_refusal(survey, page->reports[i]);
+        }
     }
     survey->after = page->next_cookie;
     tree_rollout_page_free(page);

@@ -8,6 +8,7 @@
 
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_posix_acl.h"
+#include "server/tree/tree_watched.h"
 
 #define ROOT_MODE 0755u
 
@@ -89,6 +90,7 @@ struct tree *tree_new(const struct kv *kv)
     state_load(tree);
     quotas_load(tree);
     histories_load(tree);
+    watched_load(tree);
     tree->has_vacated = row_has_prefix(tree, (struct row_key){.len = 1, .bytes = {VACATED_ROW}});
     sessions_load(tree);
     locks_load(tree);
@@ -129,6 +131,7 @@ void tree_free(struct tree *tree)
     patch_drop(tree);
     multi_drop(tree);
     past_forget_added(tree);
+    omap_free(tree->watched);
     tree_event_done(tree);
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++) {
         buffer_done(buffers[i]);
@@ -267,6 +270,9 @@ enum err tree_read(struct tree *tree, const struct tree_address *at,
     if (err == ERR_OK && attr->kind == NODE_DIR && attr->data_bytes != 0 &&
         who->zookeeper_len != 0) {
         err = access_check_search(tree, attr, who);
+    }
+    if (err == ERR_OK) {
+        err = past_check_present(tree, place->node, at, who);
     }
     if (err != ERR_OK) {
         return err;

@@ -60,7 +60,7 @@ static enum err find_from(struct apply *apply, struct write_plan *plan)
         return ERR_INVALID;
     }
     plan->from = from->node;
-    return access_check_node(apply->tree, &from->node->attr, &apply->who, ACCESS_READ, ACL_READ);
+    return past_check_source(apply, from->node, plan->op->from);
 }
 
 enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,

@@ -10,7 +10,7 @@
  */
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
-#include "server/tree/tree_pin.h"
+#include "server/tree/tree_watched.h"
 
 #define SETTING_FORMAT    1u
 #define SETTING_ROW_BYTES 106u
@@ -344,6 +344,10 @@ static enum err set(const struct apply *apply, const struct node_attr *attr,
     if (history == NULL && tree->histories.count == HISTORIES_MAX) {
         return ERR_LIMIT;
     }
+    bool stays = history != NULL && !history->is_removed && history->state.is_on == is_on;
+    if (!stays && pins_guard(tree, attr)) {
+        return ERR_PINNED;
+    }
     if (before == NULL ? is_on : before != history) {
         enum err err = separate_subtree(tree, attr->ino, before);
         if (err != ERR_OK) {
@@ -370,6 +374,9 @@ static enum err inherit(const struct apply *apply, const struct node_attr *attr)
     if (history == NULL || history->is_removed) {
         return ERR_OK;
     }
+    if (pins_guard(tree, attr)) {
+        return ERR_PINNED;
+    }
     const struct history *outer = attr->ino != ROOT_INO ? history_of_dir(tree, attr->parent) : NULL;
     if (outer != NULL) {
         /* If this subtree was excluded, it now joins the enclosing history. All names of a file must belong to one
@@ -393,6 +400,7 @@ static enum err forget_past(const struct apply *apply, uint64_t ino)
         return ERR_NO_HISTORY;
     }
     forget(apply, history);
+    reports_forget_output(apply->tree);
     expire_batch(apply, history);
     history_store(apply->tree, history);
     return ERR_OK;
@@ -456,6 +464,7 @@ void histories_end_entry(const struct apply *apply)
 {
     struct tree *tree = apply->tree;
 
+    watched_note_changes(apply);
     if (tree->histories.added != NULL) {
         write_journals(apply);
     }

@@ -64,6 +64,7 @@ struct tree {
     uint64_t quotas[QUOTAS_MAX]; /* inos of the directories with a quota, ascending */
     size_t quota_count;
     struct histories histories;
+    struct omap *watched; /* copy of the 'Y' 'w' rows (tree_watched.c); owned */
     struct tree_zk_quota zk_quota;
     struct lock_front locks_held; /* start position for scanning the lock set that was used last */
     struct lock_front locks_waiting;

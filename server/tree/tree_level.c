@@ -12,6 +12,7 @@
  */
 #include "common/wire_level.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_pin.h"
 
 enum wire_type {
     TYPE_VARINT = 0,
@@ -130,6 +131,7 @@ enum err tree_level_raise(struct apply *apply, const void *message)
     const Wire__FeatureLevelOp *op = message;
     struct tree *tree = apply->tree;
     bool is_counted = tree->feature_level >= FEATURE_ZOOKEEPER;
+    bool has_old_reports = tree->feature_level < FEATURE_ROLLOUTS;
     uint8_t bytes[4];
 
     if (op->level <= tree->feature_level) {
@@ -140,6 +142,9 @@ enum err tree_level_raise(struct apply *apply, const void *message)
     tree->digest = digest_with(tree->digest, bytes, sizeof(bytes));
     if (!is_counted && op->level >= FEATURE_ZOOKEEPER) {
         ephemerals_count(tree);
+    }
+    if (has_old_reports && op->level >= FEATURE_ROLLOUTS) {
+        reports_upgrade(tree);
     }
     return ERR_OK;
 }

@@ -22,6 +22,8 @@
 #define ZXID_BYTES 8u
 /* Maximum number of names to examine for one page of a listing. Each name costs up to four seeks. */
 #define PAGE_NAMES 192u
+/* Maximum number of journal rows to search for the names that have changed in a directory. */
+#define RECENT_PARTS 512u
 
 /* ---- keys ---- */
 
@@ -285,13 +287,77 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
     return is_there;
 }
 
+/* ---- data that the present still has ---- */
+
+/* True if the present data begins with the past data, as after an append. Only the first chunk is compared, so that each
+ * read of a large file stays cheap. */
+static bool begins_with(struct tree *tree, const struct node *present, const struct node *past)
+{
+    size_t len = MIN(past->attr.data_bytes, DATA_CHUNK_BYTES);
+    struct buffer both = {0};
+
+    if (present->attr.data_bytes < past->attr.data_bytes) {
+        return false;
+    }
+    CHECK(data_read(tree, present, 0, len, &both) == ERR_OK &&
+          data_read(tree, past, 0, len, &both) == ERR_OK);
+    bool is_same = memcmp(both.data, both.data + len, len) == 0;
+    buffer_done(&both);
+    return is_same;
+}
+
+static bool is_private_now(struct tree *tree, const struct node *past,
+                           const struct tree_address *now, const struct tree_identity *who)
+{
+    static const struct tree_identity trusted = {.trusted = true};
+    struct place place = {.has_node = false};
+    enum err err = place_find(tree, now, who, &place);
+
+    if (err == ERR_OK) {
+        err = access_check_node(tree, &place.node->attr, who, ACCESS_READ, ACL_READ);
+    }
+    bool is_private = err == ERR_ACCESS && place_find(tree, now, &trusted, &place) == ERR_OK &&
+                      begins_with(tree, place.node, past);
+    buffer_done(&place.slots[0].row);
+    buffer_done(&place.slots[1].row);
+    return is_private;
+}
+
+enum err past_check_present(struct tree *tree, const struct node *past,
+                            const struct tree_address *at, const struct tree_identity *who)
+{
+    const struct tree_address same_node = {.ino = past->attr.ino};
+    const struct tree_address same_path = {.path = at->path, .path_len = at->path_len};
+
+    if (at->zxid == 0 || who->trusted || past->attr.data_bytes == 0) {
+        return ERR_OK;
+    }
+    return is_private_now(tree, past, &same_node, who) ||
+                   is_private_now(tree, past, &same_path, who)
+               ? ERR_ACCESS_NOW
+               : ERR_OK;
+}
+
+enum err past_check_source(const struct apply *apply, const struct node *node,
+                           const Wire__Address *at)
+{
+    const struct tree_address address = address_from_wire(at);
+    enum err err = access_check_node(apply->tree, &node->attr, &apply->who, ACCESS_READ, ACL_READ);
+
+    if (err != ERR_OK || apply->tree->feature_level < FEATURE_ROLLOUTS) {
+        return err;
+    }
+    return past_check_present(apply->tree, node, &address, &apply->who);
+}
+
 /* ---- listing a directory ---- */
 
 /* A position in the sorted names of a directory. A cursor reads either the current rows or the old versions ('H'
  * rows). */
 struct cursor {
-    size_t head_len; /* number of key bytes that precede the cookie */
-    size_t tail_len; /* number of key bytes that follow the name */
+    const struct omap *keys; /* if not NULL, the cursor visits only these keys */
+    size_t head_len;         /* number of key bytes that precede the cookie */
+    size_t tail_len;         /* number of key bytes that follow the name */
     bool is_at_end;
     struct past_key key; /* the current key, cut off after the name */
 };
@@ -308,12 +374,22 @@ static bool take_name(void *arg, const struct row *row)
 /* Moves the cursor to the first name at or after its key. */
 static void cursor_seek(struct tree *tree, struct cursor *cursor)
 {
-    cursor->is_at_end = row_scan(tree, key_of_bytes(cursor->key.bytes, cursor->key.len),
-                                 cursor->head_len, take_name, cursor);
+    if (cursor->keys == NULL) {
+        cursor->is_at_end = row_scan(tree, key_of_bytes(cursor->key.bytes, cursor->key.len),
+                                     cursor->head_len, take_name, cursor);
+        return;
+    }
+    const struct omap_entry *next = omap_seek(cursor->keys, cursor->key.bytes, cursor->key.len);
+    cursor->is_at_end = next == NULL;
+    if (next != NULL) {
+        (void)take_name(cursor, &(struct row){.key = next->key, .key_len = next->key_len});
+    }
 }
 
-static void cursor_open(struct tree *tree, struct row_key from, bool is_kept, struct cursor *out)
+static void cursor_open(struct tree *tree, struct row_key from, bool is_kept,
+                        const struct omap *keys, struct cursor *out)
 {
+    out->keys = keys;
     out->head_len = is_kept ? 10 : 9;
     out->tail_len = is_kept ? ZXID_BYTES : 0;
     out->key.len = 0;
@@ -339,19 +415,73 @@ static int cursor_compare(const struct cursor *a, const struct cursor *b)
                         b->key.bytes + b->head_len, b->key.len - b->head_len);
 }
 
-bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
-                        tree_child_fn *each, void *arg)
+/* The search of recent_names. */
+struct recent {
+    uint8_t prefix[2 + 8]; /* 'H' 'N' be64(directory) */
+    uint64_t last_zxid;
+    size_t parts;
+    struct omap *keys;
+};
+
+static bool gather_recent(void *arg, const struct row *row)
+{
+    struct recent *recent = arg;
+    struct journal_part part = journal_part_of(row->key, row->value, row->value_len);
+    struct past_key bytes;
+    struct row_key key;
+
+    if (part.zxid > recent->last_zxid || ++recent->parts > RECENT_PARTS) {
+        return false;
+    }
+    while (journal_next_key(&part, &key)) {
+        bytes.len = 0;
+        key_add(&bytes, key.bytes, key.len);
+        key_add(&bytes, key.name.bytes, key.name.len);
+        if (bytes.len > sizeof recent->prefix &&
+            memcmp(bytes.bytes, recent->prefix, sizeof recent->prefix) == 0) {
+            CHECK(omap_put(recent->keys, bytes.bytes, bytes.len, "", 0) == ERR_OK);
+        }
+    }
+    return true;
+}
+
+/* Returns keys of 'H' rows that include each name which the directory has lost since its past state. The caller frees
+ * them. They are taken from the journal, because the directory can have 'H' rows for any number of older names. Returns
+ * NULL if the directory is gone, or if too much has happened since. */
+static struct omap *recent_names(struct tree *tree, const struct node_attr *dir)
+{
+    struct node *now = &tree->scratch.walker;
+    bool is_there = node_load(tree, dir->ino, now) && !node_is_linked(&now->attr);
+    const struct history *history = is_there ? history_of_dir(tree, dir->ino) : NULL;
+
+    if (history == NULL) {
+        return NULL;
+    }
+    struct recent recent = {
+        .prefix = {'H', CHILD_ROW}, .last_zxid = now->attr.pzxid, .keys = omap_new()};
+    put_be64(recent.prefix + 2, dir->ino);
+    if (recent.keys != NULL && recent.last_zxid > dir->past_zxid) {
+        row_scan(tree, journal_key(history->state.ino, dir->past_zxid + 1, 0), JOURNAL_PREFIX_BYTES,
+                 gather_recent, &recent);
+    }
+    if (recent.parts > RECENT_PARTS) {
+        omap_free(recent.keys);
+        return NULL;
+    }
+    return recent.keys;
+}
+
+/* Merges the present names with the saved ones. `recent` is the result of recent_names. */
+static bool list_names(struct tree *tree, const struct node_attr *dir, const struct omap *recent,
+                       uint64_t *cookie, tree_child_fn *each, void *arg)
 {
     const struct row_key from = key_of_pair(CHILD_ROW, dir->ino, *cookie + 1);
     struct node *child = &tree->scratch.walker;
     struct cursor current;
     struct cursor kept;
 
-    if (*cookie == UINT64_MAX) {
-        return true;
-    }
-    cursor_open(tree, from, /* is_kept */ false, &current);
-    cursor_open(tree, from, /* is_kept */ true, &kept);
+    cursor_open(tree, from, /* is_kept */ false, NULL, &current);
+    cursor_open(tree, from, /* is_kept */ true, recent, &kept);
     for (size_t count = 0; !current.is_at_end || !kept.is_at_end; count++) {
         int order = cursor_compare(&current, &kept);
         const struct cursor *first = order <= 0 ? &current : &kept;
@@ -374,4 +504,16 @@ bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t
         }
     }
     return true;
+}
+
+bool tree_past_children(struct tree *tree, const struct node_attr *dir, uint64_t *cookie,
+                        tree_child_fn *each, void *arg)
+{
+    if (*cookie == UINT64_MAX) {
+        return true;
+    }
+    struct omap *recent = recent_names(tree, dir);
+    bool is_at_end = list_names(tree, dir, recent, cookie, each, arg);
+    omap_free(recent);
+    return is_at_end;
 }

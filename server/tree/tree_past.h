@@ -103,6 +103,15 @@ bool past_has_path(struct tree *tree, const struct history *history, const struc
 bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node_name name,
                      struct node *out);
 
+/* Checks that a caller who may read this node of the past may also have its data. If the node, or the node that has its
+ * path now, still begins with that data, the caller needs today's permission too. Fails with ERR_ACCESS_NOW if not.
+ * Always passes for a node of the present. Uses no place of tree->scratch. */
+enum err past_check_present(struct tree *tree, const struct node *past,
+                            const struct tree_address *at, const struct tree_identity *who);
+/* Checks that a command may copy the data of the node that it has found at `at`, in the present or in the past. */
+enum err past_check_source(const struct apply *apply, const struct node *node,
+                           const Wire__Address *at);
+
 /* ---- tree_journal.c ---- */
 
 /* Sets change->history and change->path. Call this while the node's directory still exists. */

@@ -14,6 +14,7 @@
 
 #include "common/path.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_watched.h"
 
 #define KEY_HEAD_BYTES 10u /* 'Y' 'p' be64(directory) */
 #define PIN_ONLY       24u /* offset of the patterns, after pin_fields */
@@ -128,6 +129,46 @@ void pins_drop(struct tree *tree, uint64_t dir)
     buffer_done(&pins.rows);
 }
 
+/* True if the pin belongs to a history above the directory, and its path is at, above or below the directory. */
+static bool crosses(struct tree *tree, const struct pin *pin, uint64_t dir)
+{
+    struct buffer *row = &tree->histories.row;
+    struct buffer path = {0};
+    struct node_name name;
+
+    while (dir != pin->at.dir && dir != ROOT_INO) {
+        CHECK(row_get(tree, key_of(PATH_ROW, dir), row));
+        dir = path_row_decode(row, &name);
+        CHECK(path_prepend(&path, name));
+    }
+    const struct node_name pinned = pin->at.path;
+    bool is_crossed = dir == pin->at.dir && path.len != 0 &&
+                      (path_is_within(path.data, path.len, pinned.bytes, pinned.len) ||
+                       path_is_within(pinned.bytes, pinned.len, path.data, path.len));
+    buffer_done(&path);
+    return is_crossed;
+}
+
+/* Pinned hosts read their state from the histories, so a new boundary would take a part of it away. Only the end of an
+ * outermost history may take pins with it, because no rollout is left then. */
+bool pins_guard(struct tree *tree, const struct node_attr *dir)
+{
+    struct pins pins = {.count = 0};
+    bool is_guarded = false;
+
+    if (tree->feature_level < FEATURE_ROLLOUTS || dir->ino == ROOT_INO || node_is_linked(dir)) {
+        return false;
+    }
+    bool is_nested = history_of_dir(tree, dir->parent) != NULL;
+    pins_load(tree, &pins);
+    for (size_t i = 0; i < pins.count && !is_guarded; i++) {
+        const struct pin *pin = &pins.pin[i];
+        is_guarded = pin->at.dir == dir->ino ? is_nested : crosses(tree, pin, dir->ino);
+    }
+    buffer_done(&pins.rows);
+    return is_guarded;
+}
+
 /* ---- patterns ---- */
 
 bool pin_admits(const struct pin *pin, const char *host)
@@ -218,6 +259,7 @@ enum err tree_rollout(struct apply *apply, const void *message)
         return ERR_OK; /* No pin has changed, so no host needs to be notified. */
     }
     if (err == ERR_OK) {
+        watched_note_pin(apply, &at);
         apply->out->pin_path = tree_event_name(tree, name_from_wire(op->at->path));
     }
     return err;

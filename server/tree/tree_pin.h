@@ -36,6 +36,9 @@ void pins_load(struct tree *tree, struct pins *out);
 bool pin_admits(const struct pin *pin, const char *host);
 /* Removes the pins of a history that has ended. */
 void pins_drop(struct tree *tree, uint64_t dir);
+/* True if a pin forbids this directory to gain, lose or switch its history setting. Always false below
+ * FEATURE_ROLLOUTS. */
+bool pins_guard(struct tree *tree, const struct node_attr *dir);
 
 /* Checks access to an absolute path, or to its nearest existing ancestor. `wanted` is ACCESS_READ or ACCESS_WRITE.
  * Fails with ERR_ACCESS, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
@@ -68,6 +71,15 @@ struct report {
     int32_t exit_status;
     bool refused;
     struct node_name output;
+    /* The remaining fields are 0 below FEATURE_ROLLOUTS. */
+    bool pinned;
+    bool shallow;
+    bool undoes;
+    uint64_t sent_zxid; /* the entry of the ReportOp */
+    uint64_t left_zxid; /* the entry that ended the session, or 0 */
+    /* These two describe the host before the change that was the newest at sent_zxid. */
+    uint64_t earlier_zxid; /* its running_zxid */
+    bool refused_earlier;
 };
 
 /* Some reports, ascending by session. Must start zeroed; the owner frees `rows`. */
@@ -79,9 +91,15 @@ struct report_batch {
 
 /* Loads up to count_max reports into *out, replacing its content. Starts with the first session id above `after`. */
 void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct report_batch *out);
-/* Looks up the stored report that has the same name as the report `name`. Afterwards *out holds only that report, or is
- * empty if there is none. */
+/* Replaces *out with the stored reports that have the same name as the report `name`. If there are more than a batch,
+ * takes those with the oldest sessions. */
 void reports_find(struct tree *tree, const struct report *name, struct report_batch *out);
+/* Call when a session ends. Notes the entry in the session's report, if it has one. */
+void report_end_session(struct tree *tree, uint64_t session);
+/* Removes the output of each report whose path has changed since. It might quote data that is to be forgotten. */
+void reports_forget_output(struct tree *tree);
+/* Converts all reports when the level has risen to FEATURE_ROLLOUTS. */
+void reports_upgrade(struct tree *tree);
 /* True if the report's session has ended. */
 bool report_is_away(struct tree *tree, const struct report *report);
 /* True if `host` is a valid host name for a report. */

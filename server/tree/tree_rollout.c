@@ -9,7 +9,7 @@
 #include "server/tree/tree_rollout.h"
 
 #include "common/path.h"
-#include "server/tree/tree_pin.h"
+#include "server/tree/tree_watched.h"
 
 #define obstack_chunk_alloc malloc
 #define obstack_chunk_free  free
@@ -34,7 +34,11 @@ struct group {
     bool is_counted;
     bool is_readable;
     enum output_access output;
-    uint64_t since_zxid; /* since_zxid of the path's history */
+    /* The path has passed to another history. Its hosts report there after the next change. */
+    bool has_moved;
+    bool is_listed;
+    uint64_t since_zxid;    /* since_zxid of the path's history */
+    struct watched watched; /* `zxid` is never too low, even if the tree has no row for the path */
     size_t pin_count;
     uint8_t pins[PINS_MAX]; /* indexes of the pins that apply to the path */
     Wire__Rollout rollout;
@@ -172,6 +176,10 @@ static bool shows_output(struct page *page, struct group *group, const struct re
     if (is_of_other_key(page, report->key)) {
         return false;
     }
+    /* The check below sees only the present files, so they must be the files that the host has read. */
+    if (!who->trusted && report->zxid < group->watched.zxid) {
+        return false;
+    }
     if (group->output == OUTPUT_UNKNOWN) {
         group->output = may_read_all(page, group->path) ? OUTPUT_SHOWN : OUTPUT_HIDDEN;
     }
@@ -229,12 +237,45 @@ static void show_pin(struct page *page, struct group *group)
     page->work += (group->rollout.only_path.len + group->rollout.only.len) / WORK_BYTES;
 }
 
+/* Returns the change that the hosts must have. Changes that the history does not list, such as those of locks, can
+ * follow each other without a pause. So a client that waits does not follow them beyond the start of its wait. */
+static uint64_t newest_change(const struct page *page, struct group *group,
+                              const struct tree_history *history, size_t dir_len)
+{
+    uint64_t begin_zxid = page->read->begin_zxid;
+    bool is_known = watched_get(page->tree, &group->at, &group->watched);
+
+    if (is_known && (begin_zxid == 0 || group->watched.zxid <= begin_zxid)) {
+        return group->watched.zxid;
+    }
+    const struct watched_path at = watched_path_in(history->ino, group->path, dir_len);
+    uint64_t listed = tree_history_newest(page->tree, history, at.path);
+    if (is_known) {
+        return MIN(MAX(listed, begin_zxid), group->watched.zxid);
+    }
+    group->watched.zxid = MAX(listed, history->since_zxid);
+    return listed;
+}
+
+static void list_group(struct page *page, struct group *group)
+{
+    if (!group->is_listed) {
+        group->is_listed = true;
+        page->rollouts[page->out.rollout_count++] = &group->rollout;
+    }
+}
+
 static void examine(struct page *page, struct group *group)
 {
     struct tree_history history;
+    size_t dir_len = 0;
 
     page->work += WORK_NEWEST;
-    if (!find_history(page->tree, group->path, group->at.dir, &history)) {
+    if (tree_history_find(page->tree, group->path, &trusted, &history, &dir_len) != ERR_OK) {
+        return;
+    }
+    group->has_moved = history.ino != group->at.dir;
+    if (group->has_moved && !watched_get(page->tree, &group->at, &group->watched)) {
         return;
     }
     group->is_readable = may_read(page, group->path);
@@ -243,13 +284,15 @@ static void examine(struct page *page, struct group *group)
         return;
     }
     group->rollout.path = group->is_readable ? to_wire(group->path) : wire_bytes(NULL, 0);
-    group->rollout.zxid = tree_history_newest(page->tree, &history, group->at.path);
+    group->rollout.zxid = newest_change(page, group, &history, dir_len);
     group->since_zxid = history.since_zxid;
     find_pins(page, group);
     if (group->pin_count != 0) {
         show_pin(page, group);
     }
-    page->rollouts[page->out.rollout_count++] = &group->rollout;
+    if (!group->has_moved) {
+        list_group(page, group);
+    }
 }
 
 static struct group *group_of(struct page *page, const struct watched_path *at)
@@ -293,27 +336,74 @@ static uint64_t allowed_zxid(struct page *page, const struct group *group, struc
     return zxid;
 }
 
-static Wire__HostState state_of(struct page *page, const struct group *group,
-                                const struct report *report)
+/* True if a pin forbids the host to load some change of the path. That is also assumed if the pin is older than the
+ * history's oldest state, because a forbidden change might already have expired. */
+static bool is_pinned(struct page *page, const struct group *group, const struct report *report)
 {
-    if (report_is_away(page->tree, report)) {
-        return WIRE__HOST_STATE__HOST_AWAY;
+    uint64_t allowed = report->undoes ? 0 : allowed_zxid(page, group, report->host);
+
+    return allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid);
+}
+
+/* True if the newest change might be the reason why this host is away. */
+static bool is_lost(const struct page *page, const struct group *group, const struct report *report)
+{
+    uint64_t zxid = group->rollout.zxid;
+    uint64_t begin_zxid = page->read->begin_zxid;
+
+    if (report->undoes || report->left_zxid <= zxid) {
+        return false;
     }
-    uint64_t allowed = allowed_zxid(page, group, report->host);
-    /* The host is pinned if a pin forbids it to load some change of the path. The host also counts as pinned if the pin
-     * is older than the history's oldest state, because a forbidden change might already have expired. */
-    if (allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid)) {
-        return WIRE__HOST_STATE__HOST_PINNED;
+    if (report->zxid < zxid) {
+        return !report->pinned || report->left_zxid > group->watched.pin_zxid;
     }
-    if (report->zxid < group->rollout.zxid) {
-        return WIRE__HOST_STATE__HOST_WAITING;
+    /* A session that is younger than the change belongs to a watch that comes and goes, as with --once. */
+    return begin_zxid != 0 && report->left_zxid > begin_zxid && report->session < zxid;
+}
+
+struct standing {
+    Wire__HostState state;
+    Wire__Stuck stuck;
+};
+
+/* Implements the rule of docs/rollout.md, "Waiting". */
+static struct standing standing_of(struct page *page, const struct group *group,
+                                   const struct report *report)
+{
+    bool is_away = report_is_away(page->tree, report);
+    bool has_tried = report->zxid >= group->rollout.zxid;
+
+    if (is_pinned(page, group, report)) {
+        return (struct standing){.state = is_away ? WIRE__HOST_STATE__HOST_AWAY
+                                                  : WIRE__HOST_STATE__HOST_PINNED};
     }
-    return report->refused ? WIRE__HOST_STATE__HOST_REFUSED : WIRE__HOST_STATE__HOST_APPLIED;
+    if (has_tried && report->refused) {
+        return (struct standing){.state = WIRE__HOST_STATE__HOST_REFUSED};
+    }
+    if (is_away && is_lost(page, group, report)) {
+        return (struct standing){WIRE__HOST_STATE__HOST_WAITING, WIRE__STUCK__STUCK_LOST};
+    }
+    if (is_away || has_tried) {
+        return (struct standing){.state = is_away ? WIRE__HOST_STATE__HOST_AWAY
+                                                  : WIRE__HOST_STATE__HOST_APPLIED};
+    }
+    bool is_too_deep =
+        report->shallow && report->zxid >= MAX(group->watched.near_zxid, group->watched.pin_zxid);
+    return (struct standing){WIRE__HOST_STATE__HOST_WAITING,
+                             is_too_deep ? WIRE__STUCK__STUCK_SHALLOW : WIRE__STUCK__STUCK_NO};
+}
+
+/* True if the output quotes a state that is neither the present one nor in the history. */
+static bool is_forgotten(const struct group *group, const struct report *report)
+{
+    return report->zxid < group->watched.zxid && report->zxid < group->since_zxid;
 }
 
 static void list_report(struct page *page, struct group *group, const struct report *report,
-                        Wire__HostState state)
+                        struct standing standing)
 {
+    bool has_output = report->output.len != 0 && !is_forgotten(group, report);
+    bool has_tried = report->zxid >= group->rollout.zxid;
     Wire__HostReport *listed = obstack_alloc(&page->memory, sizeof *listed);
 
     wire__host_report__init(listed);
@@ -321,14 +411,18 @@ static void list_report(struct page *page, struct group *group, const struct rep
     if (!is_of_other_key(page, report->key)) {
         listed->host = to_wire(copy_name(page, report->host));
     }
-    listed->state = state;
+    listed->state = standing.state;
+    listed->stuck = standing.stuck;
     listed->zxid = report->zxid;
     listed->running_zxid = report->running_zxid;
+    listed->earlier_zxid =
+        report->running_zxid < group->rollout.zxid ? report->running_zxid : report->earlier_zxid;
     listed->refused = report->refused;
+    listed->refused_earlier = has_tried ? report->refused_earlier : report->refused;
     listed->exit_status = report->exit_status;
     listed->time_ns = report->time_ns;
-    listed->output_hidden = report->output.len != 0 && !shows_output(page, group, report);
-    if (!listed->output_hidden) {
+    listed->output_hidden = has_output && !shows_output(page, group, report);
+    if (has_output && !listed->output_hidden) {
         listed->output = to_wire(copy_name(page, report->output));
     }
     page->work += group->path.len / WORK_BYTES;
@@ -358,11 +452,21 @@ static void count_report(struct page *page, const struct report *report)
     if (!group->is_counted || is_left_out(page, group, report)) {
         return;
     }
-    Wire__HostState state = state_of(page, group, report);
+    const struct standing standing = standing_of(page, group, report);
+    Wire__HostState state = standing.state;
+    bool is_stuck = standing.stuck != WIRE__STUCK__STUCK_NO;
+    if (group->has_moved && state != WIRE__HOST_STATE__HOST_WAITING) {
+        return;
+    }
+    list_group(page, group);
     ++*counts[state];
+    group->rollout.stuck += is_stuck;
+    group->rollout.undoers += state == WIRE__HOST_STATE__HOST_APPLIED && report->undoes;
+    group->rollout.missed +=
+        state == WIRE__HOST_STATE__HOST_AWAY && report->zxid < group->rollout.zxid;
     if (group->is_readable &&
-        (page->read->all_reports || state == WIRE__HOST_STATE__HOST_REFUSED)) {
-        list_report(page, group, report, state);
+        (page->read->all_reports || is_stuck || state == WIRE__HOST_STATE__HOST_REFUSED)) {
+        list_report(page, group, report, standing);
     }
 }
 
@@ -438,8 +542,10 @@ static enum err read_host(struct page *page)
     if (name.at.path.len <= WATCHED_PATH_BYTES_MAX) {
         reports_find(page->tree, &name, &page->batch);
     }
-    if (page->batch.count != 0) {
-        list_report(page, group, page->batch.report, state_of(page, group, page->batch.report));
+    /* The host needs the newest report, and must know whether there are others. */
+    for (size_t i = page->batch.count > 2 ? page->batch.count - 2 : 0; i < page->batch.count; i++) {
+        const struct report *report = &page->batch.report[i];
+        list_report(page, group, report, standing_of(page, group, report));
     }
     return ERR_OK;
 }

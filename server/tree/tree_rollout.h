@@ -5,7 +5,7 @@
  *
  * A reader sees only the paths that it may read. A report's output is restricted further, because the output of a
  * failed check can quote any file below the path. To see the output, the reader needs read permission on all these
- * files. The exception is a report that was sent with the reader's own key and uid.
+ * files, and none may have changed since the host read them. The exception is a report that was sent with the reader's own key and uid.
  */
 #pragma once
 

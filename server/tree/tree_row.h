@@ -41,7 +41,9 @@
  *     'B' be64(ino)                        be64(directory) name: the name that an application's node vacated
  *     'B' be64(directory) name             be64(ino) be64(time): the reverse mapping (tree_inherit.c)
  *     'Y' 'r' be64(session)                the report of a host (tree_report.c)
- *     'Y' 'n' be64(ino) be64(key) be64(uid) host 0 path   be64(session) of the report with this name
+ *     'Y' 'n' be64(ino) be64(key) be64(uid) host 0 path 0 be64(session)   be64(session): the reports by name; below
+ *                                          FEATURE_ROLLOUTS the key ends after the path
+ *     'Y' 'w' be64(ino) path               the newest change of a watched path (tree_watched.c)
  *     'Y' 's'                              be64(number of reports) be64(cursor of their removal)
  *     'Y' 'p' be64(ino) path               a pin (tree_pin.c)
  *     'Z' be64(ino)                        be64(data length) of a removed node whose 'D' rows are still

@@ -15,6 +15,7 @@
 #include "common/plant.h"
 #include "server/tree/tree_lock.h"
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_pin.h"
 
 /* The format byte says whether a session is in-order and whether it is ending. All four formats have the same
  * layout. */
@@ -334,6 +335,7 @@ enum err tree_session_close(struct apply *apply, const void *message)
         is_more =
             PLANT(LOCKS_STAY, false, tree_locks_drop(apply, op->session, keeps_locks)) || is_more;
         row_remove(tree, key_of_nonce(session.opened_by));
+        report_end_session(tree, op->session);
         apply->out->session_closed = true;
     }
     if (is_more) {

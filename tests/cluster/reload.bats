@@ -101,7 +101,7 @@ PYTHON
     watch none -r --no-copy /fill --exec "$show"
     ran large /dev/null/no-copy
     grep "more than 10000 nodes" "$T/large.log"
-    ran none none
+    ran none /dev/null/no-copy
     [ ! -s "$T/none.log" ]
 }
 
@@ -252,15 +252,53 @@ PYTHON
     [ "$(wc -l <"$T/web.log")" = 1 ]
 }
 
-@test "hosts report without a run when the path gets a history, or changes below a directory without -r" {
-    ctl 1 create -p /config/deep/a v1
+@test "hosts report without a run when the path gets a history" {
+    ctl 1 create /config/a v1
     watch web /config --exec 'echo run >>"$T/web.runs"'
     ran web run
     [ "$(ctl 1 session ls | wc -l)" = 1 ] # only the heading
     keep_history
-    ctl 1 set /config/deep/a v2
     applied_by 1
     has_run web run
+}
+
+@test "a watch without -r does not count as having a deep change, and has no copy" {
+    keep_history
+    ctl 1 create -p /config/deep/a v1
+    watch web /config --exec 'echo "$QUORUMFS_DIR" >>"$T/web.runs"'
+    applied_by 1
+    ctl 1 set /config/deep/a v2
+    fails 4 '*web watches /config without -r*' ctl 1 rollout wait /config
+    ctl 1 create /config/b v1
+    applied_by 1
+    has_run web /dev/null/no-copy,/dev/null/no-copy
+}
+
+@test "the copy has the nodes that the history leaves out, also on a pinned host" {
+    keep_history
+    ctl 1 create -p /config/a v1
+    ctl 1 create -p /config/d/keys/k k1
+    ctl 1 create -p /config/own/o o1
+    ctl 1 history --none /config/d/keys
+    ctl 1 history --keep 1d /config/own
+    for name in web1 web2; do
+        watch "$name" -r /config --exec 'cd "$QUORUMFS_DIR" && echo $(grep -r . | sort) >"$T/$QUORUMFS_HOST.runs"'
+    done
+    applied_by 2
+    has_run web2 'a:v1 d/keys/k:k1 own/o:o1'
+    ctl 1 set /config/d/keys/k k2
+    applied_by 2
+    has_run web2 'a:v1 d/keys/k:k2 own/o:o1'
+
+    ctl 1 rollout only web1 /config
+    fails 1 '*quorumctl rollout all*' ctl 1 history --inherit /config/d/keys
+    ctl 1 set /config/a v2
+    ctl 1 set /config/own/o o2
+    ctl 1 mv /config/d /config/e
+    ctl 1 set /config/e/keys/k k3
+    start_ctl 1 run --register /config/service=80 -- sleep 600
+    ran web1 'a:v2 e/keys/k:k3 own/o:o2 service:80'
+    ran web2 'a:v1 d/keys/k:k3 own/o:o1 service:80'
 }
 
 @test "--splay spreads the hosts after a change, but not at their start" {

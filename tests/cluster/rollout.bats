@@ -145,13 +145,55 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     [[ $output =~ "web1 refused /config/app at zxid "[0-9]+" and runs zxid "[0-9]+.*"the node does not exist" ]]
     ctl 1 --json rollout status /config | is_true '.hosts[0] | .state == "refused" and .exit_status == null'
     end_process "$watch"
-    wait_for 10 fails 4 '*all hosts are away*' ctl 1 rollout status /config
+    run -3 ctl 1 rollout status /config
+    ctl 1 create /config/app good2
+    fails 4 '*all hosts are away*' ctl 1 rollout status /config
 }
 
-@test "only and all warn of a path that does not exist" {
+@test "a wait on the parent fails while no host runs the change of one path" {
+    ctl 1 create /config/lb good1
+    start_ctl 1 watch --name lb1 --exec true /config/lb
+    start_ctl 1 watch --name web1 --exec true /config/app
+    watch=$!
+    ctl 1 rollout wait -w 20 /config/app
+    end_process "$watch"
+    ctl 1 set /config/lb good2
+    wait_for_hosts
+    ctl 1 set /config/app good2
+    ctl 1 set /config/lb good3
+    ctl 1 rollout wait -w 20 /config/lb
+    fails 4 '*rollout /config/app: all hosts are away*' ctl 1 rollout status /config
+}
+
+@test "a host that the change kills fails the wait until it is back, even if another host has its name" {
+    start_ctl 1 watch --name clone /config/app --exec '! grep -q deadly "$QUORUMFS_FILE" || { kill $PPID; false; }' 2>/dev/null
+    wait_for_hosts
+    start_ctl 2 watch --name clone /config/app --exec true
+    wait_for_hosts -n 2
+    ctl 1 set /config/app deadly
+    fails 4 '*clone has gone away since the change of /config/app*' ctl 1 rollout wait /config
+    ctl 1 --json rollout status /config | is_true '[.hosts[].stuck] == ["lost"]'
+    start_ctl 1 watch --name clone /config/app --exec true
+    wait_for_hosts -n 2
+}
+
+@test "--undo keeps what most hosts have accepted, although one host is sick" {
+    three_hosts
+    ctl 1 set /config/app 'not-db3 good2'
+    wait_for 10 has_counts 2 1 0 0 0
+    ctl 1 set /config/app 'not-db3 good3'
+    fails 3 '*Not undone: /config: most hosts run it*' wait_for_hosts --undo
+    wait_for 10 has_counts 2 1 0 0 0
+    ctl 1 set /config/app 'not-db3 not-web2'
+    fails 3 '*Undone: /config is back*' wait_for_hosts --undo
+    [ "$(ctl 1 get /config/app)" = 'not-db3 good3' ]
+}
+
+@test "only and all warn of a path that does not exist, and history warns when it ends pins" {
     [[ $(ctl 1 rollout only web1 /config/ap 2>&1) == *"/config/ap: warning: this path does not exist"* ]]
     [[ $(ctl 1 rollout all /config/ap 2>&1) == *"/config/ap: warning: this path does not exist"* ]]
     [[ $(ctl 1 rollout only web1 /config/app 2>&1) != *warning* ]]
+    [[ $(ctl 1 history --inherit /config 2>&1) == *"warning: its pins have ended"* ]]
 }
 
 @test "--undo leaves a path alone that has changed since the wait began" {
@@ -178,7 +220,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     end_process "${WATCHES[web1]}"
 
     host web2
-    wait_for_hosts
+    wait_for 10 has_counts 1 1 0 0 0
     ctl 1 set /config/app not-web2
     host web1
     wait_for 10 has_counts 1 1 0 0 0
@@ -188,7 +230,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     [ "$(ctl 1 get /config/app)" = not-web1 ]
 }
 
-@test "a watch that runs wait --undo does not wait for itself" {
+@test "a watch that runs wait --undo does not wait for itself, and no pin holds it back" {
     host web1
     start_ctl 2 watch -r --no-copy --name guard /config \
         --exec "quorumctl --server 'unix:$T/2/sock' rollout wait --undo /config || true" >"$T/guard.log"
@@ -196,6 +238,13 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 set /config/app bad
     wait_for 10 has_counts 2 0 0 0 0
     [ "$(ctl 1 get /config/app)" = good1 ]
+
+    ctl 1 rollout only web1 /config/app
+    ctl 1 set /config/app bad
+    wait_for 10 prints good1 ctl 1 get /config/app
+    wait_for 10 has_counts 2 0 0 0 0
+    end_process "${WATCHES[web1]}"
+    run -4 ctl 1 rollout status /config # The undo service alone runs nothing.
 }
 
 @test "a read-only key reports and cannot pin, and a bound key sees other hosts only as numbers" {

@@ -176,6 +176,8 @@ END
     zxid=$(applied 1)
     chmod -R a+rX "$C"
     chmod 600 "$C/public"
+    fails_with "Permission denied" as 1001 cat "$AT/$zxid/public" # The data is still today's.
+    echo other >"$C/public"
     setfacl -b "$C/shared"
     as 1001 cat "$AT/$zxid/public"
     as 1000 cat "$AT/$zxid/shared"

@@ -77,6 +77,11 @@ stop_host()
 
 roll_out() { follow 'nginx with includes' 2; }
 
+two_run_and_one_refuses()
+{
+    [ "$(ctl 1 --json rollout status /config/nginx | jq -c '.paths[0] | [.applied, .refused]')" = '[2,1]' ]
+}
+
 # is_undone REASON HOSTS: checks that a host refuses the change with REASON, and that the tree and all hosts then have
 # the old files again.
 is_undone()
@@ -93,8 +98,10 @@ is_undone()
     done
 }
 
-@test "nginx on three hosts answers every request while three bad changes are refused and undone" {
-    local i site=$A/config/nginx/sites/main.conf
+# Gives three hosts the files of $T/good. The directory ssl is private and has no history.
+prepare_nginx()
+{
+    local i
     netns_setup 3
     script nginx <<'SCRIPT'
 #!/bin/sh
@@ -102,12 +109,22 @@ exec /usr/sbin/nginx -e "$ROOT/var/log/nginx/error.log" -c "$ROOT/etc/nginx/ngin
     -g "daemon off; pid $ROOT/run/nginx.pid;" "$@"
 SCRIPT
     mkdir -p "$T/good/sites"
-    echo 'user root; events {} http { access_log off; include sites/*.conf; }' >"$T/good/nginx.conf"
+    mkdir -m 700 "$T/good/ssl"
+    echo 'user root; events {} http { access_log off; include ssl/key.conf; include sites/*.conf; }' >"$T/good/nginx.conf"
+    echo '# first key' >"$T/good/ssl/key.conf"
     nginx_site v1 >"$T/good/sites/main.conf"
-    cp -r "$T/good" "$A/config/nginx"
+    cp -a "$T/good" "$A/config/nginx"
+    ctl 1 history --none /config/nginx/ssl
     for i in 1 2 3; do
         mkdir -p "$T/web$i/"{etc,run,var/log/nginx}
-        cp -r "$T/good" "$T/web$i/etc/nginx"
+        cp -a "$T/good" "$T/web$i/etc/nginx"
+    done
+}
+
+@test "nginx on three hosts answers every request while three bad changes are refused and undone" {
+    local i site=$A/config/nginx/sites/main.conf
+    prepare_nginx
+    for i in 1 2 3; do
         start_host "$i" v1
     done
     hosts_have 3 /config/nginx
@@ -117,7 +134,9 @@ SCRIPT
 
     stop_host 3
     nginx_site v2 | tee "$T/good/sites/main.conf" >"$site"
+    echo '# second key' | tee "$T/good/ssl/key.conf" >"$A/config/nginx/ssl/key.conf"
     roll_out
+    diff -r "$T/good" "$T/web1/etc/nginx"
     nginx_site bad 'include tls.conf;' >"$site"
     is_undone '"/config/nginx/tls.conf" failed (2: No such file' 2
 
@@ -143,6 +162,38 @@ SCRIPT
     [ "$(cut -d ' ' -f 2- "$T/answers3" | sort -u | xargs)" = "v1 v2 v3" ]
     cat "$T"/answers[123] | sort -n |
         awk -v rate="$REQUEST_RATE" 'NR == 1 { first = $1 } END { exit NR < 2 * rate * ($1 - first) }'
+}
+
+@test "nginx keeps its accepted sites although one host is sick from the start, and a dead canary fails the wait" {
+    local i site=$A/config/nginx/sites/main.conf
+    prepare_nginx
+    start_host 1 v1
+    start_host 2 v1
+    rm -r "$T/web3/var/log/nginx" # The check fails without this folder.
+    watch_as 3 'nginx with includes'
+    wait_for 20 two_run_and_one_refuses
+
+    nginx_site v2 | tee "$T/good/sites/main.conf" >"$site"
+    run -3 roll_out
+    [[ $output == *"web3 refused"*"Not undone"* ]]
+    wait_for 10 serves_text 1 v2
+    nginx_site bad 'sevrer_name example.org;' >"$site"
+    run -3 roll_out
+    [[ $output == *"sevrer_name"*"Undone"* ]]
+    wait_for 20 two_run_and_one_refuses
+    sync "$A"
+    diff -r "$T/good" "$A/config/nginx"
+
+    # The first canary dies before it has installed the change, and the second one runs it.
+    ctl 1 rollout only web1,web2 /config/nginx
+    kill -STOP "${WATCHERS[1]}"
+    nginx_site v3 >"$site"
+    kill -KILL "${WATCHERS[1]}"
+    ctl 1 session kill "$(ctl 1 session ls | awk '/ web1/ && /quorumctl/ { print $1 }')"
+    run -4 ctl 1 rollout wait /config/nginx
+    [[ $output == *"web1 has gone away since the change"* ]]
+    wait_for 10 serves_text 2 v3
+    diff -r "$T/good" "$T/web1/etc/nginx"
 }
 
 # ---- the other programs ----

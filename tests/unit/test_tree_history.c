@@ -387,3 +387,79 @@ TEST_F(removed_data_stays_until_both_history_and_readers_release_it)
         assert_int_equal(count_tree_rows("D") + count_tree_rows("I") + count_tree_rows("Z"), 0);
     }
 }
+
+/* ---- the past and the present ---- */
+
+TEST_F(data_that_a_private_file_still_has_needs_todays_permission)
+{
+    static const char *const files[] = {"/h/same",  "/h/longer", "/h/replaced",
+                                        "/h/dir/f", "/h/moved",  "/h/other"};
+
+    raise_level(FEATURE_ROLLOUTS);
+    make_dir("/h/dir");
+    make_with("/h/copy", NODE_FILE, .mode = 0666);
+    for (size_t i = 0; i < COUNT(files); i++) {
+        make_file(files[i], "tiger");
+    }
+    uint64_t then = last_zxid();
+    assert_ok(write_text("/h/longer", "tiger42"));
+    assert_ok(write_text("/h/other", "horse"));
+    make_file("/h/new", "tiger");
+    assert_ok(rename_node("/h/new", "/h/replaced"));
+    assert_ok(rename_node("/h/moved", "/h/dir/moved"));
+    change_mode("/h/same", 0600);
+    change_mode("/h/longer", 0600);
+    change_mode("/h/replaced", 0600);
+    change_mode("/h/other", 0600);
+    change_mode("/h/dir", 0700);
+    expect_past("/h/same", then, 0, "tiger");
+
+    become_user(1000);
+    for (size_t i = 0; i < COUNT(files) - 1; i++) {
+        assert_err(read_past(files[i], then), ERR_ACCESS_NOW);
+        assert_err(write_with("/h/copy", .from = AT_PAST(files[i], strlen(files[i]), then)),
+                   ERR_ACCESS_NOW);
+    }
+    expect_past("/h/other", then, 0, "tiger");
+}
+
+static bool count_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
+                        const struct node_attr *attr)
+{
+    (void)name, (void)name_len, (void)cookie, (void)same, (void)attr;
+    ++*(size_t *)arg;
+    return true;
+}
+
+/* Checks how many names /h had, and returns the number of pages that the listing takes. */
+static size_t list_past(uint64_t zxid, size_t names)
+{
+    uint64_t cookie = 0;
+    size_t count = 0;
+    size_t pages = 1;
+
+    assert_ok(lookup_at(BY_PATH("/h"), .zxid = zxid));
+    while (!tree_past_children(TREE, &last_read.attr, &cookie, count_child, &count)) {
+        pages++;
+    }
+    assert_int_equal(count, names);
+    return pages;
+}
+
+TEST_F(a_recent_listing_does_not_visit_names_that_were_removed_before)
+{
+    make_file("/h/first", "x");
+    uint64_t old = last_zxid();
+    assert_ok(remove_node("/h/first"));
+    for (size_t i = 0; i < 600; i++) {
+        make_file(formatted("/h/temporary%zu", i), "x");
+        assert_ok(remove_node(formatted("/h/temporary%zu", i)));
+    }
+    make_file("/h/last", "x");
+    uint64_t recent = last_zxid();
+    assert_int_equal(list_past(recent, 1), 1);
+    assert_ok(rename_node("/h/last", "/h/renamed"));
+    make_file("/h/later", "x");
+    assert_int_equal(list_past(recent, 1), 1);
+    assert_true(list_past(old, 1) > 1);
+}

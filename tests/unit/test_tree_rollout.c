@@ -17,10 +17,12 @@
 #define expect_hosts(path, text) assert_string_equal(hosts_of(path), text)
 
 static struct tree_rollout_reader reader;
+static uint64_t begin_zxid; /* when the reader began to wait */
 
 static void prepare(void)
 {
     reader = (struct tree_rollout_reader){.who.trusted = true};
+    begin_zxid = 0;
     make_dir("/config");
     make_dir(NGINX);
     make_file(MAIN, "1");
@@ -81,9 +83,9 @@ static void print_report(struct buffer *out, const Wire__HostReport *report)
     static const char *const states[] = {"applied", "refused", "waiting", "away", "pinned"};
 
     assert_ok(buffer_append(out, report->host.data, report->host.len));
-    assert_ok(buffer_printf(out, " %s%s%s", states[report->state],
-                            report->output_hidden ? " hidden" : "",
-                            report->output.len != 0 ? " " : ""));
+    assert_ok(buffer_printf(
+        out, " %s%s%s", report->stuck == WIRE__STUCK__STUCK_LOST ? "lost" : states[report->state],
+        report->output_hidden ? " hidden" : "", report->output.len != 0 ? " " : ""));
     assert_ok(buffer_append(out, report->output.data, report->output.len));
     assert_ok(buffer_printf(out, ";"));
 }
@@ -98,7 +100,8 @@ struct sums {
 /* Reads all pages, and prints their reports to last_read.data. */
 static struct sums read_all(const char *path)
 {
-    Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT(path), .all_reports = true);
+    Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT(path), .all_reports = true,
+                                   .begin_zxid = begin_zxid);
     struct sums sums = {.err = ERR_OK};
 
     buffer_clear(&last_read.data);
@@ -167,7 +170,72 @@ TEST_F(the_state_of_a_host_follows_the_newest_change_of_its_path)
     expect_hosts("/config", "a waiting;b refused bad;");
     change(MAIN);
     assert_ok(close_session(a));
+    expect_hosts("/config", "a lost;b waiting bad;");
+    change(MAIN);
     expect_hosts("/config", "a away;b waiting bad;");
+}
+
+TEST_F(a_host_that_applied_the_change_is_lost_only_if_it_leaves_during_the_wait)
+{
+    uint64_t before = add_host("before", NGINX, "");
+    uint64_t during = add_host("during", NGINX, "");
+
+    change(MAIN);
+    assert_ok(report(before, "before", NGINX, last_zxid(), ""));
+    assert_ok(report(during, "during", NGINX, last_zxid(), ""));
+    assert_ok(close_session(before));
+    begin_zxid = last_zxid();
+    assert_ok(close_session(during));
+    assert_ok(close_session(add_host("once", NGINX, "")));
+    expect_hosts(NGINX, "before away;during lost;once away;");
+}
+
+TEST_F(a_wait_does_not_chase_changes_that_the_history_does_not_list)
+{
+    uint64_t a = add_host("a", NGINX, "");
+
+    make_ephemeral(NGINX "/lock1", NODE_FILE);
+    begin_zxid = last_zxid();
+    expect_hosts(NGINX, "a waiting;");
+    assert_ok(report(a, "a", NGINX, last_zxid(), ""));
+    make_ephemeral(NGINX "/lock2", NODE_FILE);
+    expect_hosts(NGINX, "a applied;");
+    change(MAIN);
+    expect_hosts(NGINX, "a waiting;");
+}
+
+TEST_F(a_host_is_awaited_after_its_path_has_got_a_history_of_its_own)
+{
+    uint64_t fast = add_host("fast", NGINX, "");
+
+    add_host("slow", NGINX, "");
+    keep_history(NGINX);
+    change(MAIN);
+    assert_ok(report(fast, "fast", NGINX, last_zxid(), ""));
+    expect_hosts(NGINX, "fast applied;slow waiting;");
+}
+
+TEST_F(reports_of_an_older_level_are_kept_and_then_follow_the_newer_rules)
+{
+    start_tree(FEATURE_HISTORY);
+    prepare();
+    add_host("a", NGINX, "old");
+    uint64_t a = add_host("a", NGINX, "bad");
+    assert_ok(close_session(add_host("b", NGINX, "")));
+    assert_int_equal(count_tree_rows("Yw"), 0);
+    assert_ok(pin(MAIN, "*"));
+    assert_ok(set_history(NGINX, NONE));
+    assert_ok(set_history(NGINX, INHERIT));
+
+    raise_level(FEATURE_ROLLOUTS);
+    reopen();
+    expect_hosts(NGINX, "a refused bad;b away;");
+    change(MAIN);
+    assert_ok(set_history("/config", FORGET));
+    assert_ok(close_session(a));
+    expect_hosts(NGINX, "a lost;b away;");
+    assert_ok(set_history("/config", NONE));
+    assert_int_equal(count_tree_rows("Y"), 0);
 }
 
 TEST_F(a_reader_gets_the_paths_at_and_below_its_own)
@@ -235,15 +303,33 @@ TEST_F(a_report_with_impossible_values_is_refused)
 
 /* ---- clean-up ---- */
 
-TEST_F(each_session_and_each_host_name_has_at_most_one_report)
+TEST_F(a_session_has_one_report_and_a_new_watch_replaces_one_that_has_ended)
 {
     uint64_t first = add_host("a", "/config", "");
 
-    assert_ok(report(first, "b", NGINX, last_zxid(), ""));
-    expect_hosts("/config", "b applied;");
-    add_host("b", NGINX, "bad");
+    assert_ok(report(first, "b", NGINX, last_zxid(), "bad"));
+    assert_ok(close_session(first));
     expect_hosts("/config", "b refused bad;");
-    assert_int_equal(count_tree_rows("Yr") + count_tree_rows("Yn"), 2);
+    uint64_t killed = add_host("b", NGINX, "");
+    expect_hosts("/config", "b applied;");
+
+    add_host("b", NGINX, "");
+    change(MAIN);
+    assert_ok(close_session(killed));
+    expect_hosts("/config", "b waiting;");
+    assert_int_equal(count_tree_rows("Yr") + count_tree_rows("Yn") + count_tree_rows("Yw"), 3);
+}
+
+TEST_F(hosts_that_share_a_name_do_not_hide_each_other)
+{
+    uint64_t first = add_host("clone", NGINX, "");
+    uint64_t second = add_host("clone", NGINX, "");
+
+    change(MAIN);
+    assert_ok(report(first, "clone", NGINX, last_zxid(), "bad"));
+    assert_ok(close_session(first));
+    assert_ok(report(second, "clone", NGINX, last_zxid(), ""));
+    expect_hosts(NGINX, "clone refused bad;clone applied;");
 }
 
 TEST_F(later_reports_remove_hosts_that_were_away_as_long_as_the_history_lasts)
@@ -361,12 +447,26 @@ TEST_F(a_pin_holds_the_paths_above_and_below_it_and_the_oldest_pin_wins)
     assert_int_equal(allowed("a", "/"), UINT64_MAX);
 }
 
-TEST_F(a_pin_has_no_effect_after_its_path_has_left_the_history)
+TEST_F(no_history_setting_takes_a_part_of_the_pinned_state_away)
 {
+    make_dir(NGINX "/ssl");
+    make_dir(NGINX "/run");
+    make_dir("/config/other");
+    keep_history(NGINX "/run");
+    assert_ok(pin(NGINX, "a"));
+    assert_err(set_history(NGINX, KEEP), ERR_PINNED);
+    assert_err(set_history(NGINX "/ssl", NONE), ERR_PINNED);
+    assert_err(set_history(NGINX "/run", INHERIT), ERR_PINNED);
+    keep_history(NGINX "/run");
+    keep_history("/config");
+    keep_history("/config/other");
+
+    assert_ok(pin(NGINX, ""));
     assert_ok(pin(MAIN, "a"));
-    keep_history(NGINX);
-    assert_int_equal(allowed("b", MAIN), 0);
-    assert_int_equal(allowed("b", "/config"), 0);
+    assert_err(set_history(NGINX, NONE), ERR_PINNED);
+    assert_ok(pin("/config/other", "a"));
+    assert_err(set_history("/config/other", INHERIT), ERR_PINNED);
+    assert_ok(set_history(NGINX "/ssl", NONE));
 }
 
 TEST_F(pins_are_limited_in_a_history_and_in_the_tree)
@@ -421,6 +521,32 @@ TEST_F(a_user_sees_only_readable_paths_and_no_output_about_unreadable_files)
     reader.counts_all = true;
     expect_hosts("/config", "a waiting hidden;mine refused own;");
     assert_int_equal(read_all("/config").hosts, 3);
+}
+
+TEST_F(the_output_about_a_removed_secret_stays_hidden_and_forget_drops_it)
+{
+    make_dir(NGINX "/ssl");
+    assert_ok(set_history(NGINX "/ssl", NONE));
+    uint64_t a = add_host("a", NGINX, "");
+    make_with(NGINX "/ssl/key", NODE_FILE, .mode = 0600);
+    uint64_t zxid = last_zxid();
+    assert_ok(report(a, "a", NGINX, zxid, "tiger"));
+    assert_ok(set_history("/config", FORGET));
+    expect_hosts(NGINX, "a refused tiger;");
+
+    zxid = last_zxid();
+    assert_ok(remove_node(NGINX "/ssl/key"));
+    assert_ok(report(a, "a", NGINX, zxid, "tiger"));
+    expect_hosts(NGINX, "a waiting tiger;");
+    reader.who = (struct tree_identity){.uid = 1000, .gid = 1000};
+    expect_hosts(NGINX, "a waiting hidden;");
+
+    assert_ok(set_history("/config", FORGET));
+    for (size_t sent = 0; sent < 2; sent++) {
+        const struct omap_entry *row = omap_seek(tested->rows, "Yr", 2);
+        assert_null(memmem(row->value, row->value_len, "tiger", 5));
+        assert_ok(report(a, "a", NGINX, zxid, "tiger"));
+    }
 }
 
 TEST_F(a_read_only_key_reports_but_cannot_pin_or_replace_a_report)

@@ -221,6 +221,19 @@ static void open_answered(struct task *task, enum err err, const Wire__Answer *a
     task_end(task);
 }
 
+/* The kernel has checked the permissions of the past, and its decision stands: it also knows capabilities, and where the
+ * mount begins. But only the replica knows whether the data is still that of a file which is now private. */
+static void present_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    caller_unref(task->caller);
+    task->caller = NULL;
+    if (err == ERR_ACCESS) {
+        task_call(task, REQUEST_DATA(AT_VIEW(view_of(task)->node), .bytes_max = 0), open_answered);
+    } else {
+        open_answered(task, err, answer);
+    }
+}
+
 /* Opens a file by reading zero bytes from the replica. The read checks that the moment still exists and that the user
  * has read permission. */
 static void view_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
@@ -230,9 +243,17 @@ static void view_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *
         return;
     }
     struct view_task *view = view_task_new(req, nodeid, "");
-    if (view != NULL) {
-        task_call(&view->task, REQUEST_DATA(AT_VIEW(view->node), .bytes_max = 0), open_answered);
+    if (view == NULL) {
+        return;
     }
+    struct task *task = &view->task;
+    bool asks_as_user = task->caller == NULL && fuse_req_ctx(req)->uid != 0;
+    if (asks_as_user && (task->caller = task_read_caller(req)) == NULL) {
+        task_fail(task, ERR_MEMORY);
+        return;
+    }
+    task_call(task, REQUEST_DATA(AT_VIEW(view->node), .bytes_max = 0),
+              asks_as_user ? present_answered : open_answered);
 }
 
 static void read_answered(struct task *task, enum err err, const Wire__Answer *answer)
