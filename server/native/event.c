@@ -10,20 +10,47 @@
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/native/native.h"
+#include "server/tree/tree_cached.h"
 
 struct event_target {
     struct replica *replica;
     Wire__Event *event;
     uint64_t maker;
+    const struct tree_change *change;
+    struct buffer last_byte; /* read once for all clients */
 };
+
+/* Reads the last byte of the changed data, unless that needs the disk or the data has changed again. */
+static void read_last_byte(struct tree *tree, const struct node_attr *attr, struct buffer *out)
+{
+    const struct tree_address at = {.ino = attr->ino};
+    const struct tree_extra_rows last = {.offset = attr->data_bytes - 1, .bytes = 1};
+    const struct tree_identity trusted = {.trusted = true};
+    struct node_attr now;
+
+    if (attr->data_bytes == 0 || !tree_is_cached(tree, &at, &last) ||
+        tree_read(tree, &at, &trusted, last.offset, 1, &now, out) != ERR_OK ||
+        now.mzxid != attr->mzxid || now.version != attr->version) {
+        buffer_clear(out);
+    }
+}
 
 static void send_event(void *arg, struct watcher *watcher)
 {
     struct event_target *target = arg;
     struct client *client = watcher->owner;
-    if (target->maker == 0 || client->session != target->maker) {
-        native_send_event(target->replica, client, target->event);
+    Wire__Event event = *target->event;
+
+    if (target->maker != 0 && client->session == target->maker) {
+        return;
     }
+    if (target->change->kind == CHANGE_DATA && client->origin.trusted && !client->origin.no_root) {
+        if (target->last_byte.len == 0) {
+            read_last_byte(target->replica->tree, &target->change->attr, &target->last_byte);
+        }
+        event.last_byte = wire_bytes(target->last_byte.data, target->last_byte.len);
+    }
+    native_send_event(target->replica, client, &event);
 }
 
 static void send_change(struct replica *replica, const struct tree_change *change, uint64_t maker)
@@ -64,8 +91,10 @@ static void send_change(struct replica *replica, const struct tree_change *chang
         event->replaced_ino = 0;
         event->replaced_attr = NULL;
     }
-    struct event_target target = {.replica = replica, .event = event, .maker = maker};
+    struct event_target target = {
+        .replica = replica, .event = event, .maker = maker, .change = change};
     watch_each(replica->watches, inos, ino_count, send_event, &target);
+    buffer_done(&target.last_byte);
 }
 
 uint64_t native_maker(struct replica *replica, const struct tree_result *result)

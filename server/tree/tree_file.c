@@ -157,6 +157,7 @@ static void do_patch(struct apply *apply, struct node *node, const struct write_
     struct node_attr *attr = &node->attr;
     int64_t growth = (int64_t)plan->bytes - (int64_t)attr->data_bytes;
     bool was_dir = node_shows_as_dir(attr);
+    bool replaces = attr->data_bytes > 0 && plan->kept == 0 && plan->bytes > 0;
 
     /* Mounts show a directory's data as a file inside the directory. That file exists only while the data is not empty.
      * So advance the directory's mtime when the file appears or disappears. */
@@ -169,6 +170,7 @@ static void do_patch(struct apply *apply, struct node *node, const struct write_
     }
     stage_drop(apply->tree, &plan->stage);
     change_attr(apply, attr, plan->op);
+    attr->in_place = apply->tree->feature_level >= FEATURE_IN_PLACE && !replaces;
     /* A write from a mount does not change whether a PLAIN node appears as a directory or a file. */
     if (plan->op->keeps_face && attr->kind == NODE_PLAIN && node_shows_as_dir(attr) != was_dir) {
         attr->face = was_dir ? FACE_AS_DIR : FACE_AS_FILE;

@@ -60,7 +60,7 @@ enum row_offset {
     ROW_AZXID = 104,
     ROW_CREATES = 112,
     ROW_CHILDREN = 120, /* the lower seven bytes of this word */
-    ROW_NEW_FILE = 120, /* one byte: rights_set and NEW_UNFINISHED */
+    ROW_NEW_FILE = 120, /* one byte: rights_set and the NEW_ bits */
     /* number of subdirectories; for a node that cannot have children, its link count minus 1 */
     ROW_SUBDIRS = 128,
     ROW_OWNER = 136,
@@ -83,6 +83,7 @@ enum mode_more {
 #define MORE_FACE_SHIFT 13u
 
 #define NEW_UNFINISHED 0x80u
+#define NEW_IN_PLACE   0x40u
 #define CHILDREN_MASK  (UINT64_MAX >> 8)
 
 /* As in ZooKeeper, the owner field also encodes "container" and the time to live. */
@@ -268,7 +269,8 @@ static void attr_encode(const struct node_attr *attr, uint8_t *row)
     put_be64(row + ROW_AZXID, attr->azxid);
     put_be64(row + ROW_CREATES, attr->creates);
     put_be64(row + ROW_CHILDREN, attr->children);
-    row[ROW_NEW_FILE] = (uint8_t)(attr->rights_set | (attr->unfinished ? NEW_UNFINISHED : 0));
+    row[ROW_NEW_FILE] = (uint8_t)(attr->rights_set | (attr->unfinished ? NEW_UNFINISHED : 0) |
+                                  (attr->in_place ? NEW_IN_PLACE : 0));
     put_be64(row + ROW_SUBDIRS, node_is_linked(attr) ? attr->links - 1 : attr->subdirs);
     put_be64(row + ROW_OWNER, owner_encode(attr));
 }
@@ -309,7 +311,8 @@ void node_attr_decode(const uint8_t *row, size_t len, uint64_t parent, struct no
         .creates = get_be64(row + ROW_CREATES),
         .children = get_be64(row + ROW_CHILDREN) & CHILDREN_MASK,
         .unfinished = (row[ROW_NEW_FILE] & NEW_UNFINISHED) != 0,
-        .rights_set = (uint8_t)(row[ROW_NEW_FILE] & ~NEW_UNFINISHED),
+        .in_place = (row[ROW_NEW_FILE] & NEW_IN_PLACE) != 0,
+        .rights_set = (uint8_t)(row[ROW_NEW_FILE] & ~(NEW_UNFINISHED | NEW_IN_PLACE)),
         .links = 1,
         .within = (flags & FLAG_WITHIN) != 0 ? get_be64(row + ROW_EXTRA) : 0,
         .moved = (flags & FLAG_MOVED) != 0 ? get_be64(row + moved_at(flags)) : 0,

@@ -93,6 +93,7 @@ struct node_attr {
     /* Created by a mount or quorumctl. If such a node has no ACL, its mode restricts ZooKeeper clients. */
     bool native;
     enum node_face face;
+    bool in_place;   /* the last change of the data was no replacement (Attr.in_place) */
     bool unfinished; /* the creator is about to write the first content */
     /* RIGHTS_SET_* bits. They record whether mode, owner and group were set before the file's first write. */
     uint8_t rights_set;

@@ -21,6 +21,22 @@ TEST_F(a_patch_is_applied_in_the_order_of_its_fields)
     expect_data("/f", "01aXYdend");
 }
 
+TEST_F(only_emptying_and_refilling_a_file_with_content_is_not_in_place)
+{
+    assert_ok(write_with("/f", .append = wire_text("!")));
+    expect_attr("/f", .in_place == false); /* Older replicas must build the same row. */
+    raise_level(FEATURE_IN_PLACE);
+    assert_ok(write_with("/f", .truncate = true, .truncate_bytes = 1, .append = wire_text("!")));
+    reopen();
+    expect_attr("/f", .in_place, .rights_set == 0);
+    assert_ok(write_text("/f", "anew"));
+    expect_attr("/f", .in_place == false);
+    assert_ok(write_text("/f", ""));
+    expect_attr("/f", .in_place);
+    assert_ok(write_text("/f", "first"));
+    expect_attr("/f", .in_place);
+}
+
 TEST_F(a_truncate_shortens_and_lengthens)
 {
     assert_ok(write_with("/f", .truncate = true, .truncate_bytes = 3));
