@@ -13,7 +13,7 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/version.h"
+#include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
@@ -83,7 +83,7 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
     return err;
 }
 
-/* Fetches the content of a file, to restore the versions that its readers had. */
+/* A fetch of the content of a file that has readers. */
 struct recovery {
     struct fetch_waiter waiter;
     struct mount *mount;
@@ -94,16 +94,14 @@ static void content_fetched(struct fetch_waiter *waiter, enum err err)
 {
     struct recovery *recovery = (void *)waiter;
     struct inode *inode = recovery->inode;
-    for (struct kinode *kinode = &inode->kinode; err == ERR_OK && kinode != NULL;
-         kinode = kinode->next) {
-        version_check(recovery->mount, inode, kinode);
+    if (err == ERR_OK) {
+        versions_recover(recovery->mount, inode);
     }
     free(recovery);
 }
 
-/* Fetches the file's content at once, to recover the versions that its readers had. The handover stores only the length
- * and hash of each version. So recovery works only while the file still has that content. If the fetch fails, the next
- * read tries again. */
+/* Fetches the file's content at once, so that its readers can keep it at the next replacement. The content also shows
+ * which inherited versions can still be served. If the fetch fails, the next read tries again. */
 static void recover_versions(struct mount *mount, struct inode *inode)
 {
     struct recovery *recovery = inode->fetch == NULL ? calloc(1, sizeof *recovery) : NULL;
@@ -130,8 +128,8 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     if (handle == NULL) {
         return NULL;
     }
-    version_adopt(mount, handle, kinode);
-    if (handle->keeps_version) {
+    reader_adopt(mount, handle, kinode);
+    if (handle->is_reader) {
         recover_versions(mount, inode);
     }
     handle->direct = (record->open_flags & FOPEN_DIRECT_IO) != 0;

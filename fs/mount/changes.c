@@ -24,12 +24,13 @@
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/nodes/version.h"
 #include "fs/mount/replay/replay.h"
 
 /* Handles a change of one name in the directory `ino`. The name was created or removed, or it now refers to a different
  * node. */
 static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *attr,
-                         const ProtobufCBinaryData *name)
+                         const ProtobufCBinaryData *name, enum name_inval how)
 {
     struct inode *parent =
         attr != NULL ? inode_take(mount, attr, 0, false /* make */) : inode_find(mount, ino);
@@ -40,7 +41,8 @@ static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *at
     names_forget(mount, parent, name->data, name->len);
     if (parent->nlookup[FACE_DIR] > 0) {
         uint64_t nodeid = inode_nodeid(mount, parent->ino, FACE_DIR);
-        order_name(mount, nodeid, name->data, name->len);
+        (how == NAME_EXPIRED ? order_expire_name : order_name)(mount, nodeid, name->data,
+                                                               name->len);
         order_inode(mount, nodeid, false /* attr_only: its listing is cached as pages */);
     }
 }
@@ -54,21 +56,29 @@ static void listing_of_parent_drop(struct mount *mount, uint64_t ino)
     }
 }
 
-static void data_changed(struct mount *mount, const Wire__Attr *attr)
+static void data_changed(struct mount *mount, const Wire__Event *event)
 {
-    struct inode *known = inode_find(mount, attr->ino);
-    bool had_data = known != NULL && known->attr.data_bytes > 0;
-    struct inode *inode = inode_take(mount, attr, 0, false /* make */);
+    Wire__Attr attr = *event->attr;
+    /* Replicas do not record the kind of change before FEATURE_IN_PLACE. */
+    attr.in_place = attr.in_place || !event->truncated;
+    struct inode *known = inode_find(mount, attr.ino);
+    uint64_t old_bytes = known != NULL ? known->attr.data_bytes : 0;
+    struct inode *inode = inode_take(mount, &attr, 0, false /* make */);
     if (inode == NULL) {
         return;
     }
-    if (had_data != (inode->attr.data_bytes > 0)) {
+    if ((old_bytes > 0) != (inode->attr.data_bytes > 0)) {
         stale_data_name(mount, inode);
     }
     if (inode->content != NULL && inode->content->mzxid != inode->attr.mzxid) {
         content_drop(mount, inode);
     }
-    stale_inode(mount, inode, false /* attr_only */);
+    if (event->last_byte.len > 0) {
+        inode->last_byte = event->last_byte.data[0];
+        inode->last_byte_mzxid = attr.mzxid;
+    }
+    const struct growth growth = publish_growth(inode, old_bytes);
+    stale_data(mount, inode, &growth);
 }
 
 static void attr_changed(struct mount *mount, const Wire__Attr *attr)
@@ -111,10 +121,14 @@ static void set_name(struct mount *mount, uint64_t ino, uint64_t parent,
 
 static void node_renamed(struct mount *mount, const Wire__Event *event)
 {
-    name_changed(mount, event->parent, event->parent_attr, &event->name);
+    /* An open file keeps its dentry, so that the replay moves it and /proc shows the new name. */
+    const struct inode *moved = inode_find(mount, event->ino);
+    bool is_open = mount->replay != NULL && moved != NULL && moved->handles != NULL;
+    enum name_inval how = is_open ? NAME_EXPIRED : NAME_DROPPED;
+    name_changed(mount, event->parent, event->parent_attr, &event->name, how);
     name_changed(mount, event->to_parent,
                  event->to_parent_attr != NULL ? event->to_parent_attr : event->parent_attr,
-                 &event->to_name);
+                 &event->to_name, how);
     /* Call set_name before attr_changed, because attr_changed also stores the new parent. In the opposite order,
      * set_name would not notice a move that keeps the name. */
     set_name(mount, event->ino, event->to_parent, &event->to_name);
@@ -213,13 +227,13 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     link_count_changed(mount, event);
     switch (event->kind) {
     case WIRE__EVENT_KIND__EVENT_CREATED:
-        name_changed(mount, event->parent, event->parent_attr, &event->name);
+        name_changed(mount, event->parent, event->parent_attr, &event->name, NAME_EXPIRED);
         attr_changed(mount, event->attr); /* A new hard link changes the file's attributes. */
         break;
     case WIRE__EVENT_KIND__EVENT_DATA:
         listing_of_parent_drop(mount, event->parent);
         if (event->attr != NULL) {
-            data_changed(mount, event->attr);
+            data_changed(mount, event);
         }
         break;
     case WIRE__EVENT_KIND__EVENT_ATTR:
@@ -227,7 +241,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
         attr_changed(mount, event->attr);
         break;
     case WIRE__EVENT_KIND__EVENT_REMOVED:
-        name_changed(mount, event->parent, event->parent_attr, &event->name);
+        name_changed(mount, event->parent, event->parent_attr, &event->name, NAME_DROPPED);
         name_lost(mount, event->ino, event->left_attr, event->parent, &event->name);
         break;
     case WIRE__EVENT_KIND__EVENT_RENAMED:
@@ -271,11 +285,13 @@ void changes_restored(struct mount *mount)
     struct inode *next = NULL;
     for (struct inode *inode = mount->inodes; inode != NULL; inode = next) {
         inode_ref(inode);
+        versions_keep_committed(mount, inode); /* The restore may have replaced the content. */
         /* Reset the zxids, so that any attributes from the replica are accepted as newer. */
         inode->attr.azxid = 0;
         inode->attr.mzxid = 0;
         inode->attr.pzxid = 0;
         inode->xattrs_azxid = 0;
+        inode->last_byte_mzxid = 0;
         content_drop(mount, inode);
         listing_drop(mount, inode);
         names_forget_all(inode);

@@ -23,7 +23,6 @@
 #include "fs/mount/base/mount.h"
 #include "fs/mount/changes.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/version.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
@@ -177,9 +176,9 @@ static void reload(struct life *life)
         holder_restart(); /* The next process reads the key file again. */
     }
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
-        if (version_is_any_old(&life->mount)) {
+        if (life->mount.old_versions > 0) {
             log_warn("life", "reload_waits", "%s",
-                     "action=\"close the files that have changed since they were opened\"");
+                     "action=\"close the files that were replaced since they were opened\"");
         }
         CHECK(uv_timer_start(&life->timer, on_reload_tick, RELOAD_TICK_MS, RELOAD_TICK_MS) == 0);
     }

@@ -8,7 +8,6 @@
 
 #include "common/logging.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/version.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
@@ -21,7 +20,7 @@ static bool would_lose_nothing(const struct mount *mount)
 {
     return device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
            mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
-           !version_is_any_old(mount);
+           mount->old_versions == 0;
 }
 
 static void follow_trial(struct reload *reload, uint64_t now_ms)

@@ -5,7 +5,7 @@
 #include "tests/lib/locks.h"
 
 #include "common/clock.h"
-#include "fs/mount/files/version.h"
+#include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/ops/ops.h"
 
@@ -18,7 +18,7 @@ int locks_setup(void **state)
     env.status.session = LOCKS_SESSION;
     env.status.lease_valid = true;
     locker = file_open(O_RDWR, getpid());
-    assert_int_equal(version_open(mount, locker, &file->kinode, 0), ERR_OK);
+    assert_int_equal(reader_open(mount, locker, &file->kinode, 0), ERR_OK);
     return 0;
 }
 

@@ -30,6 +30,8 @@ int mount_setup_empty(void **state)
 {
     (void)state;
     memset(&env, 0, sizeof env);
+    static char mountpoint[] = "/mnt";
+    env.options.mountpoint = mountpoint;
     env.options.timeo_ms = 10000;
     env.options.cache_bytes = CONTENT_CACHE_BYTES_MAX;
     env.status = (struct client_status){.leader = 1, .replica = 1};
@@ -437,16 +439,17 @@ enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
     return push(nodeid, attr_only, "", 0);
 }
 
-enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth *growth)
 {
-    (void)last_byte;
-    env.length_raised = bytes;
+    env.growth = *growth;
     return inval_inode(inval, nodeid, false /* attr_only */);
 }
 
-enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)
+enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len,
+                    enum name_inval how)
 {
     (void)inval;
+    env.names_expired += how == NAME_EXPIRED ? 1 : 0;
     if (env.names_are_full) {
         return ERR_LIMIT;
     }
@@ -510,7 +513,7 @@ void inval_names_drop(struct inval *inval)
 uint64_t inval_names_dir(struct inval *inval)
 {
     (void)inval;
-    return 0;
+    return env.names_dir;
 }
 
 void inval_names_pause(struct inval *inval, uint64_t until_ms)

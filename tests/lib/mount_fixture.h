@@ -78,7 +78,9 @@ struct mount_fixture {
     uint64_t lasts_ms;   /* how long an invalidation of nodeid 4 has been running */
     size_t cuts;         /* how often the FUSE connection was cut */
     size_t epochs;
-    uint64_t length_raised; /* the bytes of the last inval_extend */
+    struct growth growth; /* of the last inval_extend */
+    size_t names_expired;
+    uint64_t names_dir; /* the result of inval_names_dir */
     size_t names_dropped;
     fuse_interrupt_func_t interrupt; /* interrupt callback of the newest request */
     void *interrupt_arg;

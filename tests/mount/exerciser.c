@@ -212,8 +212,7 @@ static void do_read(void)
     size_t offset = below(state.bytes_max);
     size_t len = 1 + below(PIECE_BYTES);
     note("read", offset, len);
-    /* A read-only descriptor keeps seeing the version that it opened, so read through a new one. The old descriptors
-     * stay open. */
+    /* A read-only descriptor may keep a replaced content, so read through a new one. The old descriptors stay open. */
     int fd = below(2) == 0 ? open(path(), O_RDONLY) : dup(any_handle(O_RDWR));
     stop_if(fd < 0, "open", 0);
     read_at(fd, offset, len);

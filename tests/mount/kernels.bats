@@ -74,7 +74,6 @@ PROGRAM
         sync "$A"
         [ "$(echo | "$A/program")" = 22 ]
         : >"$B/program"
-        : >"$B/library.so"
         sync "$A"
         [ ! -s "$A/program" ]
         echo >&"$in"

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# one_version.py CASE [NUMBER]: programs read files on mount B while mount A, or B itself, changes the files. Each reader
+# one_version.py CASE [NUMBER]: programs read files on mount B while mount A, or B itself, replaces the files. Each reader
 # must get a single version of a file, not a mixture. The cases are the functions below whose names begin with `case_`.
 from mounts import *
 
@@ -64,19 +64,14 @@ def read_by(way, path, meanwhile=lambda: None):
         os.close(fd)
 
 
-def by_truncate(path, data):
-    os.truncate(path, 0)
-    write(path, data, 'r+')
-
-
-def in_place(path, data):
+def by_ftruncate(path, data):
     with open(path, 'r+b') as file:
+        file.truncate(0)
         file.write(data)
-        file.truncate()
 
 
 def case_each_file_once(step):
-    changes = [(A, write), (B, write), (B, by_truncate), (B, in_place)]
+    changes = [(A, write), (B, write), (A, by_ftruncate)]
     cases = [(way, lengths, change) for way in WAYS for lengths in LENGTHS for change in changes]
     for name, (way, (old, new), (host, change)) in enumerate(cases[::step]):
         def meanwhile():

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# An open file shows one version to its readers, and a new file is not read before its first content is there.
+# Readers keep the content of a file that is replaced, and see all other changes as on a local disk. A new file
+# is not read before its first content is there.
 # bats file_tags=kernel
 
 load ../lib/mounts
@@ -16,7 +17,7 @@ teardown()
 one_version() { timeout 900 python3 -S "$BATS_TEST_DIRNAME/one_version.py" "$@"; }
 
 # bats test_tags=uml
-@test "one version: every way to read keeps the old content of a file that is changed once, by any host" {
+@test "one version: every way to read keeps the old content of a file that is replaced once, by any host" {
     one_version each_file_once "${CASE_STEP:-1}"
 }
 
@@ -31,7 +32,7 @@ one_version() { timeout 900 python3 -S "$BATS_TEST_DIRNAME/one_version.py" "$@";
 }
 
 # bats test_tags=uml,uml_long
-@test "one version: a reader sees appended bytes at once" {
+@test "a reader sees appended bytes at once" {
     python <<'PYTHON'
 for host in A, B:
     write(f'{A}/log', b'first')
@@ -66,23 +67,192 @@ PYTHON
 }
 
 # bats test_tags=uml
-@test "one version: a locker sees the newest content, and readers beside it keep theirs" {
+@test "a lock moves the descriptors of its process on, and they keep their content at the next replacement" {
     python <<'PYTHON'
 write(f'{A}/f', b'old')
 sync(B)
-with open(f'{B}/f', 'rb') as reader, open(f'{B}/f', 'rb') as locker:
-    write(f'{A}/f', b'newer')
-    fcntl.flock(locker, LOCK_SH)
-    assert os.system('test "$(cat "$B/f")" = newer') == 0
-    assert os.pread(reader.fileno(), 9, 0) == b'old'  # as beside `flock FILE COMMAND`
-    assert os.pread(locker.fileno(), 9, 0) == b'newer'
-with open(f'{B}/f', 'rb') as locker:
-    fcntl.flock(locker, LOCK_SH)
-    with open(f'{B}/f', 'rb') as reader:
-        write(f'{A}/f', b'third')
-        sync(B)
-        assert os.pread(locker.fileno(), 9, 0) == b'third'
-        assert os.pread(reader.fileno(), 9, 0) == b'newer'
+other, lock = Program(), os.open(f'{B}/lock', O_CREAT | O_RDWR)
+reader = os.open(f'{B}/f', O_RDONLY)
+for old, new in (b'old', b'newer'), (b'newer', b'3'), (b'3', b'fourth'):
+    write(f'{A}/f', new)
+    other.does(f"with open('{B}/lock') as file: fcntl.flock(file, LOCK_SH); fcntl.flock(file, LOCK_UN)")
+    assert os.pread(reader, 9, 0) == old
+    fcntl.flock(lock, LOCK_SH)
+    assert os.pread(reader, 9, 0) == new
+other.ends()
+def inherits():
+    fcntl.flock(os.open(f'{B}/lock', O_RDONLY), LOCK_SH)
+    assert os.pread(reader, 9, 0) == b'inherited'
+write(f'{A}/f', b'inherited')
+join(fork(inherits))
+PYTHON
+    exec 7<"$B/f" 9<"$B/lock"
+    echo shell >"$A/f"
+    flock -s 9 7<&-
+    prints shell cat <&7
+    exec 7<&- 9<&-
+}
+
+# bats test_tags=uml
+@test "descriptors and mappings of several processes behave as on a local disk, on one host" {
+    run_script descriptors.py 1 "${STEPS:-700}"
+}
+
+# bats test_tags=uml
+@test "descriptors and mappings of several processes behave as on a local disk, on two hosts" {
+    run_script descriptors.py 2 "${STEPS:-700}"
+}
+
+# bats test_tags=uml,uml_long
+@test "a program that polls with fstat gets the new content, and the status counts old versions" {
+    python <<'PYTHON'
+write(f'{A}/f', b'old')
+sync(B)
+poller = os.open(f'{B}/f', O_RDONLY)
+write(f'{A}/f', b'newer')
+sync(B)
+began = time.monotonic()
+assert os.fstat(poller).st_size == 3
+assert (figure(B, 'old_versions'), figure(B, 'old_version_bytes')) == (1, 3)
+wait_until(lambda: os.fstat(poller).st_size == 5)
+assert time.monotonic() - began > 0.99 and os.read(poller, 9) == b'newer' and figure(B, 'old_versions') == 0
+PYTHON
+}
+
+# bats test_tags=uml,uml_long
+@test "a descriptor that was opened after O_TRUNC and not read shows what is written then" {
+    echo old >"$B/f"
+    exec 5<"$B/f" 6>"$B/f" 7<"$B/f" 9<"$B/f"
+    prints old cat <&9
+    echo the new one >&6
+    prints 'the new one' cat <&7
+    prints old cat <&5
+    exec 5<&- 6>&- 7<&- 9<&-
+}
+
+# bats test_tags=uml,uml_long
+@test "a shell block that closes a copy of its output publishes no half file" {
+    local flag
+    for flag in +C -C; do
+        [ $flag = -C ] || echo old >"$A/f$flag"
+        set $flag
+        {
+            echo first
+            echo note >&2
+            ctl 1 get "/f$flag" >"$T/seen$flag"
+            echo second
+        } >"$A/f$flag"
+        set +C
+        run ! grep first "$T/seen$flag"
+        prints $'first\nsecond' ctl 1 get "/f$flag"
+    done
+    # Other descriptors of the file are no copies, even if they are inherited or stand at the same offset.
+    python <<'PYTHON'
+def replaces():
+    version = int(os.getxattr(f'{A}/g', 'user.znode.version'))
+    os.setxattr(f'{A}/g', 'user.znode.if-version', b'%d' % version)
+    fd = os.open(f'{A}/g', O_WRONLY | O_TRUNC)
+    os.write(fd, b'new')
+    write(f'{B}/g', b'far')
+    fails(ESTALE, os.close, fd)
+other = os.open(f'{A}/g', O_WRONLY | O_CREAT)
+os.write(other, b'old'), os.dup(other), os.fsync(other)
+sync(B)
+join(fork(replaces))
+PYTHON
+}
+
+# bats test_tags=uml,uml_long
+@test "a follower gets each line once while both hosts append" {
+    python "${LINES_APPENDED:-300}" <<'PYTHON'
+def append(host, name):
+    log = os.open(f'{host}/log', O_WRONLY | O_APPEND)
+    for i in range(int(ARGS[0])):
+        os.write(log, f'{name} {i}\n'.encode())
+        os.fsync(log) if i % 3 == 0 and host == B else time.sleep(0.0005)
+    os.close(log)
+write(f'{A}/log')
+sync(B)
+follower, seen = os.open(f'{A}/log', O_RDONLY), b''
+writers, end = [fork(append, A, 'near'), fork(append, B, 'far')], time.monotonic() + 3 * PATIENCE
+while seen.count(b'\n') < 2 * int(ARGS[0]) and time.monotonic() < end:
+    seen += os.read(follower, 9999) or time.sleep(0.0002) or b''
+join(*writers)
+assert seen == synced(A, 'log')
+PYTHON
+}
+
+# bats test_tags=uml,uml_long
+@test "readers and writers share one kernel inode: no copies, no deleted names, and working leases" {
+    python <<'PYTHON'
+def name_of(fd):
+    return os.readlink(f'/proc/self/fd/{fd}')
+os.mkdir(f'{B}/d')
+write(f'{B}/d/log', bytes(1 << 20))
+writer, readers = os.open(f'{B}/d/log', O_WRONLY | O_APPEND), []
+for i in range(10):
+    readers.append(os.open(f'{B}/d/log', O_RDONLY))
+    os.write(writer, b'line\n')
+write(f'{A}/d/log', b'far\n', 'a')
+sync(B)
+assert os.stat(f'{B}/d/log').st_size == (1 << 20) + 54 and figure(B, 'old_versions') == 0
+assert {name_of(fd) for fd in [writer, *readers]} == {f'{B}/d/log'}
+fails(EAGAIN, fcntl.fcntl, readers[0], fcntl.F_SETLEASE, fcntl.F_RDLCK)
+
+# On a busy machine, a lookup of the kernel can still overtake the replay of the rename.
+def is_named_after_rename():
+    path = f'{B}/d/{time.monotonic_ns()}'
+    write(path)
+    fd = os.open(path, O_RDONLY)
+    replayed = figure(B, 'replayed')
+    os.rename(path.replace(B, A), path.replace(B, A) + '.1')
+    sync(B)
+    wait_until(lambda: figure(B, 'replayed') > replayed and figure(B, 'replay_waiting') == 0)
+    return os.stat(path + '.1') and name_of(fd) == path + '.1'
+wait_until(is_named_after_rename)
+PYTHON
+}
+
+# bats test_tags=uml,uml_long
+@test "an ioctl that opens the file again gives no ESTALE and ends no version" {
+    python <<'PYTHON'
+FS_IOC_GETFLAGS = 0x80086601
+write(f'{B}/f', b'old')
+with open(f'{B}/f', 'rb') as reader, open(f'{B}/f', 'wb') as writer:
+    fails((ENOTTY, EOPNOTSUPP), fcntl.ioctl, writer, FS_IOC_GETFLAGS, bytes(8))
+    writer.write(b'new')
+    writer.close()
+    fails((ENOTTY, EOPNOTSUPP), fcntl.ioctl, reader, FS_IOC_GETFLAGS, bytes(8))
+    assert reader.read() == b'old'
+PYTHON
+}
+
+@test "versions=off keeps no old content" {
+    OPTIONS='-o versions=off' mount_tree off
+    python <<'PYTHON'
+OFF = f'{T}/off'
+write(f'{OFF}/f', b'old')
+reader = os.open(f'{OFF}/f', O_RDONLY)
+for host, data in (A, b'from afar'), (OFF, b'near'):
+    write(f'{host}/f', data)
+    sync(OFF)
+    assert os.pread(reader, 99, 0) == data and os.readlink(f'/proc/self/fd/{reader}') == f'{OFF}/f'
+with open(f'{OFF}/f', 'w'):
+    assert read(f'{OFF}/f') == b''
+PYTHON
+    fails_with "versions must be on or off, not 'no'" "$QUORUMFS_BIN/quorumfs" -o versions=no localhost "$T/off"
+}
+
+@test "many scattered writes in place are no replacement for readers on another host" {
+    python <<'PYTHON'
+write(f'{A}/f', bytes(40000))
+sync(B)
+reader, writer = os.open(f'{B}/f', O_RDONLY), os.open(f'{A}/f', O_WRONLY)
+for i in range(5000):
+    os.pwrite(writer, b'x', 2 * i)
+os.close(writer)
+sync(B)
+assert os.read(reader, 4) == b'x\0x\0'
 PYTHON
 }
 
@@ -118,9 +288,9 @@ PYTHON
     echo old >"$B/log"
     exec 7>"$B/log"
     in_background sh -c "exec tail -s 0.05 -f '$B/log' >'$T/out' 2>&1 7>&-"
-    wait_for 10 grep -q truncated "$T/out"
-    echo new >&7
-    wait_for 10 grep -qx new "$T/out"
+    wait_for 10 grep -qx old "$T/out"
+    echo n >&7
+    wait_for 10 grep -qx n "$T/out"
     exec 7>&-
 }
 

@@ -79,6 +79,46 @@ TEST_F(delayed_answers_keep_their_order)
     expect_events("1 -> OK; 2 -> OK");
 }
 
+/* Queues the invalidation of a name while a file is open, and lets a task about a directory reply. */
+static void reply_beside_open_file(void)
+{
+    static struct handle open_file;
+    static struct inode locked = {.ino = DIR_INO};
+    mount->handles = &open_file;
+    mount->change_count++;
+    order_name(mount, 1, "a", 1);
+    tasks[0].inode = &locked;
+    reply(0);
+    mount->handles = NULL;
+}
+
+TEST_F(an_answer_waits_for_a_name_while_files_are_open_so_that_no_epoch_is_needed)
+{
+    reply_beside_open_file();
+    expect_events("");
+    env.names_done = env.names_given;
+    order_progress(mount);
+    expect_events("0 -> OK");
+    assert_int_equal(env.epochs, 0);
+}
+
+TEST_F(the_wait_for_a_name_ends_with_an_epoch_if_it_takes_long)
+{
+    reply_beside_open_file();
+    tasks[0].turn.until_ms = 0;
+    order_progress(mount);
+    expect_events("0 -> OK");
+    assert_int_equal(env.epochs, 1);
+}
+
+TEST_F(an_answer_does_not_wait_for_a_name_in_the_directory_that_it_has_locked)
+{
+    env.names_dir = DIR_NODEID;
+    reply_beside_open_file();
+    expect_events("0 -> OK");
+    assert_int_equal(env.epochs, 1);
+}
+
 TEST_F(the_epoch_overtakes_a_name_so_that_no_answer_waits_for_it)
 {
     order_name(mount, 1, "a", 1);

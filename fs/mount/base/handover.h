@@ -36,12 +36,12 @@ enum remounted {
 struct handover_node {
     uint64_t ino;         /* 0 if the record is free */
     uint64_t nlookup[2];  /* the kernel's lookup counts, indexed by enum face */
-    uint32_t is_layer;    /* an overlay uses the node as a layer (overlay.h) */
+    uint32_t is_layer;    /* an overlay uses the node as a layer (recognized.h) */
     uint32_t unpublished; /* the node has unpublished writes */
 };
 
-/* The readers of a kernel inode see one version of the file (version.h). This record describes that version. It has the
- * same index as the handover_node of the kernel inode. */
+/* The old content that a kernel inode keeps for its readers (version.h). This record has the same index as the
+ * handover_node of the kernel inode. */
 struct handover_version {
     uint64_t bytes;
     uint64_t hash; /* hash of the content; 0 if there is no version */
@@ -69,7 +69,7 @@ struct handover_head {
     uint64_t nodeids;                      /* temporary nodeids issued so far (kinode.c) */
     int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0 in unused slots */
     enum remounted remounted;
-    uint32_t has_layers; /* at least one directory is an overlay layer (overlay.h) */
+    uint32_t has_layers; /* at least one directory is an overlay layer (recognized.h) */
 };
 
 /* What a new process needs to reach the replicas if the key file or the name server fails it. */

@@ -60,6 +60,10 @@ struct mount {
     struct inode *cached;  /* inodes with cached content, the least recently loaded first */
     uint64_t cached_bytes; /* total size of the contents in `cached` */
 
+    /* version.c */
+    uint64_t old_versions; /* old contents that readers keep */
+    uint64_t old_version_bytes;
+
     /* prefetch.c */
     struct prefetch *prefetches; /* the oldest first */
     size_t prefetched_children;
@@ -135,6 +139,12 @@ static inline struct client_status mount_status(const struct mount *mount)
 
 /* Returns the time by the ensemble's clock, so that a wrong clock of this host dates no file. */
 int64_t mount_time_ns(const struct mount *mount);
+
+/* True if the mount is connected to a replica that knows a leader. */
+static inline bool mount_is_up_to_date(const struct mount *mount)
+{
+    return mount_status(mount).stale_since_ms == 0;
+}
 
 /* Sends a request on the mount's own behalf. No program waits for the answer. The timeout is the mount option `timeo`.
  * If this function returns an error, `done` is not called. */

@@ -50,6 +50,8 @@ const char mount_options_help[] =
     "  protect, noprotect     make the directory beneath the mount refuse writes\n"
     "                         (default for mount points in /etc/fstab)\n"
     "  sync                   publish every write before it returns\n"
+    "  versions=on|off        whether readers keep the old content of a file that is\n"
+    "                         emptied and written anew (default on)\n"
     "  read=cached|pinned     accepted, without effect\n"
     "  inotify=full|off       whether inotify reports changes by other hosts\n"
     "                         (default full)\n"
@@ -264,9 +266,12 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
                              SESSION_TIMEOUT_MS_MAX / 1000u, &out->session_timeout_ms, error);
     }
     if (strcmp(name, "read") == 0) {
-        /* The value is checked but has no effect, because a reader always keeps seeing the version that it opened. */
+        /* The value is checked but has no effect, because a reader keeps its content with either value. */
         bool is_pinned = false;
         return parse_choice(name, value, "cached", "pinned", &is_pinned, error);
+    }
+    if (strcmp(name, "versions") == 0) {
+        return parse_choice(name, value, "on", "off", &out->versions_off, error);
     }
     if (strcmp(name, "inotify") == 0) {
         return parse_choice(name, value, "full", "off", &out->inotify_off, error);

@@ -17,7 +17,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <linux/capability.h>
 #include <poll.h>
 #include <sched.h>
@@ -104,7 +103,7 @@ pid_t process_tgid(pid_t tid)
 struct query {
     pid_t tid;
     unsigned field_number; /* position of the field in /proc/TID/stat */
-    uint64_t st_ino;
+    struct descriptor_filter filter;
     uint64_t answer;
 };
 
@@ -113,6 +112,17 @@ static uint64_t query_on_helper_thread(void (*find)(void *query), struct query q
                                        uint64_t unknown)
 {
     return offload_run(find, &query, sizeof query) ? query.answer : unknown;
+}
+
+static void find_tgid(void *arg)
+{
+    struct query *query = arg;
+    query->answer = (uint64_t)process_tgid(query->tid);
+}
+
+pid_t process_other_tgid(pid_t tid)
+{
+    return tid == 0 ? 0 : (pid_t)query_on_helper_thread(find_tgid, (struct query){.tid = tid}, 0);
 }
 
 /* Returns the field of /proc/TID/stat that is `field_number` spaces after the command name. Returns 0 if the thread
@@ -200,9 +210,9 @@ bool process_will_continue(pid_t tid)
     return fatal == 0;
 }
 
-/* True if the descriptor has the file open for writing. According to proc(5), fdinfo shows the open(2) flags in octal
- * and, since Linux 5.14, the inode number. If the inode number is missing, any file is taken as a match. */
-static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
+/* True if the descriptor matches the filter. According to proc(5), fdinfo shows the open(2) flags in octal and, since
+ * Linux 5.14, the inode number. If the inode number is missing, any file is taken as a match. */
+static bool matches(pid_t tgid, const char *descriptor, const struct descriptor_filter *filter)
 {
     char file[64];
     char text[256];
@@ -210,15 +220,13 @@ static bool is_writer(pid_t tgid, const char *descriptor, uint64_t st_ino)
     if (!read_proc(tgid, file, text, sizeof text)) {
         return false; /* closed meanwhile */
     }
-    const char *flags = strstr(text, "flags:");
-    const char *ino = strstr(text, "\nino:");
-    return (flags == NULL || (strtoul(flags + 6, NULL, 8) & O_ACCMODE) != O_RDONLY) &&
-           (ino == NULL || strtoull(ino + 5, NULL, 10) == st_ino);
+    return (ACCESS_MODE(number_after(text, "flags:", 8)) & filter->access_modes) != 0 &&
+           (filter->position == 0 || number_after(text, "pos:", 10) == filter->position) &&
+           (strstr(text, "\nino:") == NULL || number_after(text, "\nino:", 10) == filter->st_ino);
 }
 
-/* Counts the process's descriptors that have the file open for writing. Subtracts the number of descriptors examined
- * from *left. Returns SIZE_MAX if not all descriptors could be examined. */
-static size_t count_writers(pid_t tgid, uint64_t st_ino, size_t *left)
+/* Like process_descriptors. Subtracts the number of descriptors examined from *left. */
+static size_t count_descriptors(pid_t tgid, const struct descriptor_filter *filter, size_t *left)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/fdinfo", (int)tgid);
@@ -226,20 +234,35 @@ static size_t count_writers(pid_t tgid, uint64_t st_ino, size_t *left)
     if (folder == NULL) {
         return errno == ENOENT ? 0 : SIZE_MAX;
     }
-    size_t writers = 0;
+    size_t count = 0;
     const struct dirent *entry = NULL;
     while (*left > 0 && (entry = readdir(folder)) != NULL) {
         if (entry->d_name[0] != '.') {
             (*left)--;
-            writers += is_writer(tgid, entry->d_name, st_ino) ? 1 : 0;
+            count += matches(tgid, entry->d_name, filter) ? 1 : 0;
         }
     }
     (void)closedir(folder);
-    return *left > 0 ? writers : SIZE_MAX;
+    return *left > 0 ? count : SIZE_MAX;
 }
 
-/* Calls count_writers for each child process of one thread, and returns the largest result. */
-static size_t count_writers_below(pid_t tgid, const char *thread, uint64_t st_ino, size_t *left)
+static void find_descriptors(void *arg)
+{
+    struct query *query = arg;
+    size_t left = DESCRIPTORS_MAX;
+    query->answer =
+        is_proc_ours() ? count_descriptors(query->tid, &query->filter, &left) : SIZE_MAX;
+}
+
+size_t process_descriptors(pid_t tgid, struct descriptor_filter filter)
+{
+    const struct query query = {.tid = tgid, .filter = filter};
+    return tgid == 0 ? SIZE_MAX : query_on_helper_thread(find_descriptors, query, SIZE_MAX);
+}
+
+/* Counts the matching descriptors of each child process of one thread, and returns the largest result. */
+static size_t count_below(pid_t tgid, const char *thread, const struct descriptor_filter *filter,
+                          size_t *left)
 {
     char file[64];
     char children[512] = "";
@@ -248,17 +271,17 @@ static size_t count_writers_below(pid_t tgid, const char *thread, uint64_t st_in
     (void)snprintf(file, sizeof file, "task/%.20s/children", thread);
     (void)read_proc(tgid, file, children, sizeof children);
     for (pid_t child = 0; most != SIZE_MAX && (child = (pid_t)strtoul(at, &at, 10)) > 0;) {
-        size_t writers = count_writers(child, st_ino, left);
+        size_t writers = count_descriptors(child, filter, left);
         most = writers > most ? writers : most;
     }
     return strlen(children) < sizeof children - 1 ? most : SIZE_MAX;
 }
 
-static size_t find_most_writers(pid_t tgid, uint64_t st_ino)
+static size_t find_most_writers(pid_t tgid, const struct descriptor_filter *filter)
 {
     char path[64];
     size_t left = DESCRIPTORS_MAX;
-    size_t most = is_proc_ours() ? count_writers(tgid, st_ino, &left) : SIZE_MAX;
+    size_t most = is_proc_ours() ? count_descriptors(tgid, filter, &left) : SIZE_MAX;
     (void)snprintf(path, sizeof path, "/proc/%d/task", (int)tgid);
     DIR *folder = most == SIZE_MAX ? NULL : opendir(path);
     if (folder == NULL) {
@@ -267,7 +290,7 @@ static size_t find_most_writers(pid_t tgid, uint64_t st_ino)
     const struct dirent *entry = NULL;
     while (most != SIZE_MAX && (entry = readdir(folder)) != NULL) {
         if (entry->d_name[0] != '.') {
-            size_t writers = count_writers_below(tgid, entry->d_name, st_ino, &left);
+            size_t writers = count_below(tgid, entry->d_name, filter, &left);
             most = writers > most ? writers : most;
         }
     }
@@ -278,13 +301,14 @@ static size_t find_most_writers(pid_t tgid, uint64_t st_ino)
 static void find_writers(void *arg)
 {
     struct query *query = arg;
-    query->answer = find_most_writers(query->tid, query->st_ino);
+    query->answer = find_most_writers(query->tid, &query->filter);
 }
 
 size_t process_writers(pid_t tgid, uint64_t st_ino)
 {
-    return query_on_helper_thread(find_writers, (struct query){.tid = tgid, .st_ino = st_ino},
-                                  SIZE_MAX);
+    const struct query query = {
+        .tid = tgid, .filter = {.st_ino = st_ino, .access_modes = ~ACCESS_MODE(O_RDONLY)}};
+    return query_on_helper_thread(find_writers, query, SIZE_MAX);
 }
 
 static void find_parent(void *arg)
@@ -357,19 +381,6 @@ bool process_serves_nfs(pid_t tid)
            (strncmp(text, "Name:\tnfsd\n", 11) == 0 ||
             strncmp(text, "Name:\tganesha.nfsd\n", 19) == 0) &&
            strstr(text, "\nUid:\t0\t") != NULL;
-}
-
-bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end)
-{
-    char text[256];
-    char file[64];
-    struct system_call call = system_call_of(tid);
-    /* The descriptor is the first argument of fstat, fstatat and statx. */
-    (void)snprintf(file, sizeof file, "fdinfo/%lu", call.arguments[0]);
-    return call.number >= 0 && read_proc(tid, file, text, sizeof text) &&
-           number_after(text, "\nino:", 10) == st_ino &&
-           (number_after(text, "flags:", 8) & O_NONBLOCK) != 0 &&
-           number_after(text, "pos:", 10) >= end;
 }
 
 bool process_locks_for_itself(pid_t tid)

@@ -7,6 +7,7 @@
  */
 #pragma once
 
+#include <fcntl.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -25,6 +26,9 @@ struct process {
 /* Returns the pid of the process that contains thread `tid`. Returns 0 if the thread has exited. Also returns 0 for
  * `tid` 0, which stands for a thread in a different pid namespace. */
 pid_t process_tgid(pid_t tid);
+
+/* Like process_tgid, for a thread that is not blocked on this mount. */
+pid_t process_other_tgid(pid_t tid);
 
 /* The pids of a process and of its current parent. A pid is 0 if it is unknown. */
 struct process_family {
@@ -66,8 +70,20 @@ uint64_t process_started(pid_t tgid);
  * cause is unknown. */
 bool process_is_killed(pid_t tid);
 
-/* Counts the descriptors that have the file `st_ino` open for writing. The process and each of its children are counted
- * separately. Returns the largest count, or SIZE_MAX if a count is unknown. */
+/* Selects descriptors by what /proc shows of them. */
+struct descriptor_filter {
+    uint64_t st_ino;
+    unsigned access_modes; /* a set of ACCESS_MODE bits */
+    uint64_t position;     /* 0 for any */
+};
+
+#define ACCESS_MODE(flags) (1u << ((unsigned)(flags)&O_ACCMODE))
+
+/* Counts the matching descriptors of a process. Returns SIZE_MAX if the count is unknown. */
+size_t process_descriptors(pid_t tgid, struct descriptor_filter filter);
+
+/* Counts the writing descriptors of the process and of each of its children. Returns the largest count, or SIZE_MAX if
+ * a count is unknown. */
 size_t process_writers(pid_t tgid, uint64_t st_ino);
 
 /* Returns the current parent of this process, or 0 if it is unknown. */
@@ -94,11 +110,6 @@ bool process_opens(pid_t tid);
 /* True if the blocked thread `tid` belongs to an NFS server that runs as root. Two servers are recognized: the kernel's
  * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
-
-/* True if thread `tid` is polling the end of a file, as `tail -f` does. The thread must be blocked in fstat(2). It is
- * polling if its descriptor refers to st_ino, has O_NONBLOCK and is positioned at or past `end`. This test needs ptrace
- * access. Returns false if the answer is unknown. */
-bool process_polls_end(pid_t tid, uint64_t st_ino, uint64_t end);
 
 /* True if thread `tid` has CAP_SYS_ADMIN and is in the user namespace of the mount process. False if the answer is
  * unknown. */

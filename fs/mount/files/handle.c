@@ -11,7 +11,7 @@
 
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/version.h"
+#include "fs/mount/files/reader.h"
 
 /* A program that only reads or replaces a file is assumed to close it within this time. */
 #define SHORT_USE_MS 200u
@@ -47,7 +47,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle)
 {
     publish_closed(handle);
-    version_close(mount, handle);
+    reader_close(mount, handle);
     DL_DELETE2(handle->inode->handles, handle, previous, next);
     DL_DELETE2(mount->handles, handle, all_previous, all_next);
     process_close(&handle->opener);
@@ -69,28 +69,68 @@ void handle_close_all(struct mount *mount)
     }
 }
 
+pid_t handle_opener(struct handle *handle)
+{
+    if (handle->opener.tgid == 0) {
+        handle->opener.tgid = process_other_tgid(handle->opener_tid);
+    }
+    return handle->opener.tgid;
+}
+
+static bool is_young(const struct mount *mount, const struct handle *handle)
+{
+    return uv_now(mount->loop) - handle->opened_ms < SHORT_USE_MS;
+}
+
 bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
                             const struct kinode *kinode, pid_t tid)
 {
-    bool is_any = false;
     for (const struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
-        if (handle->nodeid != kinode->nodeid ||
-            !(handle->keeps_version || handle_may_change(handle->flags))) {
-            continue;
-        }
-        if (handle->opener_tid == tid || uv_now(mount->loop) - handle->opened_ms >= SHORT_USE_MS) {
+        if (handle->nodeid == kinode->nodeid &&
+            (handle->opener_tid == tid || !is_young(mount, handle))) {
             return false;
         }
-        is_any = true;
     }
-    return is_any;
+    return kinode->opens > 0;
+}
+
+bool handle_has_young_sharer(const struct mount *mount, const struct handle *handle)
+{
+    for (const struct handle *other = handle->inode->handles; other != NULL; other = other->next) {
+        if (other->nodeid == handle->nodeid && other->opener_tid != handle->opener_tid &&
+            is_young(mount, other)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool handle_is_inherited_by(const struct mount *mount, struct inode *inode, pid_t tgid)
+{
+    size_t opened = 0;
+    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
+        opened += !handle_is_writer(handle) && handle_opener(handle) == tgid ? 1 : 0;
+    }
+    const struct descriptor_filter readers = {.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE),
+                                              .access_modes = ACCESS_MODE(O_RDONLY)};
+    return process_descriptors(tgid, readers) > opened;
+}
+
+bool handle_has_failed_truncation(const struct inode *inode, uint64_t nodeid)
+{
+    const struct handle *handle = inode->handles;
+    while (handle != NULL && !(handle->nodeid == nodeid && (handle->flags & O_TRUNC) != 0 &&
+                               handle->lost != ERR_OK)) {
+        handle = handle->next;
+    }
+    return handle != NULL;
 }
 
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid)
 {
     struct handle *handle = inode->handles;
     while (handle != NULL &&
-           !(handle->nodeid == nodeid && handle->keeps_version && handle->opener_tid == tid)) {
+           !(handle->nodeid == nodeid && handle->is_reader && handle->opener_tid == tid)) {
         handle = handle->next;
     }
     return handle;
@@ -196,9 +236,32 @@ static bool has_copy(const struct mount *mount, const struct handle *handle, pid
     const struct inode *inode = handle->inode;
     size_t other_handles = 0;
     for (const struct handle *other = inode->handles; other != NULL; other = other->next) {
-        other_handles += other != handle && other->opener.tgid == tgid ? 1 : 0;
+        other_handles +=
+            other != handle && handle_is_writer(other) && other->opener.tgid == tgid ? 1 : 0;
     }
     return process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE)) > other_handles;
+}
+
+/* True if the handle is writing new content, and the process certainly has a copy of its descriptor. A false alarm
+ * would let close(2) return before the publish, and the process may have inherited descriptors of other handles. So a
+ * copy must also stand where this handle's last write has ended, and no other handle may look the same. */
+static bool has_certain_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
+{
+    const struct inode *inode = handle->inode;
+    const struct descriptor_filter copies = {.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE),
+                                             .access_modes = ACCESS_MODE(handle->flags),
+                                             .position = handle->write_end};
+    if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || handle->write_end == 0) {
+        return false;
+    }
+    for (const struct handle *other = inode->handles; other != NULL; other = other->next) {
+        if (other != handle && ACCESS_MODE(other->flags) == copies.access_modes &&
+            (other->write_end == handle->write_end || (other->flags & O_ACCMODE) == O_RDWR)) {
+            return false;
+        }
+    }
+    size_t count = process_descriptors(tgid, copies);
+    return count > 0 && count != SIZE_MAX;
 }
 
 /* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
@@ -246,12 +309,14 @@ struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *
     bool is_decided = handle->written && facts.flusher == facts.opener;
     facts.closed = !is_decided && !facts.opener_gone && facts.writers_alive == 0 &&
                    is_last_copy_closed(mount, handle, facts.flusher);
+    facts.has_copy =
+        !facts.closed && publish_at_flush(&facts) && has_certain_copy(mount, handle, facts.flusher);
     return facts;
 }
 
 bool publish_at_flush(const struct flush_facts *facts)
 {
-    if (facts->flusher == 0 || facts->writers_alive > 0) {
+    if (facts->flusher == 0 || facts->writers_alive > 0 || facts->has_copy) {
         return false;
     }
     bool is_opener = facts->opener != 0 && facts->flusher == facts->opener;

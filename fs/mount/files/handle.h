@@ -28,14 +28,16 @@ struct handle {
     struct handle *next;
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
-    uint64_t nodeid; /* the kinode that was opened (version.h), or 0 */
-    /* True if this handle reads the version that the kinode `nodeid` keeps. False if the handle sees every change of
-     * the file. */
-    bool keeps_version;
-    /* The value of kinode->contents at this reader's last GETATTR. If the two are still equal, the reader has already
-     * requested the length of the current version. */
-    uint64_t contents_asked;
-    bool is_locker;        /* a lock was requested through this handle */
+    uint64_t nodeid; /* the kinode that was opened (reader.h), or 0 */
+    bool is_reader;  /* false for a follower (reader.h) */
+    /* The open could not be sent away from an old kinode. That kinode moves on at the first read. */
+    bool wants_newest;
+    /* The value of kinode->changes at this reader's last GETATTR. If the two are still equal, the reader has already
+     * requested the current length. */
+    uint64_t changes_seen;
+    /* How long the last read waited for the publish of appends, and the loop time at which it ended (ops_read.c). */
+    uint64_t waited_ms;
+    uint64_t waited_until_ms;
     int flags;             /* open(2) flags */
     uint64_t opened_ms;    /* loop time of the open */
     uint64_t opened_mark;  /* path_age.mark of the open */
@@ -47,12 +49,13 @@ struct handle {
     bool owes_close;
     enum opened_path path;
     pid_t opener_tid;
-    struct process opener;
+    struct process opener; /* watched only if the handle may change the file */
     struct caller *caller; /* the opener's identity; one reference, or NULL */
     struct process writers[HANDLE_WRITERS_MAX];
     size_t writer_count;
     bool writers_unknown; /* there are too many writers, or one is in another pid namespace */
     bool written;         /* there are unpublished writes made through this handle */
+    uint64_t write_end;   /* offset at which the last write(2) has ended, or 0 */
     bool truncated;       /* this handle's O_TRUNC is not yet published */
     bool sent;            /* this handle's changes are being published */
     /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error.
@@ -75,13 +78,25 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 void handle_close(struct mount *mount, struct handle *handle);
 void handle_close_all(struct mount *mount);
 
-/* True if the kinode will probably be unused soon, because all its readers and writers opened the file only a moment
- * ago. False if it has no readers or writers, or if thread `tid` is one of them. */
+/* Returns the process that opened the file, or 0 if it is unknown. */
+pid_t handle_opener(struct handle *handle);
+
+/* True if the kinode will probably be unused soon, because all its users opened the file only a moment ago. False if it
+ * has no users, or if thread `tid` is one of them. */
 bool handle_users_may_leave(const struct mount *mount, const struct inode *inode,
                             const struct kinode *kinode, pid_t tid);
 
-/* Returns a handle that thread `tid` opened and that reads the version of the kinode `nodeid`. Returns NULL if there is
- * none. */
+/* True if another thread has opened the kinode of this handle only a moment ago. */
+bool handle_has_young_sharer(const struct mount *mount, const struct handle *handle);
+
+/* True if the process has more read-only descriptors of the file than it has opened, or if that is unknown. */
+bool handle_is_inherited_by(const struct mount *mount, struct inode *inode, pid_t tgid);
+
+/* True if an open file of the kinode `nodeid` has O_TRUNC, but its change was refused. The kernel sets the length of
+ * that kinode to 0 nevertheless. */
+bool handle_has_failed_truncation(const struct inode *inode, uint64_t nodeid);
+
+/* Returns a reader of the kinode `nodeid` that thread `tid` has opened, or NULL. */
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid);
 
 /* Returns a handle that thread `tid` has opened for writing. Returns NULL if there is none, or if the file has changed
@@ -107,12 +122,13 @@ void handle_note_page(struct inode *inode);
 
 /* The facts about one FLUSH of one open file. */
 struct flush_facts {
-    bool written;         /* the file has unpublished writes; O_TRUNC alone does not count */
-    bool closed;          /* the file has unpublished changes, and the last descriptor is closed */
-    int32_t flusher;      /* process that sent the FLUSH; 0 if in another pid namespace */
-    int32_t opener;       /* tgid; 0 if unknown */
-    bool opener_gone;     /* the opener has exited */
-    bool flusher_wrote;   /* the process that sent the FLUSH is one of the writers */
+    bool written;       /* the file has unpublished writes; O_TRUNC alone does not count */
+    bool closed;        /* the file has unpublished changes, and the last descriptor is closed */
+    int32_t flusher;    /* process that sent the FLUSH; 0 if in another pid namespace */
+    int32_t opener;     /* tgid; 0 if unknown */
+    bool opener_gone;   /* the opener has exited */
+    bool flusher_wrote; /* the process that sent the FLUSH is one of the writers */
+    bool has_copy; /* the flusher is writing new content, and has another copy of the descriptor */
     size_t writers_alive; /* processes other than the flusher that wrote and still run */
 };
 
@@ -124,7 +140,8 @@ struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *
  *
  * The kernel sends a FLUSH whenever any copy of a descriptor is closed. Publishing each time would expose half-written
  * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So a
- * FLUSH publishes the file only if all other processes that wrote through the descriptor can no longer write. In
+ * FLUSH publishes the file only if all other processes that wrote through the descriptor can no longer write. New
+ * content also waits while the closing process has another copy, because a shell closes one for `echo >&2`. In
  * addition, one of these conditions must hold:
  * - The opener closes the file after something was written.
  * - A writer closes the file after the opener has exited.

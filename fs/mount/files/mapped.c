@@ -25,7 +25,7 @@ void mapped_open(struct mount *mount, struct inode *inode)
     if (inode->mapped == NULL) {
         inode->mapped = calloc(1, sizeof *inode->mapped);
         if (inode->pages) {
-            kinodes_invalidate_pages(mount, inode);
+            kinodes_invalidate_pages(mount, inode, NULL);
         }
     }
     inode->mappable_handles++;
@@ -98,7 +98,7 @@ void mapped_note_published(struct inode *inode)
 bool mapped_forget(struct mount *mount, struct inode *inode)
 {
     if (inode->pages) {
-        kinodes_invalidate_pages(mount, inode);
+        kinodes_invalidate_pages(mount, inode, NULL);
         return true;
     }
     return kinodes_are_being_invalidated(mount, inode);

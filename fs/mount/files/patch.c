@@ -323,7 +323,11 @@ void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t 
 
 enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes)
 {
+    /* Keep the truncation point, because only a truncation to 0 makes the change a replacement for readers. */
     struct patch whole = {.truncate = true,
+                          .truncate_bytes = patch->truncate && patch->truncate_bytes < base_bytes
+                                                ? patch->truncate_bytes
+                                                : base_bytes,
                           .set_mtime = patch->set_mtime,
                           .mtime_ns = patch->mtime_ns,
                           .set_atime = patch->set_atime,

@@ -23,6 +23,7 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/nodes/version.h"
 
 /* Limit on the total size of the patches of all inodes. Writes that would exceed it are refused. */
 #define PATCHES_BYTES_MAX (256u * MIB)
@@ -47,6 +48,11 @@ uint64_t publish_progress_ms(const struct inode *inode)
         return 0;
     }
     return publish->is_queued ? publish->mount->publishes->progress_ms : publish->progress_ms;
+}
+
+uint64_t publish_appended_ms(const struct inode *inode)
+{
+    return inode->publish != NULL ? inode->publish->appended_ms : 0;
 }
 
 uint64_t publish_bytes_freed(const struct mount *mount, const struct inode *inode)
@@ -119,6 +125,21 @@ void publish_note_write(struct publish *publish)
     publish->pending.are_times_seen = false;
 }
 
+/* Shows a change of the pending patch to the programs on this host. `length` is the file's length before the change. */
+static void show_change(struct publish *publish, uint64_t length)
+{
+    struct inode *inode = publish->inode;
+    struct change *pending = &publish->pending;
+    const struct growth growth = publish_growth(inode, length);
+    publish_view_drop(publish);
+    if (pending->replaces_ns == 0 && !pending->precondition.is_set) {
+        versions_move_on(publish->mount, inode);
+    } else if (length == 0 && publish_length(inode, NULL) > 0) {
+        pending->refills_ns = clock_monotonic_ns();
+    }
+    kinodes_note_write(publish->mount, inode, &growth);
+}
+
 /* Call after each change of the pending patch, even a failed one. `length` is the file's length before the change. */
 static enum err end_change(struct publish *publish, uint64_t length, enum err err)
 {
@@ -129,8 +150,7 @@ static enum err end_change(struct publish *publish, uint64_t length, enum err er
     count_pending_bytes(publish);
     if (err == ERR_OK) {
         publish_note_write(publish);
-        publish_view_drop(publish);
-        kinodes_note_write(publish->mount, inode);
+        show_change(publish, length);
     }
     if (patch_is_empty(&publish->pending.patch)) {
         publish->pending.precondition = (struct precondition){0};
@@ -222,6 +242,7 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
     enum err err = patch_append(&publish->pending.patch, place_in_file(mount, inode), bytes, len);
     if (err == ERR_OK) {
         refused_note_write(&publish->pending.refused, length, len);
+        publish->appended_ms = uv_now(mount->loop);
     }
     if (err == ERR_OK && publish->append_due_ms == 0 &&
         patch_is_append_only(&publish->pending.patch)) {

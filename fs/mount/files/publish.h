@@ -11,6 +11,7 @@
 
 #include "fs/mount/base/caller.h"
 #include "fs/mount/files/patch.h"
+#include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 
@@ -121,8 +122,18 @@ void publish_set_atime(struct inode *inode, int64_t atime_ns);
 /* True if `viewer` needs the committed data to see the file. In that case, call content_fetch before reading. */
 bool publish_needs_base(const struct inode *inode, const struct handle *viewer);
 
-/* Returns the file's data with one reference, or NULL if memory runs out. Requires inode->content if publish_needs_base
- * is true. */
+/* True if the mount has all data that `viewer` sees. */
+bool publish_is_readable(struct inode *inode, const struct handle *viewer);
+
+/* Describes how the file has grown from `from` bytes. Describes no growth if the mount lacks the last byte. */
+struct growth publish_growth(struct inode *inode, uint64_t from);
+
+/* True if programs see appended bytes that are not committed. Their offset can still change. */
+bool publish_has_appends(const struct inode *inode);
+/* Returns the loop time of the last append. Returns 0 if all changes are committed. */
+uint64_t publish_appended_ms(const struct inode *inode);
+
+/* Returns the file's data with one reference, or NULL if memory runs out. Requires publish_is_readable. */
 struct content *publish_content(struct inode *inode);
 
 /* Reads part of the file as `viewer` sees it, replacing the contents of *out. The result is short at the end of the
@@ -133,7 +144,7 @@ enum err publish_read(const struct inode *inode, const struct handle *viewer, ui
 /* Returns the time (CLOCK_MONOTONIC) at which a program began to replace the content, or 0 if no such change is pending
  * and visible. */
 uint64_t publish_replaces_since_ns(const struct inode *inode);
-/* True if a program began to replace the content a moment ago, and so will probably finish soon. */
+/* True if a program has emptied the file or begun to refill it a moment ago, and so will probably finish soon. */
 bool publish_is_being_replaced(const struct inode *inode);
 /* True if the program has opened the file with O_TRUNC and written nothing yet. */
 bool publish_is_only_emptied(const struct inode *inode);

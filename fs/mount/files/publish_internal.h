@@ -26,8 +26,9 @@ struct change {
     /* The time (CLOCK_MONOTONIC) at which this change emptied a non-empty file. 0 if the change emptied no such
      * file. */
     uint64_t replaces_ns;
-    int64_t mtime_ns; /* time of the last write, by mount_time_ns */
-    int64_t ctime_ns; /* time of the last change of any kind */
+    uint64_t refills_ns; /* the time of the first write after that, or 0 */
+    int64_t mtime_ns;    /* time of the last write, by mount_time_ns */
+    int64_t ctime_ns;    /* time of the last change of any kind */
     /* True if a program may have seen these times. The file then gets them instead of the time of the log entry. */
     bool are_times_seen;
     struct precondition precondition;
@@ -72,6 +73,7 @@ struct publish {
     uint64_t sent_bytes;    /* this inode's share of publishes->sent_bytes */
     uint64_t staged_bytes;  /* its share of publishes->staged_bytes */
     uint64_t progress_ms;   /* loop time at which the last part reached the log */
+    uint64_t appended_ms;   /* loop time of the last append */
     uint64_t append_due_ms; /* when pending appends must be published; 0 if there are none */
     struct content *view;   /* cache of publish_content, or NULL */
     uint32_t view_of;       /* inode->content_number that `view` was built on */

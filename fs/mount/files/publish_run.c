@@ -16,6 +16,7 @@
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/nodes/version.h"
 
 /* Maximum number of bytes in flight, chosen to fit into the client's queue. Further patches wait in publishes->queued,
  * and their timeout starts only when they are sent. */
@@ -90,16 +91,17 @@ static void apply_success(struct publish *publish, const Wire__Answer *answer)
     struct inode *inode = publish->inode;
     struct content *content = content_after(publish, answer);
     bool had_data = inode->attr.data_bytes > 0;
-    (void)inode_take(mount, answer->attr, answer->grant, false /* make */);
+    Wire__Attr attr = *answer->attr;
+    /* Replicas do not record the kind of change before FEATURE_IN_PLACE. */
+    attr.in_place = attr.in_place || publish->sent.replaces_ns == 0;
+    (void)inode_take(mount, &attr, answer->grant, false /* make */);
     stale_other_face(mount, inode, FACE_FILE, had_data);
     if (content != NULL && content->mzxid == inode->attr.mzxid) {
         content_set(mount, inode, content);
     } else {
         content_unref(content);
     }
-    if (inode->pages || inode->kinode.next != NULL) {
-        kinodes_invalidate_pages(mount, inode);
-    }
+    kinodes_invalidate_written(mount, inode);
     mount->publishes->published(mount, inode);
 }
 
@@ -189,8 +191,8 @@ static void apply_failure(struct publish *publish, enum err err)
                   (unsigned long long)inode->ino, err_name(err),
                   (unsigned long long)mount->publishes->lost_closes);
     }
-    kinodes_outdate(mount, inode);
-    kinodes_invalidate_pages(mount, inode);
+    kinodes_outdate(inode);
+    kinodes_invalidate_pages(mount, inode, NULL);
 }
 
 static void notify_waiters(struct publish_waiter *waiters, enum err err)
@@ -233,6 +235,9 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     publish->in_flight = false;
     change_done(publish->mount, &publish->sent);
     publish_view_drop(publish);
+    if (publish->pending.replaces_ns == 0) {
+        versions_catch_up(publish->mount, publish->inode);
+    }
     if (!patch_is_empty(&publish->pending.patch) && publish->wanted) {
         publish_start(publish);
     } else {
@@ -247,8 +252,11 @@ void publish_forget_pending(struct publish *publish, enum err err, enum err lost
     struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
     struct publish_waiter *waiters = drop_pending(publish, err, lost);
-    kinodes_outdate(mount, inode);
-    kinodes_invalidate_pages(mount, inode);
+    kinodes_outdate(inode);
+    kinodes_invalidate_pages(mount, inode, NULL);
+    if (!publish->in_flight) {
+        versions_catch_up(mount, inode);
+    }
     inode_ref(inode);
     publish_free_if_done(publish);
     notify_waiters(waiters, err);

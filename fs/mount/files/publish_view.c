@@ -149,6 +149,36 @@ bool publish_needs_base(const struct inode *inode, const struct handle *viewer)
     return needs_base(layers_of(inode, viewer));
 }
 
+bool publish_is_readable(struct inode *inode, const struct handle *viewer)
+{
+    return !publish_needs_base(inode, viewer) || content_current(inode) != NULL;
+}
+
+struct growth publish_growth(struct inode *inode, uint64_t from)
+{
+    struct layers layers = layers_of(inode, NULL);
+    /* Another kinode may have shown a shorter version until now. */
+    struct growth growth = {.from = inode->kinode.next != NULL ? 0 : from,
+                            .bytes = publish_length(inode, NULL),
+                            .last_byte = inode->last_byte};
+    if (growth.bytes <= growth.from) {
+        return (struct growth){0};
+    }
+    if (publish_is_readable(inode, NULL)) {
+        read_range(base_of(inode, layers), layers, growth.bytes - 1, &growth.last_byte, 1);
+        return growth;
+    }
+    bool is_known = inode->publish == NULL && inode->last_byte_mzxid == inode->attr.mzxid;
+    return is_known ? growth : (struct growth){0};
+}
+
+bool publish_has_appends(const struct inode *inode)
+{
+    struct layers layers = layers_of(inode, NULL);
+    return patch_is_append_only(layers.pending) ||
+           (patch_is_append_only(layers.in_flight) && patch_is_empty(layers.pending));
+}
+
 struct content *publish_base_content(const struct publish *publish)
 {
     return make_content(publish->inode, (struct layers){.in_flight = &publish->sent.patch,
@@ -181,7 +211,8 @@ uint64_t publish_replaces_since_ns(const struct inode *inode)
 bool publish_is_being_replaced(const struct inode *inode)
 {
     uint64_t since_ns = publish_replaces_since_ns(inode);
-    return since_ns != 0 && clock_monotonic_ns() - since_ns < REPLACING_NS;
+    return since_ns != 0 &&
+           clock_monotonic_ns() - MAX(since_ns, inode->publish->pending.refills_ns) < REPLACING_NS;
 }
 
 bool publish_is_only_emptied(const struct inode *inode)

@@ -8,7 +8,6 @@
 
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/rights.h"
-#include "fs/mount/files/version.h"
 
 #define NS_PER_S 1000000000
 
@@ -77,8 +76,8 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     if (kinode == NULL) {
         return timeout;
     }
-    if (!version_is_growing(mount, kinode) && kinode_is_current(kinode)) {
-        timeout = kinode->readers > 0 && kinode->is_outdated ? 0.0 : timeout;
+    if (kinode_is_current(kinode)) {
+        timeout = kinode_has_only_readers(kinode) && kinode->is_outdated ? 0.0 : timeout;
         kinode->has_cached_attr = kinode->has_cached_attr || timeout > 0.0;
         return timeout;
     }
@@ -86,7 +85,6 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     out->st_blocks = (blkcnt_t)((kinode->version.bytes + 511) / 512);
     out->st_mtim = timespec_of(kinode->version.mtime_ns);
     out->st_ctim = timespec_of(kinode->version.ctime_ns);
-    /* With a timeout of 0, the kernel sends a GETATTR before each read. The mount then checks whether data was appended
-     * to the file, and if so extends the version. */
+    /* The mount must see each read(2) and fstat(2) of an old version, because they can end it. */
     return 0.0;
 }

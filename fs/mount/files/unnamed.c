@@ -133,6 +133,8 @@ void unnamed_refused(struct publish *publish)
         log_error("unnamed", "lost_write", "ino=%llu error=%s",
                   (unsigned long long)publish->inode->ino, err_name(ERR_MEMORY));
         handle_changes_lost(publish->inode, ERR_MEMORY);
+    } else {
+        pending->patch.truncate_bytes = 0; /* The patch has all data, and the file has no other. */
     }
 }
 

@@ -8,6 +8,7 @@
 
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/reader.h"
 
 /* Fails a conditional change, because the data will never have the expected version. The failure is permanent: later
  * writes through this handle belong to the same change. */
@@ -63,6 +64,7 @@ enum err writer_truncate_at_open(struct mount *mount, struct handle *handle)
     if (writer_begin(mount, handle->inode, handle, handle->opener_tid) != ERR_OK) {
         return ERR_OK;
     }
+    readers_keep(mount, handle->inode);
     enum err err = publish_set_length(mount, handle->inode, 0);
     handle->truncated = err == ERR_OK;
     return err;

@@ -102,7 +102,8 @@ static void note_init(struct device *device, const struct fuse_in_header *header
     if ((init->flags & FUSE_INIT_EXT) != 0 && body_len >= sizeof *init) {
         device->init_flags2 = init->flags2;
     }
-    device->mount->names_promised = init->minor >= MINOR_WITH_EPOCH;
+    device->mount->names_promised =
+        init->minor >= MINOR_WITH_EPOCH && !device->mount->options->versions_off;
 
     /* QUORUMFS_KERNEL=6.1 hides newer features, so that tests see the behaviour of Debian 12's kernel. */
     const char *kernel = getenv("QUORUMFS_KERNEL");

@@ -19,10 +19,12 @@
 #define FUSE_USE_VERSION 314
 #include <errno.h>
 #include <fuse_lowlevel.h>
+#include <linux/fuse.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
 #include <utlist.h>
 
@@ -40,6 +42,8 @@
  * and all retries take 16 s in total. Replies to the kernel wait only for the first TRIES_AWAITED retries (127 ms). */
 #define TRIES_MAX     14u
 #define TRIES_AWAITED 7u
+
+#define EXPIRE_ONLY 1u /* FUSE_EXPIRE_ONLY of Linux 6.2 */
 
 #define NO_NUMBER UINT64_MAX
 
@@ -60,8 +64,8 @@ struct item {
     unsigned tries;
     uint64_t due_ms; /* time of the next attempt */
     bool attr_only;
-    uint8_t last_byte;
-    uint64_t bytes;  /* if not 0, the new length of the file (inval_extend) */
+    bool only_expires;
+    struct growth growth;
     size_t name_len; /* 0 if the item invalidates an inode rather than a name */
     struct item_key key;
 };
@@ -168,12 +172,34 @@ static void queue_finish(struct queue *queue, struct item *item, bool found)
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
 }
 
-static int store_last_byte(struct fuse_session *session, const struct item *item)
+/* Makes the kernel extend a file. The only way to tell it a length unasked is to store the last byte in the page cache.
+ * The old last page must be dropped first, because it is padded with zeros that would become part of the file. The
+ * other pages must be dropped afterwards, because their new content may refer to the added part. */
+static void extend(struct fuse_session *session, uint64_t nodeid, struct growth growth)
 {
-    uint8_t byte = item->last_byte;
     struct fuse_bufvec bytes = FUSE_BUFVEC_INIT(1);
-    bytes.buf[0].mem = &byte;
-    return fuse_lowlevel_notify_store(session, item->key.nodeid, (off_t)item->bytes - 1, &bytes, 0);
+    bytes.buf[0].mem = &growth.last_byte;
+    if (fuse_lowlevel_notify_inval_inode(session, nodeid, (off_t)growth.from, 0) == 0) {
+        (void)fuse_lowlevel_notify_store(session, nodeid, (off_t)growth.bytes - 1, &bytes, 0);
+    }
+}
+
+/* Returns 0 or a negative errno. The function of libfuse for this has different parameters in different releases. */
+static int expire_name(struct fuse_session *session, const struct item *item)
+{
+    struct {
+        struct fuse_out_header header;
+        uint64_t parent;
+        uint32_t name_len;
+        uint32_t flags;
+        char name[NAME_BYTES_SHOWN + 1];
+    } message = {.header.error = FUSE_NOTIFY_INVAL_ENTRY,
+                 .parent = item->key.nodeid,
+                 .name_len = (uint32_t)item->name_len,
+                 .flags = EXPIRE_ONLY};
+    memcpy(message.name, item->key.name, item->name_len);
+    message.header.len = (uint32_t)(offsetof(__typeof__(message), name) + item->name_len + 1);
+    return write(fuse_session_fd(session), &message, message.header.len) < 0 ? -errno : 0;
 }
 
 /* Sends the invalidation to the kernel. Returns false if the kernel does not know the inode. A later attempt might then
@@ -181,18 +207,20 @@ static int store_last_byte(struct fuse_session *session, const struct item *item
 static bool notify(struct fuse_session *session, const struct item *item)
 {
     int result = 0;
-    if (item->name_len > 0) {
+    if (item->only_expires) {
+        result = expire_name(session, item);
+    } else if (item->name_len > 0) {
         result = fuse_lowlevel_notify_inval_entry(session, item->key.nodeid, item->key.name,
                                                   item->name_len);
     } else {
+        if (item->growth.bytes > 0 && item->tries == 0) {
+            extend(session, item->key.nodeid, item->growth);
+        }
         /* Offset -1 invalidates only the attributes. Offset 0 with length 0 invalidates all pages too. */
         result = fuse_lowlevel_notify_inval_inode(session, item->key.nodeid,
                                                   item->attr_only ? -1 : 0, 0);
         if (result == -ENOENT) {
             return false;
-        }
-        if (result == 0 && item->bytes > 0 && item->tries == 0) {
-            result = store_last_byte(session, item);
         }
     }
     /* ENOENT for a name needs no retry, because the name is really not cached. The invalidation takes the directory
@@ -260,10 +288,12 @@ static enum err queue_add_or_merge(struct queue *queue, const struct item *like,
     struct item *item = NULL;
     HASH_FIND(hh, queue->items, &like->key, key_len, item);
     if (item != NULL) {
-        if (!like->attr_only) {
-            item->attr_only = false;
-            item->bytes = like->bytes;
-            item->last_byte = like->last_byte;
+        item->attr_only = item->attr_only && like->attr_only;
+        item->only_expires = item->only_expires && like->only_expires;
+        if (like->growth.bytes > 0) {
+            uint64_t from = item->growth.bytes > 0 ? item->growth.from : UINT64_MAX;
+            item->growth = like->growth;
+            item->growth.from = MIN(from, like->growth.from);
         }
         return ERR_OK;
     }
@@ -380,15 +410,16 @@ enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
     return put_inode(inval, &(struct item){.attr_only = attr_only, .key = {.nodeid = nodeid}});
 }
 
-enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte)
+enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth *growth)
 {
-    return put_inode(
-        inval, &(struct item){.bytes = bytes, .last_byte = last_byte, .key = {.nodeid = nodeid}});
+    return put_inode(inval, &(struct item){.growth = *growth, .key = {.nodeid = nodeid}});
 }
 
-enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)
+enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len,
+                    enum name_inval how)
 {
-    struct item like = {.name_len = len, .key = {.nodeid = parent_nodeid}};
+    struct item like = {
+        .only_expires = how == NAME_EXPIRED, .name_len = len, .key = {.nodeid = parent_nodeid}};
     CHECK(len > 0 && len <= NAME_BYTES_SHOWN);
     memcpy(like.key.name, name, len);
     return queue_put(&inval->names, &like, NAMES_WAITING_MAX);

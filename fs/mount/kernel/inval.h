@@ -32,14 +32,26 @@ void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
  * ERR_MEMORY. */
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only);
 
-/* Like inval_inode for data and attributes. Afterwards the invalidation thread stores the file's last byte in the page
- * cache, which makes the kernel extend the file to `bytes`. Fails with ERR_MEMORY. */
-enum err inval_extend(struct inval *inval, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
+/* A file has grown from `from` to `bytes` bytes. A zeroed struct means no growth. */
+struct growth {
+    uint64_t from;
+    uint64_t bytes;
+    uint8_t last_byte;
+};
+
+/* Like inval_inode for data and attributes. Also makes the kernel extend the file. Fails with ERR_MEMORY. */
+enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth *growth);
 /* Drops queued invalidations and retries of a nodeid that the kernel has forgotten. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 
+enum name_inval {
+    NAME_DROPPED, /* the kernel drops the dentry, and shows files opened through it as deleted */
+    NAME_EXPIRED, /* the kernel only looks the name up again (Linux 6.2) */
+};
+
 /* Queues an invalidation of a name in a directory. Fails with ERR_LIMIT if the queue is full, or with ERR_MEMORY. */
-enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len);
+enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len,
+                    enum name_inval how);
 
 /* Inode invalidations are numbered. inval_inodes_queued() returns the number of the latest invalidation. All
  * invalidations up to number inval_inodes_done() have taken effect. */

@@ -41,6 +41,7 @@
 #pragma once
 
 #include "fs/mount/base/mount.h"
+#include "fs/mount/kernel/inval.h"
 
 enum err order_new(struct mount *mount); /* Fails with ERR_MEMORY. */
 void order_free(struct order *order);
@@ -54,6 +55,11 @@ struct order_waiter {
     uint64_t ticket;            /* number of the last invalidation to wait for (inval.h) */
     bool is_stuck;              /* set if `done` is called because an invalidation is stuck */
     void (*done)(struct order_waiter *waiter);
+    /* If set for a reply, the reply waits briefly for invalidations of names instead of starting an epoch. The request
+     * must hold no lock of a directory other than `locked_nodeid`. */
+    bool avoids_epoch;
+    uint64_t locked_nodeid;
+    uint64_t until_ms; /* end of that wait */
 };
 
 /* Registers a waiter. The event loop calls waiter->done once all invalidations queued so far have taken effect. If
@@ -87,9 +93,11 @@ void order_stop_caching_names(struct mount *mount);
 void order_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len);
 void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only);
 
-/* Like order_inode, for a file whose last byte is known. Afterwards the kernel knows that the file is at least `bytes`
- * long. */
-void order_extend(struct mount *mount, uint64_t nodeid, uint64_t bytes, uint8_t last_byte);
+/* Like order_name, but keeps the kernel's dentry if the next lookup finds the same file. */
+void order_expire_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len);
+
+/* Like order_inode, for a file that has grown. Afterwards the kernel knows the new length. */
+void order_extend(struct mount *mount, uint64_t nodeid, const struct growth *growth);
 /* Invalidates the attributes synchronously. A request handler can safely call this function. */
 void order_attr_now(struct mount *mount, uint64_t nodeid);
 

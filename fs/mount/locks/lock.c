@@ -21,8 +21,8 @@
 
 #include <utlist.h>
 
+#include "fs/mount/files/reader.h"
 #include "fs/mount/files/unfinished.h"
-#include "fs/mount/files/version.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
@@ -121,7 +121,7 @@ static void query_ticket(struct lock_task *lock);
 /* True if the request is queued in the ensemble, and has no call or reply in progress. */
 static bool waits(const struct lock_task *lock)
 {
-    return lock->ticket != 0 && lock->task.call == NULL && lock->task.turn.list == NULL;
+    return lock->ticket != 0 && lock->task.call == NULL && !task_is_replying(&lock->task);
 }
 
 void lock_session_lost(struct mount *mount)
@@ -173,6 +173,18 @@ static void unlock_lost(struct task *task)
     task_end(task);
 }
 
+/* Shows the previous holder's changes through descriptors that keep an old version. This step follows the mount's own
+ * catching up after a reconnect, which can make versions old. */
+static void show_newest(struct task *task)
+{
+    const struct lock_task *lock = (void *)task;
+    if (readers_move_on_for_lock(task->mount, task->handle, lock->wanted.holder)) {
+        task_reply(task, reply_granted);
+    } else {
+        task_pause(task, show_newest);
+    }
+}
+
 /* Handles a granted lock. The reply waits until the kernel has dropped stale data, because the new owner must see all
  * earlier changes. */
 static void on_granted(struct lock_task *lock)
@@ -189,7 +201,7 @@ static void on_granted(struct lock_task *lock)
     }
     task->has_lock = true;
     owner_watch(task->handle, &lock->wanted, fuse_req_ctx(task->req)->pid);
-    task_reply(task, reply_granted);
+    task_reply(task, show_newest);
 }
 
 /* Called when a task is interrupted while it waits for a lock. */
@@ -534,10 +546,7 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         return;
     }
     bool is_unlock = wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
-    /* A lock holder must see the previous holder's changes, so the handle stops keeping a version. */
     if (!is_unlock) {
-        lock->task.handle->is_locker = true;
-        version_leave(lock->task.mount, lock->task.handle);
         unfinished_locked(lock->task.mount, lock->task.handle);
     }
     if (is_unlock) {

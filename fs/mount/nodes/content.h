@@ -2,8 +2,8 @@
  *
  * The cache of file contents. A struct content holds all data of one version of a file and is shared by its readers.
  *
- * Each inode holds the newest committed version of its file. The option cache= limits the total size of these
- * versions. Readers keep the version that they started with (files/version.h).
+ * Each inode holds the newest committed content of its file. The option cache= limits the total size of these
+ * contents. Readers keep an older content when the file is replaced (version.h).
  */
 #pragma once
 

@@ -18,6 +18,7 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/nodes/version.h"
 
 #define ROOT_NODEID 1u
 
@@ -62,6 +63,23 @@ struct inode *inode_of_nodeid(struct mount *mount, uint64_t nodeid, enum face *o
 struct inode *inode_parent(struct mount *mount, const struct inode *inode)
 {
     return inode->ino != mount->root_ino ? inode_find(mount, inode->attr.parent) : NULL;
+}
+
+enum err inode_path(struct mount *mount, const struct inode *inode, struct buffer *out)
+{
+    char path[PATH_BYTES_MAX];
+    size_t at = sizeof path; /* the path is built backwards */
+    while (inode != NULL && inode->name != NULL && inode->ino != mount->root_ino &&
+           strlen(inode->name) < at) {
+        size_t len = strlen(inode->name);
+        at -= len + 1;
+        path[at] = '/';
+        memcpy(path + at + 1, inode->name, len);
+        inode = inode_parent(mount, inode);
+    }
+    bool is_whole = inode != NULL && inode->ino == mount->root_ino;
+    return buffer_printf(out, "%s%s%.*s", mount->options->mountpoint, is_whole ? "" : "/...",
+                         (int)(sizeof path - at), path + at);
 }
 
 static struct inode *inode_new(struct mount *mount, const Wire__Attr *attr,
@@ -125,7 +143,8 @@ static bool is_newer(const Wire__Attr *known, const Wire__Attr *attr)
 static void update_attr(struct mount *mount, struct inode *inode, const Wire__Attr *attr)
 {
     if (inode->attr.mzxid != attr->mzxid) {
-        kinodes_outdate(mount, inode);
+        versions_note_commit(mount, inode, attr);
+        kinodes_outdate(inode);
     }
     if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
         /* The node's name now resolves to another nodeid, and the listing of its directory shows another file type. */

@@ -39,7 +39,7 @@ struct inode {
     bool promised;    /* the replica has promised to report changes of this node */
     bool gone;        /* removed from the tree */
     bool awaits_copy; /* removed.c: the file is in mount->removed */
-    /* True if the kernel may have cached pages of the file. Pages of a version that readers keep (kinode.h) do not
+    /* True if the kernel may have cached pages of the file. Pages of an old version (version.h) do not
      * count, because a change of the file leaves those pages valid. */
     bool pages;
     bool has_range_locks; /* lock.c: programs of this host have requested range locks */
@@ -61,6 +61,9 @@ struct inode {
 
     struct content *content; /* newest committed data known, or NULL (content.c) */
     uint32_t content_number; /* counts changes of `content` */
+    /* The last byte of the data that has this mzxid. It is known even if the content is not (inval_extend). */
+    uint8_t last_byte;
+    uint64_t last_byte_mzxid;
     struct inode *content_previous;
     struct inode *content_next;
     struct fetch *fetch;       /* the fetch of the data in progress, or NULL (content.c) */
@@ -69,6 +72,7 @@ struct inode {
     uint32_t mappable_handles; /* number of open files that allow a writable mapping (mapped.c) */
     struct mapped *mapped;     /* the pages of those files, or NULL (mapped.c) */
     struct replay_op *replays; /* the queued replays of this node, oldest first (replay.c) */
+    uint32_t waiting_reads;    /* reads that wait for the publish of appends (ops_read.c) */
     struct owned *owned;       /* set if the node's lifetime is tied to an owner (lifetime.c) */
     /* ino of the directory that the node was moved out of, or 0 (replay_resync.c) */
     uint64_t moved_from;
@@ -117,6 +121,10 @@ struct inode *inode_of_nodeid(struct mount *mount, uint64_t nodeid, enum face *o
 
 /* Returns the directory in which the node was last seen. Returns NULL for the root, or if the directory is unknown. */
 struct inode *inode_parent(struct mount *mount, const struct inode *inode);
+
+/* Appends the last known path of the node on this host, for messages. "..." stands for an unknown part. Fails with
+ * ERR_MEMORY. */
+enum err inode_path(struct mount *mount, const struct inode *inode, struct buffer *out);
 
 /* Updates the inode from the attributes of an answer or event. Attributes older than the cached ones are ignored.
  * Returns the inode. Returns NULL if the inode is unknown and `make` is not set, or if memory runs out.

@@ -5,8 +5,8 @@
  * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each additional kinode also has its own
  * count. The count of slot 0 is the total minus the counts of the additional kinodes.
  * Invariant 2: names that the kernel has cached resolve to inode->named, and that kinode is current.
- * Invariant 3: the attributes of a kinode with a version are invalidated only if the kernel has cached them. A needless
- * invalidation could make the kernel ignore the reply with the version's length (files/version.c, invariant 3).
+ * Invariant 3: the attributes of a kinode that has only readers are invalidated only if the kernel has cached them. A
+ * needless invalidation could make the kernel ignore the reply with the length (files/reader.c).
  */
 #include "fs/mount/nodes/kinode.h"
 
@@ -18,9 +18,7 @@
 
 #include "common/check.h"
 #include "fs/mount/kernel/order.h"
-#include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
-#include "fs/mount/nodes/overlay.h"
 
 #define TEMPORARY_BIT (1ull << 62)
 
@@ -129,7 +127,6 @@ static void kinode_free(struct mount *mount, struct inode *inode, struct kinode 
     }
     LL_DELETE(inode->kinode.next, kinode);
     handover_node_free(mount->handover, kinode->record);
-    content_unref(kinode->version.content);
     free(kinode);
 }
 
@@ -148,25 +145,24 @@ struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nod
     return kinode != NULL ? kinode : kinode_new_with_record(mount, inode, nodeid);
 }
 
-bool kinode_is_current(const struct kinode *kinode)
+bool kinode_is_reserved_otherwise(const struct mount *mount, const struct kinode *kinode,
+                                  enum purpose purpose)
 {
-    const struct version *version = &kinode->version;
-    return version->state == VERSION_NONE ||
-           (version->state == VERSION_CURRENT && version->bytes == version->content->len);
+    return kinode->reserved_for != purpose && uv_now(mount->loop) < kinode->reserved_until_ms;
 }
 
-bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose)
+/* True if a program can use the kinode for this purpose without disturbing other programs. The kernel retries an open
+ * only once, so a reader avoids every writer that might be emptying the file. */
+static bool suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose)
 {
-    bool is_reserved_otherwise =
-        kinode->reserved_for != purpose && uv_now(mount->loop) < kinode->reserved_until_ms;
+    bool is_free = !kinode_is_reserved_otherwise(mount, kinode, purpose);
     switch (purpose) {
     case FOR_ANYTHING:
         break;
     case FOR_READING:
-        return !is_reserved_otherwise && kinode->opens == kinode->readers &&
-               (kinode->opens == 0 || kinode->version.state == VERSION_CURRENT);
-    case FOR_WRITING:
-        return !is_reserved_otherwise && kinode->version.state == VERSION_NONE;
+        return is_free && kinode_is_current(kinode) && kinode->writers == 0;
+    case FOR_REPLACING:
+        return is_free && kinode->readers == 0;
     }
     return kinode_is_current(kinode);
 }
@@ -183,23 +179,23 @@ static struct kinode *kinode_of_writers(struct inode *inode)
 
 static struct kinode *choose(struct mount *mount, struct inode *inode, enum purpose purpose)
 {
-    struct kinode *kinode = purpose != FOR_READING ? kinode_of_writers(inode) : NULL;
-    if (kinode != NULL) {
+    struct kinode *kinode = kinode_of_writers(inode);
+    if (kinode != NULL && (purpose != FOR_READING || kinode->replacers == 0)) {
         return kinode;
     }
     kinode = kinode_find(inode, inode->named);
-    if (kinode != NULL && kinode_suits(mount, kinode, purpose)) {
+    if (kinode != NULL && suits(mount, kinode, purpose)) {
         return kinode;
     }
     /* Prefer a kinode that the kernel references, because it may have inotify watches. */
     uint64_t free_nodeid = inode->kinode.nodeid;
     for (kinode = &inode->kinode; kinode != NULL && !kinode_is_temporary(kinode->nodeid);
          kinode = kinode->next) {
-        bool suits = kinode_suits(mount, kinode, purpose);
-        if (suits && kinode_has_lookups(inode, kinode)) {
+        bool is_suitable = suits(mount, kinode, purpose);
+        if (is_suitable && kinode_has_lookups(inode, kinode)) {
             return kinode;
         }
-        free_nodeid += kinode->nodeid == free_nodeid && !suits ? NODEID_SLOT_ONE : 0;
+        free_nodeid += kinode->nodeid == free_nodeid && !is_suitable ? NODEID_SLOT_ONE : 0;
     }
     kinode = kinode_is_temporary(free_nodeid) ? NULL : kinode_add(mount, inode, free_nodeid);
     return kinode != NULL ? kinode : &inode->kinode;
@@ -207,7 +203,6 @@ static struct kinode *choose(struct mount *mount, struct inode *inode, enum purp
 
 struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose)
 {
-    purpose = overlay_has(mount, inode) ? FOR_ANYTHING : purpose;
     struct kinode *kinode = choose(mount, inode, purpose);
     if (purpose != FOR_ANYTHING) {
         kinode->reserved_for = purpose;
@@ -216,12 +211,12 @@ struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purp
     return kinode;
 }
 
-/* True if a reader with O_NONBLOCK (a "poller") reads an old version. The mount needs to see that program's lookups
- * (version_note_lookup), so the kernel must not cache the name. */
-static bool is_old_version_polled(const struct inode *inode)
+/* True if a reader with O_NONBLOCK reads an old version. The mount needs to see that program's lookups
+ * (files/recognized.h), so the kernel must not cache the name. */
+static bool has_old_nonblocking_reader(const struct inode *inode)
 {
     const struct kinode *kinode = &inode->kinode;
-    while (kinode != NULL && (kinode->pollers == 0 || kinode_is_current(kinode))) {
+    while (kinode != NULL && (kinode->nonblocking == 0 || kinode_is_current(kinode))) {
         kinode = kinode->next;
     }
     return kinode != NULL;
@@ -235,7 +230,7 @@ bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kin
     }
     const struct kinode *writers = kinode_of_writers(inode);
     bool is_cached = kinode_is_current(kinode) && (writers == NULL || writers == kinode) &&
-                     !is_old_version_polled(inode);
+                     !has_old_nonblocking_reader(inode);
     inode->writer_is_unnamed = inode->writer_is_unnamed || (writers != NULL && writers != kinode);
     inode->named = is_cached ? kinode->nodeid : 0;
     return is_cached;
@@ -312,61 +307,99 @@ void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kino
 
 /* ---- changes ---- */
 
-static void invalidate_attr(struct mount *mount, const struct inode *inode, struct kinode *kinode)
+void kinode_outdate(struct kinode *kinode)
 {
-    bool is_needed = kinode->has_cached_attr || kinode->version.state == VERSION_NONE;
+    kinode->is_outdated = true;
+    kinode->changes++;
+}
+
+void kinodes_outdate(struct inode *inode)
+{
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (kinode_is_current(kinode)) {
+            kinode_outdate(kinode);
+        }
+    }
+}
+
+void kinodes_note_write(struct mount *mount, struct inode *inode, const struct growth *growth)
+{
+    kinodes_outdate(inode);
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (inode->kinode.next == NULL && kinode->nodeid == inode->written_nodeid) {
+            return; /* The kernel has seen the write itself. */
+        }
+        if (kinode->has_cached_attr) {
+            order_attr_now(mount, kinode->nodeid);
+            kinode->has_cached_attr = false;
+        }
+        if (kinode_is_current(kinode) && kinode->opens > 0 && kinode->writers == 0) {
+            kinode_invalidate_pages(mount, inode, kinode, growth);
+        }
+    }
+}
+
+void kinode_invalidate_attr(struct mount *mount, const struct inode *inode, struct kinode *kinode)
+{
+    bool is_needed = kinode->has_cached_attr || !kinode_has_only_readers(kinode);
     if (is_needed && kinode_has_lookups(inode, kinode)) {
         order_inode(mount, kinode->nodeid, true /* attr_only */);
     }
     kinode->has_cached_attr = false;
 }
 
-void kinodes_outdate(struct mount *mount, struct inode *inode)
-{
-    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->version.state == VERSION_NONE) {
-            kinode->is_outdated = true;
-            continue;
-        }
-        kinode->version.state = VERSION_UNCHECKED;
-        invalidate_attr(mount, inode, kinode);
-        if (inode->named == kinode->nodeid) {
-            kinode_drop_other_names(mount, inode, NULL);
-        }
-    }
-}
-
-void kinodes_note_write(struct mount *mount, struct inode *inode)
-{
-    /* Invalidate the cached attributes of each kinode. Skip this if the file has only one kinode and that kinode keeps
-     * no version, because the kernel has then seen the write itself. The pages need no invalidation, because the kernel
-     * drops them when it sees the new mtime. */
-    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        bool is_updated_by_reply =
-            inode->kinode.next == NULL && kinode->version.state == VERSION_NONE;
-        if (kinode->has_cached_attr && !is_updated_by_reply) {
-            order_attr_now(mount, kinode->nodeid);
-            kinode->has_cached_attr = false;
-        }
-    }
-    kinodes_outdate(mount, inode);
-}
-
 void kinodes_invalidate_attr(struct mount *mount, struct inode *inode)
 {
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        invalidate_attr(mount, inode, kinode);
+        kinode_invalidate_attr(mount, inode, kinode);
     }
 }
 
-void kinodes_invalidate_pages(struct mount *mount, struct inode *inode)
+void kinode_invalidate_pages(struct mount *mount, const struct inode *inode,
+                             const struct kinode *kinode, const struct growth *growth)
+{
+    if (!kinode_has_lookups(inode, kinode)) {
+        return;
+    }
+    if (growth != NULL && growth->bytes > growth->from && kinode->opens > 0) {
+        order_extend(mount, kinode->nodeid, growth);
+    } else {
+        order_inode(mount, kinode->nodeid, false /* attr_only */);
+    }
+}
+
+void kinodes_invalidate_pages(struct mount *mount, struct inode *inode, const struct growth *growth)
 {
     inode->pages = false;
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->version.state == VERSION_NONE && kinode_has_lookups(inode, kinode)) {
-            order_inode(mount, kinode->nodeid, false /* attr_only */);
+        if (kinode_is_current(kinode)) {
+            kinode_invalidate_pages(mount, inode, kinode, growth);
         }
     }
+}
+
+void kinodes_invalidate_written(struct mount *mount, struct inode *inode)
+{
+    if (!inode->pages && inode->kinode.next == NULL) {
+        return;
+    }
+    inode->pages = inode->pages && kinodes_have_readers(inode);
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (kinode_has_only_readers(kinode)) {
+            kinode_invalidate_attr(mount, inode, kinode);
+        } else {
+            kinode_invalidate_pages(mount, inode, kinode, NULL);
+        }
+    }
+}
+
+bool kinodes_have_readers(const struct inode *inode)
+{
+    const struct kinode *kinode = &inode->kinode;
+    while (kinode != NULL && (kinode->opens == kinode->writers || !kinode_is_current(kinode))) {
+        kinode = kinode->next;
+    }
+    return kinode != NULL;
 }
 
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode)
@@ -385,13 +418,12 @@ void kinodes_done(struct mount *mount, struct inode *inode)
     while (inode->kinode.next != NULL) {
         kinode_free(mount, inode, inode->kinode.next);
     }
-    content_unref(inode->kinode.version.content);
 }
 
 enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino)
 {
     const struct kinode first = inode->kinode;
-    CHECK(first.next == NULL && first.version.state == VERSION_NONE);
+    CHECK(first.next == NULL && kinode_is_current(&first));
     struct kinode *kinode = kinode_new_with_record(mount, inode, first.nodeid);
     if (kinode == NULL) {
         return ERR_MEMORY;

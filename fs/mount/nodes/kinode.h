@@ -3,9 +3,9 @@
  * Kinodes: the inodes that the kernel has for one file.
  *
  * The kernel keeps one length and one set of pages for each of its inodes. So programs that must see different contents
- * of a file use different kinodes, which all show the same st_ino. A kinode with readers keeps showing the content that
- * the readers opened. That content is the kinode's "version" (files/version.h). A kinode without a version shows the
- * file as it is now, and changes in place.
+ * of a file use different kinodes, which all show the same st_ino. Programs normally share one kinode, and the kernel
+ * then gives them the behaviour of a local disk. A second kinode is needed when the file is replaced, because its
+ * readers keep the old content (version.h).
  *
  * The nodeid of a kinode is computed from the fields below, so every host and every later mount process understands it:
  *
@@ -23,49 +23,47 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
 
+struct growth;
 struct inode;
 
 /* The kind of open(2) for which a program looks up a name, if that is known (tasks/retry.h). */
 enum purpose {
     FOR_ANYTHING,
     FOR_READING,
-    FOR_WRITING,
+    FOR_REPLACING, /* with O_TRUNC */
 };
 
-/*              first reader              file changes                new content is no extension
- *     NONE ------------------> CURRENT ----------------> UNCHECKED ------------------------------> OLD
- *                                 ^                        |   ^                                    |
- *                                 +--- new content extends +   +----------- file changes -----------+
- *
- * Every state leads to NONE when the last reader leaves. */
-enum version_state {
-    VERSION_NONE,      /* the kinode has no reader that keeps a version */
-    VERSION_CURRENT,   /* the version is the newest content */
-    VERSION_UNCHECKED, /* the file has changed, and has not been compared with the version yet */
-    VERSION_OLD,       /* the version is no longer a prefix of the file */
-};
-
+/* The content that an old kinode shows (version.h). All fields are zero while the kinode is current. */
 struct version {
-    enum version_state state;
+    bool is_old;
     /* One reference, or NULL if the content was lost with the previous mount process. */
     struct content *content;
-    /* The size that stat reports. After the file has grown, this stays below content->len as long as the kernel still
-     * caches the old last page. */
     uint64_t bytes;
     int64_t mtime_ns;
     int64_t ctime_ns;
-    /* The last thread that was found not to be an NFS server. Its next request skips that check (ops_read.c). */
-    pid_t reader_tid;
+    uint64_t since_ms; /* loop time at which the kinode became old */
+    uint64_t stat_ms;  /* loop time of the first fstat(2) since then, or 0 */
+    bool is_unread;   /* the reader opened the file after it was emptied, and has not used it yet */
+    pid_t unread_by;  /* the thread that opened the file in that case */
+    bool is_logged;   /* a late read was logged */
+    pid_t reader_tid; /* the last thread that was found not to be an NFS server (recognized.c) */
 };
+
+static inline bool version_is_lost(const struct version *version)
+{
+    return version->is_old && version->content == NULL;
+}
 
 struct kinode {
     struct kinode *next; /* next kinode of the same file, by ascending nodeid */
     uint64_t nodeid;
     struct handover_node *record; /* slot 0 shares the inode's record */
-    uint32_t opens;
-    uint32_t readers; /* number of opens that read the version */
-    uint32_t pollers; /* the readers with O_NONBLOCK (files/version.h) */
-    uint32_t writers;
+    int opens;
+    int readers;     /* the opens that are no followers (files/reader.h) */
+    int nonblocking; /* the readers with O_NONBLOCK (files/recognized.h) */
+    int programs;    /* the readers that execute the file */
+    int writers;
+    int replacers; /* the writers that opened with O_TRUNC */
     struct version version;
     /* Between the LOOKUP and the OPEN of one open(2), the kinode is reserved for the purpose of that open. Until
      * `reserved_until_ms`, it is not chosen for an open with another purpose. */
@@ -73,8 +71,20 @@ struct kinode {
     uint64_t reserved_until_ms;
     bool has_cached_attr; /* the kernel may have cached the attributes */
     bool is_outdated;     /* the kernel may have the length or pages of an earlier content */
-    uint64_t contents;    /* counts the changes of version.content */
+    uint64_t changes;     /* counts the changes of the content that the kinode shows */
 };
+
+/* True if the kinode shows the newest content. */
+static inline bool kinode_is_current(const struct kinode *kinode)
+{
+    return !kinode->version.is_old;
+}
+
+/* True if the kinode is open, and keeps its content when the file is replaced. */
+static inline bool kinode_has_only_readers(const struct kinode *kinode)
+{
+    return kinode->readers > 0 && kinode->readers == kinode->opens;
+}
 
 /* ---- nodeids ---- */
 
@@ -91,8 +101,9 @@ struct kinode *kinode_find(struct inode *inode, uint64_t nodeid);
 /* Finds or adds the kinode. Returns NULL if memory runs out. */
 struct kinode *kinode_add(struct mount *mount, struct inode *inode, uint64_t nodeid);
 
-/* True if a program can use the kinode for this purpose without disturbing other programs. */
-bool kinode_suits(const struct mount *mount, const struct kinode *kinode, enum purpose purpose);
+/* True if the kinode is reserved for an open with another purpose. */
+bool kinode_is_reserved_otherwise(const struct mount *mount, const struct kinode *kinode,
+                                  enum purpose purpose);
 /* Returns a kinode that suits the purpose, creating one if necessary. Falls back to slot 0 if memory runs out. */
 struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose);
 /* Call before answering a lookup with this kinode. Returns false if the kernel must not cache the name. */
@@ -109,27 +120,37 @@ bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode);
 /* Frees the kinode if the kernel does not reference it and no program has it open. */
 void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
-/* True if the kinode has no version, or its version is the file's whole current content. */
-bool kinode_is_current(const struct kinode *kinode);
-
 /* ---- changes ---- */
 
-/* Call when the data of the file has changed. Readers keep their versions, but new lookups get another kinode. */
-void kinodes_outdate(struct mount *mount, struct inode *inode);
-/* Like kinodes_outdate, but for an unpublished write made on this host. Also invalidates the kernel's cached attributes
- * before it returns, so that programs on this host see the write at once. */
-void kinodes_note_write(struct mount *mount, struct inode *inode);
+/* Records that the content of a kinode, or of all current kinodes, has changed. */
+void kinode_outdate(struct kinode *kinode);
+void kinodes_outdate(struct inode *inode);
+/* Like kinodes_outdate, for an unpublished change made through the kinode inode->written_nodeid. Also invalidates the
+ * other kinodes: their attributes before it returns, and their pages through the queue. `growth` may be NULL. */
+void kinodes_note_write(struct mount *mount, struct inode *inode, const struct growth *growth);
 
-/* Invalidates the attributes of all kinodes. */
+/* These functions invalidate the attributes of one kinode, or of all. */
+void kinode_invalidate_attr(struct mount *mount, const struct inode *inode, struct kinode *kinode);
 void kinodes_invalidate_attr(struct mount *mount, struct inode *inode);
-/* Invalidates the attributes and pages of those kinodes that keep no version. */
-void kinodes_invalidate_pages(struct mount *mount, struct inode *inode);
+
+/* Invalidates the attributes and pages of a kinode. If `growth` is not NULL, the kernel also gets the new length, which
+ * mappings would not request. */
+void kinode_invalidate_pages(struct mount *mount, const struct inode *inode,
+                             const struct kinode *kinode, const struct growth *growth);
+/* Does the same for all current kinodes. */
+void kinodes_invalidate_pages(struct mount *mount, struct inode *inode,
+                              const struct growth *growth);
+/* Call when this host's change has been committed. Invalidates the current kinodes, except those that have only
+ * readers. Those already show the change. */
+void kinodes_invalidate_written(struct mount *mount, struct inode *inode);
+/* True if a current kinode is open for reading only. */
+bool kinodes_have_readers(const struct inode *inode);
 /* True if an invalidation of any kinode of the file is pending. */
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode);
 
 /* ---- the life of an inode ---- */
 
-/* Frees the additional kinodes and the versions. */
+/* Frees the additional kinodes. */
 void kinodes_done(struct mount *mount, struct inode *inode);
 
 /* Call before an unnamed file becomes the node `ino`. The file's kinode becomes an additional kinode of that node.

@@ -91,7 +91,7 @@ static void forget_name(const struct mount *mount, const struct inode *inode)
         uint64_t dir = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
         /* A failure is harmless. The kernel then keeps the inode, so the file's data is copied as if the file were in
          * use. */
-        (void)inval_name(mount->inval, dir, inode->name, strlen(inode->name));
+        (void)inval_name(mount->inval, dir, inode->name, strlen(inode->name), NAME_DROPPED);
     }
 }
 

@@ -10,15 +10,23 @@
 
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only)
 {
+    if (!attr_only) {
+        stale_data(mount, inode, NULL);
+        return;
+    }
     if (inode->nlookup[FACE_DIR] > 0) {
-        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), attr_only);
+        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), true /* attr_only */);
     }
-    if (attr_only) {
-        kinodes_invalidate_attr(mount, inode);
-    } else {
-        kinodes_outdate(mount, inode);
-        kinodes_invalidate_pages(mount, inode);
+    kinodes_invalidate_attr(mount, inode);
+}
+
+void stale_data(struct mount *mount, struct inode *inode, const struct growth *growth)
+{
+    if (inode->nlookup[FACE_DIR] > 0) {
+        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), false /* attr_only */);
     }
+    kinodes_outdate(inode);
+    kinodes_invalidate_pages(mount, inode, growth);
 }
 
 void stale_all(struct mount *mount, struct inode *inode)

@@ -10,6 +10,9 @@
  * inode (file and directory), if the kernel references them. */
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only);
 
+/* Like stale_inode for attributes and data. `growth` may be NULL (kinode_invalidate_pages). */
+void stale_data(struct mount *mount, struct inode *inode, const struct growth *growth);
+
 /* Invalidates everything about the inode. Call when an answer shows that changes were missed. */
 void stale_all(struct mount *mount, struct inode *inode);
 

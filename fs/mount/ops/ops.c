@@ -122,6 +122,7 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
         named->name_len = strlen(name);
         memcpy(named->name, name, named->name_len + 1);
         named->task.ended = ops_name_ended;
+        named->task.holds_parent = true;
     }
     return named;
 }

@@ -158,7 +158,11 @@ void ops_data_rename(struct rename_task *rename);
 /* ops_read.c */
 void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
               struct fuse_file_info *fi);
-/* Handles GETATTR for a kernel inode that shows an old version of the file. */
+/* True if the next read through this open file should leave more time to a program that is appending. The GETATTR
+ * before that read must do the waiting, because a READ locks the page that the writer needs. */
+bool ops_read_is_early(const struct mount *mount, const struct handle *handle);
+
+/* ops_version.c: handles GETATTR for a kernel inode that shows an old version of the file. */
 void ops_version_getattr(fuse_req_t req, struct inode *inode, uint64_t nodeid,
                          const struct fuse_file_info *fi);
 

@@ -8,17 +8,16 @@
 #include "common/clock.h"
 #include "common/version.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/files/reader.h"
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/files/unnamed.h"
-#include "fs/mount/files/version.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/tasks/quota.h"
-#include "fs/mount/tasks/retry.h"
 
 struct attr_task {
     struct task task;
@@ -47,7 +46,7 @@ static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may
     struct stat stat;
     const struct kinode *kinode = kinode_find(inode, nodeid);
     double timeout = shown_attr(task_mount(req), inode, nodeid, &stat);
-    if (kinode != NULL && kinode->version.state == VERSION_NONE) {
+    if (kinode != NULL && kinode_is_current(kinode)) {
         show_length(inode, fuse_req_ctx(req)->pid, &stat);
     }
     /* Do not let the kernel cache the attributes if a descriptor has lost its lock. The kernel then sends GETATTR
@@ -85,6 +84,15 @@ static void getattr_done(struct task *task, enum err err, const Wire__Answer *an
     getattr_reply(task);
 }
 
+static void getattr_wait(struct task *task)
+{
+    if (task->handle != NULL && ops_read_is_early(task->mount, task->handle)) {
+        task_pause(task, getattr_wait);
+    } else {
+        task_reply(task, getattr_reply);
+    }
+}
+
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
@@ -98,7 +106,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     struct kinode *kinode = kinode_find(inode, nodeid);
     if (kinode != NULL) {
-        version_note_getattr(inode, kinode, handle, fuse_req_ctx(req)->pid);
+        reader_note_getattr(inode, kinode, handle, fuse_req_ctx(req)->pid);
     }
     if (kinode != NULL && !kinode_is_current(kinode)) {
         ops_version_getattr(req, inode, nodeid, fi);
@@ -106,13 +114,24 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     /* The root's attributes are served from memory even during an outage, so that `df` does not block. */
     bool root_in_outage = inode->ino == mount->root_ino && mount->events_missing;
-    if (inode->promised || inode->gone || root_in_outage) {
+    bool is_known = inode->promised || inode->gone || root_in_outage;
+    /* The last cached page is padded with zeros. Readers would get those zeros if the kernel learned of a greater
+     * length before it has dropped that page. */
+    bool waits = kinode != NULL && kinode->opens > 0 && order_inode_waits(mount, nodeid);
+    waits = waits || (handle != NULL && ops_read_is_early(mount, handle));
+    if (is_known && !waits) {
         reply(req, inode, nodeid, true /* may_cache */);
         return;
     }
     struct attr_task *get = task_new(req, inode, sizeof *get);
-    if (get != NULL) {
-        get->nodeid = nodeid;
+    if (get == NULL) {
+        return;
+    }
+    get->nodeid = nodeid;
+    if (is_known) {
+        get->task.handle = handle;
+        getattr_wait(&get->task);
+    } else {
         task_look_up(&get->task, inode->ino, "", 0, getattr_done);
     }
 }
@@ -183,7 +202,10 @@ static void setattr_size(struct task *task)
         struct kinode *kinode = kinode_find(inode, set->nodeid);
         if (kinode != NULL) {
             /* The version cannot be kept, because the kernel truncates the kinode's pages. */
-            version_end(mount, inode, kinode);
+            version_move_on(mount, inode, kinode, NULL);
+        }
+        if (task->handle != NULL && set->stat.st_size == 0) {
+            readers_keep(mount, inode);
         }
         inode->written_nodeid = set->nodeid;
         err = publish_set_length(mount, inode, (uint64_t)set->stat.st_size);
@@ -473,18 +495,6 @@ static void setattr_begin(struct task *task)
     }
 }
 
-/* Protects readers from truncate(2). If readers use the kernel inode, this function ends the task and returns true. The
- * kernel then retries with a different kernel inode. */
-static bool avoids_readers(struct attr_task *set)
-{
-    struct task *task = &set->task;
-    const struct kinode *kinode = kinode_find(task->inode, set->nodeid);
-    return sets(set, FUSE_SET_ATTR_SIZE) && task->handle == NULL &&
-           retry_take(task->mount, ops_tid(task)) <= ATTEMPT_UNKNOWN && kinode != NULL &&
-           kinode->readers > 0 && !process_serves_nfs(ops_tid(task)) &&
-           retry_ask(task, FOR_WRITING);
-}
-
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi)
 {
@@ -505,9 +515,6 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
     set->valid = valid;
     task->holds_pages = sets(set, FUSE_SET_ATTR_SIZE);
     task->handle = fi != NULL ? task_handle(fi) : NULL;
-    if (avoids_readers(set)) {
-        return;
-    }
     if (inode_is_data(inode, face)) {
         /* The owner and mode of a directory's data file cannot be set. Ignore the change without an error, so that cp
          * -a and tar continue. */

@@ -14,7 +14,8 @@
 #include "fs/mount/ops/ops.h"
 
 #include "common/clock.h"
-#include "fs/mount/files/version.h"
+#include "fs/mount/files/reader.h"
+#include "fs/mount/files/recognized.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/moved.h"
 #include "fs/mount/replay/replay.h"
@@ -96,7 +97,9 @@ void ops_reply_found(struct task *task)
     if (is_moved || will_move) {
         retry_may_come(mount, tid);
     }
-    if (inode != NULL && version_note_lookup(mount, task->inode, tid)) {
+    struct handle *cached = inode != NULL ? recognized_note_lookup(task->inode, tid) : NULL;
+    if (cached != NULL) {
+        reader_follow(mount, cached);
         task_reply(task, ops_reply_entry);
     } else {
         ops_reply_entry(task);

@@ -9,9 +9,10 @@
  *    removed during the open(2). The program then gets the file's last content (removed.h).
  * 2. A reader waits briefly if the content is being written.
  * 3. The content is fetched.
- * 4. If the kernel inode (kinode) does not suit the program, the kernel is made to retry and gets another kinode. If
- *    the path ends in a bind mount, the retry reaches the same kinode. The open then waits briefly for the other
- *    programs to close the file, and shares their kinode if they keep it open.
+ * 4. Programs share the file's current kernel inode (kinode). There are three exceptions, in which the kernel is made to
+ *    retry and gets another kinode: the kinode is old, O_TRUNC would hit readers, or a reader would see a file that
+ *    was just emptied. If the path ends in a bind mount, the retry reaches the same kinode. The open then waits briefly
+ *    for the other programs to close the file, and otherwise behaves as on a local disk.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -20,14 +21,14 @@
 
 #include "common/clock.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/files/reader.h"
+#include "fs/mount/files/recognized.h"
 #include "fs/mount/files/unfinished.h"
-#include "fs/mount/files/version.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/moved.h"
-#include "fs/mount/nodes/overlay.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
@@ -84,7 +85,7 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
         return ERR_MEMORY;
     }
     handle->caller = caller_ref(task->caller);
-    enum err err = version_open(mount, handle, kinode, began_ns);
+    enum err err = reader_open(mount, handle, kinode, began_ns);
     if (err == ERR_OK && (flags & O_TRUNC) != 0 && !created) {
         err = empty_file(task, handle);
     }
@@ -94,17 +95,24 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
     }
     task->fi.fh = (uint64_t)(uintptr_t)handle;
     /* Cached pages can be kept, because every change invalidates them. */
-    task->fi.keep_cache = inode->promised || handle->keeps_version;
+    task->fi.keep_cache = inode->promised;
     task->fi.direct_io = is_direct(mount, inode, flags);
     handle->direct = task->fi.direct_io;
-    inode->pages = inode->pages || (!handle->direct && !handle->keeps_version);
+    inode->pages = inode->pages || (!handle->direct && kinode_is_current(kinode));
     task->fi.noflush = !handle->flushes;
     return ERR_OK;
 }
 
 enum purpose ops_open_purpose(const struct task *task)
 {
-    return handle_may_change(task->fi.flags) ? FOR_WRITING : FOR_READING;
+    int flags = task->fi.flags;
+    if (task->inode != NULL && !reader_may_keep(task->mount, task->inode)) {
+        return FOR_ANYTHING;
+    }
+    if ((flags & O_TRUNC) != 0) {
+        return FOR_REPLACING;
+    }
+    return handle_may_change(flags) ? FOR_ANYTHING : FOR_READING;
 }
 
 enum err ops_file_open(struct task *task, bool created)
@@ -145,8 +153,6 @@ void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err 
     task->done = done;
     if ((flags & O_TRUNC) != 0 && mapped_write_back_of(task->mount, task->inode)) {
         task_reply(task, pages_written_back);
-    } else if (!handle_may_change(flags) && mapped_write_back_of(task->mount, task->inode)) {
-        task_reply(task, fetch_content); /* The version must include writes through mappings. */
     } else {
         fetch_content(task);
     }
@@ -173,36 +179,58 @@ static bool may_wait(const struct open_task *open)
     return clock_monotonic_ns() - open->began_ns < WAIT_NS_MAX;
 }
 
-/* Handles an open that reached a kernel inode unsuitable for its purpose. Returns true if the task has ended or is
- * waiting. */
+/* True if the open can use the kinode that it has reached, and disturbs no other program. */
+static bool suits(const struct open_task *open, const struct kinode *kinode)
+{
+    const struct task *task = &open->task;
+    enum purpose purpose = ops_open_purpose(task);
+    bool is_free = !kinode_is_reserved_otherwise(task->mount, kinode, purpose);
+    switch (purpose) {
+    case FOR_ANYTHING:
+        break;
+    case FOR_READING:
+        return is_free &&
+               (kinode->opens == 0 ||
+                (kinode_is_current(kinode) && !reader_needs_old(task->inode, open->began_ns) &&
+                 !handle_has_failed_truncation(task->inode, kinode->nodeid)));
+    case FOR_REPLACING:
+        /* Readers have nothing to lose if the file is empty. */
+        return is_free && kinode_is_current(kinode) &&
+               (kinode->readers == 0 || publish_length(task->inode, NULL) == 0);
+    }
+    return kinode_is_current(kinode);
+}
+
+/* Handles an open that has reached an unsuitable kinode. Returns true if the task has ended or is waiting. */
 static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
 {
     struct task *task = &open->task;
     enum purpose purpose = ops_open_purpose(task);
     pid_t tid = ops_tid(task);
-    if (process_serves_nfs(tid)) {
-        version_end(task->mount, task->inode, kinode);
+    if (recognized_serves_nfs(kinode, tid)) {
+        readers_move_on(task->mount, task->inode, kinode);
         return false;
     }
-    if (open->attempt <= ATTEMPT_UNKNOWN && retry_ask(task, purpose)) {
+    if (retry_is_impossible(task)) {
+        return false;
+    }
+    /* All writers share one kinode, so a retry would lead a writer back to it. */
+    bool is_for_writers = purpose != FOR_READING && kinode->writers > 0;
+    if (!is_for_writers && open->attempt <= ATTEMPT_UNKNOWN && retry_ask(task, purpose)) {
         return true;
     }
     /* A reader can use this kinode if the open has been retried with a new lookup. That lookup chose the kinode while
-     * its version was current, so the version is no older than this open(2). */
-    bool is_new_enough =
-        purpose == FOR_READING && open->attempt == ATTEMPT_LOOKED_UP && kinode->writers == 0;
-    if (is_new_enough) {
+     * it was current, so its version is no older than this open(2). */
+    if (purpose == FOR_READING && open->attempt == ATTEMPT_LOOKED_UP && kinode->writers == 0) {
         return false;
     }
     if (may_wait(open) && handle_users_may_leave(task->mount, task->inode, kinode, tid)) {
         task_pause(task, open_start);
         return true;
     }
-    /* The retry has reached the same kinode, so replace its old version. Otherwise a program that keeps the file open
-     * would hide all changes from programs that open it later. */
-    if (purpose == FOR_READING && open->attempt == ATTEMPT_SAME_PATH &&
-        kinode->version.state == VERSION_OLD && !publish_is_being_replaced(task->inode)) {
-        version_replace(task->mount, task->inode, kinode);
+    /* Otherwise a program that keeps the file open would hide all changes from programs that open it later. */
+    if (!reader_needs_old(task->inode, open->began_ns)) {
+        readers_move_on(task->mount, task->inode, kinode);
     }
     return false;
 }
@@ -214,39 +242,39 @@ static bool is_path_doubtful(const struct open_task *open)
            moved_often_above(open->task.mount, open->task.inode);
 }
 
+/* True if another program on this host was already replacing the content when the open began, and is halfway done. */
+static bool is_half_written(const struct open_task *open)
+{
+    const struct task *task = &open->task;
+    return publish_replaces_since_ns(task->inode) <= open->began_ns &&
+           reader_may_keep(task->mount, task->inode) &&
+           reader_must_wait(task->inode, ops_tid(task));
+}
+
 static void open_fetched(struct task *task, enum err err)
 {
     struct open_task *open = (void *)task;
-    struct mount *mount = task->mount;
     struct kinode *kinode = kinode_find(task->inode, open->nodeid);
     if (err != ERR_OK || kinode == NULL) {
         task_fail_in_order(task, err != ERR_OK ? err : ERR_STALE);
         return;
     }
-    enum purpose purpose = ops_open_purpose(task);
-    if (purpose == FOR_READING) {
-        version_check(mount, task->inode, kinode);
-    }
-    bool has_choice = !kinode_is_temporary(open->nodeid) && !overlay_has(mount, task->inode);
-    if (has_choice && !kinode_suits(mount, kinode, purpose) && avoid_kinode(open, kinode)) {
+    if (!handle_may_change(task->fi.flags) && is_half_written(open) && may_wait(open)) {
+        task_pause(task, open_start);
         return;
     }
+    if (!kinode_is_temporary(open->nodeid) && !suits(open, kinode) && avoid_kinode(open, kinode)) {
+        return;
+    }
+    bool wants_newest = !kinode_is_current(kinode) && retry_is_impossible(task);
     err = open_file(task, kinode, false /* created */, open->began_ns);
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
         return;
     }
-    opened_path_begin(mount, task_handle(&task->fi), task->path, is_path_doubtful(open));
+    task_handle(&task->fi)->wants_newest = wants_newest;
+    opened_path_begin(task->mount, task_handle(&task->fi), task->path, is_path_doubtful(open));
     task_reply(task, open_reply);
-}
-
-/* True if another program on this host was already replacing the content when the open began. */
-static bool is_half_written(const struct open_task *open)
-{
-    const struct inode *inode = open->task.inode;
-    return publish_is_being_replaced(inode) && !publish_is_only_emptied(inode) &&
-           publish_replaces_since_ns(inode) <= open->began_ns &&
-           !handle_is_written_by(inode, fuse_req_ctx(open->task.req)->pid);
 }
 
 static bool must_wait(const struct open_task *open)
@@ -258,8 +286,7 @@ static bool must_wait(const struct open_task *open)
     /* A replay might open the file for writing, which would make execve(2) fail with ETXTBSY. So execve(2) waits for
      * that replay. */
     bool is_busy = handle_executes(task->fi.flags) && replay_will_open(task->mount, task->inode);
-    return (is_busy || is_half_written(open) || unfinished_is_awaited(task->mount, task->inode)) &&
-           may_wait(open);
+    return (is_busy || unfinished_is_awaited(task->mount, task->inode)) && may_wait(open);
 }
 
 /* True if the open should be retried because the file or an ancestor has just moved. The path might now resolve to a
@@ -285,7 +312,7 @@ static bool look_up_again(struct open_task *open)
         task_pause(task, open_start);
         return true;
     }
-    return retry_ask(task, ops_open_purpose(task));
+    return !retry_is_impossible(task) && retry_ask(task, ops_open_purpose(task));
 }
 
 static void open_start(struct task *task)
@@ -319,12 +346,6 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
          * which files were removed meanwhile. */
         task_reply(task, open_start);
     }
-}
-
-/* True if the mount is connected to a replica that knows a leader. */
-static bool is_up_to_date(const struct mount *mount)
-{
-    return mount_status(mount).stale_since_ms == 0;
 }
 
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
@@ -361,7 +382,7 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     if (mount->options->linearizable && !may_change) {
         task_barrier(&open->task, open_start);
-    } else if (may_change || (inode->attr.data_bytes == 0 && is_up_to_date(mount))) {
+    } else if (may_change || (inode->attr.data_bytes == 0 && mount_is_up_to_date(mount))) {
         open->task.call_ms = may_change ? 0 : LOCK_FILE_MS;
         task_call(&open->task, REQUEST_SYNC(), sync_answered);
     } else {

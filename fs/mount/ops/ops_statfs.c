@@ -7,7 +7,7 @@
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
-#include "fs/mount/nodes/overlay.h"
+#include "fs/mount/files/recognized.h"
 
 #define STATFS_BLOCK  4096u
 #define STATFS_AGE_MS 1000u
@@ -73,9 +73,8 @@ void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
     struct mount *mount = task_mount(req);
     enum face face = FACE_FILE;
     struct inode *dir = inode_of_nodeid(mount, nodeid, &face);
-    /* overlayfs calls statfs on each of its layers when it is mounted, which reveals the layers. */
-    if (dir != NULL && face == FACE_DIR && process_mounts(fuse_req_ctx(req)->pid)) {
-        overlay_add_layer(mount, dir);
+    if (dir != NULL && face == FACE_DIR) {
+        recognized_note_statfs(mount, dir, fuse_req_ctx(req)->pid);
     }
     (void)fuse_reply_statfs(req, &mount->statfs);
     if (uv_now(mount->loop) - mount->statfs_asked_ms > STATFS_AGE_MS) {

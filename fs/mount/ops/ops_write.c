@@ -72,21 +72,26 @@ static void write_reply(struct task *task)
     task_end(task);
 }
 
-static void write_published(struct task *task, enum err err)
+/* Makes the kernel drop its cached pages of the file if this write bypasses the page cache. Linux 6.6 and later drop the
+ * pages themselves before the write, which suffices unless another program can read them again meanwhile. Returns true
+ * if there is an invalidation to wait for. */
+static bool forget_pages(struct mount *mount, const struct fuse_file_info *fi)
+{
+    struct inode *inode = task_handle(fi)->inode;
+    return (!mount->direct_maps || kinodes_have_readers(inode)) && task_handle(fi)->direct &&
+           !fi->writepage && mapped_forget(mount, inode);
+}
+
+/* Replies once the pages of other programs show the write. */
+static void write_done(struct task *task, enum err err)
 {
     if (err != ERR_OK) {
         task_fail(task, err);
+    } else if (forget_pages(task->mount, &task->fi)) {
+        task_reply(task, write_reply);
     } else {
         write_reply(task);
     }
-}
-
-/* Makes the kernel drop its cached pages of the file if this write bypasses the page cache. Does nothing on Linux 6.6
- * and later, which drop the pages themselves. Returns true if there is an invalidation to wait for. */
-static bool forget_pages(struct mount *mount, const struct fuse_file_info *fi)
-{
-    return !mount->direct_maps && task_handle(fi)->direct && !fi->writepage &&
-           mapped_forget(mount, task_handle(fi)->inode);
 }
 
 /* True if the write must go to the end of the file. The offset of such a write is ignored, because the kernel derives
@@ -110,6 +115,9 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
     }
     err = is_append(fi) ? publish_append(mount, inode, bytes, size)
                         : publish_write(mount, inode, offset, bytes, size);
+    if (err == ERR_OK) {
+        task_handle(fi)->write_end = offset + size;
+    }
     if (err == ERR_OK && !task_handle(fi)->direct) {
         mapped_note_write(inode, offset, bytes, size);
     }
@@ -155,15 +163,13 @@ static void write_end(struct task *task, enum err err)
         return;
     }
     note_write(task->req, task->handle, task->fi.writepage, task->kills_privilege);
-    /* Drop the cached pages once more, because a mapping may have read old data into them while the write waited. */
-    bool has_pages = forget_pages(task->mount, &task->fi);
     if (is_synchronous(task->mount, &task->fi)) {
+        /* Drop the cached pages once more, because a reader may have filled them while the write waited. */
+        (void)forget_pages(task->mount, &task->fi);
         publish_mark_complete(task->handle);
-        task_publish(task, write_published);
-    } else if (has_pages) {
-        task_reply(task, write_reply);
+        task_publish(task, write_done);
     } else {
-        write_reply(task);
+        write_done(task, ERR_OK);
     }
 }
 
@@ -195,11 +201,21 @@ static void write_within_quota(struct task *task)
     }
 }
 
+/* True if an append must wait for a read, which in turn waits for earlier appends (ops_read.c). */
+static bool yields_to_read(const struct mount *mount, const struct fuse_file_info *fi)
+{
+    const struct handle *handle = task_handle(fi);
+    return is_append(fi) && handle->direct && handle->inode->waiting_reads > 0 &&
+           mount_is_up_to_date(mount);
+}
+
 /* Continues after the kernel has dropped its pages of the file. */
 static void write_check_quota(struct task *task)
 {
     const struct write_task *io = (void *)task;
-    if (may_exceed_quota(task->mount, task->inode, io->size, io->offset, &task->fi)) {
+    if (yields_to_read(task->mount, &task->fi)) {
+        task_pause(task, write_check_quota);
+    } else if (may_exceed_quota(task->mount, task->inode, io->size, io->offset, &task->fi)) {
         quota_ask(task, write_within_quota);
     } else {
         write_within_quota(task);
@@ -268,6 +284,16 @@ static void wait_for_base(struct task *task)
     task_fetch(task, write_again);
 }
 
+/* True if the write has invalidations or reads to wait for. A write to a file with several kernel inodes can cause
+ * invalidations itself. */
+static bool must_wait(struct mount *mount, const struct fuse_file_info *fi)
+{
+    const struct handle *handle = task_handle(fi);
+    bool is_shared = handle->inode->kinode.next != NULL && handle->inode->handles->next != NULL;
+    return forget_pages(mount, fi) || yields_to_read(mount, fi) ||
+           (is_shared && handle->direct && !fi->writepage);
+}
+
 void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size, off_t offset,
                struct fuse_file_info *fi)
 {
@@ -278,7 +304,7 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
         return;
     }
     enum err err = mount_is_without_leader(mount) ? ERR_NO_LEADER : handle->lost;
-    if (err == ERR_OK && forget_pages(mount, fi)) {
+    if (err == ERR_OK && must_wait(mount, fi)) {
         write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_pages);
         return;
     }
@@ -306,7 +332,7 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
     struct write_task *io = write_task_new(req, fi, size, (uint64_t)offset);
     if (io != NULL) {
         publish_mark_complete(handle);
-        task_publish(&io->task, write_published);
+        task_publish(&io->task, write_done);
     }
 }
 
@@ -481,7 +507,7 @@ static void copied(struct task *task, enum err err, const Wire__Answer *answer)
     }
     (void)ops_take_answer(task, answer);
     stale_other_face(task->mount, task->inode, FACE_FILE, false /* had_data */);
-    kinodes_invalidate_pages(task->mount, task->inode);
+    kinodes_invalidate_pages(task->mount, task->inode, NULL);
     replay_published(task->mount, task->inode);
     (void)fuse_reply_write(task->req, answer->parts[1]->attr->data_bytes);
     task_end(task);

@@ -54,6 +54,10 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
         {"mount_unpublished_files", "gauge", "files with content that is not saved yet",
          status_unpublished(mount)},
         {"mount_cache_bytes", "gauge", "bytes of file content in memory", mount->cached_bytes},
+        {"mount_old_versions", "gauge", "old contents of replaced files that readers keep",
+         mount->old_versions},
+        {"mount_old_version_bytes", "gauge", "bytes of those old contents",
+         mount->old_version_bytes},
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {

@@ -70,6 +70,8 @@ void status_text(struct task *task)
         {"unpublished", status_unpublished(mount)},
         {"nodes", HASH_COUNT(mount->inodes)},
         {"content_bytes", mount->cached_bytes},
+        {"old_versions", mount->old_versions},
+        {"old_version_bytes", mount->old_version_bytes},
         {"file_bytes_max", mount_file_bytes_max(mount)},
         {"replayed", replay.done},
         {"replay_waiting", replay.waiting},

@@ -20,7 +20,7 @@
 #include "common/clock.h"
 #include "common/logging.h"
 #include "common/text.h"
-#include "fs/mount/kernel/inval.h"
+#include "fs/mount/kernel/order.h"
 
 #define LOOK_MAX 64u /* how many queued operations are searched for one that can start */
 
@@ -213,6 +213,10 @@ static void note_lost(struct replay *replay, const struct replay_op *op, const c
     note_lost_name(replay, &op->at, op->node, reason);
     if (replay_has_two_places(op->what.kind)) {
         note_lost_name(replay, &op->to, op->node, reason);
+        if (op->node->handles != NULL) {
+            order_epoch(
+                replay->mount); /* The old name was left for the replay to move (changes.c). */
+        }
     }
 }
 

@@ -67,12 +67,17 @@ static bool retry_add(struct mount *mount, pid_t tid, enum attempt attempt, enum
 bool retry_ask(struct task *task, enum purpose purpose)
 {
     pid_t tid = fuse_req_ctx(task->req)->pid;
-    if (process_reads(tid) ||
-        !retry_add(task->mount, tid, ATTEMPT_SAME_PATH, purpose, task->path.is_synced)) {
+    if (!retry_add(task->mount, tid, ATTEMPT_SAME_PATH, purpose, task->path.is_synced)) {
         return false;
     }
     task_fail(task, ERR_STALE);
     return true;
+}
+
+bool retry_is_impossible(const struct task *task)
+{
+    /* The kernel adds O_LARGEFILE to the flags of every open(2), except for some programs of 32 bits. */
+    return task->fi.flags == 0 || process_reads(fuse_req_ctx(task->req)->pid);
 }
 
 void retry_may_come(struct mount *mount, pid_t tid)

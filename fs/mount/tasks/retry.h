@@ -20,10 +20,13 @@ enum attempt {
 };
 
 /* Replies with ESTALE and ends the task, so that the kernel retries. The thread's next lookups get a kinode that suits
- * `purpose`. Returns false and does nothing in two cases:
- * - The thread is in a pid namespace that the mount cannot see, so the mount could not recognize the second try.
- * - The kernel is opening the file for a fanotify listener, and would not retry. */
+ * `purpose`. Returns false and does nothing if the thread is in a pid namespace that the mount cannot see. The mount
+ * could not recognize the second try in that case. */
 bool retry_ask(struct task *task, enum purpose purpose);
+
+/* True if the kernel itself makes this OPEN of a file that is already open, and would not retry it. The kernel does so
+ * for some ioctls and for fanotify listeners. The test needs ptrace access to recognize the listeners. */
+bool retry_is_impossible(const struct task *task);
 
 /* Records that the kernel might retry the system call of thread `tid`, although the mount did not answer ESTALE. */
 void retry_may_come(struct mount *mount, pid_t tid);

@@ -182,6 +182,7 @@ void task_lose(struct task *task)
 {
     bool gave_up = task->gave_up;
     answer_lost(task);
+    end_pause(task);
     order_leave(&task->turn);
     content_fetch_cancel(&task->fetch);
     publish_cancel(&task->publish);
@@ -236,8 +237,13 @@ static void on_invalidated(struct order_waiter *turn)
 
 void task_reply(struct task *task, void (*reply)(struct task *task))
 {
+    const struct handle *oldest = task->mount->handles;
     task->reply = reply;
     task->turn.done = on_invalidated;
+    task->turn.avoids_epoch = task->inode != NULL && !task->holds_parent && oldest != NULL &&
+                              oldest->opened_mark < task->mount->change_count;
+    task->turn.locked_nodeid =
+        task->inode != NULL ? inode_nodeid(task->mount, task->inode->ino, FACE_DIR) : 0;
     if (!order_await_answer(task->mount, &task->turn, task->holds_pages)) {
         reply_unless_dead(task);
     }
@@ -467,7 +473,7 @@ static bool defers_signal(const struct task *task, uint64_t now_ms)
 static void task_interrupt(struct task *task)
 {
     struct mount *mount = task->mount;
-    if (task->turn.list != NULL) {
+    if (task_is_replying(task)) {
         /* The work is already done. Ignore the signal, because a request that took a lock must not fail with EINTR. */
         return;
     }

@@ -40,6 +40,7 @@ struct task {
     /* True if the kernel keeps pages locked until this request is answered. The reply must then not wait for
      * invalidations. */
     bool holds_pages;
+    bool holds_parent; /* the kernel may hold the lock of a directory other than `inode` */
 
     /* The objects that the request refers to. */
     struct inode *inode;   /* one reference, or NULL */
@@ -135,6 +136,12 @@ void task_lose_dead(struct mount *mount);
 
 /* Calls `reply` once all invalidations queued so far have taken effect (order.h), possibly at once. */
 void task_reply(struct task *task, void (*reply)(struct task *task));
+
+/* True if the task's work is done, and only its reply is waiting. */
+static inline bool task_is_replying(const struct task *task)
+{
+    return task->turn.list != NULL || (task->has_lock && task->paused_previous != NULL);
+}
 
 /* Answers with success and ends the task. */
 void task_reply_ok(struct task *task);

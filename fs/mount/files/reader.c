@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Counts the readers and followers of each kernel inode (kinode), and applies the rules that depend on them.
+ *
+ * Invariant: while a kinode has only readers, the kernel is allowed to cache its attributes only after it has accepted
+ * the length. Cached attributes must be invalidated when the file is replaced, and such an invalidation could overtake
+ * the reply that carries the length. The kernel would then ignore that reply, and cut the version at an earlier length.
+ * The length counts as accepted after two steps. First a reader requests the length. Then the same reader requests it
+ * again or closes the file.
+ */
+#include "fs/mount/files/reader.h"
+
+#include <fcntl.h>
+
+#include "common/logging.h"
+#include "common/text.h"
+#include "fs/mount/files/publish.h"
+#include "fs/mount/files/recognized.h"
+#include "fs/mount/nodes/content.h"
+
+/* A program that reads a version after this time probably does not know that the file was replaced. */
+#define LATE_MS 60000u
+
+bool reader_may_keep(struct mount *mount, const struct inode *inode)
+{
+    return !mount->options->versions_off && !recognized_is_in_layer(mount, inode);
+}
+
+bool reader_needs_old(const struct inode *inode, uint64_t began_ns)
+{
+    return publish_is_only_emptied(inode) || publish_replaces_since_ns(inode) > began_ns ||
+           publish_conditional_writer(inode) != NULL;
+}
+
+bool reader_must_wait(const struct inode *inode, pid_t tid)
+{
+    return publish_is_being_replaced(inode) && !publish_is_only_emptied(inode) &&
+           !handle_is_written_by(inode, tid);
+}
+
+/* ---- open and close ---- */
+
+/* Adds `step`, which is 1 or -1, to those counts of the kinode that include the open file. */
+static void count(struct kinode *kinode, const struct handle *handle, int step)
+{
+    kinode->opens += step;
+    kinode->readers += handle->is_reader ? step : 0;
+    kinode->nonblocking += handle->is_reader && (handle->flags & O_NONBLOCK) != 0 ? step : 0;
+    kinode->programs += handle->is_reader && handle_executes(handle->flags) ? step : 0;
+    kinode->writers += handle_may_change(handle->flags) ? step : 0;
+    kinode->replacers += (handle->flags & O_TRUNC) != 0 ? step : 0;
+}
+
+static void join(struct mount *mount, struct handle *handle, struct kinode *kinode)
+{
+    handle->nodeid = kinode->nodeid;
+    handle->is_reader = !handle_may_change(handle->flags) && !kinode_is_temporary(kinode->nodeid) &&
+                        reader_may_keep(mount, handle->inode);
+    count(kinode, handle, 1);
+    kinode->reserved_until_ms = 0;
+}
+
+/* Gives the only reader of a kinode the content from before this host's change. */
+static enum err keep_replaced(struct mount *mount, const struct handle *handle,
+                              struct kinode *kinode)
+{
+    struct inode *inode = handle->inode;
+    const struct version replaced = {.content = publish_replaced_content(inode),
+                                     .mtime_ns = inode->attr.mtime_ns,
+                                     .ctime_ns = inode->attr.ctime_ns};
+    if (replaced.content == NULL) {
+        return ERR_MEMORY;
+    }
+    size_t len = replaced.content->len;
+    const struct growth growth = {.bytes = len,
+                                  .last_byte = len > 0 ? replaced.content->data[len - 1] : 0};
+    kinode_outdate(kinode);
+    kinode->has_cached_attr = false;
+    version_keep(mount, inode, kinode, &replaced);
+    kinode->version.is_unread = publish_is_only_emptied(inode);
+    kinode->version.unread_by = handle->opener_tid;
+    kinode_invalidate_pages(mount, inode, kinode, &growth);
+    content_unref(replaced.content);
+    return ERR_OK;
+}
+
+enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
+                     uint64_t began_ns)
+{
+    struct inode *inode = handle->inode;
+    if (handle_may_change(handle->flags)) {
+        kinode_drop_other_names(mount, inode, kinode);
+        inode->written_nodeid = kinode->nodeid;
+        inode->writer_is_unnamed = inode->writer_is_unnamed && kinode->writers > 0;
+    }
+    join(mount, handle, kinode);
+    if (kinode->opens == 1 && handle->is_reader && reader_needs_old(inode, began_ns)) {
+        return keep_replaced(mount, handle, kinode);
+    }
+    if (kinode->opens == 1 && kinode->is_outdated) {
+        /* A write through another kinode does not invalidate the pages of a kinode that nobody has open. */
+        kinode->has_cached_attr = false;
+        kinode_invalidate_pages(mount, inode, kinode, NULL);
+    }
+    if (!handle->is_reader) {
+        readers_move_on(mount, inode, kinode);
+    }
+    return ERR_OK;
+}
+
+void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode)
+{
+    join(mount, handle, kinode);
+    version_adopt(mount, handle->inode, kinode);
+}
+
+/* If this reader has already requested the length, records that the kernel has accepted that length. Call on the
+ * reader's next request. That request proves that the kernel has processed the earlier reply. */
+static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
+{
+    if (handle->is_reader && handle->changes_seen == kinode->changes) {
+        kinode->is_outdated = false;
+    }
+}
+
+void reader_close(struct mount *mount, struct handle *handle)
+{
+    struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+    if (kinode == NULL) {
+        return;
+    }
+    note_length_is_known(kinode, handle);
+    count(kinode, handle, -1);
+    if (!kinode_has_only_readers(kinode)) {
+        version_move_on(mount, handle->inode, kinode, NULL);
+    }
+    kinode_free_if_unused(mount, handle->inode, kinode);
+}
+
+void reader_follow(struct mount *mount, struct handle *handle)
+{
+    struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+    count(kinode, handle, -1);
+    handle->is_reader = false;
+    count(kinode, handle, 1);
+    readers_move_on(mount, handle->inode, kinode);
+}
+
+/* ---- keeping and moving on ---- */
+
+void readers_move_on(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    if (!kinode_is_current(kinode)) {
+        const struct growth growth = publish_growth(inode, 0);
+        version_move_on(mount, inode, kinode, &growth);
+    }
+}
+
+void readers_keep(struct mount *mount, struct inode *inode)
+{
+    const struct kinode *kinode = &inode->kinode;
+    while (kinode != NULL && !(kinode_is_current(kinode) && kinode_has_only_readers(kinode))) {
+        kinode = kinode->next;
+    }
+    if (kinode == NULL || publish_length(inode, NULL) == 0 || !publish_is_readable(inode, NULL)) {
+        return;
+    }
+    const struct publish_view view = publish_view(inode);
+    const struct version shown = {
+        .content = publish_content(inode), .mtime_ns = view.mtime_ns, .ctime_ns = view.ctime_ns};
+    versions_keep(mount, inode, &shown);
+    content_unref(shown.content);
+}
+
+/* True if the process `holder` has a descriptor of this open file. The opener of the locked descriptor counts as the
+ * holder too, because a shell locks its descriptors by running flock(1). */
+static bool belongs_to(struct mount *mount, struct handle *handle, struct handle *locked,
+                       struct process_family holder)
+{
+    pid_t opener = handle_opener(handle);
+    if (opener == holder.tgid || opener == handle_opener(locked)) {
+        return true;
+    }
+    return (opener == holder.parent || opener == 0) &&
+           handle_is_inherited_by(mount, handle->inode, holder.tgid);
+}
+
+bool readers_move_on_for_lock(struct mount *mount, struct handle *locked,
+                              struct process_family holder)
+{
+    bool is_done = true;
+    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
+        struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+        if (kinode == NULL || kinode_is_current(kinode) || kinode->programs > 0 ||
+            !belongs_to(mount, handle, locked, holder)) {
+            continue;
+        }
+        if (handle_has_young_sharer(mount, handle)) {
+            is_done = false;
+        } else {
+            readers_move_on(mount, handle->inode, kinode);
+        }
+    }
+    return is_done;
+}
+
+/* ---- requests of readers ---- */
+
+void reader_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
+                         pid_t tid)
+{
+    if (!kinode->is_outdated || kinode->readers == 0) {
+        return;
+    }
+    handle = handle != NULL ? handle : handle_find_reader(inode, kinode->nodeid, tid);
+    if (handle != NULL) {
+        note_length_is_known(kinode, handle);
+        handle->changes_seen = kinode->changes;
+    }
+}
+
+void reader_note_old_read(struct mount *mount, struct handle *handle, struct kinode *kinode)
+{
+    struct version *version = &kinode->version;
+    version->is_unread = false;
+    if (version->is_logged || kinode->programs > 0 ||
+        uv_now(mount->loop) - version->since_ms < LATE_MS) {
+        return;
+    }
+    struct buffer path = {0};
+    struct buffer word = {0};
+    version->is_logged = true;
+    if (inode_path(mount, handle->inode, &path) == ERR_OK &&
+        text_escape(&word, path.data, path.len, true /* blanks_too */) == ERR_OK) {
+        log_warn("reader", "old_version_read",
+                 "path=%.*s pid=%d action=\"open the file again, or mount with versions=off\"",
+                 (int)word.len, (const char *)word.data, (int)handle_opener(handle));
+    }
+    buffer_done(&path);
+    buffer_done(&word);
+}

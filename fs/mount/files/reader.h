@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Joins open files to their kernel inodes (kinodes), and moves readers on from old versions (nodes/version.h).
+ *
+ * An open file is a reader or a follower. A follower sees every change, and so do all open files that share its kinode.
+ * Writers are followers. So are all open files with the option versions=off, and those of recognized.h.
+ */
+#pragma once
+
+#include "fs/mount/files/handle.h"
+#include "fs/mount/nodes/version.h"
+
+/* True if the readers of this file keep its old content when it is replaced. If not, the file needs only one kinode. */
+bool reader_may_keep(struct mount *mount, const struct inode *inode);
+
+/* True if a reader must get the content from before this host's unpublished change. That is so in three cases:
+ * - The change has only emptied the file so far.
+ * - The change is a replacement that started after `began_ns`, the start of the open (CLOCK_MONOTONIC).
+ * - The change is conditional. */
+bool reader_needs_old(const struct inode *inode, uint64_t began_ns);
+
+/* True if thread `tid` would see half of a replacement that another process on this host will probably finish soon. */
+bool reader_must_wait(const struct inode *inode, pid_t tid);
+
+/* Registers a new open file with its kinode. If reader_needs_old is true and nobody else has the kinode open, a reader
+ * gets the old content. The committed content must be loaded for that. Fails with ERR_MEMORY. */
+enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
+                     uint64_t began_ns);
+/* Like reader_open, for an open file inherited from the previous mount process. */
+void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
+void reader_close(struct mount *mount, struct handle *handle);
+
+/* Turns a reader into a follower. */
+void reader_follow(struct mount *mount, struct handle *handle);
+
+/* Like version_move_on. Also tells the kernel the length of the file, if the mount has the last byte. */
+void readers_move_on(struct mount *mount, struct inode *inode, struct kinode *kinode);
+
+/* Call before this host empties the file through a descriptor. Readers on other kinodes keep the content. */
+void readers_keep(struct mount *mount, struct inode *inode);
+
+/* Call before reporting a lock that was granted through `locked`. Moves on that descriptor and all others of the
+ * process `holder`. Returns false if one of them must wait, because it shares its kinode with a program that will
+ * probably close the file soon. Call again after a pause in that case. */
+bool readers_move_on_for_lock(struct mount *mount, struct handle *locked,
+                              struct process_family holder);
+
+/* Records a GETATTR of the kinode by thread `tid`. `handle` is the open file used, or NULL. */
+void reader_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,
+                         pid_t tid);
+
+/* Records that an old version is read through `handle`. Logs that once if the version is more than a minute old. */
+void reader_note_old_read(struct mount *mount, struct handle *handle, struct kinode *kinode);

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The old contents ("versions") that kernel inodes keep for their readers (docs/filesystem.md, "Reading").
+ *
+ * A change that empties a file and fills it again is a replacement. Every other change is in place.
+ *
+ *                    replacement, while the kinode has only readers
+ *     current  ------------------------------------------------------>  old
+ *              <------------------------------------------------------
+ *                    change in place, lock, polling, last close
+ *
+ * A current kinode shows every change. An old kinode shows its version, and no name resolves to it. The way back is
+ * called "moving on". A kinode from which a program is running becomes old at every change, and does not move on.
+ */
+#pragma once
+
+#include "fs/mount/nodes/inode.h"
+
+/* Makes a current kinode old. `like` has the content and its times. The kinode takes its own reference to the
+ * content. */
+void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                  const struct version *like);
+
+/* Makes an old kinode current, and invalidates what the kernel has cached of it. `growth` has the end of the file, or
+ * is NULL if that is not known. Does nothing if the kinode is current or a program is running from it. */
+void version_move_on(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                     const struct growth *growth);
+
+/* Call at the start of a replacement. Calls version_keep for each current kinode that has only readers. */
+void versions_keep(struct mount *mount, struct inode *inode, const struct version *like);
+
+/* Like versions_keep, with the committed content. Does nothing if the mount does not have that content. */
+void versions_keep_committed(struct mount *mount, struct inode *inode);
+
+/* Call at a change in place, while inode->attr still describes the committed content from before the change. */
+void versions_move_on(struct mount *mount, struct inode *inode);
+
+/* Call before inode->attr is replaced by the attributes of newer data. */
+void versions_note_commit(struct mount *mount, struct inode *inode, const Wire__Attr *attr);
+
+/* Call when a change of this host has been committed or dropped. Catches up on the commits that versions_note_commit
+ * has skipped meanwhile. */
+void versions_catch_up(struct mount *mount, struct inode *inode);
+
+/* Makes the kinode old if it was old in the previous mount process. Its version then has no content. */
+void version_adopt(struct mount *mount, struct inode *inode, struct kinode *kinode);
+
+/* Makes the kinodes with such a version current, unless their readers would then get a mixture of two contents.
+ * Requires inode->content. */
+void versions_recover(struct mount *mount, struct inode *inode);
