@@ -95,6 +95,16 @@ static void keep(const struct lookup *lookup)
     }
 }
 
+static void signal_waiters(struct lookup *lookup)
+{
+    struct lookup_waiter *waiter = NULL;
+
+    LIST_FOREACH(waiter, &lookup->waiters, link)
+    {
+        (void)uv_async_send(&waiter->answered);
+    }
+}
+
 /* ---- the thread of a lookup ---- */
 
 /* Returns 0 or an error of libuv. */
@@ -125,7 +135,6 @@ static int resolve(const struct lookup *lookup, struct addrinfo **out_addresses)
 static void *run(void *arg)
 {
     struct lookup *lookup = arg;
-    struct lookup_waiter *waiter = NULL;
     struct addrinfo *answer = NULL;
     int status = resolve(lookup, &answer);
 
@@ -138,10 +147,7 @@ static void *run(void *arg)
         keep(lookup);
     }
     bool is_dropped = lookup->is_dropped;
-    LIST_FOREACH(waiter, &lookup->waiters, link)
-    {
-        (void)uv_async_send(&waiter->answered);
-    }
+    signal_waiters(lookup);
     (void)pthread_mutex_unlock(&lookup->mutex);
     if (is_dropped) {
         lookup_free(lookup);
@@ -304,6 +310,22 @@ void lookup_note_worked(struct lookup_list *lookups, const struct lookup_waiter 
         keep(lookup);
         (void)pthread_mutex_unlock(&lookup->mutex);
     }
+}
+
+void lookup_suggest(struct lookup_list *lookups, const char *host, uint16_t port,
+                    const union lookup_address *address)
+{
+    struct lookup *lookup = NULL;
+
+    if (find(lookups, host, port, &lookup) != 0) {
+        return;
+    }
+    (void)pthread_mutex_lock(&lookup->mutex);
+    if (lookup->record.count == 0) {
+        lookup->record.address[lookup->record.count++] = *address;
+        signal_waiters(lookup);
+    }
+    (void)pthread_mutex_unlock(&lookup->mutex);
 }
 
 void lookup_list_done(struct lookup_list *lookups)

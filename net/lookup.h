@@ -62,5 +62,9 @@ void lookup_leave(struct lookup_waiter *waiter);
 /* Records that the waiter's address has worked. The next attempt starts with it, unless the name has lost it. */
 void lookup_note_worked(struct lookup_list *lookups, const struct lookup_waiter *waiter);
 
+/* Gives the name this address, unless it has one already. The next answer replaces it. */
+void lookup_suggest(struct lookup_list *lookups, const char *host, uint16_t port,
+                    const union lookup_address *address);
+
 /* Drops all lookups without waiting for them. All waiters must have left. */
 void lookup_list_done(struct lookup_list *lookups);

@@ -108,6 +108,10 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
 /* Call when a dialed stream has reached the right peer. The next stream_dial of its host name uses the same address. */
 void stream_note_worked(struct stream *stream);
 
+/* Call when the peer of an accepted stream has proved that it is `host`. A stream_dial of that name can then use the
+ * peer's address while the name server is away. */
+void stream_note_peer(struct stream *stream, const char *host, uint16_t port);
+
 /* Resolves a host name ahead of time, so that a later stream_dial does not depend on the name server. */
 void stream_hub_resolve(struct stream_hub *hub, const char *host, uint16_t port);
 

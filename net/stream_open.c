@@ -226,6 +226,19 @@ void stream_note_worked(struct stream *stream)
     lookup_note_worked(&stream->hub->lookups, &stream->resolve);
 }
 
+void stream_note_peer(struct stream *stream, const char *host, uint16_t port)
+{
+    union lookup_address address = {.v6 = {0}};
+    union lookup_address literal;
+    int len = sizeof(address);
+
+    if (!parse_ip(host, port, &literal) &&
+        uv_tcp_getpeername(&stream->uv.tcp, &address.any, &len) == 0) {
+        address.v4.sin_port = htons(port); /* sin6_port is at the same place */
+        lookup_suggest(&stream->hub->lookups, host, port, &address);
+    }
+}
+
 void stream_hub_resolve(struct stream_hub *hub, const char *host, uint16_t port)
 {
     union lookup_address address;

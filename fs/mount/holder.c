@@ -377,7 +377,9 @@ int holder_wait(pid_t pid, const char *mountpoint)
     }
     bool is_reloaded = WIFEXITED(status) && WEXITSTATUS(status) == RESTART_CODE;
     bool is_killed = WIFSIGNALED(status) || is_reloaded;
-    int code = is_killed ? 1 : WEXITSTATUS(status);
+    /* systemd sends SIGTERM right after an unmount, when the process may have dropped its handler already. */
+    bool is_stopped = watch.asked_to_end && WIFSIGNALED(status) && WTERMSIG(status) == SIGTERM;
+    int code = is_killed && !is_stopped ? 1 : WEXITSTATUS(status);
     bool was_steady = watch.served_ms != 0 && clock_monotonic_ms() - watch.served_ms >= STEADY_MS;
     holder.failures = was_steady || is_reloaded ? 0 : holder.failures;
     if (!needs_restart(&watch, is_killed, mountpoint)) {

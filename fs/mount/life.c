@@ -473,8 +473,10 @@ static void on_turn_away(uv_timer_t *timer)
 {
     struct life *life = timer->data;
     if (!turn_away(holder_device(), life->mount.handover)) {
-        (void)buffer_printf(&life->error, "%s", "unmounted before the ensemble was reached");
-        fail_start(life);
+        log_info("life", "unmounted", "mountpoint=%s", life->options->mountpoint);
+        CHECK(uv_timer_stop(timer) == 0);
+        CHECK(uv_timer_stop(&life->timer) == 0);
+        begin_close(life);
     }
 }
 

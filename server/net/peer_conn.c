@@ -283,6 +283,9 @@ static void authenticated(struct peer_conn *conn)
     }
     if (conn->dialed == NULL) {
         replace_older(conn);
+        if (dialed != NULL) {
+            stream_note_peer(conn->stream, dialed->host, dialed->port);
+        }
         if (dialed != NULL && dialed->conn == NULL) {
             dialed->next_ms = 0; /* the peer is up: dial it at once */
             dialed->is_refused = false;
