@@ -45,6 +45,7 @@
     X(ADDRESS_USED, 35, EADDRINUSE, "another member has this address")                             \
     X(MEMBER_FULL, 36, ENOSPC, "the disk of this member is nearly full: free space first")         \
     X(MEMBER_AWAY, 37, EAGAIN, "this member is unreachable or behind: see quorumctl status")       \
+    X(NO_PEER_PORT, 39, EINVAL, "set peer_listen and key_file on the leader, and restart it")      \
     /* Sessions. */                                                                                \
     X(SESSION_EXPIRED, 40, EIO, "the session is unknown or has expired")                           \
     X(SESSION_MOVED, 41, EIO, "the session has moved to another connection")                       \

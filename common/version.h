@@ -44,4 +44,5 @@ extern const char version_text[];
 #define FEATURE_ALONE     13u /* a replica without a leader answers a Reclaim */
 /* The tree knows the newest change of each watched path, and when a host left. A pin guards history settings. */
 #define FEATURE_ROLLOUTS  13u
+#define FEATURE_EXPIRIES  13u /* a former leader tells the others when sessions expire */
 #define FEATURE_LEVEL_MAX FEATURE_IN_PLACE

@@ -26,6 +26,8 @@
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
 #include "server/ensemble/forming.h"
+#include "server/ensemble/lag.h"
+#include "server/ensemble/leadership.h"
 #include "server/ensemble/member_changes.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reap.h"
@@ -77,6 +79,7 @@ void replica_log_saved(struct replica *replica, const struct log_saved *saved)
         replica_signal(replica, event);
     }
     upkeep_log_saved(replica, saved);
+    leadership_note_sync(replica, saved->sync_us_max);
 }
 
 void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index)
@@ -310,9 +313,6 @@ static void read_done(struct replica *replica, const struct raft_read *read)
     case READ_FOR_CLIENT:
         waits_confirmed(replica, number, read->index, read->err);
         break;
-    case READ_FOR_TOUCH:
-        leases_confirmed(replica, number, read->err);
-        break;
     }
 }
 
@@ -333,8 +333,11 @@ static void effects_round(struct replica *replica)
     sample_commit(replica, effects);
     for (size_t i = 0; i < effects->message_count; i++) {
         struct raft_message message = effects->messages[i];
+        const struct peer *peer = peers_find(replica->peers, message.to);
         message.clock_ns = replica->loop->clock_ns;
-        replica->env.peer_send_raft(replica->env.context, &message);
+        if (peer == NULL || !peer_contradicts(peer)) {
+            replica->env.peer_send_raft(replica->env.context, &message);
+        }
     }
     /* Send the messages now, so that the other replicas can work while we save and apply. */
     if (replica->env.peer_flush != NULL) {
@@ -368,6 +371,9 @@ void replica_follow_role(struct replica *replica)
         log_info("replica", "leader_change",
                  "term=%" PRIu64 " leader=%" PRIu64 " role=%s commit=%" PRIu64, status.term,
                  status.leader, replica_role_name(status.role), status.commit_index);
+        if (replica->leader_ready) {
+            leases_pass_on(replica);
+        }
         replica->role = status.role;
         replica->leader = status.leader;
         replica->term = status.term;
@@ -381,6 +387,7 @@ void replica_follow_role(struct replica *replica)
     bool ready = status.leader_ready && tree_applied_term(replica->tree) == status.term;
     if (PLANT(EXPIRE_NEW_LEADER, false, ready && !replica->leader_ready)) {
         sessions_extend_all(replica->sessions, replica->now_ms);
+        sessions_inherit(replica->sessions, status.term, replica->now_ms);
     }
     if (ready && !replica->leader_ready) {
         /* Check now, so that a new ensemble raises its feature level without delay. */
@@ -408,10 +415,37 @@ static void follow_serving_stale(struct replica *replica)
     }
 }
 
+/* Sends the clients to other replicas. A native client with a session looks for one by itself when it hears of no
+ * leader. Its connection stays open, so that it keeps its locks if it knows no other replica. */
+static void pause_serving(struct replica *replica)
+{
+    struct client *client = NULL;
+
+    if (!replica->serving) {
+        return;
+    }
+    replica->serving = false;
+    log_warn("replica", "behind",
+             "applied=%" PRIu64 " action=\"sends its clients to other replicas until it has caught "
+             "up; check its disk and its link to the leader\"",
+             replica->applied_index);
+    native_leader_changed(replica);
+    LIST_FOREACH(client, &replica->clients->all, link)
+    {
+        if (!is_native(client) || client->session == 0) {
+            client_end(replica, client, "the replica is behind");
+        }
+    }
+}
+
 /* Starts to serve clients when this replica has caught up. To catch up, the replica gets a confirmed commit index from
  * the leader and applies all entries up to that index. */
 static void follow_serving(struct replica *replica)
 {
+    if (PLANT(BEHIND_SERVES, false, lag_is_behind(replica))) {
+        pause_serving(replica);
+        return;
+    }
     if (replica->serving || members_has_left(replica)) {
         return;
     }
@@ -426,6 +460,7 @@ static void follow_serving(struct replica *replica)
         log_info("replica", "serving", "applied=%" PRIu64 " leader=%" PRIu64,
                  replica->applied_index, replica->leader);
         native_serving(replica);
+        native_leader_changed(replica);
     }
 }
 
@@ -501,7 +536,9 @@ static uint64_t run_steps(struct replica *replica)
         deadline = proposals_turn(replica);
         deadline = least(deadline, leases_turn(replica));
         effects_round(replica);
+        leases_confirm(replica);
         apply_committed(replica);
+        lag_turn(replica);
         reaper_turn(replica);
         if (!replica_is_notifying(replica)) {
             follow_serving(replica);
@@ -514,9 +551,8 @@ static uint64_t run_steps(struct replica *replica)
     }
 
     /* Unlike the steps in the loop above, the following steps run only once per turn. */
-    if (upkeep_turn(replica)) {
-        clients_end(replica, "the disk is full");
-    }
+    upkeep_turn(replica);
+    leadership_turn(replica);
     agreement_turn(replica);
     reconfig_turn(replica);
     if (!replica_is_notifying(replica)) {

@@ -63,6 +63,9 @@ void replica_peer_connected(struct replica *replica, uint64_t id);
 /* Reports that the incoming connection from the peer has closed. */
 void replica_peer_closed(struct replica *replica, uint64_t id);
 
+/* Reports that a part of a message from the peer has arrived. */
+void replica_peer_sending(struct replica *replica, uint64_t id);
+
 /* These handle a message that a peer sends after its hello. The caller still owns the message and its entries, since
  * the core takes its own references. After ERR_MALFORMED the caller must close the connection. */
 enum err replica_peer_raft(struct replica *replica, const struct raft_message *message);
@@ -83,8 +86,8 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
  * caller must not pass client requests to the replica. */
 bool replica_is_notifying(const struct replica *replica);
 
-/* True once this replica serves clients. Before serving, the replica gets a confirmed commit index from the current
- * leader and applies all entries up to that index (docs/consensus.md, "Reads"). */
+/* True while this replica serves clients. Before serving, the replica gets a confirmed commit index from the current
+ * leader and applies all entries up to that index (docs/consensus.md, "Reads"). It pauses while it is behind. */
 bool replica_is_serving(const struct replica *replica);
 
 /* True if this replica is not serving and knows no leader, at least `ms` after its start. */

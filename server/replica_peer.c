@@ -16,6 +16,7 @@
 #include "server/ensemble/agreement.h"
 #include "server/ensemble/forming.h"
 #include "server/ensemble/members.h"
+#include "server/ensemble/pasts.h"
 #include "server/ensemble/reports.h"
 #include "server/replica.h"
 #include "server/replica_internal.h"
@@ -45,6 +46,8 @@ void replica_own_hello(const struct replica *replica, struct replica_hello *out)
         .incarnation = identity->incarnation,
         .ensemble_len = identity->formed ? ENSEMBLE_ID_BYTES : 0,
         .feature_level = replica->options.feature_level,
+        .applied = pasts_applied(replica),
+        .last = pasts_last(replica),
     };
     memcpy(out->ensemble, identity->ensemble, out->ensemble_len);
     memcpy(out->clients, replica->options.clients_at, sizeof out->clients);
@@ -114,6 +117,7 @@ enum err replica_peer_hello(struct replica *replica, const struct replica_hello 
     peer->empty = empty;
     peer->refused = false;
     agreement_met(replica, peer, hello);
+    pasts_take_hello(replica, peer, hello);
     peer->incarnation = hello->incarnation;
     memcpy(peer->clients, hello->clients, sizeof peer->clients);
     peer->form_again_ms = 0;
@@ -153,8 +157,21 @@ void replica_peer_closed(struct replica *replica, uint64_t id)
         /* Forget the peer's version. The peer might come back with an older release, which reports no version. We would
          * then keep showing the outdated version. */
         peer->version[0] = '\0';
+        /* The peer might also come back with another copy of its data folder. */
+        peer->applied_index = 0;
+        peer->past = (struct peer_past){.is_other = false};
     }
     replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CLOSED, .peer = id});
+}
+
+void replica_peer_sending(struct replica *replica, uint64_t id)
+{
+    struct peer *peer = peers_find(replica->peers, id);
+
+    if (peer != NULL && members_is_member(replica, peer) && !peer_contradicts(peer)) {
+        reports_heard(replica, peer);
+        replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_SENDING, .peer = id});
+    }
 }
 
 /* True if the message can contribute to a majority. */
@@ -189,6 +206,9 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
         /* Drop the message. Either this replica has not joined an ensemble yet, or the peer's new incarnation is not a
          * member yet. The sender's Raft core will resend the message. */
         return ERR_OK;
+    }
+    if (peer_contradicts(peer)) {
+        return ERR_OK; /* The core would mix the two pasts. */
     }
     peer->empty = false;
     if (message->clock_ns > 0 && members_is_member(replica, peer)) {
@@ -228,6 +248,8 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     case WIRE__PEER_MESSAGE__BODY_TOUCHED:
         leases_take_touched(replica, message->touched);
         return ERR_OK;
+    case WIRE__PEER_MESSAGE__BODY_SESSION_TIMES:
+        return peer_contradicts(peer) ? ERR_OK : leases_take_times(replica, message->session_times);
     case WIRE__PEER_MESSAGE__BODY_STATE_DIGESTS:
         return agreement_take_digests(replica, peer, message->state_digests);
     case WIRE__PEER_MESSAGE__BODY_MEMBERS_ASK:

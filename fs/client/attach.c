@@ -523,6 +523,11 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
         client->is_pong_overdue = false;
     }
     client->asked_ping_ms = pong->ping_ms;
+    if (client->phase == PHASE_OPENING && pong->reaches_leader) {
+        /* The disks or links of the ensemble are slow. Another replica would have to begin anew. */
+        client->deadline_ms = uv_now(client->loop) + ping_interval_ms(client) +
+                              scaled_ms(client, client->timers.open_ms);
+    }
     if (uv_now(client->loop) >= client->good_ms) {
         client->failures = 0;
     }
@@ -578,11 +583,15 @@ static void on_event(struct client *client, const Wire__Event *event)
     }
 }
 
-void attach_message(struct client *client, Wire__ToClient *message)
+void attach_heard(struct client *client)
 {
     if (client->silent_since_ms != 0) {
         client->silent_since_ms = uv_now(client->loop);
     }
+}
+
+void attach_message(struct client *client, Wire__ToClient *message)
+{
     switch (message->body_case) {
     case WIRE__TO_CLIENT__BODY_WELCOME:
         on_welcome(client, message->welcome);

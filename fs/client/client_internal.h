@@ -227,6 +227,8 @@ enum leave {
     LEAVE_FOR_SAME, /* connect to the same server again */
 };
 
+/* Call when bytes have arrived on client->link. The pong may be waiting behind a large answer on a slow link. */
+void attach_heard(struct client *client);
 /* Handles a message on client->link. */
 void attach_message(struct client *client, Wire__ToClient *message);
 /* Connects, pings, probes and handles timeouts when they are due. */

@@ -71,6 +71,16 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
     }
 }
 
+static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, struct frame *out)
+{
+    struct link *link = arg;
+
+    if (link == link->client->link) {
+        attach_heard(link->client);
+    }
+    return frame_parse(bytes, len, out);
+}
+
 static void on_frame(void *arg, const struct frame *frame)
 {
     struct link *link = arg;
@@ -103,6 +113,7 @@ static void on_closed(void *arg)
 struct link *link_open(struct client *client, size_t server)
 {
     static const struct stream_events events = {.is_asking = true,
+                                                .cut = on_cut,
                                                 .connected = on_connected,
                                                 .frame = on_frame,
                                                 .broken = on_broken,

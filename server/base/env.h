@@ -41,6 +41,24 @@ struct replica_identity {
     int64_t founded_ns;           /* time of log entry 1 */
 };
 
+/* Identifies a log entry, also across a restore (EntryName in wire.proto). An index of 0 names no entry. */
+struct entry_name {
+    uint64_t index;
+    uint64_t term;
+    int64_t time_ns;
+};
+
+#define WIRE_ENTRY_NAME(name)                                               \
+    WIRE(EntryName, entry_name, .index = (name).index, .term = (name).term, \
+         .time_ns = (name).time_ns)
+
+/* `wire` is NULL in a message of an older release. */
+static inline struct entry_name entry_name_of(const Wire__EntryName *wire)
+{
+    return wire != NULL ? (struct entry_name){wire->index, wire->term, wire->time_ns}
+                        : (struct entry_name){.index = 0};
+}
+
 /* The greeting that replicas exchange when they connect. */
 struct replica_hello {
     uint64_t id;
@@ -54,6 +72,8 @@ struct replica_hello {
     char clients[ADDRESS_BYTES_MAX + 1]; /* host:port for clients; "": no TCP */
     size_t member_count;                 /* number of member ids in that configuration */
     uint64_t member[MEMBERS_MAX];
+    struct entry_name applied; /* the last entry that the sender has applied */
+    struct entry_name last;    /* the last entry of the sender's log */
 };
 
 /* Facts about the process and the machine. Unknown strings are empty. */
@@ -190,13 +210,15 @@ struct replica_options {
     uint32_t heartbeat_ms;
     uint32_t election_min_ms;
     uint32_t election_max_ms;
+    uint32_t priority;       /* the healthy voter with the highest priority leads */
     uint64_t log_keep_bytes; /* how much log is retained for members that fall behind */
     uint32_t feature_level;  /* the highest level that this replica advertises */
     /* Maximum size of a file that a client of this replica writes. 0 means FILE_BYTES_MAX. */
     uint64_t file_bytes_max;
     /* interval between the leader's searches for expired nodes; 0 disables them */
     uint32_t reap_ms;
-    bool join; /* wait to join an ensemble; do not create one */
+    bool lacks_peer_port; /* no other replica can connect to this one */
+    bool join;            /* wait to join an ensemble; do not create one */
     /* The advertised host:port for clients; "": no TCP. */
     char clients_at[ADDRESS_BYTES_MAX + 1];
     struct zk_options zookeeper;

@@ -105,6 +105,11 @@ bool replica_is_connected(const struct replica *replica, uint64_t id)
     return replica->env.peer_is_connected(replica->env.context, id);
 }
 
+uint64_t replica_shown_leader(const struct replica *replica)
+{
+    return replica->serving ? replica->leader : 0;
+}
+
 uint64_t replica_read_begins(struct replica *replica)
 {
     return replica->stats.reads++ % READS_FOR_ONE == 0 ? replica_clock_us(replica) : 0;

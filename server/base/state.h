@@ -13,6 +13,29 @@
 
 /* The state of small modules. Each struct starts zeroed, and only the named file uses it. */
 
+/* server/ensemble/lag.c */
+struct lag {
+    uint64_t goal_index; /* a peer had applied this entry at goal_ms */
+    uint64_t goal_ms;
+    uint64_t applied_index; /* our applied index has had this value since applied_ms */
+    uint64_t applied_ms;
+    bool is_behind;
+};
+
+/* server/ensemble/leadership.c */
+struct leadership {
+    uint64_t slow_until_ms; /* the local disk counts as slow until then */
+    uint64_t slow_due_ms;   /* earliest time of the next handover for a slow disk */
+    uint64_t term;          /* the following fields are valid while this replica leads this term */
+    struct timed_entry {
+        uint64_t index;
+        uint64_t appended_ms;
+        uint64_t committed_ms; /* 0: not yet */
+    } newest, timed;
+    uint64_t priority_due_ms; /* time of the next search for a voter with a higher priority */
+    uint64_t checked_index;   /* the commit index at the last search */
+};
+
 /* server/ensemble/member_changes.c */
 struct member_changes {
     uint64_t due_ms; /* time of the next check for a necessary membership change */
@@ -45,12 +68,8 @@ struct reconfig {
 /* server/ensemble/upkeep.c */
 struct upkeep {
     uint64_t compact_due_ms;
-    bool low_space;         /* the local disk is nearly full */
-    bool refuses_growth;    /* this leader's disk is low, and no replica with space can lead */
-    uint64_t slow_ms;       /* when leadership was last handed over because of a slow disk, or 0 */
-    uint64_t leader_commit; /* the commit index at the last check */
-    uint64_t stuck_index;   /* applied_index has had this value since stuck_ms */
-    uint64_t stuck_ms;
+    bool low_space;      /* the local disk is nearly full */
+    bool refuses_growth; /* this leader's disk is low, and no replica with space can lead */
 };
 
 /* server/clients/member_requests.c */
@@ -79,7 +98,7 @@ struct replica {
     uint64_t term;
     uint64_t leader;   /* 0: none is known */
     bool leader_ready; /* this is the leader and has applied the no-op of its term */
-    bool serving;
+    bool serving;      /* this replica has caught up, and has not fallen behind since */
     /* This replica is not serving yet and finds no leader, but has rebuilt the tree that it had before its start. */
     bool serves_stale;
     uint64_t events_sent; /* watch events sent to ZooKeeper clients */
@@ -88,6 +107,8 @@ struct replica {
     /* server/ensemble */
     struct agreed_time *agreed_time;
     struct agreement *agreement;
+    struct lag lag;
+    struct leadership leadership;
     struct member_changes member_changes;
     struct members members;
     struct peers *peers;
@@ -123,6 +144,8 @@ struct replica {
 uint64_t replica_clock_us(const struct replica *replica);
 /* True if the connection to the replica `id` is up. */
 bool replica_is_connected(const struct replica *replica, uint64_t id);
+/* Returns the leader as clients are told, or 0. A replica that does not serve names none, so that its clients leave. */
+uint64_t replica_shown_leader(const struct replica *replica);
 /* Call replica_read_begins when a client's read arrives. Pass the result to replica_read_ends when the read is
  * answered. `kind` is the read's field number in Request. Only some reads are timed, because getting the time is slow
  * compared with answering a read. */
@@ -139,7 +162,6 @@ void replica_read_ends(struct replica *replica, unsigned kind, uint64_t begin_us
 enum read_purpose {
     READ_FOR_SERVING = 1, /* requested once after the start, before serving clients */
     READ_FOR_CLIENT = 2,  /* a SyncRead; the rest of the context is the number of the wait */
-    READ_FOR_TOUCH = 3,   /* the rest of the context is the number of the touch round */
 };
 /* Delay before a read index is requested again. The request or its answer can get lost. */
 #define READ_AGAIN_MS      500u

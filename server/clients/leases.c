@@ -9,10 +9,13 @@
 #include <stdlib.h>
 
 #include "common/logging.h"
+#include "common/plant.h"
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
+#include "server/ensemble/lag.h"
+#include "server/ensemble/members.h"
 
 #define TOUCH_MS  100u /* interval at which active sessions are reported to the leader */
 #define EXPIRE_MS 100u /* interval between deadline checks */
@@ -24,10 +27,12 @@
 #define TOUCH_ROUNDS_MAX   256u
 
 /* A touch that the leader has received. A touch is one replica's list of active sessions. Before the leader confirms
- * the touch, a majority must acknowledge the leader again. */
+ * the touch, a majority must answer a new round of heartbeats. No disk is involved, so slow disks end no lease. */
 struct touch_round {
     uint64_t replica; /* the sender; 0: free */
     uint64_t batch;
+    uint64_t term;
+    uint64_t round;       /* the first round of heartbeats that began after the touch arrived */
     struct buffer except; /* array of uint64_t: the sessions that are not confirmed */
 };
 
@@ -35,6 +40,7 @@ struct leases {
     uint64_t touch_due_ms;
     uint64_t expire_due_ms;
     uint64_t ending_due_ms; /* when to propose the next part of a multi-part close */
+    uint64_t done_round;    /* the touches after this one, up to last_round, are waiting */
     uint64_t last_round;
     struct touch_round round[TOUCH_ROUNDS_MAX];
 };
@@ -64,11 +70,19 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
  * applied. close_asked_ms marks the closes that this leader has proposed. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
+    struct leases *leases = replica->leases;
+    struct raft_status raft;
+
     if (!replica->leader_ready) {
         return;
     }
-    uint64_t number = ++replica->leases->last_round;
-    struct touch_round *round = round_of(replica->leases, number);
+    raft_status(replica->raft, &raft);
+    if (leases->last_round - leases->done_round == TOUCH_ROUNDS_MAX) {
+        leases->done_round++; /* The oldest touch makes room. */
+    }
+    struct touch_round *round = round_of(leases, ++leases->last_round);
+    round->term = replica->term;
+    round->round = raft.round + 1;
     round->replica = from;
     round->batch = touch->batch;
     buffer_clear(&round->except);
@@ -81,8 +95,7 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
             return;
         }
     }
-    /* If the core refuses the request, the sessions are confirmed with the next touch. */
-    (void)replica_ask_read_index(replica, READ_FOR_TOUCH, number);
+    replica_signal(replica, (struct raft_event){.type = RAFT_EV_ROUND});
 }
 
 /* Tells a client of this replica which of its pings is confirmed. */
@@ -99,13 +112,8 @@ void leases_take_touched(struct replica *replica, const Wire__Touched *touched)
     sessions_confirm_batch(replica->sessions, touched->batch, except, ping_confirmed, replica);
 }
 
-void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
+static void confirm(struct replica *replica, const struct touch_round *round)
 {
-    struct touch_round *round = round_of(replica->leases, number);
-    if (err != ERR_OK || round->replica == 0 ||
-        number + TOUCH_ROUNDS_MAX <= replica->leases->last_round) {
-        return;
-    }
     Wire__Touched touched = *WIRE(Touched, touched, .batch = round->batch,
                                   .n_except = round->except.len / sizeof(uint64_t),
                                   .except = (uint64_t *)(void *)round->except.data);
@@ -118,8 +126,27 @@ void leases_confirmed(struct replica *replica, uint64_t number, enum err err)
         replica->env.peer_send(replica->env.context, round->replica,
                                WIRE_TO_PEER(TOUCHED, .touched = &touched));
     }
-    buffer_done(&round->except);
-    round->replica = 0;
+}
+
+void leases_confirm(struct replica *replica)
+{
+    struct leases *leases = replica->leases;
+    struct raft_status raft;
+
+    if (leases->done_round == leases->last_round) {
+        return;
+    }
+    raft_status(replica->raft, &raft);
+    for (; leases->done_round < leases->last_round; leases->done_round++) {
+        struct touch_round *round = round_of(leases, leases->done_round + 1);
+        if (round->replica != 0 && raft.role == RAFT_LEADER && raft.term == round->term) {
+            if (PLANT(LEASE_NO_ROUND, false, raft.round_confirmed < round->round)) {
+                return;
+            }
+            confirm(replica, round);
+        }
+        buffer_done(&round->except);
+    }
 }
 
 static void send_touches(struct replica *replica)
@@ -128,6 +155,11 @@ static void send_touches(struct replica *replica)
         return;
     }
     replica->leases->touch_due_ms = replica->now_ms + TOUCH_MS;
+    if (PLANT(STUCK_RENEWS, false, lag_is_stuck(replica))) {
+        /* Let the sessions expire. Their clients would not hear of a lock that is granted to them, and could release
+         * none. */
+        return;
+    }
     uint64_t ids[TOUCH_SESSIONS_MAX];
     uint64_t batch = 0;
     size_t count = sessions_take_batch(replica->sessions, ids, TOUCH_SESSIONS_MAX, &batch);
@@ -141,6 +173,55 @@ static void send_touches(struct replica *replica)
         replica->env.peer_send(replica->env.context, replica->leader,
                                WIRE_TO_PEER(TOUCH, .touch = touch));
     }
+}
+
+/* ---- a change of leader ---- */
+
+/* The times are sent after the leader has stepped down, and not with its request to take over. The successor may act on
+ * that request late, when the leader has given up the handover and renewed the sessions again. */
+void leases_pass_on(const struct replica *replica)
+{
+    size_t count = PLANT(TIMES_DROPPED, 0, sessions_count(replica->sessions));
+
+    if (count == 0) {
+        return;
+    }
+    Wire__SessionTimes *times =
+        WIRE(SessionTimes, session_times, .term = replica->term, .n_sessions = count,
+             .sessions = calloc(count, sizeof(uint64_t)), .n_left_ms = count,
+             .left_ms = calloc(count, sizeof(uint32_t)));
+    /* Without memory nothing is sent, and the sessions get their full timeouts. */
+    if (times->sessions != NULL && times->left_ms != NULL) {
+        sessions_times(replica->sessions, replica->now_ms, times->sessions, times->left_ms);
+        for (size_t i = 0; i < replica->peers->count; i++) {
+            const struct peer *peer = &replica->peers->peer[i];
+            if (peer->feature_level >= FEATURE_EXPIRIES) {
+                replica->env.peer_send(replica->env.context, peer->id,
+                                       WIRE_TO_PEER(SESSION_TIMES, .session_times = times));
+            }
+        }
+        (void)leases_take_times(replica, times); /* This replica may be elected again. */
+    }
+    free(times->sessions);
+    free(times->left_ms);
+}
+
+enum err leases_take_times(const struct replica *replica, const Wire__SessionTimes *times)
+{
+    if (times->n_sessions != times->n_left_ms) {
+        return ERR_MALFORMED;
+    }
+    for (size_t i = 0; i < times->n_sessions; i++) {
+        struct session *session = sessions_find(replica->sessions, times->sessions[i]);
+        if (session != NULL && session->left_term < times->term) {
+            session->left_term = times->term;
+            session->left_ms = times->left_ms[i];
+        }
+    }
+    if (replica->leader_ready) {
+        sessions_inherit(replica->sessions, replica->term, replica->now_ms);
+    }
+    return ERR_OK;
 }
 
 /* ---- the end of sessions ---- */

@@ -15,11 +15,15 @@ void leases_free(struct leases *leases);
  * extends the deadlines of these sessions and starts a quorum round. In that round, a majority confirms that this
  * replica is still the leader. */
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch);
-/* Handles the end of the quorum round `number`. Each round belongs to one touch. If the round succeeded, the sender of
- * that touch gets a confirmation. */
-void leases_confirmed(struct replica *replica, uint64_t number, enum err err);
+/* Confirms the touches whose quorum round has ended. */
+void leases_confirm(struct replica *replica);
 /* Handles the leader's confirmation of this replica's sessions, and notifies their clients. */
 void leases_take_touched(struct replica *replica, const Wire__Touched *touched);
+/* Call when a ready leader has stepped down, before replica->term changes. Tells the members how long each session has
+ * left, so that a change of leader does not prolong the locks of a dead client. */
+void leases_pass_on(const struct replica *replica);
+/* Handles such a message. Fails with ERR_MALFORMED. */
+enum err leases_take_times(const struct replica *replica, const Wire__SessionTimes *times);
 /* Updates the session table after an entry was applied. */
 void leases_follow(struct replica *replica, const struct tree_result *result);
 /* Copies the current state of a session from the tree to the session table. If memory runs out, the process exits. */

@@ -17,14 +17,17 @@
 #include "server/clients/proposal.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/check.h"
+#include "common/plant.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/ensemble/members.h"
 
 #define OFFER_AGAIN_MS       1000u /* retry interval for a command whose outcome is unknown */
-#define REFUSED_PAUSE_MS     20u   /* retry delay when the leader had no room */
+#define LINK_BYTES_MS        50u /* slowest speed at which a command reaches the leader and returns */
+#define REFUSED_PAUSE_MS     20u /* retry delay when the leader had no room */
 #define FORWARD_COMMANDS_MAX 1024u
 #define FORWARD_BYTES_MAX    (2u * MIB)
 
@@ -37,7 +40,8 @@ struct proposals {
     uint64_t round; /* number of the current round of offers; differs after each restart */
     /* Offers are paused until this time. A pause begins when the leader has no room. */
     uint64_t paused_until_ms;
-    bool any_new; /* proposals were added since the last turn */
+    bool has_moved; /* the oldest proposal was removed since the last offers */
+    bool any_new;   /* proposals were added since the last turn */
 };
 
 /* ---- the table ---- */
@@ -70,6 +74,7 @@ void proposals_remove(struct proposals *proposals, struct proposal *proposal)
 {
     CHECK(proposals->all != NULL && proposal->hh.tbl == proposals->all->hh.tbl);
     release(proposals, proposal);
+    proposals->has_moved = proposals->has_moved || proposal == proposals->all;
     if (proposals->unsent_from == proposal) {
         proposals->unsent_from = proposal->hh.next;
     }
@@ -149,6 +154,11 @@ void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t agai
                      bool (*each)(void *arg, const struct proposal *proposal), void *arg)
 {
     struct proposal *row = proposals->unsent_from;
+    if (proposals->has_moved) {
+        /* The proposals are slow, but not lost. A lost one will be the oldest in the end. */
+        proposals->has_moved = false;
+        proposals->scanned_ms = now_ms;
+    }
     if (now_ms - proposals->scanned_ms >= again_ms) {
         proposals->scanned_ms = now_ms;
         row = proposals->all;
@@ -237,6 +247,14 @@ void proposals_take_refusal(const struct replica *replica, uint64_t from,
     }
 }
 
+/* Returns how long to wait before the proposals are offered again. Copies of a large command would clog a slow link. */
+static uint64_t patience_ms(const struct proposals *proposals)
+{
+    size_t bytes = PLANT(COMMANDS_REPEATED, 0, MIN(proposals->bytes, COMMAND_BYTES_MAX));
+
+    return OFFER_AGAIN_MS + bytes / LINK_BYTES_MS;
+}
+
 static bool offer_here(void *arg, const struct proposal *proposal)
 {
     return replica_propose_entry(arg, proposal->entry) == ERR_OK;
@@ -266,7 +284,8 @@ static void send_to_leader(const struct replica *replica)
 {
     struct page page = {.count = 0};
 
-    proposals_offer(replica->proposals, replica->now_ms, OFFER_AGAIN_MS, add_to_page, &page);
+    proposals_offer(replica->proposals, replica->now_ms, patience_ms(replica->proposals),
+                    add_to_page, &page);
     if (page.count > 0) {
         Wire__Forward *forward =
             WIRE(Forward, forward, .n_commands = page.count, .commands = page.commands,
@@ -284,7 +303,7 @@ uint64_t proposals_turn(struct replica *replica)
 
     proposals->any_new = false;
     if (proposals->all != NULL && replica->role == RAFT_LEADER) {
-        proposals_offer(proposals, replica->now_ms, OFFER_AGAIN_MS, offer_here, replica);
+        proposals_offer(proposals, replica->now_ms, patience_ms(proposals), offer_here, replica);
     } else if (proposals->all != NULL && leader != 0 && !is_paused &&
                replica_is_connected(replica, leader) &&
                replica->env.peer_has_room(replica->env.context, leader)) {

@@ -9,8 +9,10 @@
 #include "server/clients/session.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/check.h"
+#include "common/plant.h"
 #include "server/tree/tree.h"
 
 #define BATCHES_MAX    64u
@@ -90,6 +92,7 @@ enum err sessions_set(struct sessions *sessions, uint64_t id, uint64_t epoch, ui
     session->epoch = epoch;
     session->timeout_ms = timeout_ms;
     session->deadline_ms = now_ms + timeout_ms;
+    session->renewed_ms = now_ms;
     session->close_asked_ms = 0;
     session->key = 0;
     session->has_lost_key = false;
@@ -197,6 +200,7 @@ bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms)
         return false;
     }
     session->deadline_ms = now_ms + session->timeout_ms;
+    session->renewed_ms = now_ms;
     return true;
 }
 
@@ -213,6 +217,29 @@ void sessions_extend_all(struct sessions *sessions, uint64_t now_ms)
     for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
         session->deadline_ms = now_ms + session->timeout_ms;
         session->close_asked_ms = 0;
+    }
+}
+
+void sessions_times(const struct sessions *sessions, uint64_t now_ms, uint64_t *out_ids,
+                    uint32_t *out_left_ms)
+{
+    for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
+        uint64_t left_ms = MAX(session->deadline_ms, now_ms) - now_ms;
+        *out_ids++ = session->id;
+        *out_left_ms++ = (uint32_t)MIN(left_ms, session->timeout_ms);
+    }
+}
+
+/* Times of an earlier term are useless: a leader in between may have renewed the session. */
+void sessions_inherit(struct sessions *sessions, uint64_t term, uint64_t now_ms)
+{
+    for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
+        if (session->left_term != 0 &&
+            PLANT(TIMES_OF_ANY_TERM, true, session->left_term + 1 == term)) {
+            uint64_t renewed_ms = PLANT(TIMES_OVER_RENEWAL, 0, session->renewed_ms);
+            uint64_t end_ms = MAX(now_ms + session->left_ms, renewed_ms + session->timeout_ms);
+            session->deadline_ms = MIN(session->deadline_ms, end_ms);
+        }
     }
 }
 

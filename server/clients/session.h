@@ -19,9 +19,12 @@ struct session {
     uint64_t id;
     uint64_t epoch;
     uint32_t timeout_ms;
-    uint64_t key;            /* the session ends if this key is removed; 0: none */
-    bool has_lost_key;       /* the key was removed: the session expires now, even if touched */
-    uint64_t deadline_ms;    /* expiry time; used only on the leader */
+    uint64_t key;         /* the session ends if this key is removed; 0: none */
+    bool has_lost_key;    /* the key was removed: the session expires now, even if touched */
+    uint64_t deadline_ms; /* expiry time; used only on the leader */
+    uint64_t renewed_ms;  /* when this replica last saw the session attach, or got a touch for it */
+    uint64_t left_term;   /* the leader of this term has told us left_ms; 0: none has */
+    uint32_t left_ms;     /* the time that the session had left when that leader stepped down */
     uint64_t close_asked_ms; /* when the leader proposed the close; 0 if it has not */
     uint64_t changes;        /* how many of the session's commands this replica has applied */
     struct client *client;   /* the local client that is attached in this epoch, or NULL */
@@ -80,6 +83,14 @@ void sessions_check_keys(struct sessions *sessions, struct tree *tree);
 /* Restarts the full timeout of every session. A new leader calls this, because it does not know when each session was
  * last active. */
 void sessions_extend_all(struct sessions *sessions, uint64_t now_ms);
+
+/* Writes the id and the remaining time of each session. Both arrays need room for sessions_count elements. */
+void sessions_times(const struct sessions *sessions, uint64_t now_ms, uint64_t *out_ids,
+                    uint32_t *out_left_ms);
+
+/* Shortens the deadlines of the leader of `term` to the times that the leader of the term before has told (left_ms).
+ * These times count from `now_ms`, because clients could not renew their sessions during the election. */
+void sessions_inherit(struct sessions *sessions, uint64_t term, uint64_t now_ms);
 
 /* Postpones all deadlines by `gap_ms`, the time for which this process was stalled. Runs on the leader. */
 void sessions_shift(struct sessions *sessions, uint64_t gap_ms);

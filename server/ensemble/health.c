@@ -14,6 +14,7 @@
 #include "common/text.h"
 #include "common/version.h"
 #include "server/ensemble/agreed_time.h"
+#include "server/ensemble/lag.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
@@ -42,6 +43,11 @@ __attribute__((format(printf, 3, 4))) static void append(char *text, size_t byte
 #define SAY(text, ...) append(text, HEALTH_TEXT_BYTES, __VA_ARGS__)
 
 /* ---- members ---- */
+
+static const struct raft_members *known_members(const struct replica *replica)
+{
+    return replica->identity.formed ? members_now(replica) : &replica->options.configured;
+}
 
 static const char *trouble_of(const struct replica *replica, uint64_t id)
 {
@@ -86,6 +92,19 @@ static void check_disk(const struct replica *replica, const struct peer *peer,
         upkeep_is_low(replica, out->id) || (out->disk_bytes != 0 && out->disk_free_bytes < enough);
 }
 
+/* True if the member has come back without its data, and cannot vote until a leader has rebuilt it. A replica that is
+ * empty itself does not know the incarnations of the members. */
+static bool is_wiped(const struct replica *replica, uint64_t id)
+{
+    const struct peer *peer = peers_find(replica->peers, id);
+
+    if (id == replica->identity.id) {
+        return !replica->identity.formed;
+    }
+    return peer != NULL && peer->known && replica_is_connected(replica, id) &&
+           (replica->identity.formed ? !members_is_member(replica, peer) : peer->empty);
+}
+
 static void check_member(const struct replica *replica, const struct raft_member *member,
                          struct health_member *out)
 {
@@ -113,8 +132,7 @@ static void check_member(const struct replica *replica, const struct raft_member
 
 static void check_members(const struct replica *replica, struct health *health)
 {
-    const struct raft_members *members =
-        replica->identity.formed ? members_now(replica) : &replica->options.configured;
+    const struct raft_members *members = known_members(replica);
 
     health->spare_voters = -(int)(raft_members_voters(members) / 2 + 1);
     if (members_has_left(replica)) {
@@ -124,8 +142,9 @@ static void check_members(const struct replica *replica, struct health *health)
     for (size_t i = 0; i < members->count; i++) {
         struct health_member *member = &health->member[i];
         check_member(replica, &members->member[i], member);
-        health->spare_voters +=
-            member->is_voter && !member->has[RISK_UNREACHABLE] && !member->has[RISK_BEHIND];
+        health->spare_voters += member->is_voter && !member->has[RISK_UNREACHABLE] &&
+                                !member->has[RISK_BEHIND] &&
+                                !(replica->identity.formed && is_wiped(replica, member->id));
     }
 }
 
@@ -225,15 +244,22 @@ static void say_host(const char *before, const char *address, char *text)
     SAY(text, "%s%s", before, host);
 }
 
-static void say_forming(const struct replica *replica, struct health *health)
+/* True if this replica or one of its peers has data. */
+static bool has_ensemble(const struct replica *replica)
 {
-    bool has_ensemble = false;
-    size_t missing = 0;
+    bool has = replica->identity.formed;
 
     for (size_t i = 0; i < replica->peers->count; i++) {
-        has_ensemble |= replica->peers->peer[i].known && !replica->peers->peer[i].empty;
+        has |= replica->peers->peer[i].known && !replica->peers->peer[i].empty;
     }
-    if (replica->options.join || has_ensemble) {
+    return has;
+}
+
+static void say_forming(const struct replica *replica, struct health *health)
+{
+    size_t missing = 0;
+
+    if (replica->options.join || has_ensemble(replica)) {
         SAY(health->refusal, "this replica is empty and waits for the leader to add it; a new "
                              "member needs 'quorumctl members add'");
         return;
@@ -321,6 +347,54 @@ static void say_election(const struct replica *replica, struct health *health)
     }
 }
 
+/* True if so many voters have lost their data that the others are no majority. Says so, with the way out. */
+static bool say_wiped(const struct replica *replica, struct health *health)
+{
+    const struct raft_members *members = known_members(replica);
+    bool wiped[MEMBERS_MAX] = {false};
+    int surplus = 0;     /* voters with data, minus those without */
+    int old_surplus = 0; /* the same for the old voters, during a change of the members */
+    bool any = false;
+
+    for (size_t i = 0; i < health->member_count; i++) {
+        const struct raft_member *member = &members->member[i];
+        wiped[i] = (member->voter || member->was_voter) && is_wiped(replica, member->id);
+        surplus += member->voter ? (wiped[i] ? -1 : 1) : 0;
+        old_surplus += member->was_voter ? (wiped[i] ? -1 : 1) : 0;
+        any |= wiped[i];
+    }
+    bool can_elect = surplus > 0 && (old_surplus > 0 || !raft_members_is_joint(members));
+    if (can_elect || !any || replica->options.join || !has_ensemble(replica)) {
+        return false;
+    }
+    SAY(health->refusal, "no leader can be elected, because ");
+    size_t count = say_voters(health, wiped, health->refusal);
+    SAY(health->refusal,
+        " lost %s data: stop all replicas and run 'quorumd --recover-alone' on one that has it",
+        count == 1 ? "its" : "their");
+    return true;
+}
+
+/* True if some voters contradict this replica. Says so, with the way out. */
+static bool say_other_past(const struct replica *replica, struct health *health)
+{
+    bool is_other[MEMBERS_MAX] = {false};
+    bool any = false;
+
+    for (size_t i = 0; i < health->member_count; i++) {
+        const struct peer *peer = peers_find(replica->peers, health->member[i].id);
+        is_other[i] = health->member[i].is_voter && peer != NULL && peer_contradicts(peer);
+        any |= is_other[i];
+    }
+    if (any) {
+        SAY(health->refusal, "there is no leader: this log contradicts that of ");
+        (void)say_voters(health, is_other, health->refusal);
+        SAY(health->refusal, ", because data folders were replaced by older copies: start all "
+                             "members, or see 'quorumd --recover-alone'");
+    }
+    return any;
+}
+
 static void say_refusal(const struct replica *replica, struct health *health)
 {
     char *text = health->refusal;
@@ -331,6 +405,9 @@ static void say_refusal(const struct replica *replica, struct health *health)
     } else if (replica->leader == 0 && is_locked_out(replica, health)) {
         SAY(text, "this replica and other members have different keys: key_file needs the same "
                   "content on all hosts");
+    } else if (replica->leader == 0 &&
+               (say_wiped(replica, health) || say_other_past(replica, health))) {
+        return;
     } else if (!replica->identity.formed) {
         say_forming(replica, health);
     } else if (replica->leader == 0 && health->spare_voters < 0) {
@@ -338,6 +415,9 @@ static void say_refusal(const struct replica *replica, struct health *health)
     } else if (replica->leader == 0) {
         SAY(text, "there is no leader: ");
         say_election(replica, health);
+    } else if (lag_is_behind(replica)) {
+        SAY(text, "this replica has not caught up with the others for some seconds: check its disk "
+                  "and its link to the leader");
     } else if (!replica->serving) {
         SAY(text, "this replica has not caught up with the others yet");
     } else if (upkeep_refuses_growth(replica)) {

@@ -219,6 +219,10 @@ static enum err try_parts(const struct replica *replica, Wire__MembersChange *co
     for (size_t i = 0; i < count && err == ERR_OK; i++) {
         err = edit(parts[i], &members);
     }
+    if (err == ERR_OK && replica->options.lacks_peer_port &&
+        members.count > members_now(replica)->count) {
+        err = ERR_NO_PEER_PORT; /* The new member could never answer. */
+    }
     if (err == ERR_OK && !has_quorum(replica, &status, &members)) {
         err = ERR_NO_QUORUM;
     }

@@ -28,6 +28,11 @@ struct peer *peers_find(struct peers *peers, uint64_t id)
     return NULL;
 }
 
+bool peer_contradicts(const struct peer *peer)
+{
+    return peer->past.is_other || peer->past.calls_us_other;
+}
+
 void peers_send(const struct replica *replica, const Wire__PeerMessage *message)
 {
     for (size_t i = 0; i < replica->peers->count; i++) {

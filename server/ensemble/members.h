@@ -30,6 +30,16 @@ struct goal {
     uint64_t rounds; /* report rounds that have passed without reaching it */
 };
 
+/* The comparison of a peer's log with ours (pasts.c). It begins anew with each connection. */
+struct peer_past {
+    bool is_other;       /* we have found a contradiction */
+    bool calls_us_other; /* the peer has found one */
+    uint64_t leads_ms;   /* since when the contradicting peer reports as a leader, or 0 */
+    /* Entries that the peer has named and that cannot be compared yet. */
+    struct entry_name applied;
+    struct entry_name last;
+};
+
 #define VERSION_BYTES 64u
 
 /* Another replica, with each module's state about it. */
@@ -58,8 +68,14 @@ struct peer {
     char version[VERSION_BYTES];
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
-    bool lacks_entries; /* its disk has lost log entries, and it has not caught up yet */
+    bool lacks_entries;     /* its disk has lost log entries, and it has not caught up yet */
+    uint64_t applied_index; /* 0 while the peer is disconnected */
+    bool is_behind;         /* it serves no clients, because it has not caught up */
+    bool is_slow;           /* its disk was slow within the last minute */
+    uint32_t priority;
     struct goal goal;
+    /* pasts.c */
+    struct peer_past past;
     /* agreement.c */
     enum peer_alarm alarm;
     struct digest_note digests[DIGEST_NOTES];
@@ -78,6 +94,8 @@ struct peers {
 
 /* Returns NULL if there is no such peer. */
 struct peer *peers_find(struct peers *peers, uint64_t id);
+/* True if the peer's log and ours contradict each other. */
+bool peer_contradicts(const struct peer *peer);
 /* Sends the message to all peers. */
 void peers_send(const struct replica *replica, const Wire__PeerMessage *message);
 

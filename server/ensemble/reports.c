@@ -13,6 +13,8 @@
 #include "common/text.h"
 #include "common/version.h"
 #include "server/ensemble/agreed_time.h"
+#include "server/ensemble/leadership.h"
+#include "server/ensemble/pasts.h"
 #include "server/ensemble/upkeep.h"
 
 #define ROUND_MS 1000u
@@ -128,12 +130,22 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     struct progress progress[MEMBERS_MAX] = {0};
     Wire__Progress rows[MEMBERS_MAX];
     Wire__Progress *pointers[MEMBERS_MAX];
+    const struct entry_name applied = pasts_applied(replica);
+    uint64_t contradicted[MEMBERS_MAX];
     struct raft_status raft;
 
     replica_raft_status(replica, &raft);
-    Wire__Report report = *WIRE(Report, report, .lacks_entries = raft.lacks_entries,
-                                .low = upkeep_is_low(replica, replica->identity.id),
-                                .version = wire_text(version_text), .clock_ns = clock_ns);
+    Wire__Report report = *WIRE(
+        Report, report, .lacks_entries = raft.lacks_entries,
+        .low = upkeep_is_low(replica, replica->identity.id), .version = wire_text(version_text),
+        .clock_ns = clock_ns, .applied = WIRE_ENTRY_NAME(applied), .contradicted = contradicted,
+        .is_behind = !replica->serving, .is_slow = leadership_disk_is_slow(replica),
+        .priority = replica->options.priority);
+    for (size_t i = 0; i < replica->peers->count; i++) {
+        if (replica->peers->peer[i].past.is_other) {
+            contradicted[report.n_contradicted++] = replica->peers->peer[i].id;
+        }
+    }
     replica->env.disk_space(replica->env.context, &report.disk_bytes, &report.disk_free_bytes);
     if (replica->role == RAFT_LEADER) {
         report.refuses = upkeep_refuses_growth(replica);
@@ -212,6 +224,11 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     from->refuses_growth = report->refuses;
     text_plain(from->version, sizeof from->version, report->version.data, report->version.len);
     from->lacks_entries = report->lacks_entries;
+    from->applied_index = entry_name_of(report->applied).index;
+    from->is_behind = report->is_behind;
+    from->is_slow = report->is_slow;
+    from->priority = report->priority;
+    pasts_take_report(replica, from, report);
     from->disk_bytes = report->disk_bytes;
     from->disk_free_bytes = report->disk_free_bytes;
     if (report->clock_ns > 0 && members_is_member(replica, from)) {

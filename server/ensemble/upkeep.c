@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Compacts the log, and reacts to a full or slow disk (docs/consensus.md, "Disk space").
+ * Compacts the log, and reacts to a full disk (docs/consensus.md, "Disk space").
  *
  * Invariant: compaction removes a log entry only after the store has made the entry's results durable. All other
  * entries must be applied again after a crash.
@@ -15,11 +15,6 @@
 #include "server/ensemble/reports.h"
 
 #define COMPACT_MS 1000u /* interval of the compaction check */
-/* A leader hands over leadership if a sync takes longer than this. */
-#define SLOW_SYNC_MS  500u
-#define SLOW_AGAIN_MS 10000u /* minimum interval between such handovers */
-/* If a full disk blocks committed entries for this long, the clients are disconnected. */
-#define STUCK_MS 2000u
 /* How long a peer's report about its disk space stays valid. */
 #define SPACE_REPORT_VALID_MS 5000u
 
@@ -86,21 +81,6 @@ static void react_to_low_disk(struct replica *replica)
     }
 }
 
-/* True if committed entries have been waiting for STUCK_MS because the disk is full. The clients of this replica would
- * wait forever unless they move. */
-static bool is_stuck(struct replica *replica)
-{
-    struct upkeep *upkeep = &replica->upkeep;
-
-    if (!upkeep->low_space || replica->applied_index != upkeep->stuck_index ||
-        replica->applied_index == upkeep->leader_commit) {
-        upkeep->stuck_index = replica->applied_index;
-        upkeep->stuck_ms = replica->now_ms;
-        return false;
-    }
-    return replica->now_ms - upkeep->stuck_ms >= STUCK_MS;
-}
-
 /* ---- events of the log ---- */
 
 static void follow_space(struct replica *replica, bool low)
@@ -123,20 +103,6 @@ static void follow_space(struct replica *replica, bool low)
     react_to_low_disk(replica);
 }
 
-static void follow_speed(struct replica *replica, uint64_t sync_us)
-{
-    struct upkeep *upkeep = &replica->upkeep;
-
-    if (sync_us < SLOW_SYNC_MS * 1000u || replica->role != RAFT_LEADER ||
-        (upkeep->slow_ms != 0 && replica->now_ms - upkeep->slow_ms < SLOW_AGAIN_MS)) {
-        return;
-    }
-    upkeep->slow_ms = replica->now_ms;
-    log_warn("replica", "disk_slow", "sync_ms=%" PRIu64 " action=\"transfers leadership\"",
-             sync_us / 1000u);
-    handover(replica, members_now(replica));
-}
-
 void upkeep_log_saved(struct replica *replica, const struct log_saved *saved)
 {
     if (saved->compacted) {
@@ -145,27 +111,40 @@ void upkeep_log_saved(struct replica *replica, const struct log_saved *saved)
         replica_signal(replica, event);
     }
     follow_space(replica, saved->low_space);
-    follow_speed(replica, saved->sync_us_max);
 }
 
 /* ---- the turn ---- */
 
-bool upkeep_turn(struct replica *replica)
+void upkeep_turn(struct replica *replica)
 {
-    struct raft_status status;
-
     if (replica->now_ms < replica->upkeep.compact_due_ms) {
-        return false;
+        return;
     }
     replica->upkeep.compact_due_ms = replica->now_ms + COMPACT_MS;
     compact(replica);
     react_to_low_disk(replica);
-    raft_status(replica->raft, &status);
-    replica->upkeep.leader_commit = status.commit_index;
-    return is_stuck(replica);
 }
 
 /* ---- handing leadership over ---- */
+
+/* True if `a` is the better successor. A fast replica comes first, then the higher priority, then the longer log. */
+static bool is_better(const struct replica *replica, const struct raft_peer_status *a,
+                      const struct raft_peer_status *b)
+{
+    const struct peer *one = peers_find(replica->peers, a->id);
+    const struct peer *other = peers_find(replica->peers, b->id);
+
+    if (one->is_behind != other->is_behind) {
+        return other->is_behind;
+    }
+    if (one->is_slow != other->is_slow) {
+        return other->is_slow;
+    }
+    if (one->priority != other->priority) {
+        return one->priority > other->priority;
+    }
+    return a->match_index > b->match_index;
+}
 
 uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
                             bool has_space)
@@ -178,8 +157,9 @@ uint64_t handover_successor(const struct replica *replica, const struct raft_mem
         const struct raft_peer_status *peer = &status.peer[i];
         const struct raft_member *member = raft_members_find(members, peer->id);
         if (peer->active && member != NULL && member->voter &&
+            peers_find(replica->peers, peer->id) != NULL &&
             !(has_space && upkeep_is_low(replica, peer->id)) &&
-            (best == NULL || peer->match_index > best->match_index)) {
+            (best == NULL || is_better(replica, peer, best))) {
             best = peer;
         }
     }

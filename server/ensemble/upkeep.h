@@ -1,26 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Disk upkeep: compacts the log, and hands leadership over if the disk is full or slow (docs/consensus.md, "Disk
+ * Disk upkeep: compacts the log, and hands leadership over if the disk is full (docs/consensus.md, "Disk
  * space").
  */
 #pragma once
 
 #include "server/base/state.h"
 
-/* Reacts when the log reports a compaction, low disk space or a slow sync. */
+/* Reacts when the log reports a compaction or low disk space. */
 void upkeep_log_saved(struct replica *replica, const struct log_saved *saved);
 /* True if the disk of replica `id` is nearly full. For a peer, only a recent report is considered. */
 bool upkeep_is_low(const struct replica *replica, uint64_t id);
 /* True if the leader currently refuses every write that would grow the tree. That happens when the leader's disk is
  * nearly full and no replica with free space can take over. */
 bool upkeep_refuses_growth(const struct replica *replica);
-/* Compacts the log when a compaction is due. Returns true if clients must move to another replica. That is the case if
- * a full disk has blocked committed entries for too long. */
-bool upkeep_turn(struct replica *replica);
+/* Compacts the log when a compaction is due. */
+void upkeep_turn(struct replica *replica);
 
 /* ---- handing leadership over ---- */
 
-/* Chooses among the active voters in `members`. Returns the voter with the longest log, or 0 if there is none. If
+/* Chooses among the active voters in `members`. Returns the one that is best fit to lead, or 0 if there is none. If
  * `has_space` is true, skips each voter whose disk is nearly full. */
 uint64_t handover_successor(const struct replica *replica, const struct raft_members *members,
                             bool has_space);

@@ -50,6 +50,7 @@ struct config {
     uint32_t heartbeat_ms;
     uint32_t election_min_ms;
     uint32_t election_max_ms;
+    uint32_t priority; /* the healthy voter with the highest priority leads */
     /* the highest feature level to use; lower it to delay an upgrade */
     uint32_t feature_level;
     /* limit on a node's data, between FILE_BYTES_MAX and FILE_BYTES_LIMIT */

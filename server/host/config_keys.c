@@ -20,6 +20,7 @@
 
 #define PEER_PORT        2888u
 #define ID_MAX           65535u
+#define PRIORITY_MAX     1000u
 #define TIMER_MS_MAX     60000u
 #define DAY_MS           86400000u
 #define LOG_KEEP_MIB_MIN 16u /* enough for four segments, each larger than one group of entries */
@@ -265,6 +266,7 @@ const struct config_key config_keys[CONFIG_KEYS] = {
     {"heartbeat_ms", take_number, FIELD(heartbeat_ms), .min = 1, .max = TIMER_MS_MAX},
     {"election_min_ms", take_number, FIELD(election_min_ms), .min = 1, .max = TIMER_MS_MAX},
     {"election_max_ms", take_number, FIELD(election_max_ms), .min = 1, .max = TIMER_MS_MAX},
+    {"priority", take_number, FIELD(priority), .min = 0, .max = PRIORITY_MAX},
     {"log_keep_mib", take_log_keep, FIELD(log_keep_bytes), .min = LOG_KEEP_MIB_MIN,
      .max = LOG_KEEP_MIB_MAX},
     {"feature_level", take_number, FIELD(feature_level), .min = FEATURE_BASE,

@@ -86,7 +86,14 @@ enum err data_open_log(const struct config *config, unsigned flags, struct log *
                                         .give_up_damaged = (flags & DATA_LOG_GIVE_UP_DAMAGED) != 0};
 
     read_only = data_read_only_io();
-    return log_open(&options, out, state, error);
+    enum err err = log_open(&options, out, state, error);
+    /* The message about a damaged log has its own advice, and a full disk needs only space. */
+    if (err != ERR_OK && err != ERR_CORRUPT && err != ERR_NO_SPACE && err != ERR_MEMORY) {
+        (void)buffer_printf(
+            error, "; if you cannot repair that and a majority of the replicas works, move the "
+                   "data folder away and start again, and the others rebuild this one");
+    }
+    return err;
 }
 
 enum err data_open_store(const char *folder, struct store_options options, struct store **out,

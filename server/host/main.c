@@ -172,6 +172,10 @@ static enum err run(const struct arguments *arguments, struct buffer *text, stru
     if (arguments->restore != NULL) {
         return restore(&config, arguments->restore, text, error);
     }
+    if (arguments->join && config.peer_listen.host[0] == '\0') {
+        return EXPLAIN(error, ERR_CONFIG,
+                       "--join needs peer_listen, or the other replicas under [members]");
+    }
     config.join = arguments->join;
     logging_set_level(config.log_level);
     host_find_user();

@@ -69,9 +69,11 @@ enum err log_end_open(struct log *log)
     }
     if (err == ERR_OK && size >= sizeof(sector)) {
         err = log_file_read(&log->end_file, sector, sizeof(sector), 0);
-        /* Ignore a damaged file `end` and trust the log, because we assume that a disk fails in only one place at a
-         * time. */
-        if (err == ERR_OK && log_slot_decode(sector, END_MAGIC, &slot)) {
+        /* Ignore a damaged or unreadable sector and trust the log, because we assume that a disk fails in only one
+         * place at a time. */
+        if (err == ERR_IO) {
+            err = ERR_OK;
+        } else if (err == ERR_OK && log_slot_decode(sector, END_MAGIC, &slot)) {
             log->end = (struct log_position){.index = slot.word[0], .term = slot.word[1]};
             log->members_index = slot.word[2];
             log->commit_index = slot.word[3];

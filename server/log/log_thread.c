@@ -33,6 +33,7 @@
 #define RETRY_MS       200  /* interval between attempts while the disk is full */
 #define SPACE_CHECK_MS 1000 /* interval between checks of the free space while idle */
 #define END_SYNC_MS    1000 /* minimum interval between syncs of the file `end` */
+#define END_SYNC_PART  10   /* a slow disk spends at most about 1/10 of its time on these syncs */
 /* After a batch the thread looks this often whether the entries were committed, for at most SPACE_CHECK_MS. If the loop
  * woke the thread for that, each write would cost one more switch of threads. */
 #define COMMIT_CHECK_MS 5
@@ -52,7 +53,7 @@ struct log_thread {
     void *arg;
     pthread_t thread;
     struct buffer entries; /* log thread only: pointers to the entries of the batch */
-    uint64_t end_synced_us;
+    uint64_t end_due_us;
     uint64_t batch_us;             /* log thread only: when the last batch was done */
     _Atomic uint64_t commit_index; /* argument of the last log_thread_commit */
 
@@ -225,7 +226,9 @@ static void save_commit(struct log_thread *thread)
 
 static void sync_end(struct log_thread *thread)
 {
-    if (now_us() - thread->end_synced_us < END_SYNC_MS * 1000) {
+    uint64_t begin_us = now_us();
+
+    if (begin_us < thread->end_due_us) {
         return;
     }
     /* Count this time toward sync_us_max, because a disk that stalls here delays the next batch. */
@@ -239,7 +242,7 @@ static void sync_end(struct log_thread *thread)
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     end_busy_time(thread);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
-    thread->end_synced_us = now_us();
+    thread->end_due_us = now_us() + MAX(END_SYNC_MS * 1000, (now_us() - begin_us) * END_SYNC_PART);
 }
 
 /* Removes old segments if the loop has asked for it. */

@@ -24,6 +24,8 @@
 /* A confirmed ping is reported to the client at once if the last report is at least (session timeout / CONFIRMED_PARTS)
  * old. */
 #define CONFIRMED_PARTS 4u
+#define SENDING_PONG_MS \
+    200u /* interval of Pongs while a message is arriving; clients wait 500 ms */
 
 void native_send(struct replica *replica, struct client *client, const Wire__ToClient *message)
 {
@@ -49,7 +51,7 @@ static void send_welcome(struct replica *replica, struct client *client)
     Wire__Welcome *welcome =
         WIRE(Welcome, welcome, .version = PROTOCOL_VERSION,
              .ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES),
-             .replica = replica->identity.id, .leader = replica->leader,
+             .replica = replica->identity.id, .leader = replica_shown_leader(replica),
              .applied_zxid = replica->applied_index,
              .file_bytes_max = command_file_bytes_max(replica), .trusted = origin->trusted,
              .watches = true, .admin = origin->admin, .read_only = origin->read_only,
@@ -58,7 +60,7 @@ static void send_welcome(struct replica *replica, struct client *client)
     if (origin->is_bound && tree_client_key_get(replica->tree, origin->key, &key)) {
         welcome->root = wire_bytes(key.path, key.path_len);
     }
-    native_of(client)->is_leaderless = replica->leader == 0;
+    native_of(client)->is_leaderless = replica_shown_leader(replica) == 0;
     native_of(client)->hello_waits = false;
     client->phase = CLIENT_GREETED;
     native_send(replica, client, WIRE_TO_CLIENT(WELCOME, .welcome = welcome));
@@ -117,17 +119,26 @@ static enum err take_hello(struct replica *replica, struct client *client,
 
 /* ---- pings ---- */
 
+static bool reaches_leader(const struct replica *replica)
+{
+    uint64_t leader = replica_shown_leader(replica);
+
+    return leader == replica->identity.id || (leader != 0 && replica_is_connected(replica, leader));
+}
+
 static void send_pong(struct replica *replica, struct client *client)
 {
     struct native_client *native = native_of(client);
     uint64_t confirmed_ping = PLANT(LEASE_ALONE, client->ping, native->confirmed_ping);
-    Wire__Pong *pong = WIRE(Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
-                            .applied_zxid = replica->applied_index, .leader = replica->leader,
-                            .file_bytes_max = command_file_bytes_max(replica),
-                            .mark = restored_mark(replica), .time_ns = replica->time_ns,
-                            .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
+    Wire__Pong *pong =
+        WIRE(Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
+             .applied_zxid = replica->applied_index, .leader = replica_shown_leader(replica),
+             .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
+             .reaches_leader = reaches_leader(replica), .time_ns = replica->time_ns,
+             .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
 
-    native->is_leaderless = replica->leader == 0;
+    native->is_leaderless = replica_shown_leader(replica) == 0;
+    native->pong_ms = replica->now_ms;
     if (confirmed_ping > native->reported_ping) {
         native->reported_ping = confirmed_ping;
         native->reported_ms = replica->now_ms;
@@ -152,13 +163,22 @@ static void ping_confirmed(struct replica *replica, struct client *client, uint6
     }
 }
 
+void native_sending(struct replica *replica, struct client *client)
+{
+    if (is_native(client) && client->ping != 0 &&
+        replica->now_ms - native_of(client)->pong_ms >= SENDING_PONG_MS) {
+        client_touch(replica, client);
+        send_pong(replica, client);
+    }
+}
+
 void native_leader_changed(struct replica *replica)
 {
     struct client *client = NULL;
     LIST_FOREACH(client, &replica->clients->all, link)
     {
         if (is_native(client) && client->phase != CLIENT_CONNECTED &&
-            native_of(client)->is_leaderless != (replica->leader == 0)) {
+            native_of(client)->is_leaderless != (replica_shown_leader(replica) == 0)) {
             send_pong(replica, client);
         }
     }
@@ -208,7 +228,8 @@ static enum err take_open(struct replica *replica, struct client *client,
     native->promises = open->promises;
     native->marked_zxid = open->marked_zxid;
     native->mark = open->mark;
-    enum err err = replica->leader == 0 ? ERR_NO_LEADER : session_begin(replica, client, &request);
+    enum err err = replica_shown_leader(replica) == 0 ? ERR_NO_LEADER
+                                                      : session_begin(replica, client, &request);
     if (err == ERR_NO_LEADER || err == ERR_LIMIT) {
         send_opened(replica, client, err, NULL, false);
         return ERR_OK;

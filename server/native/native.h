@@ -19,6 +19,7 @@ struct native_client {
     bool takes_stale; /* from the ClientHello, as is zxid_seen */
     uint64_t zxid_seen;
     bool is_leaderless; /* the last message about the leader told the client that there is none */
+    uint64_t pong_ms;   /* when the last Pong was sent */
     bool promises;      /* the client caches answers, so it is sent events */
     bool knows_faces;   /* false for an older mount, which derives a node's type from its content */
     size_t name_bytes_max;   /* longer names are sent shortened (short_names.c) */
@@ -62,6 +63,9 @@ void short_names_send(struct replica *replica, struct client *client,
                       const Wire__ToClient *message);
 /* Call when this replica starts to serve, also with a stale state. Welcomes the clients that were waiting for that. */
 void native_serving(struct replica *replica);
+/* Call when a part of a message has arrived. The client's ping may be waiting behind that message on a slow link. So
+ * the client gets a Pong now and then, and does not take this replica for dead. */
+void native_sending(struct replica *replica, struct client *client);
 /* Call when a leader is found or lost. Reports the new state to each client that does not know it yet. So clients need
  * not poll during an election. */
 void native_leader_changed(struct replica *replica);

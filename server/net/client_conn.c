@@ -251,8 +251,15 @@ static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, stru
         *out = (struct frame){.message = bytes, .message_len = 4, .total_len = len};
         return len < 4 ? FRAME_PARTIAL : FRAME_WHOLE;
     }
-    return conn->protocol == PROTOCOL_ZOOKEEPER ? cut_packet(conn, bytes, len, out)
-                                                : frame_parse(bytes, len, out);
+    if (conn->protocol == PROTOCOL_ZOOKEEPER) {
+        return cut_packet(conn, bytes, len, out);
+    }
+    enum frame_state state = frame_parse(bytes, len, out);
+    if (state == FRAME_PARTIAL && conn->client != NULL) {
+        replica_time(conn->conns->replica, clock_monotonic_ms());
+        native_sending(conn->conns->replica, conn->client);
+    }
+    return state;
 }
 
 static enum err take_native(struct client_conn *conn, const struct frame *frame)

@@ -25,7 +25,7 @@ void handshake_done(struct handshake *handshake)
 }
 
 enum err handshake_begin(struct handshake *handshake, const struct replica_hello *own,
-                         bool is_dialer, bool is_bulk, struct buffer *out)
+                         bool is_dialer, enum handshake_use use, struct buffer *out)
 {
     uint64_t members[MEMBERS_MAX];
     uint8_t nonce[NONCE_BYTES];
@@ -40,7 +40,9 @@ enum err handshake_begin(struct handshake *handshake, const struct replica_hello
              .incarnation = own->incarnation, .members_index = own->members_index,
              .feature_level = own->feature_level, .address = wire_text(own->address),
              .clients = wire_text(own->clients), .n_members = own->member_count, .members = members,
-             .nonce = wire_bytes(nonce, sizeof(nonce)), .bulk = is_bulk,
+             .nonce = wire_bytes(nonce, sizeof(nonce)), .bulk = use == USE_BULK,
+             .entries = use == USE_ENTRIES, .takes_lanes = true,
+             .applied = WIRE_ENTRY_NAME(own->applied), .last = WIRE_ENTRY_NAME(own->last),
              .ensemble = wire_bytes(own->ensemble, own->ensemble_len));
     const Wire__PeerMessage *message = WIRE_TO_PEER(HELLO, .hello = hello);
     *handshake = (struct handshake){.is_dialer = is_dialer};
@@ -120,7 +122,8 @@ static enum err take_hello(struct handshake *handshake, const struct handshake_s
     if (hello->version < PEER_VERSION) {
         return ERR_PROTOCOL_VERSION;
     }
-    handshake->is_bulk = hello->bulk;
+    handshake->use = hello->bulk ? USE_BULK : hello->entries ? USE_ENTRIES : USE_CONTROL;
+    handshake->takes_lanes = hello->takes_lanes;
     handshake->is_encrypting = hello->version >= PEER_VERSION_TLS;
     handshake->said = (struct replica_hello){
         .id = hello->replica,
@@ -129,6 +132,8 @@ static enum err take_hello(struct handshake *handshake, const struct handshake_s
         .members_index = hello->members_index,
         .feature_level = hello->feature_level,
         .member_count = hello->n_members,
+        .applied = entry_name_of(hello->applied),
+        .last = entry_name_of(hello->last),
     };
     copy(handshake->said.ensemble, hello->ensemble.data, hello->ensemble.len);
     copy(handshake->said.member, hello->members, hello->n_members * sizeof(hello->members[0]));

@@ -38,23 +38,30 @@ struct handshake_self {
     size_t key_count;
 };
 
+/* What the dialer uses a connection for. */
+enum handshake_use {
+    USE_CONTROL, /* LANE_CONTROL */
+    USE_ENTRIES, /* LANE_ENTRIES */
+    USE_BULK,    /* a snapshot */
+};
+
 struct handshake {
     bool is_dialer;
     struct buffer own;   /* our hello, packed */
     struct buffer other; /* the peer's hello, packed; empty: not received yet */
     /* From the peer's hello. Trust it only after handshake_take reports done. */
     struct replica_hello said;
-    bool is_bulk;
+    enum handshake_use use;
+    bool takes_lanes;   /* the peer accepts USE_ENTRIES */
     bool is_encrypting; /* both sides encrypt: TLS follows the proofs */
     size_t key;         /* index of the agreed key among our keys */
 };
 
 void handshake_done(struct handshake *handshake);
 
-/* Appends a frame with our hello. `is_bulk` is true for a connection that transfers a snapshot. Fails with ERR_MEMORY,
- * or with ERR_IO if no random nonce is available. */
+/* Appends a frame with our hello. Fails with ERR_MEMORY, or with ERR_IO if no random nonce is available. */
 enum err handshake_begin(struct handshake *handshake, const struct replica_hello *own,
-                         bool is_dialer, bool is_bulk, struct buffer *out);
+                         bool is_dialer, enum handshake_use use, struct buffer *out);
 
 /* Handles a frame from the peer. In reply to the peer's hello, appends our proof to `out`. Sets *out_done once the peer
  * has proved that it has the key. Fails with ERR_STRANGER if the proof is wrong, or with ERR_MALFORMED,

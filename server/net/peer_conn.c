@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Manages the connections with other replicas, and passes their messages to this replica.
+ * One connection with another replica: its handshake, its messages and its end. peer_dial.c decides whom to dial.
  *
  * Invariants:
  *   1. No message reaches the replica before the peer has proved that it has the key and its hello was accepted.
- *   2. Each peer has at most one dialed connection and at most one authenticated accepted connection.
+ *   2. The two lanes between a dialer and an acceptor end together. So the replica sees them as one connection.
  *   3. A struct peer_conn is freed only by the last callback of its stream.
  *   4. A bulk connection carries only snapshot data. The messages that offer and end a snapshot use the regular
  *      connections.
@@ -20,90 +20,27 @@
 #include <sys/queue.h>
 #include <unistd.h>
 
-#include "common/check.h"
 #include "common/clock.h"
 #include "common/logging.h"
-#include "common/parse.h"
 #include "common/refusal.h"
 #include "common/text.h"
+#include "server/net/peer_internal.h"
 #include "server/net/peer_wire.h"
 
-#define DIAL_MS_MIN         50u /* delay between attempts; doubles up to DIAL_MS_MAX */
-#define DIAL_MS_MAX         1000u
 #define STRANGERS_MAX       64u
 #define HANDSHAKE_BYTES_MAX 16384u
-#define HANDSHAKE_MS        3000u /* timeout for connect and handshake */
-#define PEER_SILENT_MS      3000u /* timeout for unacknowledged data */
+#define HANDSHAKE_MS        3000u  /* timeout for connect and handshake */
+#define PEER_SILENT_MS      3000u  /* timeout for unacknowledged data */
+#define ENTRIES_SILENT_MS   10000u /* the same in LANE_ENTRIES, which may fill a slow link */
 #define NOT_ENCRYPTED       "it does not encrypt what it sends"
 #define THEY_REFUSE         "it refuses this replica: see refused_by_peer in the log"
 #define NO_ANSWER           "no answer"
-
-struct peer_conn {
-    LIST_ENTRY(peer_conn) link;
-    struct peer_conns *conns;
-    struct stream *stream;
-    /* NULL if the connection was accepted, or if we stopped dialing its peer */
-    struct dialed *dialed;
-    struct handshake handshake;
-    struct tls_server tls; /* for an accepted connection */
-    char address[128];
-    uint64_t limit_ms; /* handshake deadline; 0 after the handshake */
-    uint64_t id;       /* the peer's id; 0 if not known yet */
-    bool is_plain;     /* refused because it does not encrypt */
-    bool is_bulk;
-    struct dialed *bulk_to; /* the target of a bulk connection that we dialed; else NULL */
-};
-
-/* One replica that we dial. */
-struct dialed {
-    uint64_t id; /* 0: a free slot */
-    char host[ADDRESS_BYTES_MAX + 1];
-    uint16_t port;
-    struct peer_conn *conn; /* NULL: none */
-    bool is_up;             /* the handshake is done: messages can be sent */
-    uint64_t next_ms;
-    uint64_t pause_ms;
-    bool is_refused;   /* the peer refused us, and we logged that; cleared when the peer dials us */
-    char trouble[160]; /* why the last attempt failed */
-};
-
-struct peer_conns {
-    struct stream_hub *hub;
-    struct replica *replica;
-    const struct handshake_self *self;
-    struct bulk_events bulk;
-    LIST_HEAD(, peer_conn) all;
-    size_t count;
-    bool closing;
-    struct dialed dialed[MEMBERS_MAX];
-};
-
-static struct dialed *find_dialed(struct peer_conns *conns, uint64_t id)
-{
-    for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (conns->dialed[i].id == id) {
-            return &conns->dialed[i];
-        }
-    }
-    return NULL;
-}
 
 /* Returns the log level for connection events. The level is debug if the peer has refused us. We keep redialing such a
  * peer, and the messages would flood the log. */
 static enum log_level level_of(const struct dialed *dialed)
 {
     return dialed->is_refused ? LOG_LEVEL_DEBUG : LOG_LEVEL_INFO;
-}
-
-/* Drops the message if `stream` is NULL or no longer usable. */
-static void send_frame(struct stream *stream, const Wire__PeerMessage *message, const void *raw,
-                       size_t raw_len)
-{
-    struct buffer *out = stream != NULL ? stream_send_begin(stream) : NULL;
-
-    if (out != NULL) {
-        stream_send_end(stream, wire_frame(&message->base, raw, raw_len, out));
-    }
 }
 
 /* ---- closing ---- */
@@ -121,35 +58,46 @@ static void note_trouble(const struct peer_conn *conn, const char *reason)
     }
 }
 
-static void dial_later(struct dialed *dialed)
+/* Closes the accepted connections of a peer, except `kept`, which may be NULL. Tells the replica if there were any. */
+static void close_accepted(struct peer_conns *conns, uint64_t id, const struct peer_conn *kept)
 {
-    dialed->conn = NULL;
-    dialed->is_up = false;
-    dialed->next_ms = clock_monotonic_ms() + dialed->pause_ms;
-    dialed->pause_ms = dialed->pause_ms * 2 < DIAL_MS_MAX && !dialed->is_refused
-                           ? dialed->pause_ms * 2
-                           : DIAL_MS_MAX;
+    struct peer_conn *conn = NULL;
+    bool has_closed = false;
+
+    LIST_FOREACH(conn, &conns->all, link)
+    {
+        if (conn != kept && conn->dialed == NULL && !conn->is_bulk && conn->id == id) {
+            peer_conn_close(conn);
+            has_closed = true;
+        }
+    }
+    if (has_closed) {
+        replica_time(conns->replica, clock_monotonic_ms());
+        replica_peer_closed(conns->replica, id);
+    }
 }
 
-/* Closes the connection. The close of a bulk connection is reported through bulk_events. A dialed connection is
- * redialed later. The close of an accepted connection is reported to the replica if the peer's id is known. */
-static void give_up(struct peer_conn *conn)
+void peer_conn_close(struct peer_conn *conn)
 {
-    uint64_t id = conn->id;
-
     conn->id = 0;
     conn->limit_ms = 0;
+    conn->is_bulk = false;
+    conn->dialed = NULL;
+    stream_close(conn->stream);
+}
+
+void peer_conn_give_up(struct peer_conn *conn)
+{
     if (conn->is_bulk) {
-        conn->is_bulk = false;
+        peer_conn_close(conn);
         conn->conns->bulk.closed(conn->conns->bulk.arg, conn);
     } else if (conn->dialed != NULL) {
-        dial_later(conn->dialed);
-        conn->dialed = NULL;
-    } else if (id != 0) {
-        replica_time(conn->conns->replica, clock_monotonic_ms());
-        replica_peer_closed(conn->conns->replica, id);
+        peer_dial_later(conn->dialed);
+    } else if (conn->id != 0) {
+        close_accepted(conn->conns, conn->id, NULL);
+    } else {
+        peer_conn_close(conn);
     }
-    stream_close(conn->stream);
 }
 
 static void refuse(struct peer_conn *conn, const char *reason)
@@ -157,13 +105,12 @@ static void refuse(struct peer_conn *conn, const char *reason)
     note_trouble(conn, reason);
     refusal_log("net", "peer_refused", "address", conn->address, reason,
                 "peer=%" PRIu64 " action=closed", conn->id);
-    give_up(conn);
+    peer_conn_give_up(conn);
 }
 
 static void on_broken(void *arg, enum stream_break what, const char *reason)
 {
     struct peer_conn *conn = arg;
-    bool was_up = conn->limit_ms == 0;
 
     if (what == STREAM_MALFORMED || what == STREAM_FULL || what == STREAM_NO_MEMORY ||
         what == STREAM_INSECURE) {
@@ -171,14 +118,14 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
         return;
     }
     note_trouble(conn, reason);
-    if (was_up && conn->dialed != NULL) {
+    if (conn->dialed != NULL && conn->dialed->is_up) {
         logging_write(level_of(conn->dialed), "net", "peer_lost",
                       "peer=%" PRIu64 " address=%s reason=\"%s\"", conn->dialed->id, conn->address,
                       reason);
     } else {
         log_debug("net", "peer_unreachable", "address=%s reason=\"%s\"", conn->address, reason);
     }
-    give_up(conn);
+    peer_conn_give_up(conn);
 }
 
 static void on_closed(void *arg)
@@ -205,36 +152,21 @@ static void send_hello(struct peer_conn *conn)
 
     replica_own_hello(conn->conns->replica, &own);
     if (out != NULL) {
-        stream_send_end(conn->stream, handshake_begin(&conn->handshake, &own, is_dialer(conn),
-                                                      conn->bulk_to != NULL, out));
+        stream_send_end(conn->stream,
+                        handshake_begin(&conn->handshake, &own, is_dialer(conn), conn->use, out));
     }
 }
 
 static void on_connected(void *arg)
 {
     struct peer_conn *conn = arg;
-    const unsigned int silent_ms = PEER_SILENT_MS;
+    const unsigned int silent_ms = conn->use == USE_ENTRIES ? ENTRIES_SILENT_MS : PEER_SILENT_MS;
 
     /* A network partition breaks a connection silently. Without this timeout, the peer would be redialed only after
      * minutes. */
     (void)setsockopt(stream_fd(conn->stream), IPPROTO_TCP, TCP_USER_TIMEOUT, &silent_ms,
                      sizeof(silent_ms));
     send_hello(conn);
-}
-
-/* Closes the older connection from the same peer. That connection might have died silently. */
-static void replace_older(struct peer_conn *conn)
-{
-    struct peer_conn *older = NULL;
-
-    LIST_FOREACH(older, &conn->conns->all, link)
-    {
-        if (older != conn && older->dialed == NULL && !older->is_bulk && older->id == conn->id) {
-            older->id = 0;
-            stream_close(older->stream);
-            replica_peer_closed(conn->conns->replica, conn->id);
-        }
-    }
 }
 
 /* Refuses a peer. If the peer dialed us, we send the reason, so that the peer can log it. Nothing is logged here,
@@ -246,7 +178,7 @@ static void refuse_peer(struct peer_conn *conn, const char *why)
 
     if (out == NULL) {
         note_trouble(conn, why);
-        give_up(conn);
+        peer_conn_give_up(conn);
         return;
     }
     stream_send_end(conn->stream,
@@ -259,7 +191,7 @@ static void authenticated(struct peer_conn *conn)
 {
     struct peer_conns *conns = conn->conns;
     const struct replica_hello *other = &conn->handshake.said;
-    struct dialed *dialed = find_dialed(conns, other->id);
+    struct dialed *dialed = peer_dial_find(conns, other->id);
     struct dialed *wanted = conn->bulk_to != NULL ? conn->bulk_to : conn->dialed;
     const char *why = NULL;
 
@@ -277,23 +209,29 @@ static void authenticated(struct peer_conn *conn)
         conns->bulk.opened(conns->bulk.arg, conn);
         return;
     }
-    if (conn->handshake.is_bulk) {
+    if (conn->dialed == NULL && conn->handshake.use == USE_BULK) {
         conn->is_bulk = true;
         return;
     }
     if (conn->dialed == NULL) {
-        replace_older(conn);
         if (dialed != NULL) {
             stream_note_peer(conn->stream, dialed->host, dialed->port);
         }
-        if (dialed != NULL && dialed->conn == NULL) {
+        if (conn->handshake.use == USE_CONTROL) {
+            close_accepted(conns, conn->id, conn); /* The older lanes might have died silently. */
+        }
+        if (dialed != NULL && dialed->lane[LANE_CONTROL] == NULL) {
             dialed->next_ms = 0; /* the peer is up: dial it at once */
             dialed->is_refused = false;
         }
         return;
     }
+    stream_note_worked(conn->stream);
+    if (conn->use == USE_CONTROL && conn->handshake.takes_lanes) {
+        peer_dial_lane(conns, dialed, LANE_ENTRIES);
+        return;
+    }
     dialed->is_up = true;
-    stream_note_worked(dialed->conn->stream);
     dialed->pause_ms = dialed->is_refused ? DIAL_MS_MAX : DIAL_MS_MIN;
     logging_write(level_of(dialed), "net", "peer_connected", "peer=%" PRIu64 " address=%s",
                   conn->id, conn->address);
@@ -428,7 +366,7 @@ static enum err take_refusal(struct peer_conn *conn, const Wire__PeerMessage *me
     }
     note_trouble(conn, THEY_REFUSE);
     conn->dialed->is_refused = true;
-    give_up(conn);
+    peer_conn_give_up(conn);
     return ERR_OK;
 }
 
@@ -456,67 +394,25 @@ static void on_frame(void *arg, const struct frame *frame)
     }
 }
 
-/* Returns the stream of the open connection to a peer, or NULL if there is none. */
-static struct stream *stream_to(struct peer_conns *conns, uint64_t id)
-{
-    struct dialed *dialed = find_dialed(conns, id);
-
-    return dialed != NULL && dialed->is_up ? dialed->conn->stream : NULL;
-}
-
-void peer_conns_send_raft(struct peer_conns *conns, const struct raft_message *message)
-{
-    struct stream *stream = stream_to(conns, message->to);
-    struct buffer *out = stream != NULL ? stream_send_begin(stream) : NULL;
-
-    if (out != NULL) {
-        stream_send_end(stream, peer_wire_pack(message, out));
-    }
-}
-
-void peer_conns_send(struct peer_conns *conns, uint64_t replica, const Wire__PeerMessage *message)
-{
-    send_frame(stream_to(conns, replica), message, NULL, 0);
-}
-
-void peer_conns_flush(struct peer_conns *conns)
-{
-    for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        if (conns->dialed[i].is_up) {
-            stream_send_now(conns->dialed[i].conn->stream);
-        }
-    }
-}
-
-bool peer_conns_is_connected(struct peer_conns *conns, uint64_t replica)
-{
-    return stream_to(conns, replica) != NULL;
-}
-
-const char *peer_conns_trouble(struct peer_conns *conns, uint64_t replica)
-{
-    const struct dialed *dialed = find_dialed(conns, replica);
-
-    return dialed != NULL && !dialed->is_up ? dialed->trouble : "";
-}
-
-size_t peer_conns_unsent_bytes(struct peer_conns *conns, uint64_t replica)
-{
-    const struct stream *stream = stream_to(conns, replica);
-
-    return stream != NULL ? stream_unsent_bytes(stream) : 0;
-}
-
 /* ---- opening ---- */
 
-/* Rejects large frames until the peer has proved that it has the key. So a stranger cannot use up memory. */
+/* Rejects large frames until the peer has proved that it has the key. So a stranger cannot use up memory. Afterwards,
+ * reports the parts of a frame as signs of life. */
 static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, struct frame *out)
 {
     const struct peer_conn *conn = arg;
     bool is_large = len >= FRAME_HEADER_BYTES &&
                     (get_be32(bytes + 4) > HANDSHAKE_BYTES_MAX || get_be32(bytes + 8) != 0);
 
-    return conn->limit_ms != 0 && is_large ? FRAME_MALFORMED : frame_parse(bytes, len, out);
+    if (conn->limit_ms != 0) {
+        return is_large ? FRAME_MALFORMED : frame_parse(bytes, len, out);
+    }
+    enum frame_state state = frame_parse(bytes, len, out);
+    if (state == FRAME_PARTIAL && !conn->is_bulk && conn->id != 0) {
+        replica_time(conn->conns->replica, clock_monotonic_ms());
+        replica_peer_sending(conn->conns->replica, conn->id);
+    }
+    return state;
 }
 
 static const struct stream_events events = {.is_urgent = true,
@@ -547,7 +443,7 @@ static void drop_strangers(struct peer_conns *conns)
     {
         bool is_stranger = conn->limit_ms != 0 && !is_dialer(conn);
         if (is_stranger && ++count > STRANGERS_MAX) {
-            give_up(conn);
+            peer_conn_give_up(conn);
         }
     }
 }
@@ -572,8 +468,8 @@ void peer_conns_accept(void *arg, int fd)
     drop_strangers(conns);
 }
 
-/* Opens a connection to the replica. Returns NULL if out of memory. */
-static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
+struct peer_conn *peer_conn_dial(struct peer_conns *conns, const struct dialed *to,
+                                 enum handshake_use use)
 {
     const struct stream_target target = {.host = to->host, .port = to->port};
     struct peer_conn *conn = calloc(1, sizeof(*conn));
@@ -583,197 +479,21 @@ static struct peer_conn *dial(struct peer_conns *conns, const struct dialed *to)
         return NULL;
     }
     enter(conns, conn);
+    conn->use = use;
     (void)snprintf(conn->address, sizeof(conn->address), "%.100s:%u", to->host, (unsigned)to->port);
     return conn;
 }
 
-static void dial_regular(struct peer_conns *conns, struct dialed *dialed)
+void peer_conn_check_handshake(struct peer_conn *conn, uint64_t now_ms)
 {
-    dialed->conn = dial(conns, dialed);
-    if (dialed->conn != NULL) {
-        dialed->conn->dialed = dialed;
-    } else {
-        dial_later(dialed);
-    }
-}
-
-struct peer_conn *peer_conns_dial_bulk(struct peer_conns *conns, uint64_t replica)
-{
-    struct dialed *to = find_dialed(conns, replica);
-    struct peer_conn *conn = to != NULL && !conns->closing ? dial(conns, to) : NULL;
-
-    if (conn != NULL) {
-        conn->is_bulk = true;
-        conn->bulk_to = to;
-    }
-    return conn;
-}
-
-void peer_conn_close_bulk(struct peer_conn *conn)
-{
-    conn->is_bulk = false;
-    conn->limit_ms = 0;
-    conn->id = 0;
-    stream_close(conn->stream);
-}
-
-void peer_conn_send_bulk(struct peer_conn *conn, const Wire__PeerMessage *message, const void *raw,
-                         size_t raw_len)
-{
-    send_frame(conn->stream, message, raw, raw_len);
-}
-
-uint64_t peer_conn_replica(const struct peer_conn *conn)
-{
-    return conn->id;
-}
-
-uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms)
-{
-    uint64_t deadline = now_ms + DIAL_MS_MAX;
-    struct peer_conn *conn = NULL;
-
-    if (conns->closing) {
-        return deadline;
-    }
-    LIST_FOREACH(conn, &conns->all, link)
-    {
-        if (conn->limit_ms == 0 || now_ms < conn->limit_ms) {
-            continue;
-        }
-        if (conn->dialed != NULL) {
-            log_debug("net", "peer_unreachable", "address=%s reason=\"" NO_ANSWER "\"",
-                      conn->address);
-            note_trouble(conn, NO_ANSWER);
-            give_up(conn);
-        } else {
-            refuse(conn, conn->is_plain ? NOT_ENCRYPTED : "its handshake timed out");
-        }
-    }
-    for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        struct dialed *dialed = &conns->dialed[i];
-
-        if (dialed->id == 0) {
-            continue;
-        }
-        if (dialed->conn == NULL && now_ms >= dialed->next_ms) {
-            dial_regular(conns, dialed);
-        }
-        if (dialed->conn == NULL && dialed->next_ms < deadline) {
-            deadline = dialed->next_ms;
-        }
-    }
-    return deadline;
-}
-
-/* ---- the set of connections ---- */
-
-struct peer_conns *peer_conns_new(struct stream_hub *hub, struct replica *replica,
-                                  const struct handshake_self *self, const struct bulk_events *bulk)
-{
-    struct peer_conns *conns = malloc(sizeof(*conns));
-
-    if (conns != NULL) {
-        *conns = (struct peer_conns){.hub = hub, .replica = replica, .self = self, .bulk = *bulk};
-    }
-    return conns;
-}
-
-/* Stops dialing a peer. The peer's slot can be reused at once, because no connection points to the slot afterwards. */
-static void drop_dialed(struct peer_conns *conns, struct dialed *dialed)
-{
-    struct peer_conn *conn = NULL;
-
-    log_info("net", "peer_dropped", "peer=%" PRIu64, dialed->id);
-    LIST_FOREACH(conn, &conns->all, link)
-    {
-        if (conn->dialed == dialed || conn->bulk_to == dialed) {
-            conn->bulk_to = NULL;
-            give_up(conn);
-        }
-    }
-    *dialed = (struct dialed){.id = 0};
-}
-
-/* Closes the connections from a removed member. That member then redials, and learns of its removal from our hello. */
-static void drop_accepted(struct peer_conns *conns, uint64_t id)
-{
-    struct peer_conn *conn = NULL;
-
-    LIST_FOREACH(conn, &conns->all, link)
-    {
-        if (conn->dialed == NULL && !conn->is_bulk && conn->id == id) {
-            give_up(conn);
-        }
-    }
-}
-
-/* Starts or continues to dial a member. */
-static void keep_dialed(struct peer_conns *conns, const struct raft_member *member)
-{
-    struct dialed *dialed = find_dialed(conns, member->id);
-    char host[ADDRESS_BYTES_MAX + 1];
-    uint16_t port = 0;
-
-    if (parse_address(member->address, 0, host, sizeof(host), &port) != ERR_OK) {
-        /* This should not happen. Addresses are validated on input. Only this replica itself can lack an address, and
-         * it is never dialed. */
+    if (conn->limit_ms == 0 || now_ms < conn->limit_ms) {
         return;
     }
-    if (dialed != NULL && (dialed->port != port || strcmp(dialed->host, host) != 0)) {
-        drop_dialed(conns, dialed);
-        dialed = NULL;
+    if (conn->dialed != NULL) {
+        log_debug("net", "peer_unreachable", "address=%s reason=\"" NO_ANSWER "\"", conn->address);
+        note_trouble(conn, NO_ANSWER);
+        peer_conn_give_up(conn);
+    } else {
+        refuse(conn, conn->is_plain ? NOT_ENCRYPTED : "its handshake timed out");
     }
-    if (dialed == NULL) {
-        dialed = find_dialed(conns, 0 /* a free slot */);
-        CHECK(dialed != NULL);
-        *dialed = (struct dialed){.id = member->id, .port = port, .pause_ms = DIAL_MS_MIN};
-        memcpy(dialed->host, host, sizeof(host));
-    }
-}
-
-void peer_conns_set_members(struct peer_conns *conns, const struct raft_members *members)
-{
-    struct replica_hello own;
-
-    replica_own_hello(conns->replica, &own);
-    for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        struct dialed *dialed = &conns->dialed[i];
-        if (dialed->id != 0 && raft_members_find(members, dialed->id) == NULL) {
-            drop_accepted(conns, dialed->id);
-            drop_dialed(conns, dialed);
-        }
-    }
-    for (size_t i = 0; i < members->count; i++) {
-        if (members->member[i].id != own.id) {
-            keep_dialed(conns, &members->member[i]);
-        }
-    }
-}
-
-void peer_conns_close(struct peer_conns *conns)
-{
-    struct peer_conn *conn = NULL;
-
-    conns->closing = true;
-    LIST_FOREACH(conn, &conns->all, link)
-    {
-        if (conn->dialed != NULL) {
-            dial_later(conn->dialed);
-            conn->dialed = NULL;
-        }
-        conn->id = 0;
-        conn->is_bulk = false;
-        stream_close(conn->stream);
-    }
-}
-
-size_t peer_conns_count(const struct peer_conns *conns)
-{
-    return conns->count;
-}
-
-void peer_conns_free(struct peer_conns *conns)
-{
-    free(conns);
 }

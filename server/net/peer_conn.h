@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The connections between replicas. Each replica dials every peer. A replica sends on the connections that it has
- * dialed, and receives on the connections that it has accepted. A connection is closed if sent data stays
- * unacknowledged for PEER_SILENT_MS. Event loop thread only.
+ * The connections between replicas. Each replica dials every peer, once for each lane (server/base/lane.h). A replica
+ * sends on the connections that it has dialed, and receives on the connections that it has accepted. A connection is
+ * closed if sent data stays unacknowledged for some seconds. Event loop thread only.
  */
 #pragma once
 

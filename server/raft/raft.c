@@ -4,8 +4,9 @@
  *
  * Invariants:
  *   1. term only grows; vote changes from 0 to one id within a term, never back.
- *   2. While the {term, vote} record is not durable, outgoing messages wait in `deferred` (docs/consensus.md,
- *      "Terms and votes"). Only one record is saved at a time, so RAFT_EV_TERM_SAVED is never ambiguous.
+ *   2. While the {term, vote} record is not durable, all messages but vote requests wait in `deferred`
+ *      (docs/consensus.md, "Terms and votes"). Only one record is saved at a time, so RAFT_EV_TERM_SAVED is never
+ *      ambiguous.
  *   3. Effects stay pending until raft_effects_done. Between raft_effects and raft_effects_done, an event is allowed
  *      only if it cannot truncate the log. The effects of such an event belong to the next turn.
  */
@@ -314,6 +315,21 @@ static void step_peer_closed(struct raft *raft, uint64_t id)
     raft_election_on_peer_closed(raft, id);
 }
 
+/* A large message can occupy a slow link for longer than an election timeout. So its parts count as signs of life. */
+static void step_peer_sending(struct raft *raft, uint64_t id)
+{
+    struct raft_progress *peer = raft_progress_find(raft, id);
+
+    if (PLANT(PARTS_IGNORED, true, peer == NULL)) {
+        return;
+    }
+    if (raft->role == RAFT_LEADER) {
+        peer->heard_ms = raft->now_ms;
+    } else if (raft->leader == id) {
+        raft_on_leader_sending(raft);
+    }
+}
+
 /* Restarts the timeouts after this process was stalled. The silence during the stall does not mean that the peers have
  * failed. */
 static void step_stalled(struct raft *raft)
@@ -362,6 +378,12 @@ static enum err step_event(struct raft *raft, const struct raft_event *event)
     case RAFT_EV_PEER_CONNECTED:
         raft_election_on_peer_connected(raft, event->peer);
         return ERR_OK;
+    case RAFT_EV_PEER_SENDING:
+        step_peer_sending(raft, event->peer);
+        return ERR_OK;
+    case RAFT_EV_ROUND:
+        raft->heartbeat_wanted = raft->role == RAFT_LEADER;
+        return ERR_OK;
     case RAFT_EV_TRANSFER:
         return raft_transfer(raft, event->peer);
     case RAFT_EV_STALLED:
@@ -407,6 +429,8 @@ void raft_status(const struct raft *raft, struct raft_status *out)
         .vote = raft->vote,
         .leader = raft->leader,
         .leader_ready = raft_leader_is_ready(raft),
+        .round = raft->round,
+        .round_confirmed = raft->role == RAFT_LEADER ? raft_round_confirmed(raft) : 0,
         .commit_index = raft->log.commit_index,
         .last_index = raft->log.last_index,
         .durable_index = raft->log.durable_index,

@@ -91,10 +91,9 @@ enum raft_message_type {
     RAFT_MSG_APPEND_ANSWER = 6,
     RAFT_MSG_HEARTBEAT = 7,
     RAFT_MSG_HEARTBEAT_ANSWER = 8,
-    RAFT_MSG_READ_INDEX = 9, /* follower -> leader: `context` numbers the request */
-    /* leader -> follower: `commit` is the read index for `context` */
-    RAFT_MSG_READ_INDEX_ANSWER = 10,
-    RAFT_MSG_TRANSFER = 11, /* leader -> follower: campaign at once */
+    RAFT_MSG_READ_INDEX = 9,         /* follower -> leader: `context` numbers the request */
+    RAFT_MSG_READ_INDEX_ANSWER = 10, /* leader -> follower: `commit` answers `context` */
+    RAFT_MSG_TRANSFER = 11,          /* leader -> follower: campaign at once */
 };
 
 /* Meaning of the fields by type; a field not named is zero.
@@ -108,7 +107,7 @@ enum raft_message_type {
  *                      log_index = the leader's durable index; it is capped at the leader's commit index unless
  *                      leader and receiver form a majority;
  *                      hint_index, hint_term = the last entry that the receiver has stored (raft_loss.c), or 0
- *   HEARTBEAT_ANSWER   context = round */
+ *   HEARTBEAT_ANSWER   context = round, or 0 for a mere sign of life */
 struct raft_message {
     enum raft_message_type type;
     uint64_t from;
@@ -132,18 +131,19 @@ struct raft_message {
 /* ---- events ---- */
 
 enum raft_event_type {
-    RAFT_EV_TICK,        /* time has passed; due at effects.deadline_ms, but always allowed */
-    RAFT_EV_MESSAGE,     /* `message` arrived from a member of the right incarnation */
-    RAFT_EV_PROPOSE,     /* the leader appends `entry`, takes a reference to it and sets its index
-                            and term; also uses `time_back_ns` */
-    RAFT_EV_READ,        /* request a read index, in any role; effects.reads has the answer */
-    RAFT_EV_TERM_SAVED,  /* the saved {term, vote} record of `term` is durable */
-    RAFT_EV_LOG_SAVED,   /* a save is durable; `index` and `term` name its last entry */
-    RAFT_EV_APPLIED,     /* the entries up to `index` are applied to the tree */
-    RAFT_EV_FETCHED,     /* `entries` were fetched for `peer` (none if they are compacted);
+    RAFT_EV_TICK,           /* time has passed; due at effects.deadline_ms, but always allowed */
+    RAFT_EV_MESSAGE,        /* `message` arrived from a member of the right incarnation */
+    RAFT_EV_PROPOSE,        /* the leader appends and references `entry`, and sets index and term */
+    RAFT_EV_READ,           /* request a read index, in any role; effects.reads has the answer */
+    RAFT_EV_TERM_SAVED,     /* the saved {term, vote} record of `term` is durable */
+    RAFT_EV_LOG_SAVED,      /* a save is durable; `index` and `term` name its last entry */
+    RAFT_EV_APPLIED,        /* the entries up to `index` are applied to the tree */
+    RAFT_EV_FETCHED,        /* `entries` were fetched for `peer` (none if they are compacted);
                             `log_term` is the term of the entry before the first */
-    RAFT_EV_PEER_CLOSED, /* `peer` disconnected; if it is the leader, pre-vote within 30 ms */
+    RAFT_EV_PEER_CLOSED,    /* `peer` disconnected; if it is the leader, pre-vote within 30 ms */
     RAFT_EV_PEER_CONNECTED, /* `peer` reconnected; a leader must get PEER_CLOSED instead */
+    RAFT_EV_PEER_SENDING,   /* a part of a message from `peer` has arrived */
+    RAFT_EV_ROUND,          /* the leader begins a round of heartbeats; see raft_status.round */
     RAFT_EV_TRANSFER,       /* transfer leadership to the voter `peer` */
     RAFT_EV_STALLED,        /* this process was stalled, so restart the timeouts */
     RAFT_EV_CHANGE,         /* begin a change to `members`, which must not be joint */
@@ -212,10 +212,9 @@ struct raft_effects {
 
 struct raft_config {
     uint64_t id;
-    /* incarnation of this data folder; a member with another incarnation is not this replica */
-    uint64_t incarnation;
-    uint64_t seed;            /* for timeouts and request numbers; differs at each start */
-    uint32_t heartbeat_ms;    /* 50 */
+    uint64_t incarnation;  /* of this data folder; a member with another one is not this replica */
+    uint64_t seed;         /* for timeouts and request numbers; differs at each start */
+    uint32_t heartbeat_ms; /* 50 */
     uint32_t election_min_ms; /* 300 */
     uint32_t election_max_ms; /* 600 */
 };
@@ -280,8 +279,10 @@ struct raft_status {
     enum raft_role role;
     uint64_t term;
     uint64_t vote;
-    uint64_t leader;   /* 0: unknown */
-    bool leader_ready; /* this is the leader and the no-op of its term is committed */
+    uint64_t leader;          /* 0: unknown */
+    bool leader_ready;        /* this is the leader and the no-op of its term is committed */
+    uint64_t round;           /* the newest round of heartbeats; leader only */
+    uint64_t round_confirmed; /* the newest round that a majority has answered; leader only */
     uint64_t commit_index;
     uint64_t last_index;
     uint64_t durable_index;

@@ -12,6 +12,7 @@
 
 #define CAPACITY_MIN    16u
 #define DEADLINE_MS_MAX 1000u /* the longest time between two ticks */
+#define DEFERRED_MAX    1024u /* messages that wait for a hanging disk; later ones are dropped */
 
 /* ---- memory and outbox ---- */
 
@@ -87,9 +88,10 @@ void raft_send(struct raft *raft, struct raft_message message)
     if (message.term == 0) {
         message.term = raft->term;
     }
-    if (PLANT(VOTE_EARLY, true, raft_record_is_durable(raft))) {
+    /* A vote request promises nothing. It leaves at once, so that candidate and voters save at the same time. */
+    if (PLANT(VOTE_EARLY, true, raft_record_is_durable(raft)) || message.type == RAFT_MSG_VOTE) {
         raft_outbox_add(raft, &raft->out, &message);
-    } else {
+    } else if (raft->deferred.count < DEFERRED_MAX) {
         /* A deferred message never has entries. Only a leader sends entries, and a leader's term and vote are already
          * durable. */
         CHECK(message.entry_count == 0);

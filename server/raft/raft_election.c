@@ -24,6 +24,9 @@
  *   7. A replica whose disk has lost entries votes as if it still had them, and does not campaign.
  *   8. A demoted voter is allowed to campaign until it knows that the demotion is committed. Its own vote does not
  *      count. Without this rule, nobody could win if only demoted voters had that entry (dissertation 4.2.2).
+ *   9. Slow disks delay an election but do not restart it. A replica that is saving its term or vote neither starts
+ *      nor answers a pre-vote, and its timer starts when the vote is durable. Votes count however late they arrive, so
+ *      a FOLLOWER or PRE_CANDIDATE can still win the term in which it has campaigned.
  *
  * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once. Nor does it
  * apply to the votes of a leadership transfer.
@@ -94,6 +97,7 @@ static void enter_term(struct raft *raft, uint64_t term, uint64_t vote)
     raft->ack_wanted = false;
     raft->leader_durable = 0;
     raft->transfer_waits = false;
+    raft->may_win = false;
     raft_outbox_clear(&raft->deferred);
     raft_loss_enter_term(raft);
 }
@@ -105,7 +109,6 @@ void raft_become_follower(struct raft *raft, uint64_t term, uint64_t leader)
     }
     CHECK_OP(term, ==, raft->term);
     raft->role = RAFT_FOLLOWER;
-    raft->own_vote = RAFT_VOTE_NONE;
     raft->campaign_waits = false;
     raft->transfer_to = 0;
     raft->heartbeat_wanted = false;
@@ -124,6 +127,7 @@ void raft_leader_heard(struct raft *raft, uint64_t leader)
     }
     raft->heard_ms = raft->now_ms;
     raft->leader_gone = false;
+    raft->may_win = false;
     raft->attempts = 0;
     raft->campaign_waits = false;
     raft->election_deadline_ms = raft->now_ms + raft->timeout_ms;
@@ -143,13 +147,18 @@ static bool log_is_durable(const struct raft *raft)
     return raft->log.durable_index == raft->log.last_index;
 }
 
+static enum raft_vote_state *vote_of(struct raft_progress *peer, bool pre)
+{
+    return pre ? &peer->prevote : &peer->vote;
+}
+
 static void request_votes(struct raft *raft, enum raft_message_type type, uint64_t term, bool force)
 {
     bool has_hint = PLANT(LOSS_NOT_IN_PREVOTE, false, type == RAFT_MSG_PREVOTE);
 
     CHECK(log_is_durable(raft));
     for (size_t i = 0; i < raft->peer_count; i++) {
-        raft->peer[i].vote = RAFT_VOTE_NONE;
+        *vote_of(&raft->peer[i], type == RAFT_MSG_PREVOTE) = RAFT_VOTE_NONE;
         if (!raft_peer_votes(&raft->peer[i])) {
             continue;
         }
@@ -171,43 +180,53 @@ static void campaign(struct raft *raft, bool force)
     CHECK(raft_may_campaign(raft) && raft->role != RAFT_LEADER);
     enter_term(raft, raft->term + 1, raft->config.id);
     raft->role = RAFT_CANDIDATE;
-    raft->own_vote = RAFT_VOTE_NONE; /* our own vote counts only once it is durable */
+    raft->may_win = true;
     raft->campaign_waits = false;
     raft_set_leader(raft, 0);
     raft_election_reset(raft);
     request_votes(raft, RAFT_MSG_VOTE, raft->term, force);
 }
 
-/* Returns 1 if this voter has granted its vote, otherwise 0. */
-static uint64_t granted_by(const struct raft_progress *peer)
+/* The chances of getting a vote, in ascending order. */
+enum chance {
+    CHANCE_NONE,
+    CHANCE_OPEN,
+    CHANCE_GRANTED
+};
+
+static enum chance chance_of(enum raft_vote_state vote, const struct raft_progress *peer)
 {
-    return peer->vote == RAFT_VOTE_GRANTED ? 1 : 0;
+    if (vote == RAFT_VOTE_GRANTED) {
+        return CHANCE_GRANTED;
+    }
+    /* A disconnected voter will not answer. */
+    return vote == RAFT_VOTE_NONE && !peer->closed ? CHANCE_OPEN : CHANCE_NONE;
 }
 
-/* Returns 1 if this voter has granted its vote or might still grant it. A disconnected voter will not answer. */
-static uint64_t may_grant(const struct raft_progress *peer)
+static uint64_t prevote_chance(const struct raft_progress *peer)
 {
-    return granted_by(peer) == 1 || (peer->vote == RAFT_VOTE_NONE && !peer->closed) ? 1 : 0;
+    return chance_of(peer->prevote, peer);
 }
 
-static bool is_won(const struct raft *raft)
+static uint64_t vote_chance(const struct raft_progress *peer)
 {
-    uint64_t own = raft->own_vote == RAFT_VOTE_GRANTED ? 1 : 0;
-
-    return raft_majority_value(raft, own, granted_by) == 1;
+    return chance_of(peer->vote, peer);
 }
 
-static bool is_lost(const struct raft *raft)
+/* Returns the chance of a majority of the votes or pre-votes. */
+static uint64_t majority_chance(const struct raft *raft, bool pre)
 {
-    return raft_majority_value(raft, 1 /* our own vote */, may_grant) == 0;
+    return raft_majority_value(raft, CHANCE_GRANTED, pre ? prevote_chance : vote_chance);
 }
 
 static void advance_if_won(struct raft *raft)
 {
-    if (raft->role == RAFT_PRE_CANDIDATE && is_won(raft)) {
-        campaign(raft, false /* not forced */);
-    } else if (raft->role == RAFT_CANDIDATE && is_won(raft)) {
+    if (raft->may_win && raft_may_campaign(raft) && raft_record_is_durable(raft) &&
+        majority_chance(raft, false /* votes */) == CHANCE_GRANTED) {
         raft_become_leader(raft);
+    } else if (raft->role == RAFT_PRE_CANDIDATE &&
+               majority_chance(raft, true /* pre-votes */) == CHANCE_GRANTED) {
+        campaign(raft, false /* not forced */);
     }
 }
 
@@ -216,7 +235,8 @@ static void give_up_if_lost(struct raft *raft)
 {
     bool voted = raft->role == RAFT_CANDIDATE;
 
-    if ((!voted && raft->role != RAFT_PRE_CANDIDATE) || !is_lost(raft)) {
+    if ((!voted && raft->role != RAFT_PRE_CANDIDATE) ||
+        majority_chance(raft, !voted) != CHANCE_NONE) {
         return;
     }
     raft_become_follower(raft, raft->term, 0 /* no leader */);
@@ -229,7 +249,7 @@ static void start_prevote(struct raft *raft)
 {
     CHECK(raft_may_campaign(raft) && raft->role != RAFT_LEADER);
     raft->role = RAFT_PRE_CANDIDATE;
-    raft->own_vote = RAFT_VOTE_GRANTED; /* a pre-vote promises nothing, so it needs no disk */
+    raft->may_win = PLANT(LATE_VOTES_IGNORED, false, raft->may_win);
     raft->campaign_waits = false;
     raft_set_leader(raft, 0);
     raft->attempts++;
@@ -269,11 +289,14 @@ void raft_election_on_log_durable(struct raft *raft)
 
 void raft_election_on_record_durable(struct raft *raft)
 {
-    if (raft->role == RAFT_CANDIDATE && raft->own_vote == RAFT_VOTE_NONE) {
-        CHECK_OP(raft->saved_vote, ==, raft->config.id);
-        raft->own_vote = RAFT_VOTE_GRANTED;
-        advance_if_won(raft);
+    bool awaits_result =
+        raft->role == RAFT_CANDIDATE || (raft->vote != 0 && raft->vote != raft->config.id);
+
+    if (awaits_result) {
+        raft->campaign_waits = false;
+        raft->election_deadline_ms = raft->now_ms + raft->timeout_ms;
     }
+    advance_if_won(raft);
 }
 
 void raft_election_on_peer_closed(struct raft *raft, uint64_t id)
@@ -335,6 +358,9 @@ void raft_on_prevote(struct raft *raft, const struct raft_message *message)
     bool grant = message->term > raft->term && !raft_election_is_sticky(raft) &&
                  is_up_to_date(raft, message);
 
+    if (PLANT(PREVOTE_WHILE_SAVING, false, !raft_record_is_durable(raft))) {
+        return;
+    }
     if (grant) {
         yield_to(raft, message);
     }
@@ -373,11 +399,11 @@ void raft_on_vote_answer(struct raft *raft, const struct raft_message *message)
     uint64_t term = pre && !message->reject ? raft->term + 1 : raft->term;
     struct raft_progress *peer = raft_progress_find(raft, message->from);
 
-    if (raft->role != (pre ? RAFT_PRE_CANDIDATE : RAFT_CANDIDATE) || message->term != term ||
-        peer == NULL || !raft_peer_votes(peer) || peer->vote == RAFT_VOTE_GRANTED) {
+    if (!(pre ? raft->role == RAFT_PRE_CANDIDATE : raft->may_win) || message->term != term ||
+        peer == NULL || !raft_peer_votes(peer) || *vote_of(peer, pre) == RAFT_VOTE_GRANTED) {
         return;
     }
-    peer->vote = message->reject ? RAFT_VOTE_REFUSED : RAFT_VOTE_GRANTED;
+    *vote_of(peer, pre) = message->reject ? RAFT_VOTE_REFUSED : RAFT_VOTE_GRANTED;
     advance_if_won(raft);
     give_up_if_lost(raft);
 }

@@ -249,6 +249,16 @@ void raft_on_heartbeat(struct raft *raft, const struct raft_message *message)
     }
 }
 
+/* Heartbeats may be waiting behind the message. So this follower gives the sign of life that they would ask for. */
+void raft_on_leader_sending(struct raft *raft)
+{
+    if (!raft->leader_gone && raft->now_ms - raft->heard_ms >= raft->config.heartbeat_ms) {
+        raft_leader_heard(raft, raft->leader);
+        raft_send(raft,
+                  (struct raft_message){.type = RAFT_MSG_HEARTBEAT_ANSWER, .to = raft->leader});
+    }
+}
+
 void raft_follower_flush(struct raft *raft)
 {
     const struct raft_log *log = &raft->log;

@@ -34,7 +34,7 @@ void raft_outbox_add(struct raft *raft, struct raft_outbox *outbox,
 void raft_outbox_clear(struct raft_outbox *outbox);
 void raft_outbox_done(struct raft_outbox *outbox);
 /* Queues a message. Sets message.from, and also message.term if the term is 0. The message carries the last entry_count
- * entries that raft_send_entry has added. The message is not sent until the {term, vote} record is durable. */
+ * entries that raft_send_entry has added. Only a vote request is sent before the {term, vote} record is durable. */
 void raft_send(struct raft *raft, struct raft_message message);
 void raft_send_entry(struct raft *raft, struct raft_entry *entry);
 /* Tells the caller of the core that a peer needs a snapshot. */
@@ -156,6 +156,7 @@ enum err raft_propose(struct raft *raft, struct raft_entry *entry, int64_t time_
 /* Leader: creates an entry and appends it in the current term. */
 void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_t len);
 void raft_on_snapshot_ended(struct raft *raft, uint64_t id, uint64_t index);
+uint64_t raft_round_confirmed(const struct raft *raft);
 void raft_leader_tick(struct raft *raft);
 /* True if this peer and this replica together are a majority, as in an ensemble of three. */
 bool raft_is_majority_with(const struct raft *raft, struct raft_progress *peer);
@@ -168,6 +169,8 @@ enum err raft_transfer(struct raft *raft, uint64_t id);
 
 enum err raft_on_append(struct raft *raft, const struct raft_message *message);
 void raft_on_heartbeat(struct raft *raft, const struct raft_message *message);
+/* Call when a part of a message from the leader has arrived. */
+void raft_on_leader_sending(struct raft *raft);
 void raft_on_scanned(struct raft *raft, const struct raft_event *event);
 void raft_follower_commit(struct raft *raft);
 void raft_follower_flush(struct raft *raft);

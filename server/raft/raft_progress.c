@@ -4,7 +4,7 @@
  *
  *     PROBE --------- an append is accepted -----------> REPLICATE
  *      | ^ ^                                              |     |
- *      | | +--- rejected, connection closed, no answer ---+     | needs compacted entries
+ *      | | +--- ----- rejected, or connection closed -----+     | needs compacted entries
  *      | +------ snapshot installed, failed or not needed --+   v
  *      +------------ needs compacted entries -------------> SNAPSHOT
  *
@@ -57,7 +57,6 @@ void raft_progress_update(struct raft *raft)
             .incarnation = member->incarnation,
             .next = raft->log.last_index + 1,
             .heard_ms = raft->now_ms,
-            .resend_ms = raft->config.election_max_ms,
         };
         /* Keep a peer's acknowledgements and votes only if its incarnation is unchanged. */
         for (size_t j = 0; j < old_count; j++) {
@@ -170,9 +169,11 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 
     if (peer->state == RAFT_PROBE) {
         peer->probe_sent = true;
-        peer->probe_end = last_index;
-        peer->probe_bytes = bytes;
         peer->moved_ms = raft->now_ms;
+        if (!peer->probe_again) {
+            peer->probe_end = last_index;
+            peer->probe_bytes = bytes;
+        }
         return;
     }
     CHECK(!raft_progress_window_is_full(peer));
@@ -212,7 +213,6 @@ bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64
     if (moved) {
         peer->match = index;
         peer->moved_ms = raft->now_ms;
-        peer->resend_ms = raft->config.election_max_ms;
     }
     if (peer->next <= peer->match) {
         peer->next = peer->match + 1;

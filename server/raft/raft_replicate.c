@@ -13,10 +13,7 @@
 #include "common/plant.h"
 #include "server/raft/raft_internal.h"
 
-/* Longest delay before appends are resent to a peer that answers only heartbeats. */
-#define RESEND_MS_MAX 5000u
-#define LINK_BYTES_MS 128u     /* slowest link speed that we wait for, in bytes per ms */
-#define NOOP_NS_MAX   1000000u /* maximum random increment of a no-op's timestamp */
+#define NOOP_NS_MAX 1000000u /* maximum random increment of a no-op's timestamp */
 
 static uint64_t match_of(const struct raft_progress *peer)
 {
@@ -67,9 +64,11 @@ void raft_leader_append(struct raft *raft, uint8_t type, const void *data, size_
 
 void raft_become_leader(struct raft *raft)
 {
-    CHECK(raft->role == RAFT_CANDIDATE && raft_record_is_durable(raft));
+    CHECK(raft->may_win && raft_record_is_durable(raft));
     CHECK_OP(raft->log.durable_index, ==, raft->log.last_index);
     raft->role = RAFT_LEADER;
+    raft->may_win = false;
+    raft->campaign_waits = false;
     raft->leader_gone = false;
     raft->attempts = 0;
     raft->noop_index = raft->log.last_index + 1;
@@ -86,7 +85,6 @@ void raft_become_leader(struct raft *raft)
         peer->round_acked = 0;
         peer->heard_ms = raft->now_ms;
         peer->fetch_after_ms = 0;
-        peer->resend_ms = raft->config.election_max_ms;
         raft_progress_probe(raft, peer);
     }
     raft_set_leader(raft, raft->config.id);
@@ -114,9 +112,14 @@ enum err raft_propose(struct raft *raft, struct raft_entry *entry, int64_t time_
     return ERR_OK;
 }
 
+uint64_t raft_round_confirmed(const struct raft *raft)
+{
+    return raft_majority_value(raft, raft->round, round_of);
+}
+
 static void confirm_round(struct raft *raft)
 {
-    raft_reads_confirm(raft, raft_majority_value(raft, raft->round, round_of));
+    raft_reads_confirm(raft, raft_round_confirmed(raft));
 }
 
 void raft_leader_commit(struct raft *raft)
@@ -234,6 +237,9 @@ static void send_append(struct raft *raft, struct raft_progress *peer, uint64_t 
                         .entry_count = count,
                     });
     peer->commit_sent = MIN(end, commit);
+    if (count > 0 && !raft->no_memory) {
+        peer->sent_term = raft->out.pool[raft->out.pool_count - 1]->term;
+    }
     raft_progress_sent(raft, peer, end, bytes);
 }
 
@@ -246,7 +252,8 @@ static bool send_next(struct raft *raft, struct raft_progress *peer)
     size_t bytes = 0;
 
     if (!raft_log_term(log, peer->next - 1, &prev_term) ||
-        (peer->next <= log->last_index && raft_log_entry(log, peer->next) == NULL)) {
+        (!peer->probe_again && peer->next <= log->last_index &&
+         raft_log_entry(log, peer->next) == NULL)) {
         fetch(raft, peer);
         return false;
     }
@@ -346,16 +353,22 @@ void raft_leader_flush(struct raft *raft)
 
 /* ---- time ---- */
 
-/* Treats appends as lost if a live peer does not answer them in time. The timeout grows with the bytes in flight. On a
- * slow link the appends are merely late, and resending them would clog the link. */
-static void resend_lost(struct raft *raft, struct raft_progress *peer)
+/* Finds out whether unanswered appends were lost. They are not simply sent again: they may be waiting for a slow link
+ * or disk, and copies would clog the link. An empty append follows them instead. The peer rejects it if they were lost,
+ * and repeats its acknowledgement if that was lost. */
+static void ask_if_lost(struct raft *raft, struct raft_progress *peer)
 {
     if (peer->state != RAFT_REPLICATE || peer->inflight_count == 0 ||
-        raft->now_ms - peer->moved_ms < peer->resend_ms + peer->inflight_bytes / LINK_BYTES_MS) {
+        raft->now_ms - peer->moved_ms < raft->config.election_max_ms) {
         return;
     }
-    peer->resend_ms = MIN(peer->resend_ms * 2, RESEND_MS_MAX);
-    raft_progress_probe(raft, peer);
+    peer->moved_ms = raft->now_ms;
+    PLANT(APPENDS_REPEATED, raft_progress_probe(raft, peer),
+          raft_send(raft, (struct raft_message){.type = RAFT_MSG_APPEND,
+                                                .to = peer->id,
+                                                .log_index = peer->next - 1,
+                                                .log_term = peer->sent_term,
+                                                .commit = raft->log.commit_index}));
 }
 
 void raft_leader_tick(struct raft *raft)
@@ -366,11 +379,15 @@ void raft_leader_tick(struct raft *raft)
         raft_become_follower(raft, raft->term, 0 /* no leader: CheckQuorum */);
         return;
     }
+    if (raft->log.commit_index < raft->log.last_index) {
+        /* The successor gets as much time to save the last entries as the majority needs. */
+        raft->transfer_deadline_ms = raft->now_ms + raft->config.election_max_ms;
+    }
     if (raft->transfer_to != 0 && raft->now_ms >= raft->transfer_deadline_ms) {
         raft->transfer_to = 0; /* the transfer timed out: keep leading */
     }
     for (size_t i = 0; i < raft->peer_count; i++) {
-        resend_lost(raft, &raft->peer[i]);
+        ask_if_lost(raft, &raft->peer[i]);
     }
     if (raft->now_ms >= raft->heartbeat_deadline_ms) {
         raft->heartbeat_wanted = true;
@@ -498,7 +515,7 @@ enum err raft_on_fetched(struct raft *raft, const struct raft_event *event)
         !raft_log_fits(&raft->log, event->log_term, event->entries, event->entry_count)) {
         return ERR_OK;
     }
-    for (; count < event->entry_count && count < APPEND_ENTRIES_MAX; count++) {
+    for (; !peer->probe_again && count < MIN(event->entry_count, APPEND_ENTRIES_MAX); count++) {
         raft_send_entry(raft, event->entries[count]);
         bytes += raft_entry_bytes(event->entries[count]);
     }

@@ -71,14 +71,15 @@ struct raft_inflight {
     size_t bytes;
 };
 
-/* The state of one peer. Every role uses the peer's identity, `closed`, `vote` and `stored_index`. Only a leader uses
- * the other fields. */
+/* The state of one peer. Every role uses the peer's identity, `closed`, the votes and `stored_index`. Only a leader
+ * uses the other fields. */
 struct raft_progress {
     uint64_t id;
     uint64_t incarnation;
     bool voter;
     bool was_voter; /* was a voter before the current joint configuration */
     bool closed;    /* the connection broke, and no message has arrived since */
+    enum raft_vote_state prevote;
     enum raft_vote_state vote;
     enum raft_progress_state state;
     /* The last entry that is durable on the peer and matches our log. It is reset to 0 when the connection closes. */
@@ -86,7 +87,8 @@ struct raft_progress {
     uint64_t stored_index; /* the last entry that the peer's disk must still have (raft_loss.c) */
     /* The term of the entry stored_index. If that term is unknown, this is the term of an earlier entry. */
     uint64_t stored_term;
-    uint64_t next; /* the next entry to send; > match */
+    uint64_t next;      /* the next entry to send; > match */
+    uint64_t sent_term; /* the term of the last entry that was sent */
     bool probe_sent;
     bool probe_again;   /* this probe is a retry and carries no entries */
     uint64_t probe_end; /* the last entry of the probe */
@@ -105,7 +107,6 @@ struct raft_progress {
     /* Start of the timeout for resending. The timeout restarts when `match` advances. It also restarts when the leader
      * sends an append and no earlier append is in flight. */
     uint64_t moved_ms;
-    uint64_t resend_ms;
     struct raft_inflight inflight[INFLIGHT_MESSAGES_MAX]; /* ring, oldest at inflight_first */
     size_t inflight_first;
     size_t inflight_count;
@@ -165,7 +166,7 @@ struct raft {
     bool no_memory;
 
     /* The {term, vote} record exists in three versions: the current one, the one being saved, and the durable one. Only
-     * one save runs at a time. Messages wait in `deferred` until the current version is durable. */
+     * one save runs at a time. Answers wait in `deferred` until the current version is durable. */
     uint64_t term;
     uint64_t vote;
     bool record_in_flight;
@@ -199,7 +200,7 @@ struct raft {
     uint32_t attempts;   /* election attempts since the last message from a leader */
     bool campaign_waits; /* a campaign waits until the local log is durable */
     bool transfer_waits; /* a leadership transfer waits until the local log is durable */
-    enum raft_vote_state own_vote;
+    bool may_win; /* this replica has campaigned in this term, which has no known leader yet */
 
     /* Follower. */
     uint64_t verified; /* our log equals the leader's up to here, as seen in this term */

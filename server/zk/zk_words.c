@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/version.h"
+#include "server/ensemble/reports.h"
 #include "server/zk/zk_words.h"
 
 #define VERSION     "3.8.0-quorumfs-" QUORUMFS_RELEASE /* tools expect ZooKeeper's version first */
@@ -119,7 +120,7 @@ static void put_row(struct zk_text *out, const char *key, uint64_t value)
     ZK_PRINT(out, "zk_%s\t%" PRIu64 "\n", key, value);
 }
 
-/* Writes the statistics that only a leader reports. Every active peer counts as synced. */
+/* Writes the statistics that only a leader reports. A peer that answers is synced unless it is behind. */
 static void put_followers(const struct replica *replica, struct zk_text *out)
 {
     const struct raft_members *members = members_now(replica);
@@ -127,20 +128,22 @@ static void put_followers(const struct replica *replica, struct zk_text *out)
     uint64_t quorum = 1;
     uint64_t learners = 0;
     uint64_t followers = 0;
+    uint64_t observers = 0;
 
     replica_raft_status(replica, &raft);
     for (size_t i = 0; i < raft.peer_count; i++) {
         const struct raft_member *member = raft_members_find(members, raft.peer[i].id);
         bool votes = member != NULL && member->voter;
         quorum += votes ? 1 : 0;
-        if (raft.peer[i].active) {
-            learners++;
-            followers += votes ? 1 : 0;
+        learners += raft.peer[i].active ? 1 : 0;
+        if (raft.peer[i].active && !raft.peer[i].snapshot &&
+            !reports_progress(replica, raft.peer[i].id).is_behind) {
+            *(votes ? &followers : &observers) += 1;
         }
     }
     put_row(out, "synced_followers", followers);
     put_row(out, "synced_non_voting_followers", 0);
-    put_row(out, "synced_observers", learners - followers);
+    put_row(out, "synced_observers", observers);
     put_row(out, "learners", learners);
     put_row(out, "followers", learners); /* ZooKeeper's name for "learners" before 3.6 */
     put_row(out, "quorum_size", quorum);

@@ -251,3 +251,48 @@ grow_and_lose_the_members()
     revive 1
     ctl 1 set /a other
 }
+
+@test "the survivor of a restored majority stops, keeps its data, and can become the ensemble again" {
+    start_ensemble 3
+    ctl 1 create /a old
+    for i in 1 2; do
+        stop_replica "$i"
+        cp -a "$T/$i/data" "$T/$i/copy"
+    done
+    revive 1 2
+    ctl 3 set /a new
+    kill -STOP "${PIDS[3]}"
+    for i in 1 2; do
+        wipe "$i"
+        mv "$T/$i/copy" "$T/$i/data"
+    done
+    revive 1 2
+    kill -CONT "${PIDS[3]}"
+    exits_with 1 3
+    has_logged 3 "event=state_diverged .*--recover-alone.*move the data folder away"
+    prints old ctl 1 get /a
+    ctl 1 set /a other
+    end_replicas
+    daemon 3 --recover-alone --yes
+    revive 3
+    prints new ctl 3 get /a
+}
+
+@test "with two of three replicas wiped, each replica names the way out" {
+    start_ensemble 3
+    wipe 1
+    wipe 2
+    start_replica 1
+    start_replica 2
+    for i in 1 2 3; do
+        wait_for 20 health_says "$i" "members 1, 2 lost their data: .*--recover-alone"
+    done
+}
+
+@test "a replica that cannot open a file of its log names the way out" {
+    start_ensemble 1
+    stop_replica 1
+    rm "$T/1/data/log/end"
+    mkdir "$T/1/data/log/end"
+    fails 1 '*end*move the data folder away*' daemon 1
+}

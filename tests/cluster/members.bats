@@ -198,3 +198,11 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     check_load 3 x
     [ ! -e "$T/3/data/incoming" ]
 }
+
+@test "a replica without peer_listen refuses to add a member or to join, and names the setting" {
+    start_ensemble 1
+    fails 1 '*set peer_listen*' ctl 1 members add 2 127.0.0.1:1
+    prints 1 voters 1
+    wipe 1
+    fails 2 '*--join needs peer_listen*' daemon 1 --join
+}

@@ -68,6 +68,16 @@ join_by_slow_net()
 # delay MIN_MS JITTER_MS: delays every packet between replicas by this time, each way.
 delay() { echo "$1 $2" >"$T/delay"; }
 
+# throttle RATE I...: limits all that these hosts send, and all that they receive, to a rate such as 2mbit.
+throttle()
+{
+    local i bucket=(root tbf rate "$1" burst 16kb latency 200ms)
+    for i in "${@:2}"; do
+        tc -n "$NETNS-$i" qdisc replace dev eth0 "${bucket[@]}"
+        tc -n "$NETNS" qdisc replace dev "port$i" "${bucket[@]}"
+    done
+}
+
 netns_teardown()
 {
     local i

@@ -135,22 +135,24 @@ void ensemble_check_turn(struct ensemble *e, uint64_t id)
 void ensemble_check_packet(struct ensemble *e, const struct raft_message *message)
 {
     const struct ensemble_node *node = &e->node[message->from];
-    bool of_own_term = message->type != RAFT_MSG_PREVOTE &&
-                       !(message->type == RAFT_MSG_PREVOTE_ANSWER && !message->reject);
+    bool is_request = message->type == RAFT_MSG_PREVOTE || message->type == RAFT_MSG_VOTE;
+    bool is_binding =
+        !is_request && !(message->type == RAFT_MSG_PREVOTE_ANSWER && !message->reject);
 
     if (e->by_hand) {
         return;
     }
-    if (of_own_term) {
+    if (is_binding) {
         CHECK_OP(message->term, <=, node->term); /* A term is durable before it is sent. */
     }
-    if (message->type == RAFT_MSG_VOTE ||
+    if (message->type == RAFT_MSG_HEARTBEAT ||
         (message->type == RAFT_MSG_VOTE_ANSWER && !message->reject)) {
-        uint64_t candidate = message->type == RAFT_MSG_VOTE ? message->from : message->to;
+        /* A candidate's vote for itself is cast when it acts as leader. */
+        uint64_t candidate = message->type == RAFT_MSG_HEARTBEAT ? message->from : message->to;
         CHECK(node->term > message->term || node->vote == candidate);
         fact_check(e, message->term, message->from, candidate);
     }
-    if (message->type == RAFT_MSG_PREVOTE || message->type == RAFT_MSG_VOTE) {
+    if (is_request) {
         /* A vote request must name a last entry that is already durable. */
         CHECK_OP(message->log_index, <=, node->entry_count);
         CHECK_OP(node->entries[message->log_index - 1]->term, ==, message->log_term);

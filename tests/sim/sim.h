@@ -13,6 +13,7 @@
  *     sim_history.c                         the requests of a client
  *     sim_model.c, sim_model_*.c            the model of the log
  *     sim_check.c                           invariants of the replicas
+ *     sim_scene.c                           slow disks and links, with checks of progress
  *     sim_restore.c                         restores of all data folders from older copies
  *     sim_damage.c                          a disk that returns other bytes than were written
  */
@@ -60,12 +61,16 @@ struct sim_rates {
     uint64_t change_every_us; /* changes of the members */
     uint64_t log_keep_bytes;
     size_t segment_bytes;
-    uint32_t leave_ppm;    /* per tick: a client changes its replica */
-    uint32_t abandon_ppm;  /* per tick: a client forgets its session */
-    uint32_t close_ppm;    /* per tick: a client closes its session */
-    uint32_t away_ppm;     /* per tick: a client stays away until its session is about to expire */
-    uint64_t copy_at_us;   /* all data folders are copied, to be put back later; 0: never */
-    uint64_t damage_at_us; /* when one disk is damaged or reverts to an old copy; 0: never */
+    uint32_t leave_ppm;     /* per tick: a client changes its replica */
+    uint32_t abandon_ppm;   /* per tick: a client forgets its session */
+    uint32_t close_ppm;     /* per tick: a client closes its session */
+    uint32_t away_ppm;      /* per tick: a client stays away until its session is about to expire */
+    uint64_t slow_every_us; /* a disk becomes slow, or fast again */
+    uint64_t link_bytes_ms; /* speed of each direction of a link; 0: unlimited */
+    bool has_one_lane;      /* on such a link, all messages wait behind the entries */
+    uint32_t session_ms;    /* the clients' session timeout */
+    uint64_t copy_at_us;    /* all data folders are copied, to be put back later; 0: never */
+    uint64_t damage_at_us;  /* when one disk is damaged or reverts to an old copy; 0: never */
 };
 
 /* The history of the ensemble, as the checks remember it. */
@@ -78,12 +83,28 @@ struct sim_known {
     uint64_t zxid_shown;  /* the newest state that any client has seen */
 };
 
+/* The scene that a seed plays (sim_scene.c). */
+struct sim_scene {
+    const struct sim_script *script; /* NULL: the seed mixes faults instead */
+    uint64_t term;                   /* the term in which the scene began */
+    uint64_t terms_max;              /* how many more terms it may take */
+    bool leases_may_end;
+    struct sim_node *victim; /* the node that the scene is about, or NULL */
+    uint64_t doomed_session; /* the session of client 0, if that client is not healthy */
+    struct sim_progress {
+        uint64_t writes;
+        uint64_t reads;
+        uint64_t at_us;
+    } progress[SIM_CLIENTS];
+};
+
 struct sim {
     uint64_t seed;
     uint64_t random;
     bool trace;
     enum plant plant; /* the bug that is planted in the simulated environment */
-    bool healing;     /* no more faults */
+    uint64_t faults_until_us;
+    bool healing; /* no more faults */
     uint64_t healed_us;
     bool quiet; /* no more requests */
     bool ended; /* nothing new starts: the queue drains */
@@ -104,6 +125,7 @@ struct sim {
     struct sim_model *model;
     uint64_t level_zxid; /* the entry that enabled FEATURE_ZOOKEEPER, or UINT64_MAX */
     struct sim_known known;
+    struct sim_scene scene;
     struct sim_damage *damage; /* the disk fault in progress; NULL: none */
 };
 
@@ -126,10 +148,16 @@ struct sim_totals {
 /* Runs one seed to its end with all checks. */
 void sim_run(uint64_t seed, enum plant plant, bool trace, struct sim_totals *totals);
 
+/* ---- scenes (sim_scene.c) ---- */
+
+/* Decides whether this seed plays a scene. If so, sets the nodes, the rates and the end of the faults. */
+bool sim_scene_draw(struct sim *sim);
+
 /* ---- older copies (sim_restore.c) ---- */
 
 void sim_known_done(struct sim_known *known);
-/* An event: the folders of all nodes are copied, and put back at a later time. */
+/* An event: the folders of all nodes are copied, and put back at a later time. The victim of a scene keeps its
+ * folder, and returns later than the others. */
 void sim_copy_all(struct sim *sim, void *arg);
 
 /* ---- damaged disks (sim_damage.c) ---- */

@@ -5,6 +5,7 @@
  */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "server/base/state.h"
@@ -143,12 +144,31 @@ static void check_complete(const struct sim_node *node, uint64_t term)
     sim->known.last_term = term > sim->known.last_term ? term : sim->known.last_term;
 }
 
+/* Checks that the survivor of a restored majority serves only with the majority's entries. It is then an ordinary
+ * node again. */
+static void check_survivor(struct sim_node *node)
+{
+    if (!replica_is_serving(node->replica)) {
+        return;
+    }
+    uint64_t count = MIN(node->replica->applied_index, sim_model_count(node->sim));
+    for (uint64_t index = 1; index <= count; index++) {
+        if (!is_in(&node->durable, index, sim_model_hash(node->sim, index))) {
+            sim_failed(node->sim, "a replica serves another past", node->id, index);
+        }
+    }
+    node->is_survivor = false;
+}
+
 void sim_check_node(struct sim_node *node)
 {
     struct sim *sim = node->sim;
     struct raft_status status;
     uint64_t applied = node->replica->applied_index;
-    if (node->replica->raft == NULL) {
+    if (node->is_survivor) {
+        check_survivor(node);
+    }
+    if (node->replica->raft == NULL || node->is_survivor) {
         return;
     }
     replica_raft_status(node->replica, &status);

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "common/check.h"
+#include "server/base/state.h"
 #include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 
@@ -23,14 +24,19 @@
 /* an attached client leaves a replica that has been silent this long */
 #define LEAVE_US    700000u
 #define ATTACH_US   1000000u /* a client leaves a replica if attaching takes longer than this */
-#define TIMEOUT_US  (SIM_SESSION_MS * 1000u)
-#define ROUNDING_US 2000u /* clocks of replicas count whole milliseconds */
+#define ROUNDING_US 2000u    /* clocks of replicas count whole milliseconds */
 /* Sessions may still expire for this long after the faults have ended. */
 #define WELL_US  2500000u
 #define WHIMS_US 2000000u
 #define AWAY_US  3000000u /* longest time that a client stays cut off */
 /* longest delay from a session's timeout until the leader ends the session */
-#define RETURN_US 200000u
+#define RETURN_US      200000u
+#define SCENE_LOAD_PPM 100000u /* scenes are long, so a client is idle in most ticks */
+
+static uint64_t timeout_us(const struct sim_client *client)
+{
+    return client->sim->rates.session_ms * UINT64_C(1000);
+}
 
 /* ---- connections ---- */
 
@@ -60,8 +66,9 @@ static void say_hello(struct sim_client *client)
     }
     /* After the faults end, pick only serving members, as a client that knows the members would. Before that, avoid
      * only the replica that did not answer last time. */
-    if (sim->healing ? !replica_is_serving(node->replica)
-                     : node->id == client->silent && sim->node_count > 1) {
+    if (sim->healing || sim->scene.script != NULL
+            ? !replica_is_serving(node->replica)
+            : node->id == client->silent && sim->node_count > 1) {
         return;
     }
     client->silent = node->id; /* cleared when the replica answers */
@@ -88,7 +95,7 @@ static void ask_session(struct sim_client *client)
     Wire__OpenSession open = WIRE__OPEN_SESSION__INIT;
     open.session = client->session;
     open.password = wire_bytes(client->password, client->session != 0 ? PASSWORD_BYTES : 0);
-    open.timeout_ms = SIM_SESSION_MS;
+    open.timeout_ms = sim->rates.session_ms;
     open.nonce = wire_bytes(client->nonce, sizeof client->nonce);
     open.zxid_seen = client->zxid_seen;
     open.promises = client->promises;
@@ -137,7 +144,8 @@ static void expired(struct sim_client *client)
 
 bool sim_client_has_lease(const struct sim_client *client)
 {
-    return client->session != 0 && client->sim->now_us < client->lease_us + TIMEOUT_US * 3 / 4;
+    return client->session != 0 &&
+           client->sim->now_us < client->lease_us + timeout_us(client) * 3 / 4;
 }
 
 /* Renews the lease: the leader has confirmed the message sent at `sent_us`. */
@@ -146,7 +154,7 @@ static void lease_from(struct sim_client *client, uint64_t sent_us)
     struct sim *sim = client->sim;
     uint64_t closed_us = sim_model_closed_us(sim, client->session);
     if (!client->closing && closed_us != UINT64_MAX &&
-        closed_us + ROUNDING_US < sent_us + TIMEOUT_US) {
+        closed_us + ROUNDING_US < sent_us + timeout_us(client)) {
         sim_failed(sim, "a ping was confirmed for a session that has ended", client->session,
                    sent_us);
     }
@@ -226,11 +234,28 @@ static void ping(struct sim_client *client)
     sim_serve_post(client->conn, TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = client->ping)));
 }
 
+/* In a scene, a client chooses its replica as a mount does. It waits for a slow attach, and moves if only other
+ * replicas know a leader. */
+static void choose_replica(struct sim_client *client, const Wire__Pong *pong)
+{
+    const struct sim *sim = client->sim;
+
+    client->hello_us = pong->reaches_leader ? sim->now_us : client->hello_us;
+    for (size_t i = 0; pong->leader == 0 && !client->is_pinned && i < sim->node_count; i++) {
+        if (sim->node[i].up && replica_shown_leader(sim->node[i].replica) != 0) {
+            client->must_move = true;
+        }
+    }
+}
+
 static void ponged(struct sim_client *client, const Wire__Pong *pong)
 {
     uint64_t confirmed = pong->confirmed_ping;
     if (confirmed > client->ping || pong->ping > client->ping) {
         sim_failed(client->sim, "a ping was answered that was never sent", confirmed, client->ping);
+    }
+    if (client->sim->scene.script != NULL) {
+        choose_replica(client, pong);
     }
     /* Until the client is attached, the replica's history may differ from the one that the client knows. */
     if (client->attached) {
@@ -349,7 +374,7 @@ static void whims(struct sim_client *client)
     } else if (sim_chance(sim, sim->rates.away_ppm) && client->attached && !sim->healing) {
         /* The client returns at about its timeout, so its attach races with the leader's close of the session. */
         sim_client_leave(client);
-        client->away_until_us = sim->now_us + TIMEOUT_US + sim_random(sim, RETURN_US);
+        client->away_until_us = sim->now_us + timeout_us(client) + sim_random(sim, RETURN_US);
     }
 }
 
@@ -361,19 +386,21 @@ static void tick(struct sim *sim, void *arg)
     }
     uint64_t patience_us = client->attached ? LEAVE_US : ATTACH_US;
     uint64_t since_us = client->attached ? client->last_heard_us : client->hello_us;
-    if (client->conn != NULL && sim->now_us - since_us > patience_us) {
+    if (client->must_move || (client->conn != NULL && sim->now_us - since_us > patience_us)) {
+        client->must_move = false;
         sim_client_leave(client);
     }
     whims(client);
     sim_lock_check(client);
     if (client->conn == NULL) {
-        if (sim->healing || sim->now_us >= client->away_until_us) {
+        if (sim->healing || (sim->now_us >= client->away_until_us && !client->is_pinned)) {
             say_hello(client);
         }
     } else if (sim->now_us >= client->ping_at_us) {
         ping(client);
     }
-    if (client->attached && !client->closing && !sim->quiet) {
+    bool is_idle = sim->scene.script != NULL && !sim->healing && !sim_chance(sim, SCENE_LOAD_PPM);
+    if (client->attached && !client->closing && !sim->quiet && !is_idle) {
         sim_load_tick(client);
     }
     sim_at(sim, sim->now_us + TICK_US / 2 + sim_random(sim, TICK_US), tick, client);

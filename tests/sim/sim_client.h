@@ -15,8 +15,7 @@ struct sim;
 struct sim_node;
 
 #define SIM_CLIENTS    4u
-#define SIM_WINDOW     4u /* unanswered writes of a client */
-#define SIM_SESSION_MS 3000u
+#define SIM_WINDOW     4u  /* unanswered writes of a client */
 #define SIM_PINGS      64u /* pings whose send times a client remembers */
 #define SIM_LOCKED_INO 0u  /* the node that clients lock */
 
@@ -57,6 +56,7 @@ enum sim_write_kind {
     SIM_WRITE_KEY,     /* adds or removes the client's key */
     SIM_WRITE_OUTSIDE, /* tries to create a node outside the key's directory */
     SIM_WRITE_HISTORY, /* gives the root a history, or writes large data below it */
+    SIM_WRITE_LARGE,   /* writes as much data as one entry takes */
     SIM_WRITE_CLOSE,   /* closes the session */
 };
 
@@ -108,6 +108,8 @@ struct sim_client {
     uint64_t silent; /* The replica whose Welcome the client is waiting for, or 0. */
     bool promises;
     bool attached;
+    bool must_move;   /* leaves its replica at the next tick */
+    bool is_pinned;   /* knows only its current replica */
     bool reclaiming;  /* the cache is not yet known to be fresh */
     bool closing;     /* has asked for the end of its session */
     bool holds_nonce; /* the last open is unanswered, so the nonce may be reused */

@@ -37,6 +37,9 @@ static const struct tree_identity trusted = {.trusted = true};
 
 static enum limit limit_of(const struct sim *sim)
 {
+    if (sim->scene.script != NULL) {
+        return LIMIT_NO_HISTORY; /* A scene may last longer than the limits. */
+    }
     /* Only a single replica can put a wrong date into the log; several replicas agree on the date. */
     if (sim->founders == 1 && sim->rates.clock_every_us != 0) {
         return LIMIT_MINUTE;

@@ -91,6 +91,15 @@ static void send_set(struct sim_client *client, const struct sim_write *write, c
         REQUEST_WRITE(AT(path), .truncate = true, .append = wire_bytes(data, (size_t)len))->op);
 }
 
+/* Writes to /q, because the model ignores a directory's data. */
+static void send_large(struct sim_client *client, const struct sim_write *write)
+{
+    static const uint8_t zeros[FILE_BYTES_MAX];
+    Wire__Range *range = WIRE(Range, range, .data = wire_bytes(zeros, sizeof zeros));
+
+    sim_load_send(client, write, REQUEST_WRITE(AT("/q"), .n_ranges = 1, .ranges = &range)->op);
+}
+
 /* Returns the number of parts in which a value is staged: one for a single digit, otherwise two. */
 static uint32_t parts_of(uint64_t value)
 {
@@ -274,6 +283,9 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
         break;
     case SIM_WRITE_HISTORY:
         sim_history_send(client, write);
+        break;
+    case SIM_WRITE_LARGE:
+        send_large(client, write);
         break;
     case SIM_WRITE_CLOSE:
         send_close(client, write);

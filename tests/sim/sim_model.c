@@ -207,8 +207,8 @@ static void check_lease(struct sim *sim, uint64_t session)
 {
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
         const struct sim_client *client = &sim->client[i];
-        if (client->session == session && !client->closing &&
-            sim->now_us + ROUNDING_US < client->lease_us + SIM_SESSION_MS * 1000u) {
+        if (client->session == session && !client->closing && client->lease_us != 0 &&
+            sim->now_us + ROUNDING_US < client->lease_us + sim->rates.session_ms * 1000u) {
             sim_failed(sim, "a session expired too early", session, client->lease_us);
         }
     }
@@ -414,7 +414,7 @@ static enum err write_data(struct sim_model *model, uint64_t index, uint64_t ses
     struct buffer staged = {0};
     enum err err = ERR_STAGE_LOST;
     if (op->n_ranges != 0) {
-        return ERR_OK; /* a write of sim_history.c, whose data the model ignores */
+        return ERR_OK; /* a write to /q, whose data the model ignores */
     }
     if (op->stage == 0) {
         return write_register(model, index, op, &op->append);

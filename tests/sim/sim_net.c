@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The network between the simulated replicas. Connections break and are reopened. Messages are delayed, lost,
- * duplicated and reordered.
+ * duplicated and reordered. A slow link transmits the entries one after the other, and the other lane overtakes them.
  *
  * Invariant: a message is never delivered on a later connection, or to a node that has restarted since it was sent.
  */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
+#include "server/base/lane.h"
 #include "server/base/state.h"
 #include "server/ensemble/members.h"
 #include "server/replica.h"
@@ -17,6 +19,9 @@
 
 #define LINK_UP_US    2000u
 #define LINK_AGAIN_US 100000u
+#define PART_BYTES    (16u * KIB) /* a slow link delivers this much at a time, as TLS does */
+/* Clients have one large write in flight. A link with more waiting bytes than this carries needless copies. */
+#define CLOGGED_BYTES (3u * MIB)
 
 /* ---- connections ---- */
 
@@ -157,6 +162,7 @@ struct packet {
     uint64_t number; /* the connection's number */
     uint64_t from;
     bool is_raft;
+    enum lane lane;
     struct raft_message raft;
     struct buffer bytes;
 };
@@ -185,9 +191,10 @@ static void hand_over(struct sim_node *node, struct packet *packet)
     }
     bool told_other = err == ERR_STRANGER && node->credit_incarnation != 0;
     bool removed = err == ERR_MALFORMED && peers_find(node->replica->peers, packet->from) == NULL;
-    if (told_other || removed) {
-        /* Two errors are expected. The receiver was told to join by a node that did not yet know its own ensemble when
-         * they connected. Or the sender is no longer a member. */
+    bool is_other_past = node->is_survivor || node->sim->node[packet->from - 1].is_survivor;
+    if (told_other || removed || (err == ERR_MALFORMED && is_other_past)) {
+        /* Three errors are expected. The receiver was told to join by a node that did not yet know its own ensemble
+         * when they connected. The sender is no longer a member. Or the two have not yet compared their pasts. */
         sim_net_break(node->sim, node, &node->sim->node[packet->from - 1]);
     } else if (err != ERR_OK) {
         sim_failed(node->sim, "a replica refused a message of another", packet->from,
@@ -212,6 +219,39 @@ static void deliver(struct sim *sim, void *arg)
     packet_free(packet);
 }
 
+static void part_arrives(struct sim *sim, void *arg)
+{
+    struct meeting *meeting = arg;
+    struct sim_node *node = meeting->a;
+    if (sim_node_is_running(node) && link_of(sim, node->id, meeting->b->id)->up) {
+        sim_node_time(node);
+        replica_peer_sending(node->replica, meeting->b->id);
+        sim_node_soon(node);
+    }
+    free(meeting);
+}
+
+/* Queues the packet on a slow link. Returns the time at which its last byte has been transmitted. */
+static uint64_t transmit(struct sim *sim, struct sim_link *link, const struct packet *packet)
+{
+    uint64_t *busy_us = &link->busy_us[packet->to->id > packet->from];
+    uint64_t speed = sim->rates.link_bytes_ms;
+    uint64_t wait_us = MAX(*busy_us, sim->now_us) - sim->now_us;
+    uint64_t bytes = sizeof packet->raft + packet->bytes.len;
+    for (size_t i = 0; i < packet->raft.entry_count; i++) {
+        bytes += packet->raft.entries[i]->len;
+    }
+    if (wait_us * speed / 1000 > CLOGGED_BYTES) {
+        sim_failed(sim, "a link is clogged", packet->from, packet->to->id);
+    }
+    for (uint64_t sent = PART_BYTES; sent < bytes; sent += PART_BYTES) {
+        meet_later(packet->to, &sim->node[packet->from - 1], wait_us + sent * 1000 / speed,
+                   part_arrives);
+    }
+    *busy_us = sim->now_us + wait_us + bytes * 1000 / speed;
+    return *busy_us;
+}
+
 static void post(struct sim *sim, struct packet *packet)
 {
     struct sim_link *link = link_of(sim, packet->from, packet->to->id);
@@ -221,7 +261,10 @@ static void post(struct sim *sim, struct packet *packet)
         return;
     }
     uint64_t at = sim->now_us + 50 + sim_random(sim, sim->rates.delay_us_max);
-    if (sim->rates.in_order) {
+    if (sim->rates.link_bytes_ms != 0 &&
+        (packet->lane == LANE_ENTRIES || sim->rates.has_one_lane)) {
+        at = transmit(sim, link, packet) + sim->rates.delay_us_max;
+    } else if (sim->rates.in_order) {
         uint64_t *last = &link->last_us[packet->to->id > packet->from];
         at = at > *last ? at : *last;
         *last = at;
@@ -255,6 +298,7 @@ static struct packet *packet_raft(struct sim_node *from, const struct raft_messa
     struct packet *packet = packet_new(from, message->to);
     struct raft_entry **entries = sim_new((end - first + 1) * sizeof(struct raft_entry *));
     packet->is_raft = true;
+    packet->lane = lane_of_raft(message);
     packet->raft = *message;
     packet->raft.entries = entries;
     packet->raft.entry_count = end - first;
@@ -269,12 +313,12 @@ static struct packet *packet_raft(struct sim_node *from, const struct raft_messa
 }
 
 /* Checks that a node votes at most once per term, even across crashes. A node that has lost its folder counts as a new
- * voter. */
+ * voter. A candidate's vote for itself is cast when it acts as leader. */
 static void check_votes(struct sim_node *node, const struct raft_message *message)
 {
     struct sim *sim = node->sim;
     uint64_t key = (message->term << 8 | node->id) ^ node->identity.incarnation << 40;
-    if (message->type == RAFT_MSG_VOTE) {
+    if (message->type == RAFT_MSG_HEARTBEAT) {
         sim_only_one(sim, sim->known.votes, key, node->id, "two votes in one term");
     } else if (message->type == RAFT_MSG_VOTE_ANSWER && !message->reject) {
         sim_only_one(sim, sim->known.votes, key, message->to, "two votes in one term");
@@ -282,10 +326,10 @@ static void check_votes(struct sim_node *node, const struct raft_message *messag
 }
 
 /* Checks that a node sends messages of a term only after that term is durable. Pre-votes are exempt, because they name
- * a future term. */
+ * a future term. So are vote requests, which promise nothing. */
 static void check_term(struct sim_node *node, const struct raft_message *message)
 {
-    bool to_come = message->type == RAFT_MSG_PREVOTE ||
+    bool to_come = message->type == RAFT_MSG_PREVOTE || message->type == RAFT_MSG_VOTE ||
                    (message->type == RAFT_MSG_PREVOTE_ANSWER && !message->reject);
     if (!to_come && message->term > node->term_durable) {
         sim_failed(node->sim, "a message of a term that is not durable", node->id, message->term);
@@ -322,6 +366,7 @@ void sim_net_send(void *context, uint64_t to, const Wire__PeerMessage *message)
     struct sim_node *node = context;
     struct packet *packet = packet_new(node, to);
     CHECK(wire_pack(&message->base, &packet->bytes) == ERR_OK);
+    packet->lane = lane_of(message);
     sim_note(node->sim, packet->bytes.len);
     post(node->sim, packet);
 }

@@ -97,14 +97,17 @@ static void node_random(void *context, void *to, size_t count)
 
 static void node_diverged(void *context, uint64_t index)
 {
-    const struct sim_node *node = context;
-    sim_failed(node->sim, "a replica has diverged", node->id, index);
+    struct sim_node *node = context;
+    if (!node->is_survivor) {
+        sim_failed(node->sim, "a replica has diverged", node->id, index);
+    }
+    node->has_diverged = true;
 }
 
 static void node_fail(void *context, enum err err, const char *what)
 {
     struct sim_node *node = context;
-    if (err != ERR_IO) {
+    if (err != ERR_IO && !node->has_diverged) {
         sim_failed(node->sim, what, node->id, (uint64_t)err);
     }
     node->failed = true; /* A process exits when its disk fails. */
@@ -216,6 +219,10 @@ static void soon_due(struct sim *sim, void *arg)
 /* Stops the node if its process has failed, and returns true in that case. */
 static bool ends(struct sim_node *node)
 {
+    if (node->has_diverged) {
+        sim_node_wipe(node); /* as the message tells the operator to do */
+        return true;
+    }
     if (node->failed) {
         sim_node_stop(node);
         return true;
@@ -371,6 +378,8 @@ void sim_node_wipe(struct sim_node *node)
         node->credit_incarnation = node->identity.incarnation;
     }
     node->is_damaged = false;
+    node->is_survivor = false;
+    node->has_diverged = false;
     node->durable = (struct sim_durable){0};
     node->installing = false;
     node->term_durable = 0;

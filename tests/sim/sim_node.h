@@ -85,6 +85,9 @@ struct sim_node {
     struct sim_durable incoming; /* while installing: the entries that the snapshot covers */
     uint64_t full_until_us;
     uint64_t sync_us_max;
+    uint64_t slow_sync_us; /* if not 0, each sync takes this much longer until the faults end */
+    bool is_survivor;      /* the others were restored, and this node's log may contradict theirs */
+    bool has_diverged;     /* a survivor has found that out, and will be wiped */
     struct sim_save *saves;
     struct sim_save **saves_end;
     bool saving;
@@ -103,6 +106,7 @@ struct sim_link {
     uint64_t number; /* connection number; messages of earlier connections are dropped */
     /* Used with in_order: the time of the last delivery to the node with the lower id [0] and the higher id [1]. */
     uint64_t last_us[2];
+    uint64_t busy_us[2]; /* on a slow link: when the last entries will have been transmitted */
 };
 
 /* Copies the first `count` hashes. The caller frees `hash`. */

@@ -13,6 +13,7 @@
 #include "tests/sim/sim.h"
 
 #define COPY_AGAIN_US 100000u
+#define SURVIVOR_US   2000000u /* a survivor is away for this long, or twice as long */
 #define LOST_US       200000u  /* a restore loses at least this much history */
 #define LOST_MORE_US  2000000u /* a restore loses up to this much more history */
 
@@ -39,6 +40,17 @@ static void known_copy(struct sim_known *to, const struct sim_known *from)
     sim_store_copy(&to->votes, from->votes);
 }
 
+/* The node keeps its folder, and returns when the others have elected a leader. */
+static void survive(struct sim_node *node)
+{
+    if (sim_chance(node->sim, 500000)) {
+        sim_store_flush(node);
+    }
+    sim_node_crash(node);
+    node->is_survivor = true;
+    sim_node_start_at(node, node->sim->now_us + SURVIVOR_US + sim_random(node->sim, SURVIVOR_US));
+}
+
 static void put_back(struct sim *sim, void *arg)
 {
     struct copies *copies = arg;
@@ -55,8 +67,14 @@ static void put_back(struct sim *sim, void *arg)
         sim_client_cut_off(&sim->client[i]);
     }
     for (size_t i = 0; i < sim->node_count; i++) {
-        sim_node_stop(&sim->node[i]);
-        sim_node_put_back(&sim->node[i], &copies->node[i]);
+        struct sim_node *node = &sim->node[i];
+        if (node == sim->scene.victim) {
+            survive(node);
+            sim_node_done(&copies->node[i]);
+        } else {
+            sim_node_stop(node);
+            sim_node_put_back(node, &copies->node[i]);
+        }
     }
     sim_known_done(&sim->known);
     sim->known = copies->known;

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "tests/sim/sim.h"
@@ -173,7 +174,8 @@ static void durable_read(struct sim_node *node)
 struct save_event {
     struct sim_node *node;
     uint64_t life;
-    size_t count; /* saves that this event finishes */
+    size_t count;     /* saves that this event finishes */
+    uint64_t slow_us; /* how much a slow disk has delayed them */
 };
 
 static void save_next(struct sim_node *node);
@@ -189,10 +191,10 @@ static struct sim_save *save_pop(struct sim_node *node)
 }
 
 /* Does some saves and reports them at once, as log_thread_poll does. */
-static void saves_do(struct sim_node *node, size_t count)
+static void saves_do(struct sim_node *node, const struct save_event *event)
 {
-    struct log_saved saved = {.index = 0};
-    for (size_t i = 0; i < count; i++) {
+    struct log_saved saved = {.sync_us_max = event->slow_us};
+    for (size_t i = 0; i < event->count; i++) {
         struct sim_save *save = save_pop(node);
         if (save_write(node, &save->work) != ERR_OK) {
             if (save->work.truncate) {
@@ -223,10 +225,22 @@ static void save_done(struct sim *sim, void *arg)
     }
     if (node->up && node->life == event->life) {
         sim_node_time(node);
-        saves_do(node, event->count);
+        saves_do(node, event);
         sim_node_soon(node);
     }
     free(event);
+}
+
+/* Returns the time that a slow disk needs for all waiting saves: two syncs for a vote, and one for all entries. */
+static uint64_t slow_us_of(const struct sim_node *node)
+{
+    bool has_vote = false;
+    bool has_entries = false;
+    for (const struct sim_save *save = node->saves; save != NULL; save = save->next) {
+        has_vote = has_vote || save->work.save_term;
+        has_entries = has_entries || save->work.entry_count > 0;
+    }
+    return node->slow_sync_us * (2u * has_vote + has_entries);
 }
 
 static void save_next(struct sim_node *node)
@@ -240,9 +254,14 @@ static void save_next(struct sim_node *node)
     for (struct sim_save *save = node->saves->next; save != NULL; save = save->next) {
         event->count++;
     }
-    event->count = 1 + sim_random(sim, event->count);
+    if (node->slow_sync_us != 0 && !sim->healing) {
+        event->slow_us = MIN(slow_us_of(node), sim->faults_until_us - sim->now_us);
+    } else {
+        event->count = 1 + sim_random(sim, event->count);
+    }
     node->saving = true;
-    sim_at(sim, sim->now_us + 20 + sim_random(sim, node->sync_us_max), save_done, event);
+    sim_at(sim, sim->now_us + event->slow_us + 20 + sim_random(sim, node->sync_us_max), save_done,
+           event);
 }
 
 /* A report that PLANT_EARLY_SAVED delivers before the save is durable. */

@@ -85,6 +85,23 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_CHUNK_NOT_KEPT] = {"chunk-not-kept", "a history does not keep overwritten large data"},
     [PLANT_HORIZON_STAYS] = {"horizon-stays", "a history serves a state whose rows have expired"},
     [PLANT_EXPIRY_BY_DATE] = {"expiry-by-date", "a clock that jumps ahead empties a history"},
+    [PLANT_LATE_VOTES_IGNORED] = {"late-votes-ignored", "votes count only until the timeout"},
+    [PLANT_PREVOTE_WHILE_SAVING] = {"prevote-while-saving", "a slow candidate yields to its voter"},
+    [PLANT_PARTS_IGNORED] = {"parts-ignored", "only whole messages are signs of life"},
+    [PLANT_APPENDS_REPEATED] = {"appends-repeated", "appends that are late are sent again"},
+    [PLANT_COMMANDS_REPEATED] = {"commands-repeated", "large commands are repeated every second"},
+    [PLANT_ONE_LANE] = {"one-lane", "leases wait behind entries"},
+    [PLANT_LEASE_NO_ROUND] = {"lease-no-round", "a leader renews leases without a majority"},
+    [PLANT_HANDOVER_ALWAYS] = {"handover-always", "a slow leader hands over to equally slow ones"},
+    [PLANT_HANDOVER_NEVER] = {"handover-never", "a leader stays although its disk hangs"},
+    [PLANT_BEHIND_SERVES] = {"behind-serves", "a replica that stays behind keeps its clients"},
+    [PLANT_STUCK_RENEWS] = {"stuck-renews", "a replica that applies nothing renews sessions"},
+    [PLANT_TIMES_DROPPED] = {"times-dropped", "each new leader restarts a dead client's timeout"},
+    [PLANT_TIMES_OVER_RENEWAL] = {"times-over-renewal", "inherited times undo a later renewal"},
+    [PLANT_TIMES_OF_ANY_TERM] = {"times-of-any-term", "times are inherited past another leader"},
+    [PLANT_PRIORITY_IGNORED] = {"priority-ignored", "a higher priority never takes over"},
+    [PLANT_PRIORITY_AT_ONCE] = {"priority-at-once", "a higher priority takes over at once"},
+    [PLANT_PASTS_MIX] = {"pasts-mix", "the survivor of a restored majority goes on"},
 };
 
 /* ---- one seed ---- */

@@ -22,10 +22,11 @@
 
 #define START_US        1000000u
 #define FAULTS_UNTIL_US 8000000u
-#define QUIET_US        13000000u
-#define END_US          14500000u
-/* Extra time at the end of a run, so that all replicas can apply the leader's own last entries. An append that arrived
- * out of order is resent within 5 s. */
+#define QUIET_US        5000000u /* after the faults */
+#define END_US          6500000u /* after the faults */
+#define SESSION_MS      3000u
+#define SLOW_SYNC_US    600000u
+/* Extra time at the end of a run, so that all replicas can apply the leader's own last entries. */
 #define LAST_ENTRY_US 6000000u
 #define PAUSE_US      3000000u
 #define FULL_US       500000u
@@ -271,6 +272,16 @@ static void fill_some(struct sim *sim, void *arg)
     sim_at(sim, next_fault(sim, sim->rates.full_every_us), fill_some, NULL);
 }
 
+static void slow_some(struct sim *sim, void *arg)
+{
+    (void)arg;
+    if (sim->healing) {
+        return;
+    }
+    some_node(sim)->slow_sync_us = sim_chance(sim, 500000) ? sim_random(sim, SLOW_SYNC_US) : 0;
+    sim_at(sim, next_fault(sim, sim->rates.slow_every_us), slow_some, NULL);
+}
+
 static void hand_some(struct sim *sim, void *arg)
 {
     (void)arg;
@@ -415,6 +426,7 @@ static void heal(struct sim *sim, void *arg)
     sim->rates.loss_ppm = 0;
     sim->rates.duplicate_ppm = 0;
     sim->rates.split_ppm = 0;
+    sim->rates.link_bytes_ms = 0;
     sim_trace(sim, "all heals");
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
         sim->client[i].writes_at_heal = sim->client[i].writes_done;
@@ -422,6 +434,7 @@ static void heal(struct sim *sim, void *arg)
     for (size_t i = 0; i < sim->node_count; i++) {
         struct sim_node *node = &sim->node[i];
         node->wrong_ns = 0;
+        node->slow_sync_us = 0;
         sim_disk_fail_at(node->disk, 0, 0);
         if (node->up) {
             sim_node_turn(node);
@@ -521,7 +534,7 @@ static void draw_churn(struct sim *sim)
 static void draw_copy(struct sim *sim)
 {
     struct sim_rates *rates = &sim->rates;
-    rates->copy_at_us = draw(sim, 200000, SIM_SESSION_MS * 1000u, 3000000);
+    rates->copy_at_us = draw(sim, 200000, SESSION_MS * 1000u, 3000000);
     if (rates->copy_at_us > 0) {
         rates->log_keep_bytes = UINT32_MAX;
     }
@@ -537,6 +550,21 @@ static void draw_damage(struct sim *sim)
     }
 }
 
+static void draw_faults(struct sim *sim)
+{
+    sim->faults_until_us = FAULTS_UNTIL_US;
+    sim->rates.session_ms = SESSION_MS;
+    draw_rates(sim);
+    if (sim_chance(sim, 200000)) {
+        draw_churn(sim);
+    } else {
+        draw_late(sim);
+    }
+    draw_copy(sim);
+    draw_damage(sim);
+    sim->rates.slow_every_us = draw(sim, 150000, 200000, 1000000);
+}
+
 static void begin_faults(struct sim *sim)
 {
     const struct sim_rates *rates = &sim->rates;
@@ -549,6 +577,7 @@ static void begin_faults(struct sim *sim)
         {rates->full_every_us, fill_some},     {rates->hand_every_us, hand_some},
         {rates->error_every_us, fail_some},    {rates->flush_every_us, flush_some},
         {rates->change_every_us, change_some}, {rates->clock_every_us, jump_some},
+        {rates->slow_every_us, slow_some},
     };
     for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++) {
         if (faults[i].every_us > 0) {
@@ -564,8 +593,8 @@ static void begin_faults(struct sim *sim)
     if (rates->damage_at_us > 0) {
         sim_at(sim, rates->damage_at_us, sim_damage_begin, NULL);
     }
-    sim_at(sim, FAULTS_UNTIL_US, heal, NULL);
-    sim_at(sim, QUIET_US, quieten, NULL);
+    sim_at(sim, sim->faults_until_us, heal, NULL);
+    sim_at(sim, sim->faults_until_us + QUIET_US, quieten, NULL);
 }
 
 static struct sim *sim_begin(uint64_t seed, enum plant plant, bool trace)
@@ -584,14 +613,9 @@ static struct sim *sim_begin(uint64_t seed, enum plant plant, bool trace)
           sim->known.votes != NULL);
     sim->model = sim_model_new();
     sim->level_zxid = UINT64_MAX;
-    draw_rates(sim);
-    if (sim_chance(sim, 200000)) {
-        draw_churn(sim);
-    } else {
-        draw_late(sim);
+    if (!sim_scene_draw(sim)) {
+        draw_faults(sim);
     }
-    draw_copy(sim);
-    draw_damage(sim);
     begin_faults(sim);
     for (size_t i = 0; i < sim->node_count; i++) {
         sim_node_init(sim, &sim->node[i], i + 1);
@@ -649,15 +673,16 @@ static bool is_applying(const struct sim *sim)
 void sim_run(uint64_t seed, enum plant plant, bool trace, struct sim_totals *totals)
 {
     struct sim *sim = sim_begin(seed, plant, trace);
+    uint64_t end_us = sim->faults_until_us + END_US;
     while (sim->heap_count > 0 &&
-           (sim->heap[0].at_us <= END_US ||
-            (sim->heap[0].at_us <= END_US + LAST_ENTRY_US && is_applying(sim)))) {
+           (sim->heap[0].at_us <= end_us ||
+            (sim->heap[0].at_us <= end_us + LAST_ENTRY_US && is_applying(sim)))) {
         struct sim_event event = take_next(sim);
         sim->now_us = event.at_us;
         sim_note(sim, event.at_us);
         event.run(sim, event.arg);
     }
-    sim->now_us = sim->now_us > END_US ? sim->now_us : END_US;
+    sim->now_us = sim->now_us > end_us ? sim->now_us : end_us;
     sim_check_end(sim);
     for (size_t i = 0; i < SIM_CLIENTS; i++) {
         totals->writes += sim->client[i].writes_done;

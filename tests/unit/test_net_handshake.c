@@ -52,8 +52,9 @@ static struct pair *begin(struct handshake_self dialer, struct handshake_self ac
     struct pair *pair = &pairs[pair_count++];
 
     *pair = (struct pair){.dialer.self = dialer, .acceptor.self = acceptor};
-    assert_ok(handshake_begin(&pair->dialer.handshake, &one, true, true, &pair->dialer.sent));
-    assert_ok(handshake_begin(&pair->acceptor.handshake, &two, false, false, &pair->acceptor.sent));
+    assert_ok(handshake_begin(&pair->dialer.handshake, &one, true, USE_BULK, &pair->dialer.sent));
+    assert_ok(
+        handshake_begin(&pair->acceptor.handshake, &two, false, USE_CONTROL, &pair->acceptor.sent));
     return pair;
 }
 
@@ -100,8 +101,8 @@ TEST_F(each_side_learns_the_identity_of_the_other)
     assert_int_equal(pair->acceptor.handshake.said.ensemble_len, 0);
     assert_int_equal(pair->dialer.handshake.said.members_index, 77);
     assert_string_equal(pair->acceptor.handshake.said.address, "one:2888");
-    assert_true(pair->acceptor.handshake.is_bulk);
-    assert_false(pair->dialer.handshake.is_bulk);
+    assert_int_equal(pair->acceptor.handshake.use, USE_BULK);
+    assert_int_equal(pair->dialer.handshake.use, USE_CONTROL);
 }
 
 TEST_F(a_peer_with_another_key_is_a_stranger)

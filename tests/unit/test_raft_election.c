@@ -79,14 +79,13 @@ TEST_F(a_campaign_begins_only_after_a_majority_has_granted_the_prevote)
     assert_int_equal(status(1).term, 2);
 }
 
-TEST_F(no_message_carries_a_term_that_is_not_durable)
+TEST_F(only_a_vote_request_carries_a_term_that_is_not_durable)
 {
     start_follower(NO_ENTRIES);
     ensemble_timeout(e, 1);
     TELL(PREVOTE_ANSWER, .from = 2, .term = 2);
-    assert_null(PACKET(VOTE, 0));
-    ensemble_sync(e, 1);
     assert_int_equal(take(RAFT_MSG_VOTE, 2).term, 2);
+    ensemble_sync(e, 1);
     /* A follower's answer also waits until its term is durable. */
     TELL(VOTE, .from = 2, .term = 5, ENDS_AT(1, 1));
     assert_null(PACKET(VOTE_ANSWER, 2));
@@ -94,6 +93,72 @@ TEST_F(no_message_carries_a_term_that_is_not_durable)
     assert_int_equal(e->node[1].term, 5);
     assert_int_equal(e->node[1].vote, 2);
     assert_true(has_voted_for(2));
+}
+
+/* Makes node 1 a candidate in term 2 whose own vote is not durable yet. */
+static void start_campaigning(void)
+{
+    start_follower(NO_ENTRIES);
+    ensemble_timeout(e, 1);
+    TELL(PREVOTE_ANSWER, .from = 2, .term = 2);
+}
+
+TEST_F(a_candidate_with_a_slow_disk_does_not_yield_and_wins_when_its_vote_is_durable)
+{
+    start_campaigning();
+    TELL(VOTE_ANSWER, .from = 2, .term = 2);
+    ensemble_advance(e, 4000);
+    TELL(PREVOTE, .from = 2, .term = 3, ENDS_AT(1, 1));
+    assert_int_equal(status(1).role, RAFT_CANDIDATE);
+    ensemble_sync(e, 1);
+    assert_int_equal(status(1).role, RAFT_LEADER);
+    assert_null(PACKET(PREVOTE_ANSWER, 2));
+}
+
+TEST_F(a_vote_from_a_slow_disk_counts_after_the_timeout)
+{
+    start_campaigning();
+    ensemble_sync(e, 1);
+    ensemble_timeout(e, 1);
+    assert_int_equal(status(1).role, RAFT_PRE_CANDIDATE);
+    TELL(VOTE_ANSWER, .from = 2, .term = 2);
+    assert_int_equal(status(1).role, RAFT_LEADER);
+    assert_int_equal(status(1).term, 2);
+}
+
+TEST_F(a_late_vote_does_not_count_once_the_term_has_had_a_leader)
+{
+    start_campaigning();
+    ensemble_sync(e, 1);
+    TELL(VOTE_ANSWER, .from = 2, .term = 2);
+    ensemble_advance(e, 1000); /* The leader hears no majority, and steps down. */
+    TELL(VOTE_ANSWER, .from = 3, .term = 2);
+    assert_int_equal(status(1).role, RAFT_FOLLOWER);
+}
+
+TEST_F(a_voter_gives_the_candidate_a_whole_timeout_after_its_vote_is_durable)
+{
+    start_follower(NO_ENTRIES);
+    TELL(VOTE, .from = 2, .term = 2, ENDS_AT(1, 1));
+    ensemble_advance(e, 4000);
+    ensemble_sync(e, 1);
+    ensemble_advance(e, 299);
+    assert_null(PACKET(PREVOTE, 0));
+}
+
+TEST_F(parts_of_a_message_keep_a_follower_and_its_leader_in_touch)
+{
+    start_following(2);
+    for (size_t i = 0; i < 20; i++) {
+        ensemble_advance(e, 200);
+        assert_ok(ensemble_step(e, 1, RAFT_EVENT(PEER_SENDING, .peer = 3)));
+        assert_int_equal(take(RAFT_MSG_HEARTBEAT_ANSWER, 3).context, 0);
+    }
+    assert_null(PACKET(PREVOTE, 0));
+    ensemble_wait(e, 500);
+    assert_ok(ensemble_step(e, 1, RAFT_EVENT(PEER_SENDING, .peer = 2))); /* not the leader */
+    ensemble_advance(e, 101);
+    assert_non_null(PACKET(PREVOTE, 0));
 }
 
 TEST_F(messages_of_a_term_that_ended_before_it_was_durable_are_not_sent)

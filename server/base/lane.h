@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Messages to a peer travel in two lanes, each a connection of its own. An entry can occupy a slow link for seconds. In
+ * the other lane, heartbeats, votes and leases overtake it. Messages stay in order only within a lane.
+ */
+#pragma once
+
+#include "common/plant.h"
+#include "common/wire.h"
+#include "server/raft/raft.h"
+
+enum lane {
+    LANE_CONTROL,
+    LANE_ENTRIES, /* a peer of an older release gets these messages in LANE_CONTROL */
+};
+#define LANES 2u
+
+/* A heartbeat without a round only announces indexes of the entries before it. It shares their system call. */
+static inline enum lane lane_of_raft(const struct raft_message *message)
+{
+    bool is_announcement = message->type == RAFT_MSG_HEARTBEAT && message->context == 0;
+
+    return PLANT(ONE_LANE, true, message->type == RAFT_MSG_APPEND || is_announcement)
+               ? LANE_ENTRIES
+               : LANE_CONTROL;
+}
+
+static inline enum lane lane_of(const Wire__PeerMessage *message)
+{
+    return PLANT(ONE_LANE, true, message->body_case == WIRE__PEER_MESSAGE__BODY_FORWARD)
+               ? LANE_ENTRIES
+               : LANE_CONTROL;
+}

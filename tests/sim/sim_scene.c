@@ -1,0 +1,293 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Scenes. Most seeds mix many faults, so they can demand progress only after the faults have ended. Every seventh seed
+ * instead plays one scene in an otherwise healthy ensemble, with the default session timeout, and demands progress all
+ * the time (docs/consensus.md, "Slow disks and links").
+ *
+ * Checks (a violation calls sim_failed):
+ *   1. Every healthy client completes a write and a read within the scene's patience, again and again.
+ *   2. The lease of a healthy client never ends.
+ *   3. The scene takes no more terms than it needs.
+ *   4. What the scene's `check` says.
+ */
+#include <inttypes.h>
+
+#include "server/base/state.h"
+#include "tests/sim/sim.h"
+
+#define SECOND_US        UINT64_C(1000000)
+#define SCENE_EVERY      7u
+#define BEGIN_US         (4 * SECOND_US) /* the ensemble has formed, and all clients are attached */
+#define LOOK_US          100000u
+#define SESSION_MS       10000u
+#define LINK_BYTES_MS    250u             /* 2 Mbit/s */
+#define LARGE_WRITES_US  (15 * SECOND_US) /* large writes begin during this time */
+#define BEHIND_US        (7 * SECOND_US) /* a replica with a hanging disk serves at most this long */
+#define EXPIRY_LATE_US   (2 * SECOND_US)
+#define PRIORITY_TERM_US (60 * SECOND_US)
+
+struct sim_script {
+    const char *name;
+    void (*begin)(struct sim *sim);
+    void (*check)(struct sim *sim); /* runs every LOOK_US; may be NULL */
+    uint64_t duration_us;
+    uint64_t patience_us;
+};
+
+static struct sim_node *leader_of(struct sim *sim)
+{
+    for (size_t i = 0; i < sim->node_count; i++) {
+        if (sim->node[i].up && sim->node[i].led) {
+            return &sim->node[i];
+        }
+    }
+    return NULL;
+}
+
+static uint64_t played_us(const struct sim *sim)
+{
+    return sim->now_us - BEGIN_US;
+}
+
+static uint64_t new_terms(const struct sim *sim)
+{
+    return sim->known.last_term - sim->scene.term;
+}
+
+/* Check 4 for client 0, which is not healthy: its session ends at most `after_us` after the scene began. */
+static void expect_expiry(struct sim *sim, uint64_t after_us)
+{
+    uint64_t session = sim->scene.doomed_session;
+
+    if (played_us(sim) > after_us + EXPIRY_LATE_US &&
+        sim_model_closed_us(sim, session) == UINT64_MAX) {
+        sim_failed(sim, "a session keeps its locks for too long", session, played_us(sim));
+    }
+}
+
+/* ---- slow disks ---- */
+
+static void draw_disks(struct sim *sim)
+{
+    static const uint64_t times_us[] = {0, 200000, 700000, 2000000};
+    bool are_equal = sim_chance(sim, 400000);
+    uint64_t equal_us = times_us[1 + sim_random(sim, 3)];
+
+    for (size_t i = 0; i < sim->node_count; i++) {
+        struct sim_node *node = &sim->node[i];
+        node->slow_sync_us = are_equal ? equal_us : times_us[sim_random(sim, 4)];
+        sim_trace(sim, "node %" PRIu64 " syncs in %" PRIu64 " us", node->id, node->slow_sync_us);
+    }
+    sim->scene.terms_max = are_equal ? 0 : 2;
+}
+
+static void kill_leader(struct sim *sim, void *arg)
+{
+    struct sim_node *leader = leader_of(sim);
+
+    (void)arg;
+    if (leader != NULL) {
+        sim_node_crash(leader);
+    }
+}
+
+static void begin_election(struct sim *sim)
+{
+    draw_disks(sim);
+    sim->scene.terms_max += 3;
+    sim->scene.leases_may_end = true; /* An election on the slowest disks outlasts a lease. */
+    sim_at(sim, sim->now_us + sim_random(sim, 5 * SECOND_US), kill_leader, NULL);
+}
+
+/* ---- a hanging disk ---- */
+
+static void begin_hang(struct sim *sim)
+{
+    struct sim_client *client = &sim->client[0];
+
+    sim->scene.victim = client->conn->node;
+    sim->scene.victim->slow_sync_us = sim->faults_until_us;
+    sim->scene.doomed_session = client->session;
+    sim->scene.terms_max = 1;
+    client->is_pinned = true;
+}
+
+static void check_hang(struct sim *sim)
+{
+    const struct sim_node *victim = sim->scene.victim;
+
+    if (played_us(sim) > BEHIND_US && replica_is_serving(victim->replica)) {
+        sim_failed(sim, "a replica serves although its disk hangs", victim->id, played_us(sim));
+    }
+    if (played_us(sim) > 2 * SECOND_US && victim->led) {
+        sim_failed(sim, "a replica leads although its disk hangs", victim->id, played_us(sim));
+    }
+    expect_expiry(sim, BEHIND_US + SESSION_MS * 1000u);
+}
+
+/* ---- slow links ---- */
+
+static void begin_links(struct sim *sim)
+{
+    sim->rates.link_bytes_ms = LINK_BYTES_MS * (1 + sim_random(sim, 2));
+    /* Replicas of older releases have one lane. Leases then wait behind the entries. */
+    sim->rates.has_one_lane = sim_chance(sim, 300000);
+    sim->scene.leases_may_end = sim->rates.has_one_lane;
+}
+
+static void check_links(struct sim *sim)
+{
+    struct sim_client *client = &sim->client[0];
+    bool is_writing = false;
+
+    for (size_t i = 0; i < SIM_WINDOW; i++) {
+        is_writing |= client->write[i].sequence != 0 && client->write[i].kind == SIM_WRITE_LARGE;
+    }
+    if (!is_writing && client->attached && played_us(sim) < LARGE_WRITES_US) {
+        (void)sim_load_begin(client, &(struct sim_write){.kind = SIM_WRITE_LARGE});
+    }
+}
+
+/* ---- a dead client while leaders change ---- */
+
+static void hand_over(struct sim *sim, void *arg)
+{
+    struct sim_node *leader = leader_of(sim);
+
+    (void)arg;
+    if (sim->healing) {
+        return;
+    }
+    if (leader != NULL) {
+        sim_node_time(leader);
+        replica_transfer_leader(leader->replica);
+        sim_node_soon(leader);
+    }
+    sim_at(sim, sim->now_us + SECOND_US + sim_random(sim, 5 * SECOND_US), hand_over, NULL);
+}
+
+static void begin_handovers(struct sim *sim)
+{
+    struct sim_client *client = &sim->client[0];
+
+    sim->scene.doomed_session = client->session;
+    sim->scene.terms_max = UINT64_MAX;
+    sim_client_leave(client);
+    client->away_until_us = sim->faults_until_us;
+    hand_over(sim, NULL);
+}
+
+static void check_handovers(struct sim *sim)
+{
+    expect_expiry(sim, SESSION_MS * 1000u);
+}
+
+/* ---- priorities ---- */
+
+static void begin_priorities(struct sim *sim)
+{
+    for (size_t i = 0; i < sim->node_count; i++) {
+        struct sim_node *node = &sim->node[i];
+        node->replica->options.priority = (uint32_t)sim_random(sim, 3);
+        sim->scene.victim = node->led ? sim->scene.victim : node;
+    }
+    sim->scene.victim->replica->options.priority = 3;
+    sim->scene.terms_max = 1;
+}
+
+static void check_priorities(struct sim *sim)
+{
+    if (new_terms(sim) > 0 && sim->now_us < PRIORITY_TERM_US) {
+        sim_failed(sim, "a priority takes over too early", sim->scene.victim->id, sim->now_us);
+    }
+    if (played_us(sim) > PRIORITY_TERM_US && !sim->scene.victim->led) {
+        sim_failed(sim, "the highest priority does not lead", sim->scene.victim->id, sim->now_us);
+    }
+}
+
+/* ---- a restored majority ---- */
+
+static void begin_survivor(struct sim *sim)
+{
+    sim->scene.victim = &sim->node[sim_random(sim, sim->node_count)];
+    sim->scene.leases_may_end = true;
+    sim->scene.terms_max = UINT64_MAX;
+    sim_copy_all(sim, NULL);
+}
+
+/* ---- all scenes ---- */
+
+static const struct sim_script scripts[] = {
+    {"slow disks", draw_disks, NULL, 25 * SECOND_US, 10 * SECOND_US},
+    {"an election on slow disks", begin_election, NULL, 30 * SECOND_US, 22 * SECOND_US},
+    {"a hanging disk", begin_hang, check_hang, 20 * SECOND_US, 8 * SECOND_US},
+    {"slow links", begin_links, check_links, 30 * SECOND_US, 18 * SECOND_US},
+    {"handovers", begin_handovers, check_handovers, 15 * SECOND_US, 3 * SECOND_US},
+    {"priorities", begin_priorities, check_priorities, 61 * SECOND_US, 3 * SECOND_US},
+    {"a restored majority", begin_survivor, NULL, 20 * SECOND_US, 20 * SECOND_US},
+};
+
+static void check_client(struct sim *sim, struct sim_client *client)
+{
+    struct sim_progress *seen = &sim->scene.progress[client->id];
+
+    if (client->writes_done != seen->writes && client->reads_done != seen->reads) {
+        *seen = (struct sim_progress){client->writes_done, client->reads_done, sim->now_us};
+    }
+    if (sim->now_us - seen->at_us > sim->scene.script->patience_us) {
+        sim_failed(sim, "a healthy client makes no progress", client->id, seen->at_us);
+    }
+    if (!sim->scene.leases_may_end && !sim_client_has_lease(client)) {
+        sim_failed(sim, "a healthy client loses its lease", client->id, client->lease_us);
+    }
+}
+
+static void look(struct sim *sim, void *arg)
+{
+    (void)arg;
+    if (sim->healing) {
+        return;
+    }
+    for (size_t i = sim->scene.doomed_session != 0 ? 1 : 0; i < SIM_CLIENTS; i++) {
+        check_client(sim, &sim->client[i]);
+    }
+    if (new_terms(sim) > sim->scene.terms_max) {
+        sim_failed(sim, "too many elections", new_terms(sim), sim->scene.terms_max);
+    }
+    if (sim->scene.script->check != NULL) {
+        sim->scene.script->check(sim);
+    }
+    sim_at(sim, sim->now_us + LOOK_US, look, NULL);
+}
+
+static void begin(struct sim *sim, void *arg)
+{
+    (void)arg;
+    sim_trace(sim, "the scene is: %s", sim->scene.script->name);
+    sim->scene.term = sim->known.last_term;
+    sim->scene.script->begin(sim);
+    look(sim, NULL);
+}
+
+bool sim_scene_draw(struct sim *sim)
+{
+    if (sim->seed % SCENE_EVERY != 0) {
+        return false;
+    }
+    sim->scene.script = &scripts[sim->seed / SCENE_EVERY % (sizeof scripts / sizeof scripts[0])];
+    sim->faults_until_us = BEGIN_US + sim->scene.script->duration_us;
+    sim->founders = sim_chance(sim, 700000) ? 3 : 5;
+    sim->node_count = sim->founders;
+    sim->rates = (struct sim_rates){
+        .in_order = true,
+        .delay_us_max = 200 + sim_random(sim, 10000),
+        .sync_us_max = 100 + sim_random(sim, 3000),
+        .restart_us_max = 5000,
+        .flush_every_us = SECOND_US,
+        .log_keep_bytes = UINT32_MAX,
+        .segment_bytes = 64 * KIB,
+        .session_ms = SESSION_MS,
+    };
+    sim_at(sim, BEGIN_US, begin, NULL);
+    return true;
+}
