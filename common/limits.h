@@ -28,8 +28,11 @@
 /* Each staged part counts as this many extra bytes toward STAGED_BYTES_MAX. Otherwise tiny parts could create an
  * unlimited number of rows. */
 #define STAGE_PART_BYTES 1024u
-#define FILE_NAMES_MAX   1000u       /* hard links of a file; a change is reported for each */
-#define XATTRS_BYTES_MAX (64u * KIB) /* names and values of the stored attributes of a node */
+/* A staged chunk (ChunkOp) counts with its size divided by this number, because a transaction takes it over without
+ * loading it. So a session can stage almost 4 GiB of chunks. */
+#define STAGED_CHUNK_DIVISOR 32u
+#define FILE_NAMES_MAX       1000u       /* hard links of a file; a change is reported for each */
+#define XATTRS_BYTES_MAX     (64u * KIB) /* names and values of the stored attributes of a node */
 /* Size of one POSIX ACL. This is as much as Linux reads at once. */
 #define POSIX_ACL_BYTES_MAX   4096u
 #define DATA_INLINE_BYTES_MAX 1024u /* data up to this size is stored in the node's row */
@@ -44,7 +47,7 @@
 #define GROUPS_MAX       64u         /* supplementary groups in an identity */
 #define PATCH_RANGES_MAX 4096u       /* ranges in one write command */
 #define MULTI_PARTS_MAX  4096u       /* changes in one transaction */
-/* Changes in one transaction of a ZooKeeper client. No request of ZK_PACKET_BYTES_MAX can hold more. */
+/* Changes in one transaction of a ZooKeeper client or of quorumctl. No request of ZK_PACKET_BYTES_MAX can hold more. */
 #define MULTI_PARTS_LIMIT 65536u
 /* Maximum size of the rows that one transaction writes. All these rows are held in memory. */
 #define MULTI_BYTES_MAX (256u * MIB)
@@ -154,6 +157,7 @@
  * EPHEMERALS_PER_SESSION_MAX nodes. Only a ZooKeeper session can have more. Each later entry removes this many. */
 #define ENDING_NODES_OLD           1000u
 #define ENDING_LOCKS_MAX           1000u /* locks released per log entry when a session ends */
+#define ENDING_STAGE_PARTS_MAX     1000u /* staged parts dropped per log entry when a session ends */
 #define SESSION_TIMEOUT_MS_MIN     1000u
 #define SESSION_TIMEOUT_MS_MAX     600000u
 #define SESSION_TIMEOUT_MS_DEFAULT 10000u

@@ -40,9 +40,12 @@ extern const char version_text[];
 #define FEATURE_PASSING   13u /* lock requests pass the queue to break a cycle; programs of locks */
 #define FEATURE_AS_LOCAL \
     13u /* a write keeps the times that were seen, and a member's set-group-ID */
-#define FEATURE_IN_PLACE  13u /* a file records whether its last change was in place */
-#define FEATURE_ALONE     13u /* a replica without a leader answers a Reclaim */
+#define FEATURE_IN_PLACE 13u /* a file records whether its last change was in place */
+#define FEATURE_ALONE    13u /* a replica without a leader answers a Reclaim */
 /* The tree knows the newest change of each watched path, and when a host left. A pin guards history settings. */
-#define FEATURE_ROLLOUTS  13u
-#define FEATURE_EXPIRIES  13u /* a former leader tells the others when sessions expire */
+#define FEATURE_ROLLOUTS 13u
+#define FEATURE_EXPIRIES 13u /* a former leader tells the others when sessions expire */
+#define FEATURE_ROLLOUTS 13u
+/* Native clients stage chunks and transactions, a node can succeed a past node, and its data can have its own id. */
+#define FEATURE_RESTORES  13u
 #define FEATURE_LEVEL_MAX FEATURE_IN_PLACE

@@ -77,6 +77,7 @@ static const struct row rows[] = {
     {&wire__part__descriptor, 20, 20, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__part__descriptor, 24, 24, FEATURE_POSIX, NEEDED},
     {&wire__part__descriptor, 25, 25, FEATURE_WRITERS, NEEDED},
+    {&wire__part__descriptor, 26, 26, FEATURE_RESTORES, NEEDED},
 
     /* operations on nodes */
     {&wire__create_op__descriptor, 1, 10, FEATURE_BASE, NEEDED},
@@ -88,6 +89,7 @@ static const struct row rows[] = {
     {&wire__create_op__descriptor, 26, 27, FEATURE_POSIX, NEEDED},
     {&wire__create_op__descriptor, 28, 28, FEATURE_WRITERS, NEEDED},
     {&wire__create_op__descriptor, 29, 30, FEATURE_NEW_FILES, NEEDED},
+    {&wire__create_op__descriptor, 31, 31, FEATURE_RESTORES, NEEDED},
     {&wire__kind__descriptor, 0, 8, FEATURE_BASE, NEEDED},
     {&wire__write_op__descriptor, 1, 12, FEATURE_BASE, NEEDED},
     {&wire__write_op__descriptor, 13, 15, FEATURE_FILES, NEEDED},
@@ -95,14 +97,18 @@ static const struct row rows[] = {
     {&wire__write_op__descriptor, 18, 18, FEATURE_POSIX, HINT},
     {&wire__write_op__descriptor, 19, 19, FEATURE_POSIX, NEEDED},
     {&wire__write_op__descriptor, 20, 22, FEATURE_AS_LOCAL, HINT},
+    {&wire__write_op__descriptor, 25, 25, FEATURE_RESTORES, NEEDED},
     {&wire__range__descriptor, 1, 2, FEATURE_BASE, NEEDED},
     {&wire__stage_op__descriptor, 1, 5, FEATURE_FILES, NEEDED},
+    {&wire__stage_op__descriptor, 6, 6, FEATURE_RESTORES, NEEDED},
+    {&wire__chunk_op__descriptor, 1, 4, FEATURE_RESTORES, NEEDED},
     {&wire__setattr_op__descriptor, 1, 13, FEATURE_BASE, NEEDED},
     {&wire__setattr_op__descriptor, 14, 14, FEATURE_FILES, NEEDED},
     {&wire__setattr_op__descriptor, 15, 16, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__setattr_op__descriptor, 20, 24, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__setattr_op__descriptor, 25, 25, FEATURE_RIGHTS, NEEDED},
     {&wire__setattr_op__descriptor, 26, 27, FEATURE_NEW_FILES, NEEDED},
+    {&wire__setattr_op__descriptor, 28, 28, FEATURE_RESTORES, NEEDED},
     {&wire__lifetime__descriptor, 0, 5, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__rights__descriptor, 1, 3, FEATURE_RIGHTS, NEEDED},
     {&wire__rights__descriptor, 4, 4, FEATURE_NEW_FILES, NEEDED},
@@ -122,7 +128,9 @@ static const struct row rows[] = {
     /* transactions */
     {&wire__multi_op__descriptor, 1, 1, FEATURE_FILES, NEEDED},
     {&wire__multi_op__descriptor, 2, 4, FEATURE_LARGE, NEEDED},
+    {&wire__multi_op__descriptor, 5, 5, FEATURE_RESTORES, NEEDED},
     {&wire__check_op__descriptor, 1, 3, FEATURE_FILES, NEEDED},
+    {&wire__check_op__descriptor, 4, 4, FEATURE_RESTORES, NEEDED},
     {&wire__refused_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
 
     /* locks, lifetimes and quotas */

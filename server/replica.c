@@ -13,6 +13,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "common/logging.h"
@@ -43,7 +44,7 @@
 /* Work budget of one turn. Each applied log entry and each of its changes costs one unit. A single large entry is
  * allowed to exceed the budget. */
 #define TURN_WORK_MAX  1000u
-#define WORK_BYTES     (4u * KIB) /* entry bytes per unit of work */
+#define WORK_BYTES     (4u * KIB) /* bytes of an entry or of its rows per unit of work */
 #define TURN_STEPS_MAX 64u        /* limit on the rounds of Raft effects in one turn */
 /* Delay before clients are told that there is no leader. Most elections end sooner. */
 #define LEADERLESS_MS 100u
@@ -151,7 +152,7 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
         replica->env.fail(replica->env.context, ERR_UNSUPPORTED,
                           "the feature level of the ensemble");
     }
-    spend(replica, 1 + entry->len / WORK_BYTES + result.expired_rows);
+    spend(replica, 1 + MAX(entry->len, result.written_bytes) / WORK_BYTES + result.expired_rows);
     if (tree_entry.command) {
         notify_begin(replica, entry->index, &result);
         continue_notifying(replica);

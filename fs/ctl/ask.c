@@ -9,12 +9,14 @@
 
 #include "common/check.h"
 #include "common/key_file.h"
+#include "common/limits.h"
 #include "common/omap.h"
 #include "fs/ctl/ctl.h"
 
-#define READ_BYTES   65536u
-#define PAUSE_MS     100u
-#define PIPELINE_MAX 1024u /* changes in flight */
+#define READ_BYTES         65536u
+#define PAUSE_MS           100u
+#define PIPELINE_MAX       1024u /* requests in flight */
+#define PIPELINE_BYTES_MAX (4u * MIB)
 
 bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct client **out)
 {
@@ -292,42 +294,73 @@ void ctl_close(struct ctl *ctl)
 
 /* ---- pipelines ---- */
 
+struct pipelined {
+    struct pipeline *pipeline;
+    size_t item;
+    size_t bytes;
+};
+
 static void on_pipelined(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct pipeline *pipeline = arg;
-    (void)answer;
+    struct pipelined *request = arg;
+    struct pipeline *pipeline = request->pipeline;
 
     pipeline->count--;
+    pipeline->bytes -= request->bytes;
+    if (pipeline->take != NULL) {
+        err = pipeline->take(pipeline->arg, request->item, err, answer);
+    }
     if (err == ERR_OK) {
         pipeline->done++;
     } else if (err == ERR_TIMEOUT || (err != pipeline->harmless && pipeline->err == ERR_OK)) {
         pipeline->err = err;
     }
+    free(request);
 }
 
-static void wait_below(const struct pipeline *pipeline, size_t limit)
+static enum err send_item(struct pipeline *pipeline, Wire__Request *request, size_t item,
+                          size_t bytes)
 {
-    while (pipeline->count >= limit) {
-        (void)uv_run(&pipeline->ctl->loop, UV_RUN_ONCE);
+    struct ctl *ctl = pipeline->ctl;
+    struct pipelined *sent = malloc(sizeof *sent);
+    struct call_options options = {
+        .timeout_ms = ctl->timeout_ms, .done = on_pipelined, .arg = sent};
+    enum err err = ERR_OK;
+
+    if (sent == NULL) {
+        return ERR_MEMORY;
     }
+    *sent = (struct pipelined){pipeline, item, bytes};
+    while (pipeline->count >= PIPELINE_MAX || pipeline->bytes >= PIPELINE_BYTES_MAX) {
+        (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    }
+    if (client_call(ctl->client, request, &options, &err) == NULL) {
+        free(sent);
+        return err;
+    }
+    pipeline->count++;
+    pipeline->bytes += bytes;
+    return ERR_OK;
 }
 
 enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request)
 {
-    struct call_options options = {
-        .timeout_ms = pipeline->ctl->timeout_ms, .done = on_pipelined, .arg = pipeline};
-    enum err err = ERR_OK;
+    return send_item(pipeline, request, /* item */ 0, /* bytes */ 0);
+}
 
-    wait_below(pipeline, PIPELINE_MAX);
-    if (client_call(pipeline->ctl->client, request, &options, &err) == NULL) {
-        return err;
+void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item, size_t bytes)
+{
+    if (pipeline->err == ERR_OK) {
+        enum err err =
+            pipeline->ctl->interrupted ? ERR_CANCELED : send_item(pipeline, request, item, bytes);
+        pipeline->err = pipeline->err == ERR_OK ? err : pipeline->err;
     }
-    pipeline->count++;
-    return ERR_OK;
 }
 
 enum err pipeline_wait(struct pipeline *pipeline)
 {
-    wait_below(pipeline, 1);
+    while (pipeline->count != 0) {
+        (void)uv_run(&pipeline->ctl->loop, UV_RUN_ONCE);
+    }
     return pipeline->err;
 }

@@ -44,13 +44,13 @@ static const struct option global_options[GLOBAL_OPTIONS] = {
 };
 
 const struct command *const ctl_commands[] = {
-    &command_status,   &command_members, &command_ls,      &command_stat,  &command_get,
-    &command_set,      &command_create,  &command_rm,      &command_mv,    &command_sync,
-    &command_watch,    &command_lock,    &command_run,     &command_elect, &command_session,
-    &command_snapshot, &command_restore, &command_history, &command_log,   &command_diff,
-    &command_rollout,  &command_quota,   &command_acl,     &command_key,   &command_ca,
-    &command_import,   &command_export,  &command_setup,   &command_locks, &command_top,
-    &command_slow,
+    &command_status,  &command_members,  &command_ls,      &command_stat,    &command_get,
+    &command_set,     &command_put,      &command_create,  &command_rm,      &command_mv,
+    &command_sync,    &command_watch,    &command_lock,    &command_run,     &command_elect,
+    &command_session, &command_snapshot, &command_restore, &command_history, &command_log,
+    &command_diff,    &command_rollout,  &command_quota,   &command_acl,     &command_key,
+    &command_ca,      &command_import,   &command_export,  &command_setup,   &command_locks,
+    &command_top,     &command_slow,
 };
 const size_t ctl_command_count = sizeof ctl_commands / sizeof ctl_commands[0];
 

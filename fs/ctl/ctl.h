@@ -82,6 +82,7 @@ struct ctl {
     size_t signal_count;
     struct client *client;
     struct answers answers; /* the answers that ctl_fetch has returned */
+    uint64_t last_stage;    /* the highest number that the session has given to a stage */
     /* For `status`: the health report of a replica that is not serving, or NULL. */
     Wire__Answer *last_health;
 };
@@ -109,6 +110,7 @@ extern const struct command command_ls;
 extern const struct command command_stat;
 extern const struct command command_get;
 extern const struct command command_set;
+extern const struct command command_put;
 extern const struct command command_create;
 extern const struct command command_rm;
 extern const struct command command_mv;
@@ -238,18 +240,28 @@ enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
 /* Ends the session and the loop. */
 void ctl_close(struct ctl *ctl);
 
-/* Changes that are in flight together, so that they can share a disk flush. The ensemble normally applies the changes
- * in the order of sending. But a resent change might be applied after changes that were sent later. */
+/* Requests that are in flight together, so that they share a round trip, and changes also a disk flush. The ensemble
+ * normally applies the changes in the order of sending. But a resent change might be applied after changes that were
+ * sent later. */
 struct pipeline {
     struct ctl *ctl;
     enum err harmless; /* error to ignore: another client has already made the change */
-    size_t count;      /* changes not answered yet */
-    uint64_t done;     /* changes that have succeeded */
-    enum err err;      /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
+    /* If not NULL, gets the outcome of each request, and returns the error that counts. `answer` is not NULL if `err` is
+     * ERR_OK. The function must not run the loop. */
+    enum err (*take)(void *arg, size_t item, enum err err, const Wire__Answer *answer);
+    void *arg;
+    size_t count;  /* requests not answered yet */
+    size_t bytes;  /* the data that these requests move */
+    uint64_t done; /* requests that have succeeded */
+    enum err err;  /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
 };
 
-/* Sends a change, waiting first if too many are in flight. If this returns an error, the change was not sent. */
+/* Sends a request, waiting first if too many are in flight. If this returns an error, the request was not sent. */
 enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
+
+/* Like pipeline_send, for a request that moves about `bytes` of data. pipeline->take gets `item` with the answer. An
+ * error is stored in pipeline->err, and after an error nothing more is sent. */
+void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item, size_t bytes);
 
 /* Waits for all answers. Returns pipeline->err. */
 enum err pipeline_wait(struct pipeline *pipeline);

@@ -4,12 +4,14 @@
  */
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/parse.h"
 #include "common/text.h"
 #include "fs/ctl/journal.h"
 #include "fs/ctl/moment.h"
 #include "fs/ctl/rollout_table.h"
 
+#define NS_PER_MS  1000000
 #define SAMPLE_MAX 1000u /* number of recent changes that are searched for the busiest path */
 #define SAMPLE_MIN 100u  /* below this many changes, no busiest path is reported */
 
@@ -81,7 +83,7 @@ static void print_text(const struct ctl *ctl, const Wire__History *history,
     }
 }
 
-static void print_json(const Wire__History *history, const struct busiest *busiest)
+static json_t *make_json(const Wire__History *history, const struct busiest *busiest)
 {
     bool keeps = history != NULL && !history->none;
     json_t *object =
@@ -97,7 +99,7 @@ static void print_json(const Wire__History *history, const struct busiest *busie
                    FIELD("busiest_changes", busiest->changes),
                    FIELD("sampled_changes", busiest->sample));
     }
-    ctl_json_print(object);
+    return object;
 }
 
 static enum err show(struct ctl *ctl)
@@ -116,7 +118,7 @@ static enum err show(struct ctl *ctl)
         const Wire__History *history = answer != NULL ? answer->history : NULL;
         const struct busiest busiest = find_busiest(&journal);
         if (ctl->json) {
-            print_json(history, &busiest);
+            ctl_json_print(make_json(history, &busiest));
         } else {
             print_text(ctl, history, &busiest);
         }
@@ -177,6 +179,82 @@ static enum ctl_exit refused(const struct ctl *ctl, const char *path, enum err e
     return ctl_fail(ctl, path, err);
 }
 
+/* Gets the setting that applies to the path, or NULL if there is none. If time_ns is not 0 and the history reaches back
+ * that far, found_zxid is set. */
+static const Wire__History *fetch(struct ctl *ctl, int64_t time_ns)
+{
+    Wire__Answer *answer = NULL;
+
+    (void)ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl), .time_ns = time_ns), &answer);
+    return answer != NULL ? answer->history : NULL;
+}
+
+/* Fetches the setting once the history has shrunk to its size limit, or after the timeout. */
+static const Wire__History *fetch_shrunk(struct ctl *ctl)
+{
+    uint64_t until_ms = uv_now(&ctl->loop) + ctl->timeout_ms;
+    const Wire__History *history = fetch(ctl, /* time_ns */ 0);
+
+    while (history != NULL && history->bytes > history->bytes_max &&
+           uv_now(&ctl->loop) < until_ms) {
+        ctl_pause(ctl);
+        history = fetch(ctl, /* time_ns */ 0);
+    }
+    return history;
+}
+
+/* What a new setting has cost. */
+struct loss {
+    const Wire__History
+        *before;      /* the history that applied before, or NULL if it has lost nothing */
+    bool is_all;      /* it no longer shows any past of the directory */
+    int64_t until_ns; /* otherwise: the end of the lost past */
+};
+
+static struct loss find_loss(struct ctl *ctl, const Wire__History *before, const Wire__History *now)
+{
+    if (before == NULL || before->none) {
+        return (struct loss){.before = NULL};
+    }
+    if (now == NULL || now->none || now->ino != before->ino || ctl->given[FORGET]) {
+        return (struct loss){.before = before, .is_all = true};
+    }
+    /* The leader drops the changes that are too old a little later. */
+    int64_t oldest_ns = clock_realtime_ns() - (int64_t)now->keep_ms * NS_PER_MS;
+    const Wire__History *old = oldest_ns > now->since_ns ? fetch(ctl, oldest_ns) : NULL;
+    if (old != NULL && old->found_zxid > before->since_zxid) {
+        return (struct loss){.before = before, .until_ns = oldest_ns};
+    }
+    return (struct loss){.before = now->since_zxid > before->since_zxid ? before : NULL,
+                         .until_ns = now->since_ns};
+}
+
+/* Prints the new setting, and the past that it has dropped. */
+static void print_result(struct ctl *ctl, const Wire__History *before)
+{
+    const Wire__History *now = fetch_shrunk(ctl);
+    const struct loss loss = find_loss(ctl, before, now);
+
+    if (ctl->json) {
+        json_t *object = make_json(now, &(struct busiest){.sample = 0});
+        if (loss.before != NULL) {
+            OBJECT_ADD(
+                object, FIELD("dropped_from_ns", loss.before->since_ns),
+                FIELD("dropped_until_ns", loss.is_all ? clock_realtime_ns() : loss.until_ns));
+        }
+        ctl_json_print(object);
+        return;
+    }
+    print_text(ctl, now, &(struct busiest){.sample = 0});
+    if (loss.before != NULL) {
+        (void)printf("Dropped the past of %s from %s until %s.\n", ESCAPED(ctl->path),
+                     when_format(loss.before->since_ns).text,
+                     loss.is_all ? "now" : when_format(loss.until_ns).text);
+    } else {
+        (void)printf("Nothing was dropped.\n");
+    }
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Request *request = REQUEST_HISTORY(NULL);
@@ -194,14 +272,19 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     request->op->history->at = AT_TARGET(ctl);
     size_t pinned = ctl->given[NONE] || ctl->given[INHERIT] ? rollout_count_pinned(ctl) : 0;
-    enum err err = ctl_ask(ctl, request, NULL);
-    if (err == ERR_OK && pinned != 0 && rollout_count_pinned(ctl) < pinned) {
+    Wire__Answer *before = NULL;
+    enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &before);
+    if (before == NULL || (err = ctl_ask(ctl, request, NULL)) != ERR_OK) {
+        return refused(ctl, ctl->argv[0], err);
+    }
+    if (pinned != 0 && rollout_count_pinned(ctl) < pinned) {
         (void)fprintf(stderr,
                       "quorumctl: history %s: warning: its pins have ended, so all hosts take the "
                       "next change\n",
                       (const char *)ctl->path.data);
     }
-    return err == ERR_OK ? CTL_OK : refused(ctl, ctl->argv[0], err);
+    print_result(ctl, before->history);
+    return CTL_OK;
 }
 
 const struct command command_history = {
@@ -210,6 +293,7 @@ const struct command command_history = {
     .summary = "show or set how long a directory keeps its past",
     .help = "Show the history that applies to PATH: its limits, its size and its beginning.\n"
             "With an option, change the setting of the directory PATH; only root may do so.\n"
+            "The command then prints the new setting, and which past that has dropped.\n"
             "The setting applies to the whole subtree, except directories with their own\n"
             "setting. A full history drops its oldest changes and never makes a write fail.\n"
             "See also log, diff and restore.\n"

@@ -6,6 +6,8 @@
 
 #include "common/clock.h"
 
+#define NS_PER_S 1000000000
+
 bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
 {
     const char *text = ctl->value[(size_t)option];
@@ -13,9 +15,15 @@ bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
     *out = (struct moment){0};
     if (text != NULL && when_parse(text, clock_realtime_ns(), &out->when) != ERR_OK) {
         (void)ctl_usage(ctl,
-                        "'%s' is not a moment: give a zxid, 18:00, '2026-12-20 18:00', yesterday, "
-                        "5m, 2h or 3d",
+                        "'%s' is not a moment: give a zxid, now, 18:00, '2026-12-20 18:00', "
+                        "@SECONDS, yesterday, 5m, 1h30m or '3 days ago'",
                         text);
+        return false;
+    }
+    if (out->when.again_ns != 0) {
+        (void)ctl_usage(
+            ctl, "'%s' is ambiguous, because the clocks were turned back: give '%s' or '%s'", text,
+            when_format(out->when.time_ns).text, when_format(out->when.again_ns).text);
         return false;
     }
     return true;
@@ -28,11 +36,17 @@ static enum err ask(struct ctl *ctl, const struct buffer *path, struct moment *m
     const struct when *when = &moment->when;
     enum err err = ctl_fetch(
         ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len), .time_ns = when->time_ns), out);
+    const Wire__History *history = *out != NULL ? (*out)->history : NULL;
 
+    /* Our messages print the beginning of a history without its fraction of a second. */
+    if (err == ERR_HISTORY_EXPIRED && history != NULL &&
+        when->time_ns / NS_PER_S == history->since_ns / NS_PER_S) {
+        moment->zxid = history->since_zxid;
+        return ERR_OK;
+    }
     if (err != ERR_OK) {
         return err;
     }
-    const Wire__History *history = (*out)->history;
     if (history == NULL) {
         return ERR_MALFORMED;
     }
@@ -80,6 +94,29 @@ bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argumen
         explain(ctl, argument, err, answer);
     }
     return err == ERR_OK;
+}
+
+enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment)
+{
+    Wire__Request *request =
+        REQUEST_LOG(AT_PATH(path->data, path->len), .zxid = moment->zxid, .count_max = 1);
+
+    for (bool is_found = false; !is_found;) {
+        Wire__Answer *page = NULL;
+        enum err err = ctl_ask(ctl, request, &page);
+        if (err != ERR_OK) {
+            return err;
+        }
+        is_found = page->n_changes != 0 || page->end || page->history == NULL;
+        if (page->history != NULL) {
+            moment->time_ns =
+                page->n_changes != 0 ? page->changes[0]->time_ns : page->history->since_ns;
+        }
+        request->log->zxid = page->next_zxid;
+        request->log->skip = page->next_skip;
+        ctl_free(page);
+    }
+    return ERR_OK;
 }
 
 enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid)

@@ -12,15 +12,16 @@
     {                         \
         MOMENT_AT, "at", true \
     }
-#define MOMENT_HELP                                                                      \
-    "      --at WHEN          use the state at WHEN; PATH needs a history. WHEN is a\n"  \
-    "                         zxid, 18:00, '2026-12-20 18:00', yesterday, or an age\n"   \
-    "                         such as 5m, 2h or 3d. Times are local, unless UTC or an\n" \
-    "                         offset such as +01:00 follows\n"
+#define MOMENT_HELP                                                                     \
+    "      --at WHEN          use the state at WHEN; PATH needs a history. WHEN is a\n" \
+    "                         zxid, now, 18:00, '2026-12-20 18:00', @SECONDS,\n"        \
+    "                         yesterday, or an age: 5m, 1h30m, '3 days ago'. Times\n"   \
+    "                         are local, unless UTC or an offset like +01:00 follows\n"
 
 struct moment {
     struct when when; /* all zero if the option was not given */
     uint64_t zxid;    /* set by moment_find */
+    int64_t time_ns;  /* set by moment_date */
 };
 
 /* Parses the value of an option, if it was given. On failure, prints an error and returns false; the caller then exits
@@ -31,6 +32,10 @@ bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
  * prints an error and returns false. `argument` is the path as the user typed it, for that message. */
 bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
                  struct moment *moment);
+
+/* Sets moment->time_ns to the time at which `path` got the state that moment_find has found: that of its last change up to
+ * then, or the beginning of the history. */
+enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment);
 
 /* Starts a command that reads one node: calls ctl_open and handles the option --at. Without that option, *out_zxid is
  * 0. Returns CTL_OK, or prints an error and returns the exit code. */

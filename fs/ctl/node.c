@@ -167,8 +167,7 @@ static enum err add_entries(struct list *list, const Wire__Answer *page)
     return ERR_OK;
 }
 
-/* Returns the cookie after which the next page begins, or 0 if this page provides none. */
-static uint64_t next_cookie(const Wire__Answer *page)
+uint64_t list_next_cookie(const Wire__Answer *page)
 {
     if (page->past) {
         return page->next_cookie;
@@ -190,10 +189,10 @@ enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list)
         if (err != ERR_OK || page->end) {
             return err;
         }
-        if (next_cookie(page) <= cookie) {
+        if (list_next_cookie(page) <= cookie) {
             return ERR_MALFORMED; /* Without progress the loop would never end. */
         }
-        cookie = next_cookie(page);
+        cookie = list_next_cookie(page);
     }
 }
 

@@ -61,6 +61,9 @@ struct list {
 enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list);
 void list_done(struct list *list);
 
+/* Returns the cookie after which the next page of a listing begins, or 0 if this page provides none. */
+uint64_t list_next_cookie(const Wire__Answer *page);
+
 /* One operation of a transaction, as an expression: PART(LINK, Link, link, .at = from, .to = to). */
 #define PART(kind, type, name, ...)                        \
     WIRE(Part, part, .body_case = WIRE__PART__BODY_##kind, \

@@ -273,8 +273,8 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_usage(
             ctl, "missing argument: give either --at WHEN PATH, or a snapshot FILE and PATH");
     }
-    if (ctl->given['n']) {
-        return ctl_usage(ctl, "--dry-run needs --at");
+    if (ctl->given['n'] || ctl->given['f']) {
+        return ctl_usage(ctl, "%s needs --at", ctl->given['n'] ? "--dry-run" : "--force");
     }
     struct restore restore = {.ctl = ctl, .to = ctl->argv[ctl->argc - 1]};
     enum err err = ctl_path(ctl, ctl->argv[1], &restore.from);
@@ -300,8 +300,13 @@ const struct command command_restore = {
             "left out and counted. This needs root on the host of a replica, or a key with\n"
             "--admin.\n"
             "\n" MOMENT_HELP "  -n, --dry-run          with --at: only show what would change\n"
+            "  -f, --force            with --at: restore even if the history has no room for\n"
+            "                         what is removed or overwritten; it then loses its past\n"
             "  -r, --replace          if TO exists, replace it atomically\n",
-    .options = {MOMENT_OPTION, {'n', "dry-run", false}, {'r', "replace", false}},
+    .options = {MOMENT_OPTION,
+                {'n', "dry-run", false},
+                {'f', "force", false},
+                {'r', "replace", false}},
     .arguments_min = 1,
     .arguments_max = 3,
     .run = run,

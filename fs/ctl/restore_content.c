@@ -2,12 +2,13 @@
  *
  * Plans the operations (parts) that create one node and restore its content. See restore_plan.h.
  *
- * The order is data, owner, attributes, mode. Data and owner come first, because a write or a chown clears set-user-ID
+ * The order is data, kind, owner, attributes, mode. Data and owner come first, because a write or a chown clears set-user-ID
  * and file capabilities. The mode comes last, because setting an ACL changes the mode.
  *
  * Times are not restored, so that make and rsync notice the change.
  */
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -19,6 +20,11 @@
 #define ACL_DEFAULT "system.posix_acl_default"
 #define CAPABILITY  "security.capability"
 
+/* A transaction holds the data that it writes in a replica's memory, and writes each file in one turn. So it writes only
+ * small files itself, and only so much in all. Other data is staged first. */
+#define CARRIED_FILE_BYTES_MAX (256u * KIB)
+#define CARRIED_BYTES_MAX      (4u * MIB)
+
 /* One node that is being restored. */
 struct content {
     struct plan *plan;
@@ -28,6 +34,7 @@ struct content {
     const struct subtree_node *today; /* NULL if the plan creates the node */
     /* True if a planned write or chown will clear the node's set-user-ID bit and file capabilities. */
     bool loses_privileges;
+    bool changes_kind; /* the node becomes another kind of node */
 };
 
 static bool is_new(const struct content *content)
@@ -59,7 +66,57 @@ static void add_setattr(const struct content *content, Wire__SetattrOp *op)
     op->at = NULL;
 }
 
+/* True if the replicas recreate a past node themselves (CreateOp.from). */
+static bool copies_nodes(const struct plan *plan)
+{
+    return !plan->is_old && plan->folder == NULL;
+}
+
+/* Sets `path` to the node's path in the past, and returns its address. */
+static Wire__Address past_address(struct plan *plan, size_t index, struct buffer *path)
+{
+    (void)plan_check(plan, index, subtree_join(plan->past->top, plan_path(plan, index), path));
+    return *AT_PAST(path->data, path->len, plan->past->zxid);
+}
+
+/* ---- the source of data ---- */
+
+/* Where an operation gets the past data of a node. If neither field is set, it copies the data from the history. */
+struct source {
+    uint32_t chunks;     /* if not 0, the data is in the stage of the past node */
+    struct buffer bytes; /* the data of a local file */
+};
+
+static struct source choose_source(struct plan *plan, size_t index, bool may_stage)
+{
+    struct plan_node *node = &plan->nodes[index];
+    struct subtree_node *past = &plan->past->nodes[node->past];
+    uint64_t bytes = past->attr.kind <= WIRE__KIND__KIND_DIR ? past->attr.data_bytes : 0;
+    struct source source = {.chunks = 0};
+
+    node->needs_stage =
+        may_stage && !plan->is_old && bytes > DATA_INLINE_BYTES_MAX &&
+        (bytes > CARRIED_FILE_BYTES_MAX || plan->carried_bytes + bytes > CARRIED_BYTES_MAX);
+    if (node->needs_stage) {
+        source.chunks = (uint32_t)howmany(bytes, DATA_CHUNK_BYTES);
+        past->stage = past->stage != 0 ? past->stage : ++plan->today->ctl->last_stage;
+        return source;
+    }
+    plan->carried_bytes += bytes;
+    if (plan->folder != NULL && bytes != 0) {
+        (void)uv_run(&plan->today->ctl->loop, UV_RUN_NOWAIT); /* keeps the session alive */
+        (void)plan_check(plan, index, folder_chunk(plan->folder, past, 0, &source.bytes));
+    }
+    return source;
+}
+
 /* ---- new nodes ---- */
+
+/* True if the operation that creates the node also gives it its data. A new directory cannot take a stage. */
+static bool is_created_with_data(const struct plan *plan, const struct subtree_node *past)
+{
+    return copies_nodes(plan) || (plan->folder != NULL && past->attr.kind != WIRE__KIND__KIND_DIR);
+}
 
 /* Predicts the owner and mode that the replicas will assign to a new node. Stores both in the plan's model. */
 static void predict_rights(const struct plan *plan, const struct subtree_node *past,
@@ -78,11 +135,54 @@ static void predict_rights(const struct plan *plan, const struct subtree_node *p
     if (passes_group) {
         node->gid = dir != NULL ? dir->gid : plan->above.gid;
     }
-    node->passes_acl = dir != NULL ? dir->passes_acl : plan->above.has_xattrs;
-    node->is_mode_uncertain = node->passes_acl || past->attr.kind == WIRE__KIND__KIND_PLAIN;
+    if (!copies_nodes(plan)) {
+        node->passes_acl = dir != NULL ? dir->passes_acl : plan->above.has_xattrs;
+        node->is_mode_uncertain = node->passes_acl || past->attr.kind == WIRE__KIND__KIND_PLAIN;
+    }
     if (passes_group && past->attr.kind == WIRE__KIND__KIND_DIR) {
         node->mode |= S_ISGID;
     }
+}
+
+static void add_create(struct plan *plan, size_t index, Wire__CreateOp *op)
+{
+    plan_add(plan, index, WIRE(Part, part, .body_case = WIRE__PART__BODY_CREATE, .create = op));
+}
+
+/* Adds a create for replicas that cannot copy a node. */
+static void add_old_create(struct plan *plan, size_t index, Wire__CreateOp op)
+{
+    const struct subtree_node *past = &plan->past->nodes[plan->nodes[index].past];
+    Wire__Answer *xattrs = NULL;
+
+    /* A mount would show a new KIND_PLAIN node without data as a directory. An empty file is therefore created as
+     * KIND_FILE. */
+    if (op.kind == WIRE__KIND__KIND_PLAIN && !subtree_is_dir(past) && past->attr.data_bytes == 0) {
+        op.kind = WIRE__KIND__KIND_FILE;
+        op.container = false;
+        op.ttl_ms = 0;
+    }
+    if (plan_check(plan, index, subtree_xattrs(plan->past, past, &xattrs))) {
+        op.acl = xattrs->acl_of_mode ? wire_bytes(NULL, 0) : xattrs->acl;
+        add_create(plan, index, &op);
+    }
+    ctl_free(xattrs);
+}
+
+static void add_create_with_data(struct plan *plan, size_t index, Wire__CreateOp op)
+{
+    const struct subtree_node *past = &plan->past->nodes[plan->nodes[index].past];
+    struct source source = choose_source(plan, index, op.kind != WIRE__KIND__KIND_DIR);
+    struct buffer path = {0};
+    Wire__Address from = past_address(plan, index, &path);
+
+    op.from = copies_nodes(plan) ? &from : NULL;
+    op.stage = source.chunks != 0 ? past->stage : 0;
+    op.stage_parts = source.chunks;
+    op.data = source.bytes.len != 0 ? wire_bytes(source.bytes.data, source.bytes.len) : op.data;
+    add_create(plan, index, &op);
+    buffer_done(&source.bytes);
+    buffer_done(&path);
 }
 
 void plan_create(struct plan *plan, size_t index)
@@ -90,27 +190,21 @@ void plan_create(struct plan *plan, size_t index)
     struct plan_node *node = &plan->nodes[index];
     const struct subtree_node *past = &plan->past->nodes[node->past];
     const Wire__Attr *attr = &past->attr;
-    /* A mount would show a new KIND_PLAIN node without data as a directory. An empty file is therefore created as
-     * KIND_FILE. */
-    bool is_empty_file =
-        attr->kind == WIRE__KIND__KIND_PLAIN && !subtree_is_dir(past) && attr->data_bytes == 0;
     const char *target = past->target != NULL ? past->target : "";
-    Wire__Answer *xattrs = NULL;
 
-    if (!plan_check(plan, index, subtree_xattrs(plan->past, past, &xattrs))) {
-        ctl_free(xattrs);
-        return;
-    }
     predict_rights(plan, past, node);
-    plan_add(plan, index,
-             PART(CREATE, Create, create, .at = PLAN_AT(plan, index, 0),
-                  .kind = is_empty_file ? WIRE__KIND__KIND_FILE : attr->kind, .mode = node->mode,
-                  .uid = node->uid, .gid = node->gid, .rdev = attr->rdev,
-                  .data = wire_bytes(target, strlen(target)),
-                  .container = attr->container && !is_empty_file,
-                  .ttl_ms = is_empty_file ? 0 : attr->ttl_ms, .null_data = attr->null_data,
-                  .acl = xattrs->acl_of_mode ? wire_bytes(NULL, 0) : xattrs->acl));
-    ctl_free(xattrs);
+    Wire__CreateOp *op =
+        WIRE(CreateOp, create_op, .at = PLAN_AT(plan, index, 0), .kind = attr->kind,
+             .mode = node->mode, .uid = node->uid, .gid = node->gid, .rdev = attr->rdev,
+             .data = wire_bytes(target, strlen(target)), .container = attr->container,
+             .ttl_ms = attr->ttl_ms, .null_data = attr->null_data);
+    if (plan->is_old) {
+        add_old_create(plan, index, *op);
+    } else if (is_created_with_data(plan, past)) {
+        add_create_with_data(plan, index, *op);
+    } else {
+        add_create(plan, index, op);
+    }
     plan_describe(plan, index, "created");
     if (attr->kind > WIRE__KIND__KIND_DIR) {
         plan_describe(plan, index, "%s", word_of_kind(attr->kind));
@@ -132,13 +226,16 @@ static bool has_past_data(const struct content *content)
     uint64_t bytes = content->past->attr.data_bytes;
 
     if (is_new(content)) {
-        return bytes == 0;
+        return bytes == 0 || is_created_with_data(plan, content->past);
     }
     if (bytes != content->today->attr.data_bytes) {
         return false;
     }
     if (bytes == 0 || subtree_is_same_version(content->past, content->today)) {
         return true;
+    }
+    if (plan->folder != NULL) {
+        return false; /* `put` has compared the data already. */
     }
     enum err err = subtree_data(plan->past, content->past, &old);
     if (err == ERR_OK) {
@@ -161,20 +258,81 @@ static void restore_data(struct content *content)
         return;
     }
     plan_permit(plan, content->index, S_IWUSR);
-    (void)plan_check(plan, content->index,
-                     subtree_join(plan->past->top, content->past->path, &path));
+    struct source source = choose_source(plan, content->index, /* may_stage */ true);
+    bool is_copied = attr->data_bytes != 0 && source.chunks == 0 && plan->folder == NULL;
     Wire__Address at = address_of(content);
-    Wire__Address *from = AT_PAST(path.data, path.len, plan->past->zxid);
+    Wire__Address from = past_address(plan, content->index, &path);
     plan_add(plan, content->index,
              PART(WRITE, Write, write, .at = &at, .truncate = true,
-                  .from = attr->data_bytes != 0 ? from : NULL, .null_data = attr->null_data,
-                  .if_version = !is_new(content),
+                  .from = is_copied ? &from : NULL,
+                  .append = wire_bytes(source.bytes.data, source.bytes.len),
+                  .stage = source.chunks != 0 ? content->past->stage : 0,
+                  .stage_parts = source.chunks, .null_data = attr->null_data,
+                  .same_face = plan->folder != NULL, .if_version = !is_new(content),
                   .version = is_new(content) ? 0 : content->today->attr.version));
+    buffer_done(&source.bytes);
     buffer_done(&path);
     content->loses_privileges = true;
     if (!is_new(content)) {
+        plan->lost_bytes += content->today->attr.data_bytes;
         plan_describe(plan, content->index, "%" PRIu64 " -> %" PRIu64 " bytes",
                       content->today->attr.data_bytes, attr->data_bytes);
+    }
+}
+
+/* ---- kind and counters ---- */
+
+/* The number of children ever created, from which cversion is computed. */
+static uint32_t creates_of(const Wire__Attr *attr)
+{
+    return (attr->cversion + (uint32_t)attr->children) / 2;
+}
+
+/* True if the node differs in a way that decides what ZooKeeper clients can do with it, or how mounts show it. */
+static bool is_other_kind(const struct content *content)
+{
+    const Wire__Attr *past = &content->past->attr;
+    const Wire__Attr *today = &content->today->attr;
+
+    return past->kind != today->kind || past->container != today->container ||
+           past->ttl_ms != today->ttl_ms ||
+           (subtree_is_dir(content->past) != subtree_is_dir(content->today) &&
+            past->face != today->face);
+}
+
+/* True if the node has taken the place of the past node, and might repeat its version or sequence numbers. */
+static bool has_lower_counters(const struct content *content)
+{
+    const Wire__Attr *past = &content->past->attr;
+    const Wire__Attr *today = &content->today->attr;
+
+    return past->ino != today->ino &&
+           (content->node->gets_children ||
+            (past->kind == WIRE__KIND__KIND_PLAIN &&
+             (content->loses_privileges || creates_of(today) < creates_of(past))));
+}
+
+static void restore_kind(struct content *content)
+{
+    struct plan *plan = content->plan;
+    struct buffer path = {0};
+
+    if (is_new(content) || !copies_nodes(plan)) {
+        return;
+    }
+    content->changes_kind =
+        is_other_kind(content) && is_own(content) && content->past->attr.links <= 1;
+    if (!content->changes_kind && !has_lower_counters(content)) {
+        return;
+    }
+    Wire__Address from = past_address(plan, content->index, &path);
+    add_setattr(content, WIRE(SetattrOp, setattr_op, .from = &from));
+    buffer_done(&path);
+    if (content->changes_kind) {
+        plan_describe(plan, content->index, "kind of node");
+    } else if (creates_of(&content->today->attr) < creates_of(&content->past->attr) &&
+               !content->node->gets_children) {
+        plan_describe(plan, content->index, "sequence counter");
     }
 }
 
@@ -191,6 +349,9 @@ static void restore_owner(struct content *content)
     bool sets_uid = node->uid != attr->uid && user->is_root;
     bool sets_gid = node->gid != attr->gid && may_set_gid;
 
+    if (content->plan->folder != NULL && !user->is_root) {
+        return; /* The groups of a user's own copy mean nothing in the tree. */
+    }
     if (sets_uid || sets_gid) {
         add_setattr(content, WIRE(SetattrOp, setattr_op, .set_uid = sets_uid, .uid = attr->uid,
                                   .set_gid = sets_gid, .gid = attr->gid));
@@ -284,7 +445,23 @@ static void restore_zookeeper_acl(const struct content *content, const Wire__Ans
     add_setattr(content, WIRE(SetattrOp, setattr_op, .set_acl = true,
                               .acl = past->acl_of_mode ? wire_bytes(NULL, 0) : past->acl));
     content->node->is_mode_uncertain = true;
-    plan_describe(content->plan, content->index, "ZooKeeper ACL");
+    if (!content->changes_kind) {
+        plan_describe(content->plan, content->index, "ZooKeeper ACL");
+    }
+}
+
+/* True if the node's attributes show that it has its past ACLs and extended attributes. */
+static bool has_past_xattrs(const struct content *content)
+{
+    const Wire__Attr *past = &content->past->attr;
+
+    if (is_new(content)) {
+        return !past->has_xattrs;
+    }
+    const Wire__Attr *today = &content->today->attr;
+    return subtree_is_unchanged(content->past, content->today) ||
+           (past->ino == today->ino && past->aversion == today->aversion && !past->has_xattrs &&
+            !today->has_xattrs);
 }
 
 static void restore_xattrs(const struct content *content)
@@ -293,11 +470,13 @@ static void restore_xattrs(const struct content *content)
     Wire__Answer *past = NULL;
     Wire__Answer *today = NULL;
 
+    if (plan->folder != NULL) {
+        return;
+    }
     if (is_new(content)) {
         drop_inherited_acls(content);
     }
-    if (is_new(content) ? !content->past->attr.has_xattrs
-                        : subtree_is_unchanged(content->past, content->today)) {
+    if (has_past_xattrs(content)) {
         return;
     }
     enum err err = subtree_xattrs(plan->past, content->past, &past);
@@ -307,7 +486,8 @@ static void restore_xattrs(const struct content *content)
     if (err == ERR_OK && add_xattrs(content, past, today) && !is_new(content)) {
         plan_describe(plan, content->index, "ACL or attributes");
     }
-    if (err == ERR_OK && today != NULL && !subtree_has_same_acl(past, today)) {
+    if (err == ERR_OK && today != NULL &&
+        (content->changes_kind || !subtree_has_same_acl(past, today))) {
         restore_zookeeper_acl(content, past);
     }
     /* The current mode might deny even the owner read access to the node's attributes. The restore must still work,
@@ -337,6 +517,10 @@ static void restore_mode(const struct content *content)
     if (!subtree_is_dir(content->past) && (node->uid != attr->uid || node->gid != attr->gid)) {
         mode &= ~SET_ID_BITS;
     }
+    if (!is_new(content) && !content->changes_kind &&
+        content->today->attr.kind == WIRE__KIND__KIND_DIR) {
+        mode = subtree_shown_mode(content->past);
+    }
     bool is_uncertain =
         node->is_mode_uncertain || (content->loses_privileges && (mode & SET_ID_BITS) != 0);
     if (mode != node->mode || (is_uncertain && is_own(content))) {
@@ -348,14 +532,14 @@ static void restore_mode(const struct content *content)
     }
 }
 
-/* Restores a directory's lifetime. A new directory would inherit the lifetime of its parent, so the plan always sets
- * the lifetime of a new directory explicitly. */
+/* Restores a directory's lifetime. Old replicas would give a new directory the lifetime of its parent, so the plan sets
+ * it explicitly. */
 static void restore_lifetime(const struct content *content)
 {
     Wire__Lifetime lifetime = content->past->attr.lifetime;
 
-    if (!subtree_is_dir(content->past) ||
-        (!is_new(content) && lifetime == content->today->attr.lifetime)) {
+    if (!subtree_is_dir(content->past) || content->plan->folder != NULL ||
+        (is_new(content) ? !content->plan->is_old : lifetime == content->today->attr.lifetime)) {
         return;
     }
     add_setattr(content, WIRE(SetattrOp, setattr_op, .set_lifetime = true, .lifetime = lifetime));
@@ -376,6 +560,7 @@ void plan_content(struct plan *plan, size_t index)
     };
 
     restore_data(&content);
+    restore_kind(&content);
     restore_owner(&content);
     restore_xattrs(&content);
     restore_lifetime(&content);

@@ -6,18 +6,12 @@
  */
 #include "fs/ctl/restore_past.h"
 
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/omap.h"
 #include "fs/ctl/journal.h"
 #include "fs/ctl/moment.h"
 #include "fs/ctl/restore_plan.h"
-
-#define TRIES_MAX 20u
-/* maximum width of the name column; longer names shift the rest of their line */
-#define WIDTH_MAX 40
 
 struct restore {
     struct ctl *ctl;
@@ -25,6 +19,7 @@ struct restore {
     struct buffer from; /* the path in the past */
     struct moment moment;
     bool is_dry_run;
+    bool is_forced;
     const struct restore_request *request; /* NULL if the user ran `quorumctl restore` */
     struct subtree past;
     struct subtree today;
@@ -95,187 +90,70 @@ static enum err mark_unseen(const struct subtree *past, struct subtree *today)
 
 /* ---- the report ---- */
 
-struct row {
-    const char *path;
-    bool is_dir;
-    bool is_past;
-    const char *why;
-};
-
-/* Orders the rows by path. For the same path, the removed node comes before the node that replaces it. */
-static int compare_rows(const void *a, const void *b)
-{
-    const struct row *left = a;
-    const struct row *right = b;
-    int order = subtree_order(left->path, right->path);
-
-    return order != 0 ? order : left->is_past - right->is_past;
-}
-
-/* Fills `rows`, which has room for each node of the plan. Returns their number. */
-static size_t make_rows(const struct plan *plan, struct row *rows)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < plan->count; i++) {
-        const struct plan_node *node = &plan->nodes[i];
-        bool is_past = node->past != SUBTREE_NONE;
-        if (node->why.len != 0) {
-            rows[count++] =
-                (struct row){.path = plan_path(plan, i),
-                             .is_dir = subtree_is_dir(is_past ? &plan->past->nodes[node->past]
-                                                              : &plan->today->nodes[i]),
-                             .is_past = is_past,
-                             .why = (const char *)node->why.data};
-        }
-    }
-    qsort(rows, count, sizeof *rows, compare_rows);
-    return count;
-}
-
-/* Sets `out` to the escaped name of a row. The name is the row's path below the root of the subtree. If the root is a
- * directory, it is shown as "./". Any other root is shown by its own name. */
-static void name_row(const struct restore *restore, const struct row *row, struct buffer *out)
-{
-    const char *name = row->path[0] != '\0' ? row->path + 1 : strrchr(restore->today.top, '/') + 1;
-
-    name = row->path[0] == '\0' && row->is_dir ? "." : name;
-    buffer_clear(out);
-    (void)buffer_printf(out, "%s%s", ctl_escape(name, strlen(name)), row->is_dir ? "/" : "");
-}
-
-static void print_text(const struct restore *restore, const struct row *rows, size_t count)
-{
-    const struct moment_text moment =
-        moment_format(restore->moment.when.time_ns, restore->moment.zxid);
-    struct buffer name = {0};
-    size_t width = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        name_row(restore, &rows[i], &name);
-        width = name.len > width && name.len <= WIDTH_MAX ? name.len : width;
-    }
-    for (size_t i = 0; i < count; i++) {
-        name_row(restore, &rows[i], &name);
-        (void)printf("%-*.*s  %s\n", (int)width, (int)name.len, (const char *)name.data,
-                     rows[i].why);
-    }
-    buffer_done(&name);
-    if (restore->plan.packed.len == 0) {
-        (void)printf("Nothing %sdiffers from %s.\n", count != 0 ? "else " : "", moment.text);
-    } else if (restore->zxid == 0) {
-        (void)printf("This would restore the state of %s. Nothing was changed.\n", moment.text);
-    } else {
-        (void)printf("Restored the state of %s as zxid %" PRIu64 ".\n", moment.text, restore->zxid);
-    }
-}
-
-static void print_json(const struct restore *restore, const struct row *rows, size_t count)
-{
-    json_t *changes = json_array();
-    struct buffer path = {0};
-
-    for (size_t i = 0; i < count && subtree_join(restore->today.top, rows[i].path, &path) == ERR_OK;
-         i++) {
-        (void)json_array_append_new(
-            changes, OBJECT(FIELD("path", path),
-                            FIELD("what", wire_bytes(rows[i].why, strlen(rows[i].why)))));
-    }
-    buffer_done(&path);
-    ctl_json_print(OBJECT(FIELD("at_zxid", restore->moment.zxid), FIELD("zxid", restore->zxid),
-                          FIELD("changes", changes)));
-}
-
 static enum ctl_exit report(const struct restore *restore)
 {
-    struct row *rows = calloc(restore->plan.count + 1, sizeof *rows);
+    const struct moment *moment = &restore->moment;
+    const struct when_text time = when_format(moment->time_ns);
+    size_t count = 0;
 
-    if (rows == NULL) {
+    if (restore->ctl->json) {
+        ctl_json_print(OBJECT(FIELD("at_zxid", moment->zxid), FIELD("at_ns", moment->time_ns),
+                              FIELD("zxid", restore->zxid),
+                              FIELD("changes", plan_json(&restore->plan))));
+        return CTL_OK;
+    }
+    if (plan_print(&restore->plan, &count) != ERR_OK) {
         return ctl_fail(restore->ctl, restore->to, ERR_MEMORY);
     }
-    size_t count = make_rows(&restore->plan, rows);
-    if (restore->ctl->json) {
-        print_json(restore, rows, count);
+    if (restore->plan.packed.len == 0) {
+        (void)printf("Nothing %sdiffers from zxid %" PRIu64 " (%s).\n", count != 0 ? "else " : "",
+                     moment->zxid, time.text);
+    } else if (restore->zxid == 0) {
+        (void)printf("This would restore the state of zxid %" PRIu64
+                     " (%s). Nothing was changed.\n",
+                     moment->zxid, time.text);
     } else {
-        print_text(restore, rows, count);
+        (void)printf("Restored the state of zxid %" PRIu64 " (%s) as zxid %" PRIu64 ".\n",
+                     moment->zxid, time.text, restore->zxid);
     }
-    free(rows);
     return CTL_OK;
 }
 
 /* ---- the transaction ---- */
 
-static enum err send_plan(struct restore *restore)
+/* Fails with ERR_HISTORY_SMALL if the lost data alone exceeds the target's history. The replicas make the exact check,
+ * but not in a dry run, not below FEATURE_RESTORES, and only after all data is staged. */
+static enum err check_room(const struct restore *restore)
 {
-    struct plan *plan = &restore->plan;
-    ProtobufCMessage *message = NULL;
+    const char *top = restore->today.top;
     Wire__Answer *answer = NULL;
-    enum err err =
-        wire_unpack(&wire__multi_op__descriptor, plan->packed.data, plan->packed.len, &message);
+    enum err err = ctl_ask(restore->ctl, REQUEST_HISTORY_READ(AT_PATH(top, strlen(top))), &answer);
 
-    if (err != ERR_OK) {
-        return err;
-    }
-    const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
-    Wire__Request *request = REQUEST_MULTI(multi->parts, multi->n_parts);
-    if (restore->request != NULL) {
-        request->program = wire_bytes(restore->request->program, strlen(restore->request->program));
-        request->program_uid = geteuid();
-    }
-    err = ctl_ask_details(restore->ctl, request, &answer);
-    restore->zxid = err == ERR_OK && answer != NULL ? answer->zxid : 0;
-    for (size_t i = 0; answer != NULL && i < answer->n_parts && i < multi->n_parts; i++) {
-        if (err != ERR_OK && answer->parts[i]->err == (int32_t)err) {
-            plan->failed = get_be64(plan->subjects.data + 8 * i);
-        }
+    if (err == ERR_OK && answer->history != NULL &&
+        restore->plan.lost_bytes > answer->history->bytes_max) {
+        err = ERR_HISTORY_SMALL;
     }
     ctl_free(answer);
-    wire_free(message);
-    return err;
+    return err == ERR_NO_HISTORY ? ERR_OK : err;
 }
 
-/* True for the errors that another client's change causes. */
-static bool is_conflict(enum err err)
+static enum err make_and_send(struct restore *restore)
 {
-    return err == ERR_BAD_VERSION || err == ERR_STALE || err == ERR_NO_NODE || err == ERR_EXISTS ||
-           err == ERR_NOT_EMPTY || err == ERR_NOT_DIR || err == ERR_IS_DIR || err == ERR_LOOP;
-}
+    const struct plan_options options = {
+        .program = restore->request != NULL ? restore->request->program : NULL,
+        .is_forced = restore->is_forced};
+    struct plan *plan = &restore->plan;
+    enum err err = plan_prepare(plan, restore->ctl);
 
-static struct restore_user find_user(const struct ctl *ctl)
-{
-    struct client_status status;
-
-    client_status(ctl->client, &status);
-    return (struct restore_user){
-        .is_root = status.trusted && !status.no_root, .uid = geteuid(), .gid = getegid()};
-}
-
-static enum ctl_exit plan_failed(const struct restore *restore, enum err err)
-{
-    const struct plan *plan = &restore->plan;
-    const struct ctl *ctl = restore->ctl;
-    struct buffer path = {0};
-
-    if (err == ERR_TOO_BIG) {
-        return ctl_fail_because(
-            ctl, restore->to, err,
-            "too many changes for one transaction: restore some subdirectories first");
+    if (err == ERR_OK) {
+        err = plan_make(plan);
     }
-    if (plan->failed == SUBTREE_NONE ||
-        subtree_join(plan->today->top, plan_path(plan, plan->failed), &path) != ERR_OK) {
-        return ctl_fail(ctl, restore->to, err);
+    if (err == ERR_OK && plan->lost_bytes != 0 && !restore->is_forced) {
+        err = check_room(restore);
     }
-    const char *why = err_text(err);
-    if (plan->err == ERR_NOT_EMPTY) {
-        why = "is in the way of a restored node, and contains nodes that the history does not "
-              "cover: move it away";
-    } else if (is_conflict(err)) {
-        why = "keeps changing: stop the program that writes it";
-    }
-    enum ctl_exit code =
-        ctl_fail_because(ctl, (const char *)path.data, err, "%s; nothing was restored", why);
-    buffer_done(&path);
-    return code;
+    return err == ERR_OK && plan->packed.len != 0 && !restore->is_dry_run
+               ? plan_send(plan, &options, &restore->zxid)
+               : err;
 }
 
 static bool is_in_place(const struct restore *restore)
@@ -326,27 +204,24 @@ static enum ctl_exit compare_and_send(struct restore *restore)
         if (err == ERR_OK && is_in_place(restore)) {
             err = mark_unseen(&restore->past, &restore->today);
         }
-        if (err == ERR_BAD_VERSION && tries < TRIES_MAX) {
+        if (err == ERR_BAD_VERSION && tries < PLAN_TRIES_MAX) {
             continue;
         }
         if (err != ERR_OK) {
             return subtree_fail(&restore->today, err);
         }
-        *plan = (struct plan){
-            .past = &restore->past, .today = &restore->today, .user = find_user(restore->ctl)};
+        *plan =
+            (struct plan){.past = &restore->past, .today = &restore->today, .failed = SUBTREE_NONE};
         if (!check_target(restore, &plan->above) ||
             (request != NULL && !request->may_restore(restore->ctl, request->arg))) {
             return CTL_FAILED;
         }
-        err = plan_make(plan);
-        if (err == ERR_OK && plan->packed.len != 0 && !restore->is_dry_run) {
-            err = send_plan(restore);
-        }
+        err = make_and_send(restore);
         if (err == ERR_OK) {
             return request != NULL ? CTL_OK : report(restore);
         }
-        if (!is_conflict(err) || plan->err == ERR_NOT_EMPTY || tries == TRIES_MAX) {
-            return plan_failed(restore, err);
+        if (!plan_is_conflict(plan, err) || tries == PLAN_TRIES_MAX) {
+            return plan_fail(plan, restore->to, err);
         }
     }
 }
@@ -380,6 +255,10 @@ static enum ctl_exit run(struct restore *restore, const char *argument)
         !moment_find(ctl, &restore->from, argument, &restore->moment)) {
         return CTL_FAILED;
     }
+    err = moment_date(ctl, &restore->from, &restore->moment);
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, argument, err);
+    }
     return read_and_restore(restore, argument, (const char *)restore->from.data,
                             (const char *)ctl->path.data);
 }
@@ -394,8 +273,10 @@ static void restore_done(struct restore *restore)
 
 enum ctl_exit restore_past(struct ctl *ctl)
 {
-    struct restore restore = {
-        .ctl = ctl, .to = ctl->argv[ctl->argc - 1], .is_dry_run = ctl->given['n']};
+    struct restore restore = {.ctl = ctl,
+                              .to = ctl->argv[ctl->argc - 1],
+                              .is_dry_run = ctl->given['n'],
+                              .is_forced = ctl->given['f']};
 
     if (!moment_parse(ctl, MOMENT_AT, &restore.moment)) {
         return CTL_USAGE;

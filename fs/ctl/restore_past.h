@@ -6,7 +6,8 @@
 
 #include "fs/ctl/ctl.h"
 
-/* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run) and -r (replace). */
+/* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace) and -f
+ * (force). */
 enum ctl_exit restore_past(struct ctl *ctl);
 
 /* The parameters of restore_past_path, through which other quorumctl commands start a restore. */

@@ -36,7 +36,8 @@ void plan_add(struct plan *plan, size_t node, Wire__Part *part)
     }
     (void)plan_check(plan, node, node_pack_part(part, &plan->packed));
     (void)plan_check(plan, node, buffer_append_be64(&plan->subjects, node));
-    if (plan->packed.len > FILE_BYTES_MAX || plan->subjects.len / 8 > MULTI_PARTS_LIMIT) {
+    if ((plan->is_old && plan->packed.len > FILE_BYTES_MAX) ||
+        plan->subjects.len / 8 > MULTI_PARTS_LIMIT) {
         (void)plan_check(plan, SUBTREE_NONE, ERR_TOO_BIG);
     }
 }
@@ -180,6 +181,7 @@ static void remove_unneeded(struct plan *plan)
     mark_kept(plan);
     for (size_t i = plan->today->count; plan->err == ERR_OK && i-- > 0;) {
         struct plan_node *node = &plan->nodes[i];
+        const Wire__Attr *attr = &plan->today->nodes[i].attr;
         if (node->is_kept || node->is_removed) {
             continue;
         }
@@ -187,8 +189,9 @@ static void remove_unneeded(struct plan *plan)
         guard(plan, i);
         plan_add(plan, i,
                  PART(REMOVE, Remove, remove, .at = PLAN_AT(plan, i, 0), .if_version = true,
-                      .version = plan->today->nodes[i].attr.version));
+                      .version = attr->version));
         node->is_removed = true;
+        plan->lost_bytes += attr->links <= 1 ? attr->data_bytes : 0;
     }
 }
 
@@ -214,6 +217,8 @@ static void finish_unneeded(struct plan *plan, size_t index)
     }
     if (!today->is_unrecorded) {
         plan_describe(plan, index, "stays: it contains nodes that the history does not cover");
+    } else if (plan->folder != NULL && !plan->today->keeps_others && today->attr.owner == 0) {
+        plan_describe(plan, index, "stays: it has its own history setting");
     }
 }
 
@@ -292,6 +297,10 @@ static void place(struct plan *plan, size_t past)
         return; /* The parent directory is not restored, so skip this name too. */
     }
     size_t occupant = find_occupant(plan, past, parent);
+    if (plan->matches[past].is_skipped && plan->folder != NULL) {
+        (void)plan_check(plan, occupant, ERR_NOT_EMPTY);
+        return;
+    }
     if (plan->matches[past].is_skipped) {
         plan_describe(plan, occupant, "stays: %s",
                       plan->today->nodes[occupant].attr.owner != 0
@@ -301,6 +310,9 @@ static void place(struct plan *plan, size_t past)
     }
     if (occupant != SUBTREE_NONE && occupant != node) {
         move(plan, occupant, parent, NULL);
+    }
+    if (parent != SUBTREE_NONE && (node == SUBTREE_NONE || node != occupant)) {
+        plan->nodes[parent].gets_children = true;
     }
     if (node == SUBTREE_NONE) {
         add_name(plan, past, parent);
@@ -331,6 +343,40 @@ static void add_parts(struct plan *plan)
     }
 }
 
+/* True if the transaction of a `put` must check that this current node has not changed at all. A directory matters only
+ * if its other names are to be removed. */
+static bool must_stay_unchanged(const struct plan *plan, size_t index)
+{
+    return plan->nodes[index].past != SUBTREE_NONE &&
+           !(plan->today->keeps_others && subtree_is_dir(&plan->today->nodes[index]));
+}
+
+/* Begins the transaction of a `put` with checks of the nodes that it keeps, if they fit. Otherwise two puts at once could
+ * leave a mixture, because each changes only what differed when it read the subtree. */
+static void guard_kept(struct plan *plan)
+{
+    struct buffer packed = plan->packed;
+    struct buffer subjects = plan->subjects;
+
+    if (plan->today->count + subjects.len / 8 > MULTI_PARTS_LIMIT) {
+        return;
+    }
+    plan->packed = (struct buffer){0};
+    plan->subjects = (struct buffer){0};
+    for (size_t i = 0; i < plan->today->count; i++) {
+        const Wire__Attr *attr = &plan->today->nodes[i].attr;
+        if (must_stay_unchanged(plan, i)) {
+            plan_add(plan, i,
+                     PART(CHECK, Check, check, .at = AT_INO(attr->ino), .azxid = attr->azxid));
+        }
+    }
+    (void)plan_check(plan, SUBTREE_NONE, buffer_append(&plan->packed, packed.data, packed.len));
+    (void)plan_check(plan, SUBTREE_NONE,
+                     buffer_append(&plan->subjects, subjects.data, subjects.len));
+    buffer_done(&packed);
+    buffer_done(&subjects);
+}
+
 enum err plan_make(struct plan *plan)
 {
     plan->failed = SUBTREE_NONE;
@@ -344,6 +390,9 @@ enum err plan_make(struct plan *plan)
     if (plan->err == ERR_OK) {
         make_model(plan);
         add_parts(plan);
+    }
+    if (plan->err == ERR_OK && plan->folder != NULL && plan->packed.len != 0) {
+        guard_kept(plan);
     }
     return plan->err;
 }

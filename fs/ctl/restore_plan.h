@@ -6,9 +6,13 @@
  *
  * Before the transaction writes, renames or removes an existing node, it checks that node's inode number and data
  * version. So the transaction fails if somebody has written such a node since it was read.
+ *
+ * For `quorumctl put`, a local directory takes the place of the past. It has no extended attributes and ACLs, so those
+ * in the tree stay.
  */
 #pragma once
 
+#include "fs/ctl/folder.h"
 #include "fs/ctl/node.h"
 #include "fs/ctl/restore_match.h"
 
@@ -25,15 +29,19 @@ struct plan_node {
     bool passes_acl;        /* new children might inherit a default ACL */
     bool is_mode_uncertain; /* an operation might have changed the mode as a side effect */
     bool is_removed;
-    bool is_kept;      /* this node or a descendant survives the current round of removals */
-    struct buffer why; /* text that tells the user what happens to this name; may be empty */
+    bool gets_children; /* the plan adds a name to this directory */
+    bool needs_stage;   /* the transaction takes the node's data from a stage */
+    bool is_kept;       /* this node or a descendant survives the current round of removals */
+    struct buffer why;  /* text that tells the user what happens to this name; may be empty */
 };
 
-/* The caller sets the first four fields and zeroes the rest. */
+/* The caller sets the fields before `matches` and zeroes the rest. */
 struct plan {
     struct subtree *past; /* contains at least the top node */
     struct subtree *today;
+    struct folder *folder; /* for `put`: the folder whose subtree is `past`; else NULL */
     struct restore_user user;
+    bool is_old;                   /* the ensemble is below FEATURE_RESTORES */
     Wire__Attr above;              /* attributes of the parent directory of the subtree */
     struct restore_match *matches; /* one element for each node of `past` */
     size_t *node_of;               /* for each node of `past`: the index of its node in the model */
@@ -42,9 +50,13 @@ struct plan {
     struct buffer packed;   /* the MultiOp */
     struct buffer subjects; /* for each part: be64(index of its node) */
     struct buffer paths[2]; /* for plan_at */
+    uint64_t carried_bytes; /* data that the transaction writes itself, without a stage */
+    uint64_t lost_bytes;    /* data that it removes or overwrites */
     enum err err;           /* the first error; once it is set, no more parts are added */
     size_t failed;          /* the node that caused `err`, or SUBTREE_NONE */
 };
+
+#define PLAN_TRIES_MAX 20u /* plans that a command makes before it gives up on conflicts */
 
 /* Makes the plan. Reads the data and attributes of the nodes that might differ. Fails with ERR_TOO_BIG if the changes
  * do not fit in one transaction. Fails with ERR_NOT_EMPTY if a directory must be removed but contains unrecorded nodes
@@ -55,6 +67,35 @@ void plan_done(struct plan *plan);
 /* Returns the path to show for a node. This is the node's past path, or its current path if there is no past path. The
  * result is relative to the root of the subtree. */
 const char *plan_path(const struct plan *plan, size_t node);
+
+/* ---- restore_send.c ---- */
+
+/* Finds out who the user is and what the ensemble supports, and sets plan->user and plan->is_old. */
+enum err plan_prepare(struct plan *plan, struct ctl *ctl);
+
+struct plan_options {
+    const char *program; /* program name that the history records, or NULL */
+    bool is_forced;      /* apply the transaction even if a history has no room for it */
+};
+
+/* Stages what does not fit into the transaction, and sends the transaction. Sets *out_zxid on success, and plan->failed
+ * if a node caused the error. */
+enum err plan_send(struct plan *plan, const struct plan_options *options, uint64_t *out_zxid);
+
+/* True if another client's change has caused this error of plan_make or plan_send, so that a new plan might work. */
+bool plan_is_conflict(const struct plan *plan, enum err err);
+
+/* ---- restore_print.c ---- */
+
+/* Prints a line for each name that the plan changes or cannot change. Sets *out_count to their number. Fails with
+ * ERR_MEMORY. */
+enum err plan_print(const struct plan *plan, size_t *out_count);
+
+/* Returns the same lines as a JSON array, or NULL if memory runs out. */
+json_t *plan_json(const struct plan *plan);
+
+/* Reports an error of plan_make or plan_send. `argument` is the target as the user gave it. Returns the exit code. */
+enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err err);
 
 /* ---- for restore_content.c ---- */
 

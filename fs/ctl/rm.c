@@ -14,7 +14,8 @@
 
 struct removal {
     struct pipeline pipeline;
-    struct buffer where; /* the path of the first failure, as a C string */
+    struct buffer where;  /* the path of the first failure, as a C string */
+    uint64_t before_zxid; /* the state before the first batch, or 0 if nothing was removed */
 };
 
 static void show_progress(const struct removal *removal)
@@ -34,6 +35,8 @@ static enum err remove_batches(struct removal *removal)
         err = ctl_ask_details(ctl, REQUEST_REMOVE(AT_TARGET(ctl), .recursive = true), &answer);
         is_done = err != ERR_OK || answer->removed_ino != 0 || answer->removed_nodes == 0;
         if (err == ERR_OK) {
+            removal->before_zxid =
+                removal->before_zxid != 0 ? removal->before_zxid : answer->zxid - 1;
             removal->pipeline.done += answer->removed_nodes;
             show_progress(removal);
         } else if (answer != NULL && answer->name.len != 0) {
@@ -114,6 +117,34 @@ static enum err remove_singly(struct removal *removal, Wire__Request *remove)
 
 /* ---- the command ---- */
 
+/* Explains why a directory with a history stays, and how to get back what was removed from it. */
+static void explain_history(const struct removal *removal, const char *where)
+{
+    struct ctl *ctl = removal->pipeline.ctl;
+    const struct buffer *path = removal->where.len > 0 ? &removal->where : &ctl->path;
+    Wire__Answer *answer = NULL;
+
+    if (removal->before_zxid == 0 ||
+        ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len)), &answer) != ERR_OK ||
+        answer->history == NULL) {
+        (void)ctl_fail_because(ctl, where, ERR_HAS_HISTORY,
+                               "stays, because it has a history, which may hold the only copy of "
+                               "its files: see quorumctl log");
+    } else if (answer->history->since_zxid <= removal->before_zxid) {
+        (void)ctl_fail_because(
+            ctl, where, ERR_HAS_HISTORY,
+            "is empty now, but stays, because its history holds the only copy of "
+            "its files: quorumctl restore --at %" PRIu64 " brings them back",
+            removal->before_zxid);
+    } else {
+        (void)ctl_fail_because(ctl, where, ERR_HAS_HISTORY,
+                               "is empty now, but stays, because it has a history. That was too "
+                               "small for all its files: quorumctl restore --at %" PRIu64
+                               " brings back some of them",
+                               answer->history->since_zxid);
+    }
+}
+
 static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Request *remove)
 {
     struct removal removal = {.pipeline = {.ctl = ctl, .harmless = ERR_NO_NODE}};
@@ -125,8 +156,10 @@ static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Req
         err = remove_batches(&removal);
     }
     ctl_progress_end();
-    if (err != ERR_OK) {
-        const char *where = removal.where.len > 0 ? (const char *)removal.where.data : argument;
+    const char *where = removal.where.len > 0 ? (const char *)removal.where.data : argument;
+    if (err == ERR_HAS_HISTORY) {
+        explain_history(&removal, where);
+    } else if (err != ERR_OK) {
         (void)ctl_fail(ctl, where, err);
     } else if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("removed", removal.pipeline.done)));

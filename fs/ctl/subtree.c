@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads a subtree directory by directory, then sorts it. See subtree.h.
+ * Reads a subtree, then sorts it. See subtree.h. The requests are sent in rounds: the answers of one round name the
+ * steps of the next. So the number of round trips depends on the depth of the subtree, not on its size.
  *
  * Invariant: all names are valid and all paths are distinct, even if a replica sends a malformed answer. So it is safe
  * to use the paths for files below a local folder.
@@ -9,6 +10,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/limits.h"
 #include "common/path.h"
@@ -17,13 +19,14 @@
 /* The address of the node at subtree->path. Call subtree_join first to set that path. */
 #define AT_JOINED(subtree) AT_PAST((subtree)->path.data, (subtree)->path.len, (subtree)->zxid)
 
+#define ENTRY_BYTES 200u /* rough size of one child in a listing */
+
 static size_t room_of(const struct subtree *subtree)
 {
     return (subtree->nodes_max != 0 ? subtree->nodes_max : SUBTREE_NODES_MAX) - subtree->count;
 }
 
-/* Takes ownership of `path`, which is NULL if there was no memory for it. */
-static enum err add(struct subtree *subtree, char *path, const Wire__Attr *attr)
+enum err subtree_add(struct subtree *subtree, char *path, const Wire__Attr *attr)
 {
     if (path == NULL || room_of(subtree) == 0) {
         enum err err = path == NULL ? ERR_MEMORY : ERR_TOO_BIG;
@@ -49,31 +52,14 @@ static enum err add_child(struct subtree *subtree, const char *dir, const Wire__
 {
     char *path = NULL;
 
-    if (path_name_check(entry->name.data, entry->name.len, NAME_BYTES_MAX) != ERR_OK) {
+    if (entry->attr == NULL ||
+        path_name_check(entry->name.data, entry->name.len, NAME_BYTES_MAX) != ERR_OK) {
         return ERR_MALFORMED;
     }
     if (asprintf(&path, "%s/%.*s", dir, (int)entry->name.len, (const char *)entry->name.data) < 0) {
         return ERR_MEMORY;
     }
-    return add(subtree, path, entry->attr);
-}
-
-/* Sets node->is_unrecorded. The node's path is in subtree->path. */
-static enum err mark(struct subtree *subtree, struct subtree_node *node)
-{
-    Wire__Answer *answer = NULL;
-
-    /* Changes of /zookeeper are not recorded, because the ensemble itself writes there. */
-    node->is_unrecorded =
-        node->attr.owner != 0 || strcmp((const char *)subtree->path.data, "/zookeeper") == 0;
-    if (node->is_unrecorded || node->path[0] == '\0' || !subtree_is_dir(node)) {
-        return ERR_OK;
-    }
-    enum err err = ctl_ask_details(subtree->ctl, REQUEST_HISTORY_READ(AT_JOINED(subtree)), &answer);
-    node->is_unrecorded =
-        answer != NULL && answer->history != NULL && answer->history->ino == node->attr.ino;
-    ctl_free(answer);
-    return err == ERR_NO_HISTORY ? ERR_OK : err;
+    return subtree_add(subtree, path, entry->attr);
 }
 
 /* True if the node's children must be listed. A directory is listed even if attr.children is 0, because that number
@@ -84,49 +70,189 @@ static bool has_children(const struct subtree_node *node)
            (node->attr.kind == WIRE__KIND__KIND_PLAIN && node->attr.children != 0);
 }
 
-/* Sets node->target. The node's path is in subtree->path. */
-static enum err read_target(struct subtree *subtree, struct subtree_node *node)
-{
-    Wire__Answer *answer = NULL;
-    enum err err = node_lookup(subtree->ctl, AT_JOINED(subtree), &answer);
+/* ---- reading in rounds ---- */
 
-    if (err != ERR_OK) {
-        return err;
+/* One request. */
+struct step {
+    enum {
+        STEP_SETTING,
+        STEP_TARGET,
+        STEP_CHILDREN
+    } kind;
+    size_t index;
+    uint64_t cookie;
+};
+
+struct reader {
+    struct subtree *subtree;
+    struct buffer steps; /* array of struct step: those of this round */
+    struct buffer next;  /* those of the next round */
+    size_t failed;       /* the node of the first error */
+};
+
+static const struct step *step_at(const struct reader *reader, size_t i)
+{
+    return (const struct step *)(const void *)reader->steps.data + i;
+}
+
+static enum err add_step(struct reader *reader, struct step step)
+{
+    return buffer_append(&reader->next, &step, sizeof step);
+}
+
+/* Marks a new node as unrecorded if that needs no request. Returns true if a replica must be asked. */
+static bool mark(const struct subtree *subtree, struct subtree_node *node)
+{
+    const struct subtree *local = subtree->local;
+    size_t namesake = local != NULL ? subtree_find(local, node->path) : SUBTREE_NONE;
+    bool is_local = namesake != SUBTREE_NONE &&
+                    (subtree_is_dir(&local->nodes[namesake]) || !has_children(node));
+    /* Changes of /zookeeper are not recorded, because the ensemble itself writes there. */
+    bool is_zookeeper = strcmp(subtree->top, "/") == 0 ? strcmp(node->path, "/zookeeper") == 0
+                                                       : strcmp(subtree->top, "/zookeeper") == 0;
+
+    node->is_unrecorded =
+        node->attr.owner != 0 || is_zookeeper || (subtree->keeps_others && !is_local);
+    return !node->is_unrecorded && !is_local && node->path[0] != '\0' && subtree_is_dir(node);
+}
+
+/* Adds the first step for a new node, if it needs one. */
+static enum err visit(struct reader *reader, size_t index)
+{
+    struct subtree *subtree = reader->subtree;
+    struct subtree_node *node = &subtree->nodes[index];
+
+    if (subtree->marks_unrecorded && mark(subtree, node)) {
+        return add_step(reader, (struct step){.kind = STEP_SETTING, .index = index});
+    }
+    if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        return add_step(reader, (struct step){.kind = STEP_TARGET, .index = index});
+    }
+    return has_children(node) && !node->is_unrecorded
+               ? add_step(reader, (struct step){.kind = STEP_CHILDREN, .index = index})
+               : ERR_OK;
+}
+
+static enum err take_setting(struct reader *reader, size_t index, const Wire__Answer *answer)
+{
+    struct subtree_node *node = &reader->subtree->nodes[index];
+
+    node->is_unrecorded =
+        answer != NULL && answer->history != NULL && answer->history->ino == node->attr.ino;
+    return node->is_unrecorded
+               ? ERR_OK
+               : add_step(reader, (struct step){.kind = STEP_CHILDREN, .index = index});
+}
+
+static enum err take_target(struct subtree_node *node, const Wire__Answer *answer)
+{
+    if (answer->attr == NULL) {
+        return ERR_MALFORMED;
     }
     if (answer->attr->ino != node->attr.ino) {
-        err = ERR_BAD_VERSION;
-    } else {
-        node->target =
-            strndup(answer->data.len != 0 ? (const char *)answer->data.data : "", answer->data.len);
-        err = node->target != NULL ? ERR_OK : ERR_MEMORY;
+        return ERR_BAD_VERSION;
     }
-    ctl_free(answer);
+    node->target =
+        strndup(answer->data.len != 0 ? (const char *)answer->data.data : "", answer->data.len);
+    return node->target != NULL ? ERR_OK : ERR_MEMORY;
+}
+
+static enum err take_children(struct reader *reader, struct step step, const Wire__Answer *page)
+{
+    struct subtree *subtree = reader->subtree;
+    const char *dir = subtree->nodes[step.index].path;
+    enum err err = ERR_OK;
+
+    if (subtree->zxid == 0 && step.cookie == 0 &&
+        subtree->nodes[step.index].attr.children > room_of(subtree)) {
+        return ERR_TOO_BIG;
+    }
+    for (size_t i = 0; err == ERR_OK && i < page->n_entries; i++) {
+        err = add_child(subtree, dir, page->entries[i]);
+        if (err == ERR_OK) {
+            err = visit(reader, subtree->count - 1);
+        }
+    }
+    if (err != ERR_OK || page->end) {
+        return err;
+    }
+    if (list_next_cookie(page) <= step.cookie) {
+        return ERR_MALFORMED; /* Without progress the rounds would never end. */
+    }
+    step.cookie = list_next_cookie(page);
+    return add_step(reader, step);
+}
+
+static enum err take_answer(void *arg, size_t item, enum err err, const Wire__Answer *answer)
+{
+    struct reader *reader = arg;
+    const struct step *step = step_at(reader, item);
+
+    if (step->kind == STEP_SETTING && (err == ERR_OK || err == ERR_NO_HISTORY)) {
+        err = take_setting(reader, step->index, answer);
+    } else if (step->kind == STEP_TARGET && err == ERR_OK) {
+        err = take_target(&reader->subtree->nodes[step->index], answer);
+    } else if (err == ERR_OK) {
+        err = take_children(reader, *step, answer);
+    }
+    if (err != ERR_OK && reader->failed == SUBTREE_NONE) {
+        reader->failed = step->index;
+    }
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
+}
+
+static void send_step(const struct reader *reader, struct pipeline *pipeline, size_t item)
+{
+    struct subtree *subtree = reader->subtree;
+    const struct step *step = step_at(reader, item);
+    const struct subtree_node *node = &subtree->nodes[step->index];
+    size_t page_bytes = MIN(node->attr.children * ENTRY_BYTES, READDIR_BYTES_MAX);
+
+    if (subtree_join(subtree->top, node->path, &subtree->path) != ERR_OK) {
+        pipeline->err = ERR_MEMORY;
+        return;
+    }
+    Wire__Address *at = AT_JOINED(subtree);
+    switch (step->kind) {
+    case STEP_SETTING:
+        pipeline_add(pipeline, REQUEST_HISTORY_READ(at), item, 0);
+        break;
+    case STEP_TARGET:
+        pipeline_add(pipeline, REQUEST_LOOKUP(at), item, 0);
+        break;
+    case STEP_CHILDREN:
+        pipeline_add(pipeline,
+                     REQUEST_CHILDREN(at, .cookie = step->cookie, .bytes_max = READDIR_BYTES_MAX),
+                     item, page_bytes);
+        break;
+    }
+}
+
+/* Completes the top node, and reads everything below it. */
+static enum err read_below(struct subtree *subtree)
+{
+    struct reader reader = {.subtree = subtree, .failed = SUBTREE_NONE};
+    struct pipeline pipeline = {.ctl = subtree->ctl, .take = take_answer, .arg = &reader};
+    enum err err = visit(&reader, 0);
+
+    while (err == ERR_OK && reader.next.len != 0) {
+        buffer_done(&reader.steps);
+        reader.steps = reader.next;
+        reader.next = (struct buffer){0};
+        for (size_t i = 0; i < reader.steps.len / sizeof(struct step); i++) {
+            send_step(&reader, &pipeline, i);
+        }
+        err = pipeline_wait(&pipeline);
+    }
+    if (reader.failed != SUBTREE_NONE) {
+        (void)subtree_join(subtree->top, subtree->nodes[reader.failed].path, &subtree->path);
+    }
+    buffer_done(&reader.steps);
+    buffer_done(&reader.next);
     return err;
 }
 
-/* Reads the remaining properties of a node (unrecorded flag, link target), and adds its children to the subtree. */
-static enum err visit(struct subtree *subtree, size_t index)
-{
-    struct subtree_node *node = &subtree->nodes[index]; /* valid until a child is added */
-    const char *dir = node->path;
-    struct list list = {0};
-    enum err err = subtree_join(subtree->top, dir, &subtree->path);
-
-    if (err == ERR_OK && subtree->marks_unrecorded) {
-        err = mark(subtree, node);
-    }
-    if (err == ERR_OK && node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
-        err = read_target(subtree, node);
-    } else if (err == ERR_OK && !node->is_unrecorded && has_children(node)) {
-        bool fits = subtree->zxid != 0 || node->attr.children <= room_of(subtree);
-        err = fits ? list_read(subtree->ctl, AT_JOINED(subtree), &list) : ERR_TOO_BIG;
-    }
-    for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
-        err = add_child(subtree, dir, list.entries[i]);
-    }
-    list_done(&list);
-    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
-}
+/* ---- the order ---- */
 
 static int compare_nodes(const void *a, const void *b)
 {
@@ -134,8 +260,7 @@ static int compare_nodes(const void *a, const void *b)
                          ((const struct subtree_node *)b)->path);
 }
 
-/* Sorts the nodes and sets their parents. */
-static enum err arrange(struct subtree *subtree)
+enum err subtree_arrange(struct subtree *subtree)
 {
     struct subtree_node *nodes = subtree->nodes;
 
@@ -166,11 +291,11 @@ enum err subtree_read(struct subtree *subtree)
     if (err != ERR_OK) {
         return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
     }
-    err = add(subtree, strdup(""), &attr);
-    for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
-        err = visit(subtree, i);
+    err = subtree_add(subtree, strdup(""), &attr);
+    if (err == ERR_OK) {
+        err = read_below(subtree);
     }
-    return err == ERR_OK ? arrange(subtree) : err;
+    return err == ERR_OK ? subtree_arrange(subtree) : err;
 }
 
 enum ctl_exit subtree_fail(const struct subtree *subtree, enum err err)
@@ -266,6 +391,15 @@ bool subtree_is_dir(const struct subtree_node *node)
         return attr->children != 0 || attr->data_bytes == 0;
     }
     return attr->kind == WIRE__KIND__KIND_DIR || attr->face == WIRE__FACE__FACE_DIR;
+}
+
+uint32_t subtree_shown_mode(const struct subtree_node *node)
+{
+    uint32_t mode = node->attr.mode;
+
+    return node->attr.kind == WIRE__KIND__KIND_PLAIN && subtree_is_dir(node)
+               ? mode | (mode & 0444u) >> 2
+               : mode;
 }
 
 bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Holds the names and metadata of a subtree in memory. The subtree is either the current one ("today") or that of a
- * past moment. Its root is called the top.
+ * past moment, or a local directory (folder.h). Its root is called the top.
  */
 #pragma once
 
@@ -18,15 +18,22 @@ struct subtree_node {
     /* True for a node that the history does not record: an ephemeral node, or a directory with its own history setting.
      * This flag is set only if subtree.marks_unrecorded is set. subtree_read skips the children of such a node. */
     bool is_unrecorded;
+    /* A plan (restore_plan.h) can put the node's data into a stage of the session, where later plans find it. */
+    uint64_t stage; /* the number of that stage, or 0 */
+    bool is_staged;
 };
 
-/* The caller sets the first five fields and zeroes the rest. */
+/* The caller sets the fields before `nodes` and zeroes the rest. */
 struct subtree {
     struct ctl *ctl;
     const char *top; /* a path of the tree; must outlive the subtree */
     /* zxid to read at; 0 reads the current state, which might change during the read */
     uint64_t zxid;
     bool marks_unrecorded;
+    /* For `put`: the local directory that is to replace this subtree. A directory that it has too is read even if it has
+     * its own history setting. With keeps_others, the nodes that it lacks are marked as unrecorded. */
+    const struct subtree *local;
+    bool keeps_others;
     size_t nodes_max;           /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
     struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
     size_t count;
@@ -38,6 +45,13 @@ struct subtree {
  * disappears during the read, with ERR_TOO_BIG if there are more than nodes_max nodes, and with ERR_MALFORMED if a name
  * is invalid or repeated. Errors of read requests are returned unchanged. */
 enum err subtree_read(struct subtree *subtree);
+
+/* Appends a node. Takes ownership of `path`, which is NULL if there was no memory for it. Fails with ERR_MEMORY or
+ * ERR_TOO_BIG. */
+enum err subtree_add(struct subtree *subtree, char *path, const Wire__Attr *attr);
+
+/* Sorts the nodes and sets their parents. Fails with ERR_MALFORMED if a path is repeated. */
+enum err subtree_arrange(struct subtree *subtree);
 
 /* Reports an error of subtree_read, with the path that caused it. Returns the command's exit code. */
 enum ctl_exit subtree_fail(const struct subtree *subtree, enum err err);
@@ -63,6 +77,9 @@ enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node
 
 /* True if mounts show the node as a directory. */
 bool subtree_is_dir(const struct subtree_node *node);
+
+/* The mode that mounts show. They let users search a KIND_PLAIN directory that they may read. */
+uint32_t subtree_shown_mode(const struct subtree_node *node);
 
 /* True if `a` and `b` are the same node with the same data version. A result of false does not prove that the data
  * differs. */

@@ -9,18 +9,23 @@
 
 #include "common/err.h"
 
-/* A point in the history, given as a zxid or as a time. Exactly one of the two fields is greater than 0. */
+/* A point in the history, given as a zxid or as a time. At most one of the two is greater than 0; if neither
+ * is, the point is the newest state. */
 struct when {
     uint64_t zxid;
     int64_t time_ns; /* since 1970 */
+    /* If not 0, the text was ambiguous: the clocks were turned back, and showed the same local time again at this
+     * moment. */
+    int64_t again_ns;
 };
 
-/* Parses a zxid, `5m [ago]`, `[yesterday] [18:00]` or `2026-12-20 [18:00]`. A time of day may include seconds, a
- * fraction of a second and a zone (Z, UTC, +01:00). A time of day without a date means its latest occurrence up to
- * now_ns. On ERR_INVALID, *out is unchanged. */
+/* Parses a zxid, `now`, `1h30m [ago]`, `10 minutes [ago]`, `@SECONDS`, `[yesterday] [18:00]` or `2026-12-20 [18:00]`. A
+ * time of day may include seconds, a fraction of a second and a zone (Z, UTC, +01:00). A time of day without a date means
+ * its latest occurrence up to now_ns. A time followed by `(zxid N)` means that zxid. On ERR_INVALID, *out is
+ * unchanged. */
 enum err when_parse(const char *text, int64_t now_ns, struct when *out);
 
-/* Parses a number followed by the unit s, m, h, d or w. Fails with ERR_INVALID unless the text is such a duration of at
+/* Parses a duration such as `90m`, `1h30m` or `2 days`. Fails with ERR_INVALID unless the text is a duration of at
  * least one second and at most HISTORY_KEEP_MS_MAX. */
 enum err when_parse_duration(const char *text, uint64_t *out_ms);
 

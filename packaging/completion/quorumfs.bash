@@ -79,7 +79,7 @@ _quorumfs()
     CMD:*) mapfile -t COMPREPLY < <(compgen -c -- "$word") ;;
     :-*) mapfile -t COMPREPLY < <(compgen -W "$(sed -n 's/^\(-[^ ]*\).*/\1/p' <<<"$help")" -- "$word") ;;
     :/* | PATH[[]*:/*)
-        if [ -n "$command" ]; then
+        if [[ -n $command && $command:$arguments != put:0 ]]; then # The first path of put is local.
             compopt -o nospace 2>/dev/null
             mapfile -t COMPREPLY < <(_quorumfs_paths "$word" "${ask[@]}")
         fi

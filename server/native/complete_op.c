@@ -128,21 +128,18 @@ static void *complete(const struct op_context *context, void *message, bool is_p
     return message;
 }
 
-static enum err complete_parts(const struct op_context *context, struct complete_op *complete_op)
+/* Stores completed copies of the parts in complete_op->pointers. */
+static enum err complete_parts(const struct op_context *context, Wire__Part *const *parts,
+                               size_t count, struct complete_op *complete_op)
 {
-    const Wire__MultiOp *asked = complete_op->op.multi;
-
-    if (asked->stage != 0) {
-        /* Refuse staged parts. They were sent earlier as raw bytes, so there was no chance to fill in their fields. */
-        return ERR_UNSUPPORTED;
-    }
-    complete_op->pointers = calloc(asked->n_parts + 1, sizeof(Wire__Part *));
-    if (complete_op->pointers == NULL) {
+    complete_op->changes = calloc(count + 1, sizeof(*complete_op->changes));
+    complete_op->pointers = calloc(count + 1, sizeof(Wire__Part *));
+    if (complete_op->changes == NULL || complete_op->pointers == NULL) {
         return ERR_MEMORY;
     }
-    for (size_t i = 0; i < asked->n_parts; i++) {
+    for (size_t i = 0; i < count; i++) {
         struct complete_change *change = &complete_op->changes[i];
-        change->part = *asked->parts[i];
+        change->part = *parts[i];
         if (change->part.body_case != WIRE__PART__BODY__NOT_SET) {
             /* `create` stands for any kind of part here. That works because every member of the union is a pointer to a
              * message. The same holds for the union in an Op. */
@@ -151,25 +148,47 @@ static enum err complete_parts(const struct op_context *context, struct complete
         }
         complete_op->pointers[i] = &change->part;
     }
+    return ERR_OK;
+}
+
+static enum err complete_multi(const struct op_context *context, const Wire__MultiOp *asked,
+                               struct complete_op *complete_op)
+{
+    if (asked->stage != 0 && context->level < FEATURE_RESTORES) {
+        /* At these levels the tree would accept raw staged bytes, whose fields no replica has filled in. */
+        return ERR_UNSUPPORTED;
+    }
+    enum err err = complete_parts(context, asked->parts, asked->n_parts, complete_op);
     complete_op->multi = *asked;
     complete_op->multi.parts = complete_op->pointers;
     complete_op->op.multi = &complete_op->multi;
-    return ERR_OK;
+    return err;
+}
+
+static enum err complete_stage(const struct op_context *context, const Wire__StageOp *asked,
+                               struct complete_op *complete_op)
+{
+    enum err err = complete_parts(context, asked->changes, asked->n_changes, complete_op);
+
+    complete_op->stage = *asked;
+    complete_op->stage.changes = complete_op->pointers;
+    complete_op->op.stage = &complete_op->stage;
+    return err;
 }
 
 enum err complete_op_init(struct complete_op *complete_op, const Wire__Op *op,
                           const struct op_context *context)
 {
-    bool is_multi = op->body_case == WIRE__OP__BODY_MULTI;
-
     *complete_op = (struct complete_op){.op = *op};
-    complete_op->changes =
-        calloc(is_multi ? op->multi->n_parts + 1 : 1, sizeof(*complete_op->changes));
+    if (op->body_case == WIRE__OP__BODY_MULTI) {
+        return complete_multi(context, op->multi, complete_op);
+    }
+    if (op->body_case == WIRE__OP__BODY_STAGE) {
+        return complete_stage(context, op->stage, complete_op);
+    }
+    complete_op->changes = calloc(1, sizeof(*complete_op->changes));
     if (complete_op->changes == NULL) {
         return ERR_MEMORY;
-    }
-    if (is_multi) {
-        return complete_parts(context, complete_op);
     }
     complete_op->op.create =
         complete(context, complete_op->op.create, /* is_part */ false, complete_op->changes);

@@ -135,7 +135,7 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
             return;
         }
         if (!oldest->is_small) {
-            tree_removed_drop(removed->tree, oldest->ino);
+            tree_removed_drop(removed->tree, node_data_id(&oldest->attr));
         }
         entry_free(removed, oldest);
     }

@@ -51,7 +51,7 @@ void tree_set_removal_hook(struct tree *tree, const struct tree_removal_hook *re
 enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,
                            size_t len, struct buffer *out);
 /* Drops a removed node's data, if the hook kept it and no rollback restored the node. Call between log entries. */
-void tree_removed_drop(struct tree *tree, uint64_t ino);
+void tree_removed_drop(struct tree *tree, uint64_t id); /* takes the node_data_id */
 void tree_free(struct tree *tree);
 
 /* Applies one committed entry: writes rows, applied index, term and digest to the kv, and the outcome to *out. A

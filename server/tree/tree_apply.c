@@ -198,6 +198,7 @@ struct applied_state {
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out)
 {
     struct applied_state before = {tree->index, tree->term, tree->time_ns, tree->digest};
+    uint64_t put_before = tree->put_bytes;
     uint8_t index[8];
 
     CHECK_OP(entry->index, ==, tree->index + 1);
@@ -231,6 +232,7 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
         return false;
     }
     tree_state_store(tree);
+    out->written_bytes = (size_t)(tree->put_bytes - put_before);
     out->change_count = tree->output.change_count;
     out->changes = tree->output.changes;
     out->acls = tree->output.gone_acls.data;

@@ -158,12 +158,12 @@ static enum err raise_creates(struct apply *apply, struct node *node, uint64_t c
     return attr_commit(apply, node);
 }
 
-/* True if the operation changes only the ACL or only creates_min. */
+/* True if the operation has only one of set_acl, creates_min and `from`, and nothing else. */
 static bool is_alone(const Wire__SetattrOp *op)
 {
     return !sets_rights(op) && !op->set_atime && !op->set_mtime && !op->of_data &&
            op->yields == NULL && !op->finishes && !op->closes &&
-           !(op->set_acl && op->creates_min != 0);
+           op->set_acl + (op->creates_min != 0) + (op->from != NULL) == 1;
 }
 
 bool setattr_is_valid(const void *message)
@@ -174,8 +174,9 @@ bool setattr_is_valid(const void *message)
         return address_is_valid(op->at) && op->set_acl && is_alone(op) &&
                acl_is_valid(op->acl.data, op->acl.len);
     }
-    if (op->creates_min != 0) {
-        return address_is_valid(op->at) && is_alone(op) && op->creates_min <= INT32_MAX;
+    if (op->creates_min != 0 || op->from != NULL) {
+        return address_is_valid(op->at) && is_alone(op) && op->creates_min <= INT32_MAX &&
+               (op->from == NULL || past_address_is_valid(op->from));
     }
     return address_is_valid(op->at) && (op->finishes || !op->closes) &&
            (!op->set_mode || (op->mode & ~MODE_MASK) == 0) && !(op->of_data && sets_rights(op));
@@ -237,6 +238,9 @@ enum err tree_attr_set(struct apply *apply, const void *message)
     }
     if (op.creates_min != 0) {
         return raise_creates(apply, node, op.creates_min);
+    }
+    if (op.from != NULL) {
+        return successor_set(apply, at, op.from);
     }
     err = check_owner(apply, &node->attr, &op);
     if (err == ERR_OK) {

@@ -111,9 +111,9 @@ static bool extra_rows_are_cached(struct tree *tree, const struct node_attr *att
     }
     for (; at < attr->data_bytes && (at < rest->offset || at - rest->offset < rest->bytes);
          at += DATA_CHUNK_BYTES) {
-        is_cached =
-            is_row_cached(tree, key_of_chunk(attr->ino, (uint32_t)(at / DATA_CHUNK_BYTES))) &&
-            is_cached;
+        is_cached = is_row_cached(tree, key_of_chunk(node_data_id(attr),
+                                                     (uint32_t)(at / DATA_CHUNK_BYTES))) &&
+                    is_cached;
     }
     return is_cached;
 }

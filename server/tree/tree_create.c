@@ -165,15 +165,12 @@ static struct node_attr new_attr(const struct apply *apply, const Wire__CreateOp
     return attr;
 }
 
-/* Writes the rows of a new node in `dir`. The node's attributes, name and data must already be set. */
-static void insert(struct apply *apply, const struct node_attr *dir, struct node *node,
-                   const Wire__CreateOp *op)
+/* Gives a new node in `dir` the ACLs of the operation and of its place. */
+static void give_acls(struct apply *apply, const struct node_attr *dir, struct node *node,
+                      const Wire__CreateOp *op)
 {
     struct tree *tree = apply->tree;
 
-    tree->next_ino++;
-    tree->node_count++;
-    xattrs_give(tree, node, op->xattrs, op->n_xattrs);
     acl_store(tree, &node->attr, op->acl.data, op->acl.len);
     if (op->posix_acl.len != 0) {
         xattr_give_acl(tree, &node->attr, op->posix_acl.data, op->posix_acl.len);
@@ -181,6 +178,23 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
         xattr_inherit_acl(tree, dir, op->umasked, &node->attr);
     }
     inherit_at_name(apply, &node->attr, dir->ino, node->name);
+}
+
+/* Writes the rows of a new node in `dir`. The node's attributes, name and data must already be set. `from` holds the
+ * attributes of op->from, if that is set. */
+static void insert(struct apply *apply, const struct node_attr *dir, struct node *node,
+                   const Wire__CreateOp *op, const struct node_attr *from)
+{
+    struct tree *tree = apply->tree;
+
+    tree->next_ino++;
+    tree->node_count++;
+    xattrs_give(tree, node, op->xattrs, op->n_xattrs);
+    if (op->from != NULL) {
+        successor_init(tree, &node->attr, from);
+    } else {
+        give_acls(apply, dir, node, op);
+    }
     node_store(tree, node);
     node_store_path(tree, node);
     ephemeral_added(tree, &node->attr);
@@ -281,6 +295,8 @@ bool create_is_valid(const void *message)
            (!op->staging || (op->ephemeral && op->kind == WIRE__KIND__KIND_DIR)) &&
            !(op->null_data && (op->data.len != 0 || op->stage != 0)) &&
            (op->stage == 0) == (op->stage_parts == 0) &&
+           (op->from == NULL ||
+            (past_address_is_valid(op->from) && op->content == NULL && !op->staging)) &&
            (op->stage == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
 }
 
@@ -302,6 +318,22 @@ static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
     return find_free(apply, op, at, whole);
 }
 
+/* Plans the data of a new node. `plain` is the write for a node without op->content. Sets *out_from if op->from is
+ * set. */
+static enum err plan_data(struct apply *apply, const Wire__CreateOp *op, Wire__WriteOp *plain,
+                          struct node_attr *out_from, struct write_plan *out)
+{
+    if (op->from != NULL) {
+        enum err err = successor_find(apply, op, out_from);
+        if (err != ERR_OK) {
+            return err;
+        }
+        bool has_own_data = op->data.len != 0 || op->stage != 0;
+        plain->from = out_from->data_bytes != 0 && !has_own_data ? op->from : NULL;
+    }
+    return write_plan_make(apply, op->content != NULL ? op->content : plain, 0, out);
+}
+
 enum err tree_create(struct apply *apply, const void *message)
 {
     const Wire__CreateOp *op = message;
@@ -310,21 +342,21 @@ enum err tree_create(struct apply *apply, const void *message)
     Wire__WriteOp *plain = WIRE(WriteOp, write_op, .append = op->data, .stage = op->stage,
                                 .stage_parts = op->stage_parts, .bytes_max = FILE_BYTES_LIMIT);
     struct write_plan plan;
+    struct node_attr from;
     struct node_name name;
     char text[STATS_TEXT_BYTES];
     bool counts = false;
 
-    enum err err = write_plan_make(apply, op->content != NULL ? op->content : plain, 0, &plan);
+    enum err err = plan_data(apply, op, plain, &from, &plan);
     if (err != ERR_OK) {
         return err;
     }
     const struct stage stage = plan.stage;
     err = find_free(apply, op, at, &name);
-    /* Replace a node that is left over from an ended session, unless the new data comes from a stage or an O_TMPFILE
-     * file. The reason for the exception is that writing such data can take several turns, and the tree must not change
-     * before the last turn. */
-    if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && at->has_node &&
-        is_left_over(tree, &at->node->attr)) {
+    /* Replace a node that is left over from an ended session, unless the new data comes from a stage, an O_TMPFILE file
+     * or another node. Writing such data can take several turns, and the tree must not change before the last turn. */
+    if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && op->from == NULL &&
+        at->has_node && is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);
     }
     if (err == ERR_OK && has_plain_data(op)) {
@@ -353,8 +385,12 @@ enum err tree_create(struct apply *apply, const void *message)
     at->node->attr.counts = counts;
     node_set_name(at->node, name);
     if (patch_do(tree, at->node, &plan)) {
-        insert(apply, &at->parent->attr, at->node, op);
-        stage_drop(tree, &stage);
+        insert(apply, &at->parent->attr, at->node, op, &from);
+        if (counts) {
+            stage_drop(tree, &stage);
+        } else {
+            stage_drop_used(tree, &stage);
+        }
         dir_add_child(apply, at->parent, at->node, name);
     }
     return ERR_OK;

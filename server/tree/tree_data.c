@@ -3,13 +3,14 @@
  * Stores the data of a node as rows. Data is read in parts and rewritten in windows, so a large file is never in memory
  * as a whole.
  *
- * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter.
+ * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter. Their
+ * keys hold the node's data id. That is its ino until data_replace gives it another unused ino number.
  *
  * Clients might still be reading a node when it is removed. The removal hook (tree.h) decides whether to keep the
  * node's data. Copying large data would stall the event loop, so the data rows stay in place until tree_removed_drop is
  * called. Each replica's hook decides independently, so these rows are no longer part of the replicated state. The
- * digest treats them as removed together with the node. The rows cannot affect a later log entry, because inos are
- * never reused.
+ * digest treats them as removed together with the node. The rows cannot affect a later log entry, because data ids
+ * are never reused.
  *
  * Invariants:
  *   1. The row of chunk 0 is always complete, for compatibility with the format that had only this chunk.
@@ -38,7 +39,7 @@ static size_t chunk_bytes(uint64_t data_bytes, uint64_t at)
 
 static struct row_key key_of_chunk_at(const struct node *node, uint64_t at)
 {
-    return key_of_chunk(node->attr.ino, (uint32_t)(at / DATA_CHUNK_BYTES));
+    return key_of_chunk(node_data_id(&node->attr), (uint32_t)(at / DATA_CHUNK_BYTES));
 }
 
 /* Returns the stored bytes of a chunk; valid until another chunk is loaded. */
@@ -121,13 +122,13 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
 
 /* Calls drop() for chunk number `first` and all following chunks. `bytes` is the length of the data. Returns the total
  * number of chunks in that data. */
-static size_t drop_chunks(struct tree *tree, uint64_t ino, uint32_t first, uint64_t bytes,
+static size_t drop_chunks(struct tree *tree, uint64_t id, uint32_t first, uint64_t bytes,
                           void (*drop)(struct tree *tree, struct row_key key))
 {
     size_t count = node_data_is_inline(bytes) ? 0 : howmany(bytes, DATA_CHUNK_BYTES);
 
     for (uint32_t chunk = first; chunk < count; chunk++) {
-        drop(tree, key_of_chunk(ino, chunk));
+        drop(tree, key_of_chunk(id, chunk));
     }
     return count;
 }
@@ -143,10 +144,10 @@ void data_remove(struct tree *tree, const struct node *node)
     if (has_readers && !is_small) {
         uint8_t bytes[8];
         put_be64(bytes, attr->data_bytes);
-        row_put_local(tree, key_of(REMOVED_ROW, attr->ino), bytes, sizeof(bytes));
+        row_put_local(tree, key_of(REMOVED_ROW, node_data_id(attr)), bytes, sizeof(bytes));
     }
     if (!past_keep_data(tree, attr)) {
-        drop_chunks(tree, attr->ino, 0, attr->data_bytes,
+        drop_chunks(tree, node_data_id(attr), 0, attr->data_bytes,
                     has_readers ? row_make_local : row_remove);
     }
 }
@@ -157,26 +158,26 @@ enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint
     return data_read(tree, &(struct node){.attr = *attr}, offset, len, out);
 }
 
-void tree_removed_drop(struct tree *tree, uint64_t ino)
+void tree_removed_drop(struct tree *tree, uint64_t id)
 {
-    uint64_t bytes = row_number(tree, key_of(REMOVED_ROW, ino));
+    uint64_t bytes = row_number(tree, key_of(REMOVED_ROW, id));
 
     if (bytes == 0) {
         return;
     }
-    row_remove_local(tree, key_of(REMOVED_ROW, ino));
-    if (row_number(tree, key_of(PAST_DATA_ROW, ino)) == 0) {
-        drop_chunks(tree, ino, 0, bytes, row_remove_local);
+    row_remove_local(tree, key_of(REMOVED_ROW, id));
+    if (row_number(tree, key_of(PAST_DATA_ROW, id)) == 0) {
+        drop_chunks(tree, id, 0, bytes, row_remove_local);
     }
 }
 
-size_t removed_release(struct tree *tree, uint64_t ino)
+size_t removed_release(struct tree *tree, uint64_t id)
 {
-    uint64_t bytes = row_number(tree, key_of(PAST_DATA_ROW, ino));
+    uint64_t bytes = row_number(tree, key_of(PAST_DATA_ROW, id));
 
-    row_remove(tree, key_of(PAST_DATA_ROW, ino));
-    bool has_readers = row_number(tree, key_of(REMOVED_ROW, ino)) != 0;
-    return drop_chunks(tree, ino, 0, bytes, has_readers ? row_make_local : row_remove);
+    row_remove(tree, key_of(PAST_DATA_ROW, id));
+    bool has_readers = row_number(tree, key_of(REMOVED_ROW, id)) != 0;
+    return drop_chunks(tree, id, 0, bytes, has_readers ? row_make_local : row_remove);
 }
 
 void removed_drop_all(struct tree *tree)
@@ -185,6 +186,30 @@ void removed_drop_all(struct tree *tree)
     for (size_t i = 0; i < tree->scratch.list.len; i += 8) {
         tree_removed_drop(tree, get_be64(tree->scratch.list.data + i));
     }
+}
+
+/* ---- new data ---- */
+
+static void set_length(struct tree *tree, struct node_attr *attr, uint64_t bytes)
+{
+    CHECK(tree->data_bytes >= attr->data_bytes);
+    tree->data_bytes = tree->data_bytes - attr->data_bytes + bytes;
+    quota_charge_data(tree, attr, (int64_t)bytes - (int64_t)attr->data_bytes);
+    attr->data_bytes = bytes;
+    attr->null_data = attr->null_data && bytes == 0;
+}
+
+void data_replace(struct tree *tree, struct node *node, uint64_t id, uint64_t bytes)
+{
+    struct node_attr *attr = &node->attr;
+
+    CHECK(bytes == 0 || !node_data_is_inline(bytes));
+    if (!past_keep_data(tree, attr)) {
+        drop_chunks(tree, node_data_id(attr), 0, attr->data_bytes, row_remove);
+    }
+    node_set_inline_data(node, NULL, 0);
+    attr->data_id = id;
+    set_length(tree, attr, bytes);
 }
 
 /* ---- patches ---- */
@@ -288,13 +313,10 @@ static void data_patch_end(struct data_patch *patch)
     uint32_t chunks = (uint32_t)howmany(patch->bytes, DATA_CHUNK_BYTES);
     bool is_inline = node_data_is_inline(patch->bytes);
 
-    drop_chunks(tree, node->attr.ino, is_inline ? 0 : chunks, node->attr.data_bytes, row_remove);
+    drop_chunks(tree, node_data_id(&node->attr), is_inline ? 0 : chunks, node->attr.data_bytes,
+                row_remove);
     node_set_inline_data(node, tree->scratch.data.data, is_inline ? (size_t)patch->bytes : 0);
-    CHECK(tree->data_bytes >= node->attr.data_bytes);
-    tree->data_bytes = tree->data_bytes - node->attr.data_bytes + patch->bytes;
-    quota_charge_data(tree, &node->attr, (int64_t)patch->bytes - (int64_t)node->attr.data_bytes);
-    node->attr.data_bytes = patch->bytes;
-    node->attr.null_data = node->attr.null_data && patch->bytes == 0;
+    set_length(tree, &node->attr, patch->bytes);
     if (tree->scratch.data.capacity > WINDOW_KEPT_BYTES) {
         buffer_done(&tree->scratch.data);
     }

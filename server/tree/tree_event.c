@@ -32,6 +32,7 @@ void tree_event_clear(struct tree *tree)
     }
     tree->output.names_start = obstack_alloc(&tree->output.names, 0);
     tree->output.change_count = 0;
+    tree->output.indexed_count = 0;
     /* Free the array if one log entry has made it very large. Closing a large session can do that. */
     if (tree->output.change_capacity > CHANGES_KEPT) {
         free(tree->output.changes);

@@ -75,6 +75,11 @@ static bool has_expired(const struct history *history)
                                          history->state.bytes > history->state.bytes_max);
 }
 
+uint64_t expire_bytes_kept(const struct history *history)
+{
+    return history->state.bytes_max - history->state.bytes_max / SLACK_DIVISOR;
+}
+
 void expire_batch(const struct apply *apply, struct history *history)
 {
     struct tree *tree = apply->tree;
@@ -85,7 +90,7 @@ void expire_batch(const struct apply *apply, struct history *history)
     if (!has_expired(history)) {
         return;
     }
-    bytes_max -= history->state.bytes > bytes_max ? bytes_max / SLACK_DIVISOR : 0;
+    bytes_max = history->state.bytes > bytes_max ? expire_bytes_kept(history) : bytes_max;
     /* RocksDB is slow at skipping tombstones, so the scan begins at the oldest remaining row. */
     row_scan(tree, journal_key(history->state.ino, history->oldest_zxid, 0), JOURNAL_PREFIX_BYTES,
              gather, &batch);

@@ -47,11 +47,10 @@ static enum err measure(struct write_plan *plan, uint64_t old_bytes)
     return ERR_OK;
 }
 
-/* Finds the node to copy from and checks read permission. */
-static enum err find_from(struct apply *apply, struct write_plan *plan)
+enum err write_find_source(struct apply *apply, const Wire__Address *at, const struct node **out)
 {
     struct place *from = &apply->tree->scratch.to;
-    enum err err = place_find_wire(apply, plan->op->from, from);
+    enum err err = place_find_wire(apply, at, from);
 
     if (err != ERR_OK) {
         return err;
@@ -59,8 +58,14 @@ static enum err find_from(struct apply *apply, struct write_plan *plan)
     if (!file_may_be_written(from->node)) {
         return ERR_INVALID;
     }
-    plan->from = from->node;
-    return past_check_source(apply, from->node, plan->op->from);
+    *out = from->node;
+    return past_check_source(apply, from->node, at);
+}
+
+/* True if the staged data becomes the whole data of the node. */
+static bool is_only_stage(const struct write_plan *plan)
+{
+    return plan->append_at == 0 && plan->from == NULL && plan->op->append.len == 0;
 }
 
 enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,
@@ -69,9 +74,13 @@ enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t 
     *out = (struct write_plan){.op = op};
     enum err err = stage_find(apply, op->stage, op->stage_parts, &out->stage);
     if (err == ERR_OK && op->from != NULL) {
-        err = find_from(apply, out);
+        err = write_find_source(apply, op->from, &out->from);
     }
-    return err != ERR_OK ? err : measure(out, old_bytes);
+    if (err == ERR_OK) {
+        err = measure(out, old_bytes);
+    }
+    return err == ERR_OK && out->stage.kind == STAGE_CHUNKS && !is_only_stage(out) ? ERR_INVALID
+                                                                                   : err;
 }
 
 /* True if a time that the writer's host has shown may be stored. One wrong clock must not date files in the future. */
@@ -168,11 +177,12 @@ static void do_patch(struct apply *apply, struct node *node, const struct write_
     if (!patch_do(apply->tree, node, plan)) {
         return;
     }
-    stage_drop(apply->tree, &plan->stage);
+    stage_drop_used(apply->tree, &plan->stage);
     change_attr(apply, attr, plan->op);
     attr->in_place = apply->tree->feature_level >= FEATURE_IN_PLACE && !replaces;
     /* A write from a mount does not change whether a PLAIN node appears as a directory or a file. */
-    if (plan->op->keeps_face && attr->kind == NODE_PLAIN && node_shows_as_dir(attr) != was_dir) {
+    if ((plan->op->keeps_face || plan->op->same_face) && attr->kind == NODE_PLAIN &&
+        node_shows_as_dir(attr) != was_dir) {
         attr->face = was_dir ? FACE_AS_DIR : FACE_AS_FILE;
     }
     node_store(apply->tree, node);

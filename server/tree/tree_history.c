@@ -440,22 +440,42 @@ enum err tree_history_set(struct apply *apply, const void *message)
 
 /* ---- the end of an entry ---- */
 
+/* Returns the first history to which the current entry has added rows and whose ino is at least `ino`, or NULL. */
+static struct history *next_changed(struct tree *tree, uint64_t ino)
+{
+    const struct omap *added = tree->histories.added;
+    uint8_t from[8];
+
+    put_be64(from, ino);
+    const struct omap_entry *row = added != NULL ? omap_seek(added, from, sizeof(from)) : NULL;
+    struct history *history = row != NULL ? history_get(tree, get_be64(row->key)) : NULL;
+    CHECK(row == NULL || history != NULL);
+    return history;
+}
+
+enum err histories_check_room(const struct apply *apply)
+{
+    for (const struct history *history = next_changed(apply->tree, ROOT_INO); history != NULL;
+         history = next_changed(apply->tree, history->state.ino + 1)) {
+        if (journal_bytes(apply, history) > expire_bytes_kept(history)) {
+            return ERR_HISTORY_SMALL;
+        }
+    }
+    return ERR_OK;
+}
+
 static void write_journals(const struct apply *apply)
 {
     struct tree *tree = apply->tree;
-    const struct omap_entry *row = omap_seek(tree->histories.added, NULL, 0);
 
-    while (row != NULL) {
-        struct history *history = history_get(tree, get_be64(row->key));
-        uint8_t next[8];
-        CHECK(history != NULL);
-        put_be64(next, history->state.ino + 1);
+    for (struct history *history = next_changed(tree, ROOT_INO); history != NULL;) {
+        uint64_t ino = history->state.ino;
         journal_write(apply, history);
         if (history->state.bytes > history->state.bytes_max) {
             expire_batch(apply, history);
         }
         history_store(tree, history);
-        row = omap_seek(tree->histories.added, next, sizeof(next));
+        history = next_changed(tree, ino + 1);
     }
     past_forget_added(tree);
 }

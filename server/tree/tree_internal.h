@@ -200,6 +200,8 @@ void ephemerals_count(struct tree *tree);
 /* ---- tree_quota.c ---- */
 
 void quotas_load(struct tree *tree);
+/* True if this node has a quota of its own. */
+bool quota_is_on(const struct tree *tree, uint64_t ino);
 /* Fails with ERR_QUOTA if this growth would exceed a quota at or above `ino`. Always passes if nothing grows. */
 enum err quota_check(struct tree *tree, uint64_t ino, int64_t nodes, int64_t bytes);
 /* Adds this usage, which may be negative, to all quotas at or above the directory `dir`. */

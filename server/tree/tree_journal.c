@@ -186,6 +186,65 @@ static void index_path(struct tree *tree, const struct history *history, struct 
     }
 }
 
+static void index_change(struct tree *tree, const struct history *history,
+                         const struct tree_change *change)
+{
+    bool is_rename = change->kind == CHANGE_RENAMED;
+    bool moves_subtree = is_rename && (node_may_have_children(&change->attr) || change->exchanged);
+
+    index_path(tree, history, change->path, moves_subtree);
+    if (is_rename) {
+        index_path(tree, history, change->to_path, moves_subtree);
+    }
+}
+
+void journal_index(struct tree *tree)
+{
+    struct tree_output *output = &tree->output;
+
+    while (output->indexed_count < output->change_count) {
+        const struct tree_change *change = &output->changes[output->indexed_count++];
+        const struct history *history =
+            change->is_logged ? history_get(tree, change->history) : NULL;
+        if (history != NULL && is_listed(change, history)) {
+            index_change(tree, history, change);
+        }
+    }
+}
+
+/* Returns the row that the current entry has added to this history after `row`, or the first one if `row` is NULL. */
+static const struct omap_entry *next_added(const struct tree *tree, const struct history *history,
+                                           const struct omap_entry *row)
+{
+    uint8_t dir[8];
+
+    put_be64(dir, history->state.ino);
+    row = row != NULL ? omap_next(tree->histories.added, row)
+                      : omap_seek(tree->histories.added, dir, sizeof(dir));
+    return row != NULL && memcmp(row->key, dir, sizeof(dir)) == 0 ? row : NULL;
+}
+
+uint64_t journal_bytes(const struct apply *apply, const struct history *history)
+{
+    const struct tree *tree = apply->tree;
+    uint64_t head = journal_key(0, 0, 0).len + PART_WRITER + apply->who.writer_len;
+    uint64_t records = 0;
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < tree->output.change_count; i++) {
+        const struct tree_change *change = &tree->output.changes[i];
+        if (is_listed(change, history)) {
+            records++;
+            bytes += RECORD_PATHS + 2 + change->path.len + 2 + change->to_path.len;
+        }
+    }
+    for (const struct omap_entry *row = NULL; (row = next_added(tree, history, row)) != NULL;) {
+        records++;
+        bytes += 1 + 2 + row->key_len - 8 + get_be64(row->value);
+    }
+    return bytes + howmany(records, PART_RECORDS) * head;
+}
+
 /* The row of the journal that is being built. */
 struct writer {
     const struct apply *apply;
@@ -236,8 +295,6 @@ static void record_begin(struct writer *writer)
 static void write_change(struct writer *writer, const struct tree_change *change)
 {
     const struct node_attr *attr = &change->attr;
-    bool is_rename = change->kind == CHANGE_RENAMED;
-    bool moves_subtree = is_rename && (node_may_have_children(attr) || change->exchanged);
     uint8_t record[RECORD_PATHS] = {'c', (uint8_t)change->kind};
 
     record[RECORD_NODE_KIND] = (uint8_t)(node_shows_as_dir(attr) ? NODE_DIR : attr->kind);
@@ -255,30 +312,27 @@ static void write_change(struct writer *writer, const struct tree_change *change
     append(&writer->row, record, sizeof(record));
     append_text(&writer->row, change->path.bytes, change->path.len);
     append_text(&writer->row, change->to_path.bytes, change->to_path.len);
-    index_path(writer->apply->tree, writer->history, change->path, moves_subtree);
-    if (is_rename) {
-        index_path(writer->apply->tree, writer->history, change->to_path, moves_subtree);
-    }
 }
 
 void journal_write(const struct apply *apply, struct history *history)
 {
-    const struct tree *tree = apply->tree;
+    struct tree *tree = apply->tree;
     struct writer writer = {.apply = apply, .history = history};
-    uint8_t dir[8];
 
     for (size_t i = 0; i < tree->output.change_count; i++) {
-        if (is_listed(&tree->output.changes[i], history)) {
-            write_change(&writer, &tree->output.changes[i]);
+        const struct tree_change *change = &tree->output.changes[i];
+        if (!is_listed(change, history)) {
+            continue;
+        }
+        write_change(&writer, change);
+        if (i >= tree->output.indexed_count) {
+            index_change(tree, history, change);
         }
     }
-    put_be64(dir, history->state.ino);
-    for (const struct omap_entry *row = omap_seek(tree->histories.added, dir, sizeof(dir));
-         row != NULL && memcmp(row->key, dir, sizeof(dir)) == 0;
-         row = omap_next(tree->histories.added, row)) {
+    for (const struct omap_entry *row = NULL; (row = next_added(tree, history, row)) != NULL;) {
         record_begin(&writer);
         append(&writer.row, "k", 1);
-        append_text(&writer.row, row->key + sizeof(dir), row->key_len - sizeof(dir));
+        append_text(&writer.row, row->key + 8, row->key_len - 8);
         writer.bytes += get_be64(row->value);
     }
     CHECK(writer.records != 0);

@@ -279,6 +279,7 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     }
     if (node_shows_as_dir(attr) || attr->children != 0 ||
         history_has_setting(apply->tree, attr->ino) ||
+        (apply->tree->feature_level >= FEATURE_RESTORES && quota_is_on(apply->tree, attr->ino)) ||
         !may_be_linked_by(apply->tree, attr, &apply->who)) {
         return ERR_PERM;
     }

@@ -32,6 +32,7 @@ struct tree_output {
     struct tree_change *changes;
     size_t change_count;
     size_t change_capacity;
+    size_t indexed_count;    /* changes that journal_index has handled */
     struct obstack names;    /* names in the changes and the result */
     void *names_start;       /* first object in `names`; NULL before the first log entry */
     struct buffer gone_acls; /* ACLs of the removed nodes */

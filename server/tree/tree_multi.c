@@ -117,6 +117,14 @@ static void suspend(struct tree *tree, const struct counters *before,
     counters_restore(tree, before);
 }
 
+/* True if the transaction is that of a native client and has a stage. The replica that admitted the staged parts must
+ * have seen them as parts, not as raw bytes. */
+static bool has_staged_changes(const struct apply *apply, const Wire__MultiOp *op)
+{
+    return op->stage != 0 && apply->tree->feature_level >= FEATURE_RESTORES &&
+           apply->who.zookeeper_len == 0;
+}
+
 /* Begins the transaction, or resumes it from the previous turn. Fails with ERR_STAGE_LOST if its stage is missing or
  * incomplete. */
 static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struct progress *out)
@@ -128,6 +136,9 @@ static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struc
     if (multi == NULL) {
         *out = (struct progress){.tried = 0};
         err = stage_find(apply, op->stage, op->stage_parts, &out->stage);
+        if (out->stage.kind != (has_staged_changes(apply, op) ? STAGE_CHANGES : STAGE_PATCH)) {
+            err = ERR_STAGE_LOST;
+        }
         if (err == ERR_OK) {
             tree_event_reserve(tree, tree->output.change_count +
                                          (op->stage != 0 ? op->part_count : op->n_parts));
@@ -223,7 +234,8 @@ enum err tree_multi_check(struct apply *apply, const void *message)
     if (err == ERR_OK && apply->who.zookeeper_len != 0) {
         err = tree_acl_check(apply->tree, &at->node->attr, &apply->who, ACL_READ);
     }
-    if (err == ERR_OK && op->if_version && op->version != at->node->attr.version) {
+    if (err == ERR_OK && ((op->if_version && op->version != at->node->attr.version) ||
+                          (op->azxid != 0 && op->azxid != at->node->attr.azxid))) {
         err = ERR_BAD_VERSION;
     }
     return err != ERR_OK ? err : result_set_node(apply, &at->node->attr);
@@ -334,6 +346,9 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     if (result.err == ERR_OK && exceeds_limits(tree)) {
         result.err = ERR_LIMIT;
     }
+    if (result.err == ERR_OK && tree->feature_level >= FEATURE_RESTORES) {
+        journal_index(tree);
+    }
     copy_result(apply, part, &result, out);
     *work += 1 + (size_t)(tree->put_bytes - put_before) / PART_BYTES;
     return result.err;
@@ -385,10 +400,14 @@ enum err tree_multi(struct apply *apply, const void *message)
         progress.tried++;
     }
     err = err == ERR_OK && !is_complete(op, &progress) ? ERR_MALFORMED : err;
+    if (err == ERR_OK && op->must_fit_history) {
+        err = histories_check_room(apply);
+    }
     forget_staged(&progress);
     finish(tree, &before, err);
     if (err != ERR_OK) {
-        mark_rolled_back(parts, count, progress.tried);
+        /* No single part is to blame for ERR_HISTORY_SMALL. */
+        mark_rolled_back(parts, count, err == ERR_HISTORY_SMALL ? count + 1 : progress.tried);
     }
     stage_drop(tree, &progress.stage);
     if (count == 1) {
@@ -399,7 +418,8 @@ enum err tree_multi(struct apply *apply, const void *message)
         apply->out->created = parts[0].created;
         apply->out->removed = parts[0].removed;
     }
-    apply->out->part_count = count;
+    /* The results of so many successful parts would not fit into an answer. */
+    apply->out->part_count = err == ERR_OK && has_staged_changes(apply, op) ? 0 : count;
     apply->out->parts = parts;
     return err;
 }

@@ -3,7 +3,7 @@
  * Encodes nodes as rows. The operations load nodes, change their attributes and store them again.
  *
  * A node's row has a fixed part (enum row_offset), optional fields, the holder (the process that created the node), and
- * then the data if it is small. The format determines the optional fields:
+ * then the data if it is small, and be64(data_id) unless that is 0. The format determines the optional fields:
  *     ROW_FORMAT          none
  *     ROW_FORMAT_FLAGS    a flags byte and the fields that it announces
  *     ROW_FORMAT_WRITER   as FLAGS (the byte may be 0), then byte(length) writer; the time of writing is the mtime
@@ -275,6 +275,12 @@ static void attr_encode(const struct node_attr *attr, uint8_t *row)
     put_be64(row + ROW_OWNER, owner_encode(attr));
 }
 
+/* Returns the offset after the inline data. */
+static size_t data_id_at(const uint8_t *row, const struct node_attr *attr)
+{
+    return data_at(row) + (node_data_is_inline(attr->data_bytes) ? attr->data_bytes : 0);
+}
+
 void node_attr_decode(const uint8_t *row, size_t len, uint64_t parent, struct node_attr *out)
 {
     uint8_t flags = 0;
@@ -332,7 +338,9 @@ void node_attr_decode(const uint8_t *row, size_t len, uint64_t parent, struct no
     mode_decode(get_be16(row + ROW_MODE), out);
     owner_decode(get_be64(row + ROW_OWNER), out);
     out->cversion = cversion_of(out);
-    CHECK_OP(len, ==, data_at(row) + (node_data_is_inline(out->data_bytes) ? out->data_bytes : 0));
+    size_t end = data_id_at(row, out);
+    CHECK(len == end || len == end + 8);
+    out->data_id = len != end ? get_be64(row + end) : 0;
 }
 
 void node_done(struct node *node)
@@ -520,6 +528,10 @@ void node_store(struct tree *tree, struct node *node)
     keep_time_of_writer(&node->attr, &node->row);
     flags_encode(&node->attr, &node->row);
     attr_encode(&node->attr, node->row.data);
+    if (node->attr.data_id != 0) {
+        node->row.len = data_id_at(node->row.data, &node->attr);
+        append_number(&node->row, node->attr.data_id, 8);
+    }
     past_keep(tree, &node->attr, key);
     path_cache_note_stored(tree, &node->attr);
     row_put(tree, key, node->row.data, node->row.len);

@@ -93,10 +93,13 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
                    struct buffer *out);
 /* Removes the data rows of a node that is being removed. */
 void data_remove(struct tree *tree, const struct node *node);
+/* Gives the node `bytes` of data that are stored under `id` already; 0 bytes need no rows. The old data is removed or
+ * stays in place for the node's history, so no chunk is copied. The caller must call node_store. */
+void data_replace(struct tree *tree, struct node *node, uint64_t id, uint64_t bytes);
 /* Drops the leftover data of removed nodes. The previous process was still keeping this data when it exited. */
 void removed_drop_all(struct tree *tree);
-/* Drops the data that a history kept for a removed node. Returns the number of data rows. */
-size_t removed_release(struct tree *tree, uint64_t ino);
+/* Drops the data that a history kept for a removed node or a replaced id. Returns the number of data rows. */
+size_t removed_release(struct tree *tree, uint64_t id);
 
 /* ---- patches, in tree_data.c ---- */
 

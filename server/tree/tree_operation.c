@@ -89,6 +89,8 @@ static const struct operation operations[] = {
      level_is_valid, tree_level_raise, NULL, NULL},
     {"stage", &wire__stage_op__descriptor, IN_SESSION, CHANGES, stage_is_valid, tree_stage,
      stage_grows, NULL},
+    {"chunk", &wire__chunk_op__descriptor, IN_SESSION, CHANGES, chunk_is_valid, tree_stage_chunk,
+     always, NULL},
     {"xattr", &wire__xattr_op__descriptor, IN_SESSION, CHANGES, xattr_is_valid, tree_xattr_set,
      xattr_grows, NULL},
     {"multi", &wire__multi_op__descriptor, IN_SESSION, ADDRESSES_NOTHING, multi_is_valid,
@@ -173,11 +175,15 @@ bool tree_op_has_session(const Wire__Op *op)
     return message != NULL && operation_row(message)->session == IN_SESSION;
 }
 
-/* Returns part `i` of a transaction. Any other operation counts as its own part 0. Returns NULL after the last part. */
+/* Returns part `i` of a transaction. Any other operation counts as its own part 0, and the changes of a StageOp follow
+ * it. Returns NULL after the last part. */
 static const ProtobufCMessage *step_at(const Wire__Op *op, size_t i)
 {
     if (op->body_case == WIRE__OP__BODY_MULTI) {
         return i < op->multi->n_parts ? message_of_part(op->multi->parts[i]) : NULL;
+    }
+    if (op->body_case == WIRE__OP__BODY_STAGE && i != 0) {
+        return i <= op->stage->n_changes ? message_of_part(op->stage->changes[i - 1]) : NULL;
     }
     return i == 0 ? message_of_op(op) : NULL;
 }

@@ -68,6 +68,19 @@ operation_check create_is_valid, remove_is_valid, write_is_valid, stage_is_valid
 operation_apply tree_create, tree_remove, tree_file_write, tree_stage, tree_attr_set, tree_stamp,
     tree_xattr_set, tree_rename, tree_link;
 
+operation_check chunk_is_valid;
+operation_apply tree_stage_chunk;
+
+/* ---- tree_successor.c ---- */
+
+/* Finds the node that a new node of this kind succeeds, and gets its attributes with the highest counters that it has
+ * had. Fails like place_find, or with ERR_INVALID if the kinds differ. */
+enum err successor_find(struct apply *apply, const Wire__CreateOp *op, struct node_attr *out);
+/* Gives a new node the counters, face, lifetime and ZooKeeper ACL of `from`. */
+void successor_init(struct tree *tree, struct node_attr *attr, const struct node_attr *from);
+/* Applies SetattrOp.from to the node at `at`. */
+enum err successor_set(struct apply *apply, struct place *at, const Wire__Address *address);
+
 /* ---- tree_subtree.c ---- */
 
 /* Applies a recursive RemoveOp and sets apply->note. On error, nothing was removed, and out->name identifies the node

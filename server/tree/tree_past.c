@@ -173,7 +173,7 @@ void past_remove(struct tree *tree, const struct node_attr *attr, struct row_key
 bool past_keep_data(struct tree *tree, const struct node_attr *attr)
 {
     const struct history *history = past_history_of(tree, attr);
-    const struct row_key key = key_of(PAST_DATA_ROW, attr->ino);
+    const struct row_key key = key_of(PAST_DATA_ROW, node_data_id(attr));
     struct past_key added;
 
     if (history == NULL || node_data_is_inline(attr->data_bytes)) {
@@ -271,6 +271,48 @@ bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node
     out->attr.past_zxid = dir->past_zxid;
     node_set_name(out, name);
     return !is_hidden(tree, &out->attr);
+}
+
+/* The search of past_last_state. */
+struct last_state {
+    struct node_attr attr;
+    uint64_t
+        zxid; /* the entry that ended the state `attr`, if the last scan found the node; else 0 */
+};
+
+static bool take_state(void *arg, const struct row *row)
+{
+    struct last_state *last = arg;
+    struct node_attr attr;
+    struct link_row link;
+
+    if (row->value_len != 0 && !link_row_decode(row->value, row->value_len, &link)) {
+        node_attr_decode(row->value, row->value_len, last->attr.parent, &attr);
+        if (attr.ino == last->attr.ino) {
+            *last = (struct last_state){attr, get_be64(row->key + row->key_len - ZXID_BYTES)};
+        }
+    }
+    return false;
+}
+
+struct node_attr past_last_state(struct tree *tree, const struct node *node)
+{
+    struct last_state last = {.attr = node->attr};
+    uint64_t low = node->attr.past_zxid;
+    uint64_t high = low != 0 && node->attr.ino != ROOT_INO ? tree->index : low;
+
+    /* A queue can have millions of versions, so bisect. Most nodes have one, which the first two steps find out. */
+    for (size_t step = 0; low < high; step++) {
+        uint64_t probe = step < 2 ? low : low + (high - low) / 2;
+        struct past_key bytes;
+        const struct row_key from =
+            key_of_version(&bytes, key_of_child(node->attr.parent, node->name), probe + 1);
+        last.zxid = 0;
+        row_scan(tree, from, bytes.len - ZXID_BYTES + 1, take_state, &last);
+        low = MAX(low, last.zxid);
+        high = last.zxid != 0 ? high : probe;
+    }
+    return last.attr;
 }
 
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,

@@ -64,6 +64,9 @@ enum err history_check_removal(struct tree *tree, uint64_t ino);
 enum err history_find(struct tree *tree, const struct tree_address *at,
                       const struct tree_identity *who, struct place *place, struct history **out,
                       size_t *out_dir_len);
+/* Fails with ERR_HISTORY_SMALL if a history would drop the current entry at once, and with it all earlier ones. Call
+ * journal_index first. */
+enum err histories_check_room(const struct apply *apply);
 /* Completes a log entry. Writes its changes to the journals, and removes the history settings of removed
  * directories. */
 void histories_end_entry(const struct apply *apply);
@@ -77,8 +80,8 @@ struct history *past_history_of(struct tree *tree, const struct node_attr *attr)
 void past_keep(struct tree *tree, const struct node_attr *attr, struct row_key key);
 /* Calls past_keep and removes the row. */
 void past_remove(struct tree *tree, const struct node_attr *attr, struct row_key key);
-/* Call when a node is being removed. Transfers the node's data chunks to its history. Returns false if the node has no
- * history or no chunks. */
+/* Call when a node or its data id is being removed. Transfers the node's data chunks to its history. Returns false if
+ * the node has no history or no chunks. */
 bool past_keep_data(struct tree *tree, const struct node_attr *attr);
 /* Hides a node in all earlier states of a history. Call this when the history stops saving the node's old rows. */
 void past_hide(struct tree *tree, const struct history *history, uint64_t ino);
@@ -95,6 +98,9 @@ bool past_row_get(struct tree *tree, const struct node_attr *attr, struct row_ke
  * tree_history_find does. Fails with the errors of that function, ERR_HISTORY_EXPIRED or ERR_HISTORY_FUTURE. */
 enum err past_enter(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *place, size_t *out_dir_len);
+/* Returns the newest attributes that the history has saved for this node of the past under the same name. For a removed
+ * node these are its last attributes. */
+struct node_attr past_last_state(struct tree *tree, const struct node *node);
 /* True if a node existed at a prefix of at->path, as of at->zxid. The prefix is `len` bytes long. Its first dir_len
  * bytes name the history's directory. */
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,
@@ -118,6 +124,11 @@ enum err past_check_source(const struct apply *apply, const struct node *node,
 void journal_note(struct tree *tree, struct tree_change *change);
 /* Sets change->to_path for a rename. Call this after the node has moved. */
 void journal_note_target(struct tree *tree, struct tree_change *change);
+/* Adds the changes since the last call to the index by path. A transaction calls this after each part, which spreads the
+ * work over its turns. */
+void journal_index(struct tree *tree);
+/* Returns the bytes by which the current entry makes a history grow. Call journal_index first. */
+uint64_t journal_bytes(const struct apply *apply, const struct history *history);
 /* Writes the changes and the added rows of the current entry to the journal of a history. */
 void journal_write(const struct apply *apply, struct history *history);
 
@@ -142,6 +153,8 @@ bool journal_next_key(struct journal_part *part, struct row_key *out);
 
 /* ---- tree_expire.c ---- */
 
+/* The size to which a history is shrunk when it exceeds its limit. */
+uint64_t expire_bytes_kept(const struct history *history);
 /* Drops a batch of the oldest entries that have expired or exceed the size limit. The caller must call
  * history_store. */
 void expire_batch(const struct apply *apply, struct history *history);

@@ -127,6 +127,15 @@ bool patch_do(struct tree *tree, struct node *node, const struct write_plan *pla
     bool is_little = plan->stage.part_count == 0 &&
                      plan->bytes + plan->saved <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
 
+    if (plan->stage.kind == STAGE_CHUNKS) {
+        data_replace(tree, node, plan->stage.data_id, plan->bytes);
+        return true;
+    }
+    /* A transaction holds its rows in memory, so it leaves the old data to the history instead of copying it there. */
+    if (tree->draft != NULL && tree->feature_level >= FEATURE_RESTORES && plan->kept == 0 &&
+        !node_data_is_inline(plan->saved)) {
+        data_replace(tree, node, tree->next_ino++, 0);
+    }
     /* a part of a transaction is always written in one turn */
     if (is_little || tree->draft != NULL) {
         do_at_once(tree, node, plan);

@@ -43,7 +43,7 @@ static size_t position(const struct tree *tree, uint64_t ino)
     return low;
 }
 
-static bool has_quota(const struct tree *tree, uint64_t ino)
+bool quota_is_on(const struct tree *tree, uint64_t ino)
 {
     size_t at = position(tree, ino);
 
@@ -87,7 +87,7 @@ void quota_remove(struct tree *tree, uint64_t ino)
 {
     size_t at = position(tree, ino);
 
-    if (!has_quota(tree, ino)) {
+    if (!quota_is_on(tree, ino)) {
         return;
     }
     row_remove(tree, key_of(QUOTA_ROW, ino));
@@ -104,7 +104,7 @@ static bool climb(struct tree *tree, uint64_t *ino)
     if (tree->quota_count == 0) {
         return false;
     }
-    for (uint64_t steps = 0; !has_quota(tree, *ino); steps++) {
+    for (uint64_t steps = 0; !quota_is_on(tree, *ino); steps++) {
         CHECK_OP(steps, <=, tree->node_count);
         if (*ino == ROOT_INO || !node_parent(tree, *ino, ino)) {
             return false;
@@ -164,7 +164,7 @@ void quota_charge(struct tree *tree, uint64_t dir, int64_t nodes, int64_t bytes)
 
 void quota_charge_data(struct tree *tree, const struct node_attr *attr, int64_t bytes)
 {
-    if (bytes != 0 && has_quota(tree, attr->ino)) {
+    if (bytes != 0 && quota_is_on(tree, attr->ino)) {
         add(tree, attr->ino, 0, bytes);
     }
     if (attr->ino != ROOT_INO) {
@@ -273,7 +273,7 @@ static enum err add_quota(struct tree *tree, const struct node_attr *attr, struc
 static enum err set(struct tree *tree, const struct node_attr *attr, const Wire__QuotaOp *op)
 {
     struct tree_quota quota = {.ino = attr->ino};
-    bool is_new = !has_quota(tree, attr->ino);
+    bool is_new = !quota_is_on(tree, attr->ino);
 
     if (!is_new) {
         quota_load(tree, attr->ino, &quota);
@@ -311,7 +311,10 @@ enum err tree_quota_set(struct apply *apply, const void *message)
     if (!apply->who.trusted && apply->who.uid != 0) {
         return ERR_PERM;
     }
-    if (!node_may_have_children(&at->node->attr)) {
+    /* Below FEATURE_RESTORES a PLAIN node could become a file and keep its quota. Such a quota can be removed. */
+    bool is_left_over = apply->tree->feature_level >= FEATURE_RESTORES &&
+                        quota_is_on(apply->tree, at->node->attr.ino);
+    if (!node_may_have_children(&at->node->attr) && !is_left_over) {
         return ERR_NOT_DIR;
     }
     err = set(apply->tree, &at->node->attr, op);

@@ -48,9 +48,9 @@ struct row_key key_of_child(uint64_t parent, struct node_name name)
     return key_with_name(key_of_pair(CHILD_ROW, parent, tree_cookie(name)), name);
 }
 
-struct row_key key_of_chunk(uint64_t ino, uint32_t chunk)
+struct row_key key_of_chunk(uint64_t id, uint32_t chunk)
 {
-    struct row_key key = key_of(DATA_ROW, ino);
+    struct row_key key = key_of(DATA_ROW, id);
 
     if (chunk != 0) {
         key_append(&key, chunk, 4);

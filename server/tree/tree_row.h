@@ -11,9 +11,9 @@
  *                                          has several names
  *     'P' be64(ino) be64(parent) name      empty: one name of a hard-linked file (tree_link.c)
  *     'F' be64(ino)                        a hard-linked file
- *     'D' be64(ino)                        the first DATA_CHUNK_BYTES of data that is too large for
- *                                          the node's row
- *     'D' be64(ino) be32(chunk)            a further chunk, from 1; missing bytes are zeros
+ *     'D' be64(id)                         the first DATA_CHUNK_BYTES of data that is too large for
+ *                                          the node's row; id is node_data_id, or that of a stage
+ *     'D' be64(id) be32(chunk)             a further chunk, from 1; missing bytes are zeros
  *     'X' be64(ino)                        extended attributes of a node
  *     'A' be64(ino)                        ZooKeeper ACL of a node
  *     'E' be64(session) be64(ino)          empty: an ephemeral node of a session
@@ -33,7 +33,7 @@
  *     'Q' be64(ino)                        quota of a directory
  *     'C' be64(ino)                        history setting of a directory (tree_history.c)
  *     'H' KEY be64(zxid)                   the row KEY before this entry overwrote it (tree_past.c)
- *     'I' be64(ino)                        be64(data length) of a removed node whose 'D' rows belong to a history
+ *     'I' be64(id)                         be64(length) of removed data whose 'D' rows belong to a history
  *     'J' be64(ino) 'c' be64(zxid) be32(part)         the journal of a history (tree_journal.c)
  *     'J' be64(ino) 'p' or 'r' be64(hash) be64(~zxid)   empty: its index by path
  *     'J' be64(ino) 't' be64(age)          be64(zxid): a tick (tree_expire.c)
@@ -46,7 +46,7 @@
  *     'Y' 'w' be64(ino) path               the newest change of a watched path (tree_watched.c)
  *     'Y' 's'                              be64(number of reports) be64(cursor of their removal)
  *     'Y' 'p' be64(ino) path               a pin (tree_pin.c)
- *     'Z' be64(ino)                        be64(data length) of a removed node whose 'D' rows are still
+ *     'Z' be64(id)                         be64(data length) of a removed node whose 'D' rows are still
  *                                          kept (tree_data.c); not part of the replicated state
  *     'M' 's', 'M' 'm'                     state of the tree, newest members entry
  *     'M' 'z'                              offsets of the zxids that ZooKeeper clients see: a list of
@@ -137,7 +137,7 @@ static inline struct row_key key_of_pair(enum row_kind kind, uint64_t first, uin
 }
 
 struct row_key key_of_child(uint64_t parent, struct node_name name);
-struct row_key key_of_chunk(uint64_t ino, uint32_t chunk);
+struct row_key key_of_chunk(uint64_t id, uint32_t chunk);
 struct row_key key_of_bytes(const uint8_t *bytes, size_t len); /* any key; points into `bytes` */
 struct row_key key_with_name(struct row_key key, struct node_name name);
 /* Appends a big-endian number of `bytes` bytes. */

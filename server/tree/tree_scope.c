@@ -120,12 +120,14 @@ static enum err check_addresses(struct tree *tree, const struct key_scope *scope
         CHECK(field->label != PROTOBUF_C_LABEL_REPEATED);
         const Wire__Address *wire =
             *(Wire__Address *const *)(const void *)((const char *)message + field->offset);
-        if (wire == NULL && type == &wire__write_op__descriptor) {
-            continue; /* WriteOp.from is optional. */
+        /* The source of a copy is optional, and is only read. */
+        bool is_source = type != &wire__rename_op__descriptor && strcmp(field->name, "from") == 0;
+        if (wire == NULL && is_source) {
+            continue;
         }
         const struct tree_address at =
             wire != NULL ? address_from_wire(wire) : (struct tree_address){.ino = ROOT_INO};
-        enum err err = check_address(tree, scope, &at, is_below);
+        enum err err = check_address(tree, scope, &at, is_below && !is_source);
         if (err != ERR_OK) {
             return err;
         }

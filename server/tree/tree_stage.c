@@ -5,6 +5,9 @@
  * A part's row: format, be32 number of ranges, then each range as be64 offset, be32 length and bytes. The remaining
  * bytes are data to append.
  *
+ * The parts of a stage of chunks are 'D' rows under a new data id instead. A transaction can then replace any amount of
+ * data in short turns and with little memory, because each write only changes the data id of its node.
+ *
  * Invariants:
  *   1. A stage has a row exactly while it has parts. A session has a row with its total exactly while it has stages.
  *   2. No part is empty or written twice, so the part count is always right.
@@ -13,12 +16,14 @@
 
 #define STAGE_FORMAT    1u
 #define PART_FORMAT     1u
-#define STAGE_ROW_BYTES 33u
+#define PATCH_ROW_BYTES 33u /* The summary of a STAGE_PATCH lacks the last two fields. */
+#define STAGE_ROW_BYTES 42u
 
 static const struct row_field stage_fields[] = {
     ROW_FIELD(stage, part_count, 4),   ROW_FIELD(stage, highest, 4),
     ROW_FIELD(stage, row_bytes, 8),    ROW_FIELD(stage, end, 8),
-    ROW_FIELD(stage, append_bytes, 8), {0},
+    ROW_FIELD(stage, append_bytes, 8), ROW_FIELD(stage, kind, 1),
+    ROW_FIELD(stage, data_id, 8),      {0},
 };
 
 enum part_offset {
@@ -29,12 +34,12 @@ enum part_offset {
 
 /* ---- the summary of a stage ---- */
 
-static struct row_key key_of_part(uint64_t session, uint64_t stage, uint32_t part)
+static struct row_key key_of_part(const struct stage *stage, uint32_t part)
 {
-    struct row_key key = key_of_pair(STAGE_ROW, session, stage);
+    struct row_key key = key_of_pair(STAGE_ROW, stage->session, stage->id);
 
     key_append(&key, part, 4);
-    return key;
+    return stage->kind == STAGE_CHUNKS ? key_of_chunk(stage->data_id, part) : key;
 }
 
 /* Loads the summary of a stage. All counts are 0 if there is no such stage. */
@@ -44,7 +49,8 @@ static void stage_load(struct tree *tree, uint64_t session, uint64_t id, struct 
 
     *out = (struct stage){.session = session, .id = id};
     if (row != NULL) {
-        CHECK(row->len == STAGE_ROW_BYTES && row->data[0] == STAGE_FORMAT);
+        CHECK((row->len == PATCH_ROW_BYTES || row->len == STAGE_ROW_BYTES) &&
+              row->data[0] == STAGE_FORMAT);
         fields_decode(stage_fields, row->data + 1, row->len - 1, out);
         CHECK(out->part_count > 0 && out->part_count - 1 <= out->highest);
     }
@@ -57,6 +63,13 @@ enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count,
         return ERR_OK;
     }
     stage_load(apply->tree, apply->session, id, out);
+    if (out->kind == STAGE_CHUNKS) {
+        /* `end` differs from the sum of the lengths if an earlier chunk is short. */
+        if (out->end != out->append_bytes || node_data_is_inline(out->end)) {
+            return ERR_STAGE_LOST;
+        }
+        out->end = 0; /* The chunks count as appended bytes. */
+    }
     return out->part_count == part_count && out->highest == part_count - 1 ? ERR_OK
                                                                            : ERR_STAGE_LOST;
 }
@@ -66,7 +79,48 @@ static void stage_store(struct tree *tree, const struct stage *stage)
     uint8_t row[STAGE_ROW_BYTES] = {STAGE_FORMAT};
 
     fields_encode(stage_fields, stage, row + 1);
-    row_put(tree, key_of_pair(STAGE_ROW, stage->session, stage->id), row, sizeof(row));
+    row_put(tree, key_of_pair(STAGE_ROW, stage->session, stage->id), row,
+            stage->kind == STAGE_PATCH ? PATCH_ROW_BYTES : STAGE_ROW_BYTES);
+}
+
+/* Loads a stage that is to get another part. Fails with ERR_INVALID if it has parts of another kind. */
+static enum err stage_open(const struct apply *apply, uint64_t id, enum stage_kind kind,
+                           struct stage *out)
+{
+    stage_load(apply->tree, apply->session, id, out);
+    if (out->part_count != 0 && out->kind != kind) {
+        return ERR_INVALID;
+    }
+    out->kind = kind;
+    return ERR_OK;
+}
+
+/* Stores a part and the stage's new summary. `charge` counts toward STAGED_BYTES_MAX. Fails with ERR_LIMIT. */
+static enum err stage_add(struct tree *tree, struct stage *stage, uint32_t number,
+                          struct node_name row, uint64_t charge)
+{
+    uint64_t staged = row_number(tree, key_of(STAGE_ROW, stage->session));
+
+    charge += STAGE_PART_BYTES;
+    if (charge > STAGED_BYTES_MAX - staged) {
+        return ERR_LIMIT;
+    }
+    if (stage->kind == STAGE_CHUNKS && stage->part_count == 0) {
+        stage->data_id = tree->next_ino++;
+    }
+    stage->part_count++;
+    stage->highest = MAX(stage->highest, number);
+    stage->row_bytes += charge;
+    row_put(tree, key_of_part(stage, number), row.bytes, row.len);
+    stage_store(tree, stage);
+    row_put_count(tree, key_of(STAGE_ROW, stage->session), staged + charge);
+    return ERR_OK;
+}
+
+static bool has_part(struct tree *tree, const struct stage *stage, uint32_t number)
+{
+    return stage->part_count != 0 && number <= stage->highest &&
+           row_get(tree, key_of_part(stage, number), &tree->scratch.large);
 }
 
 /* ---- parts ---- */
@@ -95,6 +149,13 @@ static void part_encode(struct tree *tree, const Wire__StageOp *op, struct stage
     put_be32(row->data + PART_RANGE_COUNT, count);
     append(row, op->append.data, op->append.len);
     stage->append_bytes += op->append.len;
+    if (op->n_changes != 0) {
+        Wire__MultiOp *changes =
+            WIRE(MultiOp, multi_op, .parts = op->changes, .n_parts = op->n_changes);
+        size_t before = row->len;
+        CHECK(wire_pack(&changes->base, row) == ERR_OK);
+        stage->append_bytes += row->len - before;
+    }
 }
 
 /* Runs the checks that do not depend on the tree. */
@@ -113,36 +174,82 @@ static enum err check_part(const Wire__StageOp *op)
         }
         bytes += range->data.len;
     }
-    return bytes == 0 ? ERR_INVALID : ERR_OK;
+    return bytes == 0 && op->n_changes == 0 ? ERR_INVALID : ERR_OK;
 }
 
 static enum err add_part(struct apply *apply, const Wire__StageOp *op)
 {
     struct tree *tree = apply->tree;
-    struct row_key key = key_of_part(apply->session, op->stage, op->part);
+    const struct buffer *row = &tree->scratch.part;
     struct stage stage;
     enum err err = check_part(op);
+
+    if (err == ERR_OK) {
+        err =
+            stage_open(apply, op->stage, op->n_changes != 0 ? STAGE_CHANGES : STAGE_PATCH, &stage);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (has_part(tree, &stage, op->part)) {
+        return ERR_EXISTS;
+    }
+    part_encode(tree, op, &stage);
+    return stage_add(tree, &stage, op->part, name_of(row->data, row->len), row->len);
+}
+
+/* ---- chunks ---- */
+
+bool chunk_is_valid(const void *message)
+{
+    const Wire__ChunkOp *op = message;
+
+    return op->stage != 0 && op->number < FILE_BYTES_LIMIT / DATA_CHUNK_BYTES &&
+           op->data.len <= DATA_CHUNK_BYTES &&
+           (op->from != NULL ? op->data.len == 0 && past_address_is_valid(op->from)
+                             : op->data.len != 0);
+}
+
+/* Reads the chunk of op->from into tree->scratch.part. Fails with ERR_INVALID if the node has no such chunk. */
+static enum err read_chunk(struct apply *apply, const Wire__ChunkOp *op, struct node_name *out)
+{
+    struct buffer *bytes = &apply->tree->scratch.part;
+    uint64_t at = (uint64_t)op->number * DATA_CHUNK_BYTES;
+    const struct node *from = NULL;
+    enum err err = write_find_source(apply, op->from, &from);
 
     if (err != ERR_OK) {
         return err;
     }
-    if (row_get(tree, key, &tree->scratch.part)) {
-        return ERR_EXISTS;
+    if (at >= from->attr.data_bytes) {
+        return ERR_INVALID;
     }
-    stage_load(tree, apply->session, op->stage, &stage);
-    uint64_t staged = row_number(tree, key_of(STAGE_ROW, apply->session));
-    part_encode(tree, op, &stage);
-    uint64_t row_bytes = tree->scratch.part.len + STAGE_PART_BYTES;
-    if (row_bytes > STAGED_BYTES_MAX - staged) {
-        return ERR_LIMIT;
-    }
-    stage.part_count++;
-    stage.highest = MAX(stage.highest, op->part);
-    stage.row_bytes += row_bytes;
-    row_put(tree, key, tree->scratch.part.data, tree->scratch.part.len);
-    stage_store(tree, &stage);
-    row_put_count(tree, key_of(STAGE_ROW, apply->session), staged + row_bytes);
+    buffer_clear(bytes);
+    CHECK(data_read(apply->tree, from, at, MIN(from->attr.data_bytes - at, DATA_CHUNK_BYTES),
+                    bytes) == ERR_OK);
+    *out = name_of(bytes->data, bytes->len);
     return ERR_OK;
+}
+
+enum err tree_stage_chunk(struct apply *apply, const void *message)
+{
+    const Wire__ChunkOp *op = message;
+    struct node_name data = name_from_wire(op->data);
+    struct stage stage;
+    enum err err = stage_open(apply, op->stage, STAGE_CHUNKS, &stage);
+
+    if (err == ERR_OK && has_part(apply->tree, &stage, op->number)) {
+        err = ERR_EXISTS;
+    }
+    if (err == ERR_OK && op->from != NULL) {
+        err = read_chunk(apply, op, &data);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    stage.end = MAX(stage.end, (uint64_t)op->number * DATA_CHUNK_BYTES + data.len);
+    stage.append_bytes += data.len;
+    return stage_add(apply->tree, &stage, op->number, data, data.len / STAGED_CHUNK_DIVISOR);
 }
 
 /* ---- reading parts ---- */
@@ -156,7 +263,7 @@ static struct stage_part part_load(struct tree *tree, const struct stage *stage,
     struct stage_part part = {.from = UINT64_MAX, .append_at = append_at};
     size_t at = PART_RANGES;
 
-    CHECK(row_get(tree, key_of_part(stage->session, stage->id, number), row));
+    CHECK(row_get(tree, key_of_part(stage, number), row));
     CHECK(row->len > PART_RANGES && row->data[0] == PART_FORMAT);
     for (uint32_t left = get_be32(row->data + PART_RANGE_COUNT); left > 0; left--) {
         CHECK_OP(row->len - at, >=, PART_RANGE_BYTES);
@@ -213,16 +320,14 @@ static void remove_stage(struct tree *tree, const struct stage *stage)
 {
     struct row_key key = key_of_pair(STAGE_ROW, stage->session, stage->id);
 
-    if (stage->highest != stage->part_count - 1) {
+    if (stage->highest != stage->part_count - 1 && stage->kind != STAGE_CHUNKS) {
         row_remove_prefix(tree, key);
         return;
     }
-    /* The stage is complete, so its keys are known. Remove them directly, because a scan would read all the data
-     * again. */
+    /* Remove the keys directly, because a scan would read all the data again. */
     row_remove(tree, key);
-    for (uint32_t i = 0; i < stage->part_count; i++) {
-        key = key_of_part(stage->session, stage->id, i);
-        row_remove(tree, key);
+    for (uint32_t i = 0; i <= stage->highest; i++) {
+        row_remove(tree, key_of_part(stage, i));
     }
 }
 
@@ -232,6 +337,16 @@ void stage_drop(struct tree *tree, const struct stage *stage)
         remove_stage(tree, stage);
         row_add_count(tree, key_of(STAGE_ROW, stage->session), -(int64_t)stage->row_bytes);
     }
+}
+
+void stage_drop_used(struct tree *tree, const struct stage *stage)
+{
+    if (stage->kind != STAGE_CHUNKS) {
+        stage_drop(tree, stage);
+        return;
+    }
+    row_remove(tree, key_of_pair(STAGE_ROW, stage->session, stage->id));
+    row_add_count(tree, key_of(STAGE_ROW, stage->session), -(int64_t)stage->row_bytes);
 }
 
 /* Returns the id of the session's next stage after `id`, or 0 if there is none. */
@@ -246,26 +361,36 @@ static uint64_t next_stage(struct tree *tree, uint64_t session, uint64_t id)
     return ids->len != 0 ? get_be64(ids->data) : 0;
 }
 
-void tree_stages_drop(struct tree *tree, uint64_t session)
+bool tree_stages_drop(struct tree *tree, uint64_t session)
 {
-    struct stage stage;
+    uint64_t staged = row_number(tree, key_of(STAGE_ROW, session));
+    size_t parts_max = tree->feature_level >= FEATURE_RESTORES ? ENDING_STAGE_PARTS_MAX : SIZE_MAX;
+    size_t parts = 0;
+    struct stage stage = {.id = 0};
 
-    if (row_number(tree, key_of(STAGE_ROW, session)) == 0) {
-        return;
+    if (staged == 0) {
+        return false;
     }
     row_remove(tree, key_of(STAGE_ROW, session));
-    for (uint64_t id = next_stage(tree, session, 0); id != 0; id = next_stage(tree, session, id)) {
-        stage_load(tree, session, id, &stage);
+    for (; staged != 0 && parts < parts_max; parts += stage.part_count) {
+        stage_load(tree, session, next_stage(tree, session, stage.id), &stage);
+        CHECK(stage.part_count != 0 && stage.row_bytes <= staged);
         remove_stage(tree, &stage);
+        staged -= stage.row_bytes;
     }
+    if (staged != 0) {
+        row_put_number(tree, key_of(STAGE_ROW, session), staged);
+    }
+    return staged != 0;
 }
 
 bool stage_is_valid(const void *message)
 {
     const Wire__StageOp *op = message;
+    bool has_patch = op->n_ranges != 0 || op->append.len != 0;
 
-    return op->n_ranges <= PATCH_RANGES_MAX &&
-           !(op->drop && (op->part != 0 || op->n_ranges != 0 || op->append.len != 0));
+    return op->n_ranges <= PATCH_RANGES_MAX && has_patch + (op->n_changes != 0) + op->drop <= 1 &&
+           !(op->drop && op->part != 0);
 }
 
 enum err tree_stage(struct apply *apply, const void *message)

@@ -55,6 +55,7 @@ struct node_attr {
     uint32_t gid;
     uint32_t rdev;
     uint64_t data_bytes;
+    uint64_t data_id; /* number in the keys of the data's rows, or 0 if that number is `ino` */
     int64_t atime_ns;
     int64_t mtime_ns;
     /* If not 0, ZooKeeper clients see this mtime. It is the time of the entry that set a WriteOp.seen_mtime_ns. */
@@ -98,6 +99,12 @@ struct node_attr {
     /* RIGHTS_SET_* bits. They record whether mode, owner and group were set before the file's first write. */
     uint8_t rights_set;
 };
+
+/* The number under which the data of a node is stored. */
+static inline uint64_t node_data_id(const struct node_attr *attr)
+{
+    return attr->data_id != 0 ? attr->data_id : attr->ino;
+}
 
 enum change_kind { /* the numbers of wire.proto's EventKind */
     CHANGE_CREATED = 1,
@@ -240,6 +247,7 @@ struct tree_result {
     bool queued;
     struct node_name pin_path; /* the path whose pin a rollout has changed, or empty */
     size_t expired_rows;       /* number of rows that histories dropped, as a measure of work */
+    size_t written_bytes;      /* size of the rows that the entry's last turn wrote, likewise */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };

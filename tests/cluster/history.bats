@@ -51,6 +51,90 @@ of() { field "$2" q --json stat "$1"; }
     fails 1 '*quorumctl history --keep (NO_HISTORY)' q get --at 5m /config/app.conf
 }
 
+@test "history says what it has set and what that has dropped" {
+    start
+    prints $'/config keeps 90 minutes, at most 1.0 GiB; *\nNothing was dropped.' q history --keep 1h30m /config
+    for letter in a b c; do
+        q set /config/app.conf "$(printf "$letter%.0s" {1..3000})"
+    done
+    prints $'* at most 4 KiB; *\nDropped the past of /config from 20* until 20*' q history --bytes 4K /config
+    q create --dir /config/sub
+    prints '*Dropped the past of /config/sub from 20* until now.' q history --keep 1d /config/sub
+    [ "$(q --json history --forget /config | jq -c '[.keeps, .dropped_from_ns < .dropped_until_ns]')" = '[true,true]' ]
+}
+
+@test "at feature level 12 a restore works without stages, and put is refused" {
+    SETTINGS='feature_level = 12' start
+    q create --plain /config/zk
+    q create /config/zk/large "$(printf 'x%.0s' {1..3000})"
+    before=$(applied 1)
+    q rm -r /config/zk
+    q create -p /config/zk/other
+    q restore --at "$before" /config
+    [ "$(q get /config/zk/large | wc -c) $(of /config/zk mode)" = '3000 0755' ]
+    fails 1 '*(OLD_REPLICAS)' q put /etc/passwd /config/file
+}
+
+@test "a restore that the history could not undo needs --force" {
+    start
+    q history --bytes 80K /config
+    mkdir "$T/many"
+    touch "$T/many/"{1..280}
+    q put -r "$T/many" /config/many >/dev/null
+    before=$(applied 1)
+    fails 1 '*the history has no room*--force; nothing was restored*' q restore --at "$FIRST" /config
+    head -c 90000 /dev/zero | q create /config/large -
+    fails 1 '*the history has no room*' q restore --dry-run --at "$FIRST" /config
+    q ls --at "$before" /config/many/280
+    q restore --force --at "$FIRST" /config >/dev/null
+    [ "$(q ls /config)" = app.conf ]
+}
+
+@test "a restored queue continues its numbers, also for a user and in place of a new directory" {
+    start
+    q create --dir -m 777 /config/open
+    user create --plain -m 755 /config/open/queue
+    add() { user create --sequential /config/open/queue/job- x; }
+    user rm "$(add)"
+    add
+    before=$(applied 1)
+    last=$(add)
+    user rm -r /config/open/queue
+    user restore --at "$before" /config/open/queue
+    next=$(add)
+    [[ $next > $last ]]
+    user rm -r /config/open/queue
+    user create --dir /config/open/queue
+    q quota --nodes 10 /config/open/queue
+    user restore --at "$before" /config/open/queue
+    [[ $(add) > $last ]]
+    [ "$(of /config/open/queue kind)" = plain ]
+    prints '*10*' q quota /config/open/queue
+}
+
+@test "a mount shows restored ZooKeeper nodes as it did before" {
+    start
+    mount_tree a 1
+    q create --plain /config/dir
+    q create --plain /config/dir/file data
+    q create --plain /config/emptied data
+    q create --plain /config/leaf data
+    q create --container /config/container
+    : >"$T/a/config/emptied"
+    shown() { sync "$T/a" && (cd "$T/a/config" && stat -c '%n %F %a %h' . ./* dir/*); }
+    shown >"$T/before"
+    before=$(applied 1)
+    rm -r "$T/a/config/"{dir,emptied,container}
+    mkdir -m 700 "$T/a/config/"{dir,container}
+    echo other >"$T/a/config/dir/file"
+    q create /config/leaf/child
+    shown >/dev/null
+    q restore --at "$before" /config
+    diff "$T/before" <(shown)
+    [ "$(of /config/dir/file kind) $(of /config/emptied kind) $(of /config/container container)" = 'plain plain true' ]
+    prints 'Nothing differs*' q restore --at "$before" /config
+}
+
 @test "below its feature level a history is refused, and a snapshot is still restored" {
     SETTINGS='feature_level = 11' start_ensemble 1
     q create -p /config/file x
@@ -91,8 +175,16 @@ of() { field "$2" q --json stat "$1"; }
     oldest=${output##*--at }
     [ "$(q get --at "${oldest%% *}" /config/app.conf)" = new ]
     fails 2 '*such as 500M or 1G*' q history --bytes 1GB /config
-    fails 1 '*history --none discards it*' q rm -r /config
-    q restore --at "${oldest%% *}" /config
+    for when in "$begins" "${begins% (*}"; do
+        [ "$(q get --at "$when" /config/app.conf)" = new ]
+    done
+    fails 1 '*is empty now*quorumctl restore --at * brings them back*' q rm -r /config
+    before=${output##*--at }
+    fails 1 '*may hold the only copy*' q rm -r /config
+    q restore --at "${before%% *}" /config
+    [ "$(q get --at now /config/app.conf)" = new ]
+    TZ=CET-1CEST,M3.5.0,M10.5.0/3 fails 2 "*ambiguous*'2025-10-26 02:30:00 +0200' or '2025-10-26 02:30:00 +0100'*" \
+        q ls --at '2025-10-26 02:30' /config
     fails 2 "*$begins*" q diff --at 3d /config
     for when in 999999 2200-01-01; do
         fails 1 '*is in the future: it is now 20*' q get --at "$when" /config/app.conf
@@ -212,18 +304,19 @@ END
     q create /config/later
     broken=$(applied 1)
     same=$(of /config/same azxid)
+    read -r _ day time _ < <(q log /config/same | grep created)
     diff - <(q restore --dry-run --at "$before" /config) <<END
 app.conf  6 -> 17 bytes
 large     created, 2500000 bytes
 later     removed
-This would restore the state of zxid $before. Nothing was changed.
+This would restore the state of zxid $before ($day $time UTC). Nothing was changed.
 END
     [ "$(applied 1)" = "$broken" ]
     zxid=$(field zxid q --json restore --at "$before" /config)
     [ "$(of /config/app.conf mzxid) $(of /config/large mzxid)" = "$zxid $zxid" ]
     [ "$(of /config/same azxid)" = "$same" ]
     q get /config/large | cmp - "$T/large"
-    [ "$(q restore --at "$before" /config)" = "Nothing differs from zxid $before." ]
+    [ "$(q restore --at "$before" /config)" = "Nothing differs from zxid $before ($day $time UTC)." ]
     q restore --at "$broken" /config
     q diff --at "$broken" /config
 }

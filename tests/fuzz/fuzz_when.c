@@ -25,7 +25,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     CHECK(text != NULL && setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", /* overwrite */ 1) == 0);
     enum err err = when_parse(text, NOW_NS, &when);
-    CHECK(when.time_ns >= 0 && (when.zxid != 0) + (when.time_ns != 0) == (err == ERR_OK));
+    CHECK(when.time_ns >= 0 && (when.zxid != 0) + (when.time_ns != 0) <= (err == ERR_OK));
+    CHECK(when.again_ns == 0 || (when.time_ns < when.again_ns && when.again_ns <= NOW_NS));
     if (when.time_ns != 0) {
         CHECK(when_parse(when_format(when.time_ns).text, NOW_NS, &again) == ERR_OK);
         CHECK(again.time_ns / NS_PER_S == when.time_ns / NS_PER_S);

@@ -28,9 +28,12 @@ static void copy_rows(const struct omap *rows, struct row_key prefix, uint64_t t
 static void copy_node(struct tree_fixture *fixture, uint64_t ino, uint64_t top, struct omap *to)
 {
     struct row_key children = key_of_pair(CHILD_ROW, ino, 0);
+    struct node node = {.row = {0}};
 
+    assert_true(node_load(fixture->tree, ino, &node));
+    node_done(&node);
     copy_rows(fixture->rows, key_of(LINKED_ROW, ino), top, to);
-    copy_rows(fixture->rows, key_of(DATA_ROW, ino), top, to);
+    copy_rows(fixture->rows, key_of(DATA_ROW, node_data_id(&node.attr)), top, to);
     copy_rows(fixture->rows, key_of(XATTRS_ROW, ino), top, to);
     copy_rows(fixture->rows, key_of(ACL_ROW, ino), top, to);
     children.len = 9;

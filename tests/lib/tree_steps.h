@@ -160,6 +160,10 @@ void make_numbered_files(const char *prefix, size_t count);
     PART(CREATE, create, CREATE_OP(.at = AT(path), .kind = (Wire__Kind)__VA_ARGS__))
 #define PART_RENAME(path, other, swaps) \
     PART(RENAME, rename, REQUEST_RENAME(AT(path), .to = AT(other), .exchange = (swaps))->op->rename)
+#define PART_WRITE(path, text) \
+    PART(WRITE, write, WRITE_OP(.at = AT(path), .truncate = true, .append = wire_text(text)))
+#define PART_WRITE_WITH(path, ...) \
+    PART(WRITE, write, WRITE_OP(.at = AT(path), .truncate = true, __VA_ARGS__))
 #define PART_LINK(path, other) PART(LINK, link, REQUEST_LINK(AT(path), .to = AT(other))->op->link)
 #define PART_REMOVE(path)      PART(REMOVE, remove, REMOVE_OP(.at = AT(path)))
 #define PART_CHECK(path)       PART(CHECK, check, WIRE(CheckOp, check_op, .at = AT(path)))

@@ -12,6 +12,7 @@
 #define MIDNIGHT    INT64_C(1797724800) /* 2026-12-20 00:00:00 UTC */
 #define NOON        (MIDNIGHT + 12 * HOUR)
 #define SUMMER      INT64_C(1774746000) /* 2026-03-29 01:00:00 UTC: Berlin's clocks go from 2 to 3 */
+#define AUTUMN      INT64_C(1792890000) /* 2026-10-25 01:00:00 UTC: they go from 3 to 2 */
 #define BERLIN      "CET-1CEST,M3.5.0,M10.5.0/3"
 
 static void use_zone(const char *zone)
@@ -40,6 +41,41 @@ TEST(a_number_is_a_zxid)
     assert_true(when.zxid == UINT64_MAX);
 }
 
+TEST(now_is_the_newest_state_and_a_printed_moment_is_its_zxid)
+{
+    struct when when;
+
+    assert_int_equal(when_parse("now", NOON * NS_PER_S, &when), ERR_OK);
+    assert_true(when.zxid == 0 && when.time_ns == 0);
+    assert_int_equal(when_parse("2026-11-20 07:12:03 +0100 (zxid 5012)", NOON * NS_PER_S, &when),
+                     ERR_OK);
+    assert_true(when.zxid == 5012 && when.time_ns == 0);
+}
+
+TEST(a_local_time_that_has_occurred_twice_is_ambiguous)
+{
+    static const struct {
+        const char *text;
+        int64_t now, first, again;
+    } rows[] = {
+        {"2026-10-25 02:30", NOON, AUTUMN - HOUR / 2, AUTUMN + HOUR / 2},
+        {"02:00", AUTUMN + 2 * HOUR, AUTUMN - HOUR, AUTUMN},
+        {"yesterday 02:59:59", AUTUMN + DAY, AUTUMN - 1, AUTUMN + HOUR - 1},
+        {"02:30", AUTUMN + 60, AUTUMN - HOUR / 2, 0}, /* The second one is still to come. */
+        {"2026-10-25 01:59:59", NOON, AUTUMN - HOUR - 1, 0},
+        {"2026-10-25 03:00", NOON, AUTUMN + HOUR, 0},
+        {"2026-10-25 02:30 +0100", NOON, AUTUMN + HOUR / 2, 0},
+    };
+    struct when when;
+
+    use_zone(BERLIN);
+    for (size_t i = 0; i < ROWS(rows); i++) {
+        assert_int_equal(when_parse(rows[i].text, rows[i].now * NS_PER_S, &when), ERR_OK);
+        assert_int_equal(when.time_ns, rows[i].first * NS_PER_S);
+        assert_int_equal(when.again_ns, rows[i].again * NS_PER_S);
+    }
+}
+
 TEST(each_form_names_its_time)
 {
     static const struct {
@@ -51,6 +87,11 @@ TEST(each_form_names_its_time)
         {"2h ago", NOON - 2 * HOUR},
         {"3d", NOON - 3 * DAY},
         {"1w", NOON - 7 * DAY},
+        {"1h30m", NOON - HOUR - 1800},
+        {"1h0m5s", NOON - HOUR - 5},
+        {"10 minutes ago", NOON - 600},
+        {"1 week 2 days 1 hr 5min ago", NOON - 9 * DAY - HOUR - 300},
+        {"@1797724800", MIDNIGHT},
         {"yesterday", NOON - DAY},
         {"yesterday 9:00", NOON - DAY - 3 * HOUR},
         {"yesterday 18:00", NOON - DAY + 6 * HOUR},
@@ -112,9 +153,10 @@ static void expect_all_refused(const char *const *texts)
 TEST(other_texts_are_refused)
 {
     expect_refused("", " ", "0", "-5", "18446744073709551616");
-    expect_refused("0m", "5M", "5 m", "5min", "1.5h", "-5m", "5m later", "36501d",
-                   "18446744073709551615w");
-    expect_refused("now", "yesterdays");
+    expect_refused("0m", "5M", "5ms", "5 months", "30m1h", "1h1h", "1h30", "1.5h", "-5m",
+                   "5m later", "36501d", "18446744073709551615w");
+    expect_refused("nowhere", "yesterdays", "@", "@-1", "@1.", "@9223372036854775808");
+    expect_refused("(zxid 5)", "5m (zxid 5)", "2026-12-20 (zxid 0)", "2026-12-20 (zxid 5");
     expect_refused("24:00", "18:60", "18:0", "18:00:60", "18:", "18:00:00.", "118:00");
     expect_refused("18:00 CET", "18:00 +1", "18:00 +24", "18:00 +01:", "18:00Z1");
     expect_refused("2026-02-29", "2026-13-01", "2026-00-10", "2026-12-00", "2026-12", "26-12-20");

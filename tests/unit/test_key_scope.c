@@ -171,7 +171,9 @@ TEST_BOTH_KEYS(no_operation_leaves_the_directory_of_its_key)
     struct row rows[] = {
         ROW(create, CREATE_OP(.at = new, .kind = WIRE__KIND__KIND_FILE), CHANGES),
         ROW(write, WRITE_OP(.at = file, .append = wire_text("x")), CHANGES),
-        ROW(setattr, SETATTR_OP(.at = file, .set_mode = true, .mode = 0700), CHANGES),
+        ROW(setattr, SETATTR_OP(.at = file, .from = file), CHANGES),
+        ROW(chunk, WIRE(ChunkOp, chunk_op, .stage = 2, .number = 1, .from = file), CHANGES,
+            .inside = ERR_INVALID),
         ROW(remove, REMOVE_OP(.at = file), CHANGES),
         ROW(rename, WIRE(RenameOp, rename_op, .from = file, .to = new), CHANGES),
         ROW(link, WIRE(LinkOp, link_op, .at = AT("/in/file"), .to = AT("/in/new")), CHANGES),

@@ -4,10 +4,6 @@
  */
 #include "tests/lib/tree_steps.h"
 
-#define PART_WRITE(path, text) \
-    PART(WRITE, write, WRITE_OP(.at = AT(path), .truncate = true, .append = wire_text(text)))
-#define PART_WRITE_WITH(path, ...) \
-    PART(WRITE, write, WRITE_OP(.at = AT(path), .truncate = true, __VA_ARGS__))
 #define PART_VERSION(path, number) \
     PART(CHECK, check,             \
          WIRE(CheckOp, check_op, .at = AT(path), .if_version = true, .version = (number)))

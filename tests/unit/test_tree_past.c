@@ -221,6 +221,23 @@ static void add_random_setattr(const char *path)
     add_part(PART(SETATTR, setattr, op));
 }
 
+/* Adds one of the steps that a restore takes. Staged chunks are used in the same transaction. */
+static void add_random_restore(const char *path, const char *source)
+{
+    Wire__Address *from = AT_PAST(source, strlen(source), random_past_zxid());
+    uint64_t kind = 1 + random_below(3);
+
+    if (one_in(3)) {
+        add_part(PART_CREATE(path, kind, .mode = 0755, .from = from));
+    } else if (one_in(2)) {
+        add_part(PART(SETATTR, setattr, SETATTR_OP(.at = AT(path), .from = from)));
+    } else {
+        add_part(PART(CHUNK, chunk,
+                      WIRE(ChunkOp, chunk_op, .stage = 1, .data = wire_text(repeated('s', 2000)))));
+        add_part(PART_WRITE_WITH(path, .stage = 1, .stage_parts = 1));
+    }
+}
+
 static void add_random_part(void)
 {
     const char *path = random_path();
@@ -259,6 +276,10 @@ static void step_change(void)
 
     for (size_t i = 0; i < count; i++) {
         add_random_part();
+    }
+    if (!is_single && tree_feature_level(TREE) >= FEATURE_RESTORES && one_in(2)) {
+        const char *path = random_path();
+        add_random_restore(path, one_in(2) ? path : random_path());
     }
     Wire__Op *multi = added_parts()->op;
     Wire__Part *first = multi->multi->parts[0];
@@ -313,7 +334,7 @@ static void run_seed(uint64_t seed)
 {
     run = (struct run){.has_large = seed % 6 == 0};
     random_state = seed * 0x9e3779b97f4a7c15U;
-    start_tree(FEATURE_HISTORY);
+    start_tree(seed % 4 == 1 ? FEATURE_HISTORY : FEATURE_RESTORES);
     make_dir("/h");
     make_dir("/o");
     assert_ok(history_with("/h", .keep_ms = seed % 3 == 1 ? 500 : 0,

@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# round_trips.py LISTEN REPLICA CLIENT...: runs CLIENT, and passes its connection from the Unix socket LISTEN on to
+# REPLICA. Holds back the answers until both sides are silent, and prints how often that happened. A program on a slow
+# network would wait as often.
+import select
+import socket
+import subprocess
+import sys
+
+SILENCE_S = 0.1
+
+listen, replica = sys.argv[1:3]
+with socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as server:
+    listener.bind(listen)
+    listener.listen()
+    listener.settimeout(30)
+    process = subprocess.Popen(sys.argv[3:], stdout=subprocess.DEVNULL)
+    client, _ = listener.accept()
+    server.connect(replica)
+    answers = bytearray()
+    sources = [client, server]
+    round_trips = 0
+    while client in sources and (server in sources or answers):
+        ready = select.select(sources, [], [], SILENCE_S)[0]
+        if not ready and answers:
+            client.sendall(answers)
+            answers.clear()
+            round_trips += 1
+        for source in ready:
+            data = source.recv(1 << 20)
+            if not data:
+                sources.remove(source)
+            elif source is client:
+                server.sendall(data)
+            else:
+                answers += data
+    client.close()
+print(round_trips)
+sys.exit(process.wait())
