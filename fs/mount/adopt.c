@@ -12,6 +12,7 @@
 #include "common/logging.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/files/handle.h"
+#include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/order.h"
@@ -96,6 +97,9 @@ static void content_fetched(struct fetch_waiter *waiter, enum err err)
     struct inode *inode = recovery->inode;
     if (err == ERR_OK) {
         versions_recover(recovery->mount, inode);
+        for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+            mapped_tell_length(recovery->mount, inode, kinode); /* The file may have grown. */
+        }
     }
     free(recovery);
 }

@@ -521,6 +521,12 @@ void inval_names_pause(struct inval *inval, uint64_t until_ms)
     (void)inval, (void)until_ms;
 }
 
+dev_t device_number(const struct device *device)
+{
+    (void)device;
+    return 0;
+}
+
 void device_abort(const struct device *device)
 {
     (void)device;

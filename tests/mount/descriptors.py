@@ -17,11 +17,12 @@ from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
 from os import O_APPEND, O_CREAT, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY
 from random import Random
 
-from mounts import A, B, T, fork, join, sync
+from mounts import A, B, T, fork, kill, libc, sync
 
 HOSTS, STEPS = map(int, sys.argv[1:])
 SEED = int(os.environ.get('SEED', Random().randrange(1 << 30) if os.environ.get('SOAK') else 1))
 PROCESSES, DESCRIPTORS_MAX, MAPPED_BYTES = 4, 10, 1 << 16
+PR_SET_PDEATHSIG = 1
 CURRENT = None  # among the contents that a descriptor may show: the content of the local disk
 
 LIBC = ctypes.CDLL(None)
@@ -75,24 +76,23 @@ class Process:
         results.close()
 
     def serve(self, calls, results):
+        libc('prctl', PR_SET_PDEATHSIG, 9)
+
         def attempt(side, name, *arguments):
             try:
                 return getattr(side, name)(*arguments)
             except OSError as error:
                 return error.strerror
         sides = Side(f'{T}/local'), Side(self.host)
-        while call := pickle.load(calls):
-            names, call = call
+        while True:
+            names, call = pickle.load(calls)
             pickle.dump([attempt(sides[name], *call) for name in names], results)
             results.flush()
 
-    def send(self, message):
-        pickle.dump(message, self.calls)
-        self.calls.flush()
-
     def calls_on(self, sides, *call):
         trace.append((processes.index(self), *(len(word) if isinstance(word, bytes) else word for word in call)))
-        self.send((sides, call))
+        pickle.dump((sides, call), self.calls)
+        self.calls.flush()
         return pickle.load(self.results)
 
     def does(self, *call):
@@ -369,7 +369,5 @@ except BaseException:
     print(*trace[-60:], sep='\n')
     raise
 finally:
-    for each in processes:
-        each.send(None)
-join(*(each.pid for each in processes))
+    kill(*(each.pid for each in processes))
 print(f'{len(trace)} calls; {counts["old"]} had to show an old content')

@@ -90,6 +90,9 @@ PYTHON
     echo shell >"$A/f"
     flock -s 9 7<&-
     prints shell cat <&7
+    exec 7<"$B/f"
+    echo subshell >"$A/f"
+    (flock -s 5 && prints subshell cat <&7) 5<"$B/lock"
     exec 7<&- 9<&-
 }
 
@@ -146,6 +149,11 @@ PYTHON
         run ! grep first "$T/seen$flag"
         prints $'first\nsecond' ctl 1 get "/f$flag"
     done
+    exec 7>"$A/pid"
+    flock 7
+    echo $$ >&7
+    prints $$ ctl 1 get /pid
+    exec 7>&-
     # Other descriptors of the file are no copies, even if they are inherited or stand at the same offset.
     python <<'PYTHON'
 def replaces():
@@ -224,6 +232,47 @@ with open(f'{B}/f', 'rb') as reader, open(f'{B}/f', 'wb') as writer:
     writer.close()
     fails((ENOTTY, EOPNOTSUPP), fcntl.ioctl, reader, FS_IOC_GETFLAGS, bytes(8))
     assert reader.read() == b'old'
+PYTHON
+}
+
+# bats test_tags=uml,uml_long
+@test "a lock moves mapped data on, but no mapped code" {
+    python <<'PYTHON'
+maps = {}
+for name, protection in ('data', mmap.PROT_READ), ('code', mmap.PROT_READ | mmap.PROT_EXEC):
+    write(f'{B}/{name}', b'old')
+    maps[name] = mmap.mmap(os.open(f'{B}/{name}', O_RDONLY), 0, mmap.MAP_SHARED, protection)
+    write(f'{A}/{name}', b'new')
+fcntl.flock(os.open(f'{B}/lock', O_CREAT), LOCK_SH)
+assert (maps['data'][:], maps['code'][:]) == (b'new', b'old')
+PYTHON
+}
+
+# bats test_tags=uml,uml_long
+@test "the kernel knows each new length, although sendfile and mappings do not ask for it" {
+    OPTIONS='-o inotify=off' mount_tree quiet
+    python <<'PYTHON'
+def sent(fd):
+    with open(f'{T}/sent', 'wb') as out:
+        return os.sendfile(out.fileno(), fd, 0, 1 << 20)
+write(f'{A}/f', b'short')
+sync(f'{T}/quiet')
+reader = os.open(f'{T}/quiet/f', O_RDONLY)
+write(f'{A}/f', bytes(9000))
+write(f'{A}/f', b'in place', 'r+')
+sync(f'{T}/quiet')
+assert sent(reader) == 9000
+def append():
+    log = os.open(f'{A}/f', O_WRONLY | O_APPEND)
+    for i in range(150):
+        os.write(log, b'a' * 4100)
+    os.close(log)
+appender = fork(append)
+near = os.open(f'{A}/f', O_RDONLY)
+while len(pages := mmap.mmap(near, 0, mmap.MAP_SHARED, mmap.PROT_READ)) < 9000 + 150 * 4100:
+    assert len(pages) == 9000 or pages[-1:] == b'a'
+    time.sleep(0.001)
+join(appender)
 PYTHON
 }
 

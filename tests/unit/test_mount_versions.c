@@ -165,7 +165,7 @@ TEST_F(a_running_program_keeps_its_content_through_every_change_and_lock)
     struct handle *program = open_at(&file->kinode, O_RDONLY | 0x20);
     change_in_place("older");
     change_in_place("");
-    assert_true(readers_move_on_for_lock(mount, program, (struct process_family){0}));
+    assert_true(readers_move_on_for_lock(mount, program, 0));
     assert_int_equal(size_at(FILE_NODEID), 3);
 }
 
@@ -232,10 +232,10 @@ TEST_F(a_lock_moves_its_descriptor_on_but_waits_for_a_young_reader_of_another_th
     struct handle *other = open_at(&file->kinode, O_RDONLY);
     other->opener_tid = 1;
     replace("newer");
-    assert_false(readers_move_on_for_lock(mount, reader, (struct process_family){0}));
+    assert_false(readers_move_on_for_lock(mount, reader, 0));
     assert_int_equal(size_at(FILE_NODEID), 3);
     other->opened_ms -= 200;
-    assert_true(readers_move_on_for_lock(mount, reader, (struct process_family){0}));
+    assert_true(readers_move_on_for_lock(mount, reader, 0));
     assert_int_equal(size_at(FILE_NODEID), 5);
     assert_int_equal(env.growth.bytes, 5);
 }

@@ -27,6 +27,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
@@ -39,6 +40,7 @@
 #define STAT_EXIT_CODE    50u
 #define KERNEL_PF_EXITING 0x4u /* include/linux/sched.h; the same since Linux 2.6 */
 #define FALL_ASLEEP_MS    20u
+#define ANCESTORS_MAX     64u
 #define DESCRIPTORS_MAX   256u /* maximum per scan, which blocks the event loop */
 
 static int pidfd_open(pid_t pid)
@@ -104,6 +106,8 @@ struct query {
     pid_t tid;
     unsigned field_number; /* position of the field in /proc/TID/stat */
     struct descriptor_filter filter;
+    pid_t ancestor;
+    dev_t device;
     uint64_t answer;
 };
 
@@ -321,6 +325,50 @@ pid_t process_parent(pid_t tgid)
 {
     return tgid == 0 ? 0
                      : (pid_t)query_on_helper_thread(find_parent, (struct query){.tid = tgid}, 0);
+}
+
+static void find_ancestor(void *arg)
+{
+    struct query *query = arg;
+    pid_t at = query->tid;
+    for (unsigned i = 0; i < ANCESTORS_MAX && at != 0 && at != query->ancestor; i++) {
+        at = process_family(at).parent;
+    }
+    query->answer = at != 0;
+}
+
+bool process_descends_from(pid_t tgid, pid_t ancestor)
+{
+    const struct query query = {.tid = tgid, .ancestor = ancestor};
+    return tgid == 0 || query_on_helper_thread(find_ancestor, query, true) != 0;
+}
+
+/* A line of /proc/PID/maps is `ADDRESSES rwxp OFFSET MAJOR:MINOR INODE PATH` (proc(5)). */
+static void find_mapping(void *arg)
+{
+    struct query *query = arg;
+    char text[256];
+    char file[64];
+    (void)snprintf(text, sizeof text, "/proc/%d/maps", (int)query->tid);
+    (void)snprintf(file, sizeof file, " %02x:%02x %llu ", major(query->device),
+                   minor(query->device), (unsigned long long)query->filter.st_ino);
+    FILE *maps = is_proc_ours() ? fopen(text, "re") : NULL;
+    query->answer = maps != NULL ? USE_NONE : USE_DATA;
+    while (maps != NULL && query->answer != USE_CODE && fgets(text, sizeof text, maps) != NULL) {
+        if (strstr(text, file) != NULL) {
+            query->answer = strchr(text, ' ')[3] == 'x' ? USE_CODE : USE_DATA;
+        }
+    }
+    if (maps != NULL) {
+        (void)fclose(maps);
+    }
+}
+
+enum file_use process_maps(pid_t tgid, dev_t device, uint64_t st_ino)
+{
+    const struct query query = {.tid = tgid, .device = device, .filter.st_ino = st_ino};
+    return tgid == 0 ? USE_DATA
+                     : (enum file_use)query_on_helper_thread(find_mapping, query, USE_DATA);
 }
 
 struct system_call {

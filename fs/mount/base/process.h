@@ -89,6 +89,18 @@ size_t process_writers(pid_t tgid, uint64_t st_ino);
 /* Returns the current parent of this process, or 0 if it is unknown. */
 pid_t process_parent(pid_t tgid);
 
+/* True if `ancestor` is the parent of the process, or the parent of an ancestor. Also true if that is unknown. */
+bool process_descends_from(pid_t tgid, pid_t ancestor);
+
+enum file_use {
+    USE_NONE,
+    USE_DATA,
+    USE_CODE, /* with the permission to execute */
+};
+
+/* Returns how the process has mapped a file. Returns USE_DATA if that is unknown. */
+enum file_use process_maps(pid_t tgid, dev_t device, uint64_t st_ino);
+
 /* True if the blocked thread `tid` has no fatal signal pending. Such a thread will continue after the reply. Returns
  * false if the answer is unknown. */
 bool process_will_continue(pid_t tid);

@@ -30,6 +30,7 @@ struct handle {
     struct handle *all_next;
     uint64_t nodeid; /* the kinode that was opened (reader.h), or 0 */
     bool is_reader;  /* false for a follower (reader.h) */
+    bool is_code;    /* a process is known to run code from a mapping of this reader */
     /* The open could not be sent away from an old kinode. That kinode moves on at the first read. */
     bool wants_newest;
     /* The value of kinode->changes at this reader's last GETATTR. If the two are still equal, the reader has already

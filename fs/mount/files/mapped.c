@@ -10,6 +10,7 @@
 #include "fs/mount/files/mapped.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/pages.h"
@@ -92,6 +93,20 @@ void mapped_note_published(struct inode *inode)
 {
     if (inode->mapped != NULL) {
         inode->mapped->written = false;
+    }
+}
+
+void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    uint64_t length = publish_length(inode, NULL);
+    kinode->told_bytes = MIN(kinode->told_bytes, length);
+    /* Telling a length stores the last byte, which a writable mapping may be changing. */
+    if (kinode->told_bytes < length && kinode->opens > 0 && kinode_is_current(kinode) &&
+        inode->mapped == NULL) {
+        const struct growth growth = publish_growth(inode, kinode->told_bytes);
+        if (growth.bytes > 0) {
+            kinode_invalidate_pages(mount, inode, kinode, &growth);
+        }
     }
 }
 

@@ -27,6 +27,10 @@ enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset,
 bool mapped_is_written(const struct inode *inode);
 void mapped_note_published(struct inode *inode);
 
+/* Queues an invalidation that tells the kernel the length of the file, if the file has grown since the last one. A
+ * mapping cannot reach beyond the length that the kernel knows. */
+void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode);
+
 /* These functions queue an invalidation, which makes the kernel write back and drop its cached pages (order.h):
  * - mapped_forget does so for this file.
  * - mapped_write_back_of does so for this file, but only if it may have a writable mapping.

@@ -59,6 +59,19 @@ uint64_t patch_length(const struct patch *patch, uint64_t base_bytes)
     return length_before_append(patch, base_bytes) + patch->append.len;
 }
 
+bool patch_last_byte(const struct patch *patch, uint64_t base_bytes, uint8_t *out_byte)
+{
+    uint64_t length = patch_length(patch, base_bytes);
+    size_t count = patch->range_count;
+    bool is_patched = patch->append.len > 0 || length > base_bytes ||
+                      (count > 0 && range_end(&patch->ranges[count - 1]) == length);
+    if (is_patched) {
+        *out_byte = 0;
+        patch_apply_range(patch, base_bytes, length - 1, out_byte, 1);
+    }
+    return is_patched;
+}
+
 uint64_t patch_bytes(const struct patch *patch)
 {
     uint64_t bytes = patch->append.len;

@@ -54,6 +54,9 @@ bool patch_needs_base(const struct patch *patch);
 /* Returns the length of the data after the patch is applied. */
 uint64_t patch_length(const struct patch *patch, uint64_t base_bytes);
 
+/* Gets the last byte of the patched data. Returns false if that byte comes from the base, or if the data is empty. */
+bool patch_last_byte(const struct patch *patch, uint64_t base_bytes, uint8_t *out_byte);
+
 /* The memory that the patch uses, in bytes. */
 uint64_t patch_bytes(const struct patch *patch);
 

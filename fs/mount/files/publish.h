@@ -125,7 +125,7 @@ bool publish_needs_base(const struct inode *inode, const struct handle *viewer);
 /* True if the mount has all data that `viewer` sees. */
 bool publish_is_readable(struct inode *inode, const struct handle *viewer);
 
-/* Describes how the file has grown from `from` bytes. Describes no growth if the mount lacks the last byte. */
+/* Describes the end of the file, which had `from` bytes before. The result is zeroed if the mount lacks the last byte. */
 struct growth publish_growth(struct inode *inode, uint64_t from);
 
 /* True if programs see appended bytes that are not committed. Their offset can still change. */

@@ -157,18 +157,19 @@ bool publish_is_readable(struct inode *inode, const struct handle *viewer)
 struct growth publish_growth(struct inode *inode, uint64_t from)
 {
     struct layers layers = layers_of(inode, NULL);
-    /* Another kinode may have shown a shorter version until now. */
-    struct growth growth = {.from = inode->kinode.next != NULL ? 0 : from,
-                            .bytes = publish_length(inode, NULL),
-                            .last_byte = inode->last_byte};
-    if (growth.bytes <= growth.from) {
-        return (struct growth){0};
+    uint64_t committed = inode->attr.data_bytes;
+    uint64_t sent = patch_length(layers.in_flight, committed);
+    struct growth growth = {.from = from, .bytes = length_of(layers, committed)};
+    if (growth.bytes == 0 || patch_last_byte(layers.pending, sent, &growth.last_byte) ||
+        (growth.bytes == sent && patch_last_byte(layers.in_flight, committed, &growth.last_byte))) {
+        return growth;
     }
     if (publish_is_readable(inode, NULL)) {
         read_range(base_of(inode, layers), layers, growth.bytes - 1, &growth.last_byte, 1);
         return growth;
     }
-    bool is_known = inode->publish == NULL && inode->last_byte_mzxid == inode->attr.mzxid;
+    growth.last_byte = inode->last_byte;
+    bool is_known = growth.bytes == committed && inode->last_byte_mzxid == inode->attr.mzxid;
     return is_known ? growth : (struct growth){0};
 }
 

@@ -16,6 +16,7 @@
 #include "common/text.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/recognized.h"
+#include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/content.h"
 
 /* A program that reads a version after this time probably does not know that the file was replaced. */
@@ -46,7 +47,8 @@ static void count(struct kinode *kinode, const struct handle *handle, int step)
     kinode->opens += step;
     kinode->readers += handle->is_reader ? step : 0;
     kinode->nonblocking += handle->is_reader && (handle->flags & O_NONBLOCK) != 0 ? step : 0;
-    kinode->programs += handle->is_reader && handle_executes(handle->flags) ? step : 0;
+    kinode->programs +=
+        handle->is_reader && (handle_executes(handle->flags) || handle->is_code) ? step : 0;
     kinode->writers += handle_may_change(handle->flags) ? step : 0;
     kinode->replacers += (handle->flags & O_TRUNC) != 0 ? step : 0;
 }
@@ -98,9 +100,10 @@ enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *
         return keep_replaced(mount, handle, kinode);
     }
     if (kinode->opens == 1 && kinode->is_outdated) {
-        /* A write through another kinode does not invalidate the pages of a kinode that nobody has open. */
+        /* While nobody had the kinode open, the kernel was told no new length, and kept pages during local writes. */
+        const struct growth growth = publish_growth(inode, 0);
         kinode->has_cached_attr = false;
-        kinode_invalidate_pages(mount, inode, kinode, NULL);
+        kinode_invalidate_pages(mount, inode, kinode, handle->is_reader ? &growth : NULL);
     }
     if (!handle->is_reader) {
         readers_move_on(mount, inode, kinode);
@@ -172,32 +175,44 @@ void readers_keep(struct mount *mount, struct inode *inode)
     content_unref(shown.content);
 }
 
-/* True if the process `holder` has a descriptor of this open file. The opener of the locked descriptor counts as the
- * holder too, because a shell locks its descriptors by running flock(1). */
-static bool belongs_to(struct mount *mount, struct handle *handle, struct handle *locked,
-                       struct process_family holder)
+/* Returns how the process `holder` uses this open file. The opener of the locked descriptor counts as the holder too,
+ * because a shell locks its descriptors by running flock(1). */
+static enum file_use use_by(struct mount *mount, struct handle *handle, struct handle *locked,
+                            pid_t holder)
 {
     pid_t opener = handle_opener(handle);
-    if (opener == holder.tgid || opener == handle_opener(locked)) {
-        return true;
+    bool is_own = opener == holder || opener == handle_opener(locked);
+    if (!is_own && opener != 0 && !process_descends_from(holder, opener)) {
+        return USE_NONE;
     }
-    return (opener == holder.parent || opener == 0) &&
-           handle_is_inherited_by(mount, handle->inode, holder.tgid);
+    uint64_t st_ino = inode_nodeid(mount, handle->inode->ino, FACE_FILE);
+    enum file_use mapped = process_maps(holder, device_number(mount->device), st_ino);
+    if (mapped == USE_NONE && (is_own || handle_is_inherited_by(mount, handle->inode, holder))) {
+        return USE_DATA;
+    }
+    return mapped;
 }
 
-bool readers_move_on_for_lock(struct mount *mount, struct handle *locked,
-                              struct process_family holder)
+/* Protects a library like a running program. New code under a running program would crash it. */
+static void mark_as_code(struct kinode *kinode, struct handle *handle)
+{
+    count(kinode, handle, -1);
+    handle->is_code = true;
+    count(kinode, handle, 1);
+}
+
+bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t holder)
 {
     bool is_done = true;
     for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-        if (kinode == NULL || kinode_is_current(kinode) || kinode->programs > 0 ||
-            !belongs_to(mount, handle, locked, holder)) {
-            continue;
-        }
-        if (handle_has_young_sharer(mount, handle)) {
+        bool may_move = kinode != NULL && !kinode_is_current(kinode) && kinode->programs == 0;
+        enum file_use use = may_move ? use_by(mount, handle, locked, holder) : USE_NONE;
+        if (use == USE_CODE) {
+            mark_as_code(kinode, handle);
+        } else if (use == USE_DATA && handle_has_young_sharer(mount, handle)) {
             is_done = false;
-        } else {
+        } else if (use == USE_DATA) {
             readers_move_on(mount, handle->inode, kinode);
         }
     }

@@ -39,11 +39,10 @@ void readers_move_on(struct mount *mount, struct inode *inode, struct kinode *ki
 /* Call before this host empties the file through a descriptor. Readers on other kinodes keep the content. */
 void readers_keep(struct mount *mount, struct inode *inode);
 
-/* Call before reporting a lock that was granted through `locked`. Moves on that descriptor and all others of the
- * process `holder`. Returns false if one of them must wait, because it shares its kinode with a program that will
+/* Call before reporting a lock that was granted through `locked`. Moves on that descriptor and all others that the
+ * process `holder` has opened or inherited, except its libraries. Returns false if one of them must wait, because it shares its kinode with a program that will
  * probably close the file soon. Call again after a pause in that case. */
-bool readers_move_on_for_lock(struct mount *mount, struct handle *locked,
-                              struct process_family holder);
+bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t holder);
 
 /* Records a GETATTR of the kinode by thread `tid`. `handle` is the open file used, or NULL. */
 void reader_note_getattr(struct inode *inode, struct kinode *kinode, struct handle *handle,

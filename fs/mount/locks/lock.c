@@ -178,7 +178,7 @@ static void unlock_lost(struct task *task)
 static void show_newest(struct task *task)
 {
     const struct lock_task *lock = (void *)task;
-    if (readers_move_on_for_lock(task->mount, task->handle, lock->wanted.holder)) {
+    if (readers_move_on_for_lock(task->mount, task->handle, lock->wanted.holder.tgid)) {
         task_reply(task, reply_granted);
     } else {
         task_pause(task, show_newest);

@@ -355,14 +355,18 @@ void kinodes_invalidate_attr(struct mount *mount, struct inode *inode)
     }
 }
 
-void kinode_invalidate_pages(struct mount *mount, const struct inode *inode,
-                             const struct kinode *kinode, const struct growth *growth)
+void kinode_invalidate_pages(struct mount *mount, const struct inode *inode, struct kinode *kinode,
+                             const struct growth *growth)
 {
     if (!kinode_has_lookups(inode, kinode)) {
         return;
     }
-    if (growth != NULL && growth->bytes > growth->from && kinode->opens > 0) {
-        order_extend(mount, kinode->nodeid, growth);
+    struct growth told = growth != NULL ? *growth : (struct growth){0};
+    told.from = kinode->may_be_short ? 0 : told.from;
+    if (told.bytes > told.from && kinode->opens > 0) {
+        order_extend(mount, kinode->nodeid, &told);
+        kinode->may_be_short = false;
+        kinode->told_bytes = told.bytes;
     } else {
         order_inode(mount, kinode->nodeid, false /* attr_only */);
     }

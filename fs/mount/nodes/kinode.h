@@ -71,6 +71,8 @@ struct kinode {
     uint64_t reserved_until_ms;
     bool has_cached_attr; /* the kernel may have cached the attributes */
     bool is_outdated;     /* the kernel may have the length or pages of an earlier content */
+    bool may_be_short;    /* the kernel may have any shorter length, such as that of a version */
+    uint64_t told_bytes;  /* the last length that an invalidation has told the kernel */
     uint64_t changes;     /* counts the changes of the content that the kinode shows */
 };
 
@@ -135,8 +137,8 @@ void kinodes_invalidate_attr(struct mount *mount, struct inode *inode);
 
 /* Invalidates the attributes and pages of a kinode. If `growth` is not NULL, the kernel also gets the new length, which
  * mappings would not request. */
-void kinode_invalidate_pages(struct mount *mount, const struct inode *inode,
-                             const struct kinode *kinode, const struct growth *growth);
+void kinode_invalidate_pages(struct mount *mount, const struct inode *inode, struct kinode *kinode,
+                             const struct growth *growth);
 /* Does the same for all current kinodes. */
 void kinodes_invalidate_pages(struct mount *mount, struct inode *inode,
                               const struct growth *growth);

@@ -57,6 +57,7 @@ static void version_drop(struct mount *mount, struct inode *inode, struct kinode
     version_set(mount, kinode, (struct version){0});
     *handover_version_of(mount->handover, kinode->record) = (struct handover_version){0};
     kinode_outdate(kinode);
+    kinode->may_be_short = true;
     kinode_invalidate_pages(mount, inode, kinode, growth);
 }
 

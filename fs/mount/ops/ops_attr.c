@@ -23,7 +23,7 @@ struct attr_task {
     struct task task;
     uint64_t nodeid;
     enum face face;
-    struct stat stat; /* SETATTR */
+    struct stat stat; /* the request of a SETATTR, or the reply to a GETATTR */
     int valid;        /* SETATTR: FUSE_SET_ATTR_* */
     bool is_touch;    /* SETATTR: the request looks like part of a touch(1) (note_touch). */
 };
@@ -41,17 +41,23 @@ static void show_length(const struct inode *inode, pid_t tid, struct stat *stat)
     }
 }
 
-static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may_cache)
+/* Returns how long the kernel may cache the attributes, in seconds. */
+static double fill_stat(fuse_req_t req, struct inode *inode, uint64_t nodeid, struct stat *out)
 {
-    struct stat stat;
     const struct kinode *kinode = kinode_find(inode, nodeid);
-    double timeout = shown_attr(task_mount(req), inode, nodeid, &stat);
+    double timeout = shown_attr(task_mount(req), inode, nodeid, out);
     if (kinode != NULL && kinode_is_current(kinode)) {
-        show_length(inode, fuse_req_ctx(req)->pid, &stat);
+        show_length(inode, fuse_req_ctx(req)->pid, out);
     }
     /* Do not let the kernel cache the attributes if a descriptor has lost its lock. The kernel then sends GETATTR
      * before each read, which lets the mount return EIO for that descriptor. */
-    may_cache = may_cache && !lease_forbids_page_cache(inode);
+    return lease_forbids_page_cache(inode) ? 0.0 : timeout;
+}
+
+static void reply(fuse_req_t req, struct inode *inode, uint64_t nodeid, bool may_cache)
+{
+    struct stat stat;
+    double timeout = fill_stat(req, inode, nodeid, &stat);
     (void)fuse_reply_attr(req, &stat, may_cache ? timeout : 0.0);
 }
 
@@ -84,12 +90,43 @@ static void getattr_done(struct task *task, enum err err, const Wire__Answer *an
     getattr_reply(task);
 }
 
+static void getattr_reply_filled(struct task *task)
+{
+    (void)fuse_reply_attr(task->req, &((struct attr_task *)(void *)task)->stat, 0.0);
+    task_end(task);
+}
+
+/* The kernel ignores a reply that a write or an invalidation has overtaken, but fstat(2) still returns it. A program
+ * could then map a length that the kernel does not know. So a length from a write on this host is told first. */
+static void tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    if (inode->publish != NULL && kinode->opens > kinode->writers) {
+        mapped_tell_length(mount, inode, kinode);
+    }
+}
+
+/* True if the reply must wait for invalidations. The last cached page is padded with zeros, and readers would get those
+ * zeros if the kernel learned of a greater length before it has dropped that page. */
+static bool getattr_must_wait(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                              const struct handle *handle)
+{
+    if (handle != NULL && ops_read_is_early(mount, handle)) {
+        return true;
+    }
+    tell_length(mount, inode, kinode);
+    return kinode->opens > 0 && order_inode_waits(mount, kinode->nodeid);
+}
+
+/* Replies after the pending invalidations, with the attributes from before them. */
 static void getattr_wait(struct task *task)
 {
+    struct attr_task *get = (void *)task;
     if (task->handle != NULL && ops_read_is_early(task->mount, task->handle)) {
         task_pause(task, getattr_wait);
     } else {
-        task_reply(task, getattr_reply);
+        tell_length(task->mount, task->inode, kinode_find(task->inode, get->nodeid));
+        (void)fill_stat(task->req, task->inode, get->nodeid, &get->stat);
+        task_reply(task, getattr_reply_filled);
     }
 }
 
@@ -115,10 +152,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     /* The root's attributes are served from memory even during an outage, so that `df` does not block. */
     bool root_in_outage = inode->ino == mount->root_ino && mount->events_missing;
     bool is_known = inode->promised || inode->gone || root_in_outage;
-    /* The last cached page is padded with zeros. Readers would get those zeros if the kernel learned of a greater
-     * length before it has dropped that page. */
-    bool waits = kinode != NULL && kinode->opens > 0 && order_inode_waits(mount, nodeid);
-    waits = waits || (handle != NULL && ops_read_is_early(mount, handle));
+    bool waits = kinode != NULL && getattr_must_wait(mount, inode, kinode, handle);
     if (is_known && !waits) {
         reply(req, inode, nodeid, true /* may_cache */);
         return;

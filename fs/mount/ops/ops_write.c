@@ -118,6 +118,10 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
     if (err == ERR_OK) {
         task_handle(fi)->write_end = offset + size;
     }
+    if (err == ERR_OK && is_append(fi) && offset + size < publish_length(inode, NULL)) {
+        /* The kernel chose the offset before it knew of another host's append, so its length would stay too short. */
+        mapped_tell_length(mount, inode, kinode_find(inode, task_handle(fi)->nodeid));
+    }
     if (err == ERR_OK && !task_handle(fi)->direct) {
         mapped_note_write(inode, offset, bytes, size);
     }
