@@ -227,3 +227,9 @@
 #define VIEW_NODES_BYTES_MAX (16u * MIB)
 /* Maximum size of the cached contents of closed files. The mount option cache= can allow more. */
 #define CONTENT_CACHE_BYTES_MAX (64u * MIB)
+/* Data up to this size is sent with a lookup or an event. That costs about as much as the request that it saves. */
+#define SMALL_DATA_BYTES_MAX (4u * KIB)
+#define REFILLS_MAX          1024u /* changed names that a mount fetches again unasked (refill.h) */
+#define REFILL_BYTES_MAX     (1u * MIB) /* a larger file is fetched again only when it is read */
+/* Nodes of a mirror. They need about 40 MiB, besides their data. Above this number, the mount works without one. */
+#define MIRROR_NODES_MAX 100000u

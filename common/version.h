@@ -40,6 +40,7 @@ extern const char version_text[];
 #define FEATURE_PASSING   13u /* lock requests pass the queue to break a cycle; programs of locks */
 #define FEATURE_AS_LOCAL \
     13u /* a write keeps the times that were seen, and a member's set-group-ID */
+#define FEATURE_MIRRORS  13u /* subtree promises and digests of directories */
 #define FEATURE_IN_PLACE 13u /* a file records whether its last change was in place */
 #define FEATURE_ALONE    13u /* a replica without a leader answers a Reclaim */
 /* The tree knows the newest change of each watched path, and when a host left. A pin guards history settings. */

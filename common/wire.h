@@ -21,6 +21,9 @@
 #define RIGHTS_SET_UID  2u
 #define RIGHTS_SET_GID  4u
 
+/* Added to the ino of a directory, this bit names the subtree promise on that directory (MirrorRead). */
+#define SUBTREE_PROMISE (1ull << 63)
+
 /* Unpacks a message and ignores unknown fields. Fails with ERR_MALFORMED or ERR_MEMORY. A message is also malformed if
  * a oneof has no body or an enum has an unknown number. */
 enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,

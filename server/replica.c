@@ -38,6 +38,7 @@
 #include "server/native/feed.h"
 #include "server/native/native.h"
 #include "server/native/removed_nodes.h"
+#include "server/native/subtrees.h"
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
@@ -558,6 +559,7 @@ static uint64_t run_steps(struct replica *replica)
     reconfig_turn(replica);
     if (!replica_is_notifying(replica)) {
         waits_recheck(replica);
+        more = subtrees_turn(replica->subtrees) || more;
         more = zk_turn(replica) || more;
         more = feeds_turn(replica) || more;
     }

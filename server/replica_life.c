@@ -22,6 +22,7 @@
 #include "server/ensemble/reports.h"
 #include "server/native/feed.h"
 #include "server/native/removed_nodes.h"
+#include "server/native/subtrees.h"
 #include "server/native/watch.h"
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
@@ -48,6 +49,7 @@ static bool make_modules(struct replica *replica)
            (replica->leases = leases_new()) != NULL &&
            (replica->sessions = sessions_new()) != NULL &&
            (replica->watches = watches_new()) != NULL &&
+           (replica->subtrees = subtrees_new()) != NULL &&
            (replica->proposals = proposals_new(options->seed)) != NULL &&
            (replica->feeds = feeds_new()) != NULL &&
            (replica->zk = zk_new(&options->zookeeper)) != NULL;
@@ -102,6 +104,7 @@ void replica_free(struct replica *replica)
     recent_changes_free(replica->recent_changes);
     proposals_free(replica->proposals);
     removed_nodes_free(replica->removed_nodes);
+    subtrees_free(replica->subtrees);
     watches_free(replica->watches);
     sessions_free(replica->sessions);
     leases_free(replica->leases);

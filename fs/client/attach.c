@@ -410,6 +410,7 @@ static void state_restored(struct client *client, const Wire__Opened *opened)
               (unsigned long long)client->zxid_seen, (unsigned long long)opened->zxid);
     client->status.restores++;
     client->zxid_seen = opened->zxid;
+    client->status.answer_zxid = 0;
     client->marked_zxid = 0;
     client->is_restored = client->options.promises;
     if (client->is_restored) {

@@ -385,6 +385,7 @@ void calls_answer(struct client *client, Wire__Answer *answer)
 
     client->zxid_seen = MAX(client->zxid_seen, answer->zxid);
     client->status.replica_zxid = MAX(client->status.replica_zxid, answer->zxid);
+    client->status.answer_zxid = MAX(client->status.answer_zxid, answer->zxid);
     client->status.quotas = answer->quotas;
     client->status.histories = answer->histories;
     if (client->close_call != 0 && answer->call == client->close_call) {

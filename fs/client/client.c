@@ -306,6 +306,8 @@ void client_status(const struct client *client, struct client_status *out)
     out->server =
         client->phase >= PHASE_WELCOMED ? client->servers.list[client->server].address : "";
     out->root = client->root != NULL ? client->root : "/";
+    out->ensemble = client->ensemble;
+    out->is_reached = client->link != NULL && stream_is_reached(client->link->stream);
 }
 
 uint64_t client_zxid_seen(const struct client *client)

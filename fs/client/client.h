@@ -26,6 +26,8 @@
 #include "net/lookup.h"
 #include "net/tls.h"
 
+#define CLIENT_ENSEMBLE_BYTES 16u /* length of an ensemble's id */
+
 struct client;
 struct call;
 
@@ -159,6 +161,7 @@ struct client_status {
     uint64_t leader;       /* 0 if the replica knows no leader */
     uint64_t zxid_seen;    /* newest zxid seen in any answer or event */
     uint64_t replica_zxid; /* the replica's applied index, from its last Pong */
+    uint64_t answer_zxid;  /* zxid of the newest answer */
     uint64_t calls;        /* number of requests to the replica, excluding heartbeats */
     uint64_t reconnects;
     /* Number of times that the ensemble was restored from an older copy. When this number changes, everything cached so
@@ -177,8 +180,10 @@ struct client_status {
     /* The time (CLOCK_BOOTTIME) since which reads might return stale data. 0 while the client is connected and a leader
      * is known. */
     uint64_t stale_since_ms;
-    const char *server;  /* the address in use, "" if none; valid until the next turn */
-    bool is_key_refused; /* the replicas keep refusing the key, so it was removed or replaced */
+    const char *server;      /* the address in use, "" if none; valid until the next turn */
+    bool is_key_refused;     /* the replicas keep refusing the key, so it was removed or replaced */
+    const uint8_t *ensemble; /* its id; zeros until a replica has answered */
+    bool is_reached;         /* a server has accepted the connection, but need not have answered */
     bool trusted;
     bool read_only;   /* the key may only read */
     bool no_root;     /* the key may not act as root: requests must set Request.identity */

@@ -16,7 +16,7 @@
 #include "fs/client/servers.h"
 
 #define PROTOCOL_VERSION   1u
-#define ENSEMBLE_ID_BYTES  16u
+#define ENSEMBLE_ID_BYTES  CLIENT_ENSEMBLE_BYTES
 #define CALL_BUCKETS       4096u /* hash buckets of the table of calls */
 #define NODES_PER_MESSAGE  1024u /* nodes in one Forget or Reclaim */
 #define RECLAIMS_IN_FLIGHT 4u    /* unanswered Reclaim messages */

@@ -26,12 +26,12 @@ static void on_connected(void *arg)
     if (host == NULL) {
         host = uname(&names) == 0 ? names.nodename : "";
     }
-    Wire__ClientHello *hello =
-        WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
-             .program = wire_text(options->program), .faces = true, .health = true,
-             .host = wire_text(host), .takes_stale = options->promises,
-             .zxid_seen = link->client->zxid_seen, .errors = wire_bytes(err_numbers, err_count),
-             .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
+    Wire__ClientHello *hello = WIRE(
+        ClientHello, client_hello, .version = PROTOCOL_VERSION,
+        .program = wire_text(options->program), .faces = true, .health = true,
+        .small_data = options->promises, .host = wire_text(host), .takes_stale = options->promises,
+        .zxid_seen = link->client->zxid_seen, .errors = wire_bytes(err_numbers, err_count),
+        .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
     link_send(link, TO_REPLICA(HELLO, hello, hello));
 }
 

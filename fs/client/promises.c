@@ -65,6 +65,34 @@ bool client_may_reclaim(const struct client *client)
             !client_is_ahead(client));
 }
 
+static void send_reclaim(struct client *client)
+{
+    struct reclaim *reclaim = &client->reclaim;
+    Wire__Reclaim__One rows[NODES_PER_MESSAGE];
+    Wire__Reclaim__One *nodes[NODES_PER_MESSAGE];
+    size_t count = 0;
+
+    while (count < NODES_PER_MESSAGE && reclaim->sent < reclaim->count) {
+        const struct client_promise *promise = &reclaim->promises[reclaim->sent++];
+        rows[count] = *WIRE(Reclaim__One, reclaim__one, .ino = promise->ino, .zxid = promise->zxid);
+        nodes[count] = &rows[count];
+        count++;
+    }
+    link_send(client->link, TO_REPLICA(RECLAIM, reclaim,
+                                       WIRE(Reclaim, reclaim, .batch = ++client->last_batch,
+                                            .nodes = nodes, .n_nodes = count)));
+    reclaim->unanswered++;
+}
+
+static void send_reclaims(struct client *client)
+{
+    const struct reclaim *reclaim = &client->reclaim;
+
+    while (reclaim->sent < reclaim->count && reclaim->unanswered < RECLAIMS_IN_FLIGHT) {
+        send_reclaim(client);
+    }
+}
+
 enum err client_reclaim(struct client *client, const struct client_promise *promises, size_t count,
                         void (*done)(void *arg, enum err err), void *arg)
 {
@@ -88,6 +116,7 @@ enum err client_reclaim(struct client *client, const struct client_promise *prom
     }
     *reclaim = (struct reclaim){
         .promises = copy, .count = count, .active = true, .done = done, .arg = arg};
+    send_reclaims(client); /* Later calls are then answered after the resulting events. */
     return ERR_OK;
 }
 
@@ -107,25 +136,6 @@ static void reclaim_end(struct client *client, enum err err)
     }
 }
 
-static void send_reclaim(struct client *client)
-{
-    struct reclaim *reclaim = &client->reclaim;
-    Wire__Reclaim__One rows[NODES_PER_MESSAGE];
-    Wire__Reclaim__One *nodes[NODES_PER_MESSAGE];
-    size_t count = 0;
-
-    while (count < NODES_PER_MESSAGE && reclaim->sent < reclaim->count) {
-        const struct client_promise *promise = &reclaim->promises[reclaim->sent++];
-        rows[count] = *WIRE(Reclaim__One, reclaim__one, .ino = promise->ino, .zxid = promise->zxid);
-        nodes[count] = &rows[count];
-        count++;
-    }
-    link_send(client->link, TO_REPLICA(RECLAIM, reclaim,
-                                       WIRE(Reclaim, reclaim, .batch = ++client->last_batch,
-                                            .nodes = nodes, .n_nodes = count)));
-    reclaim->unanswered++;
-}
-
 void promises_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed)
 {
     if (!client->reclaim.active || client->reclaim.unanswered == 0) {
@@ -143,9 +153,7 @@ void promises_send(struct client *client)
     if (client->forget_count > 0) {
         send_forgets(client);
     }
-    while (reclaim->sent < reclaim->count && reclaim->unanswered < RECLAIMS_IN_FLIGHT) {
-        send_reclaim(client);
-    }
+    send_reclaims(client);
     if (reclaim->active && reclaim->sent == reclaim->count && reclaim->unanswered == 0) {
         reclaim_end(client, ERR_OK);
     }

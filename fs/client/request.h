@@ -31,6 +31,7 @@
 #define REQUEST_LOOKUP(at_) REQUEST(LOOKUP, lookup, WIRE(LookupRead, lookup_read, .at = (at_)))
 #define REQUEST_XATTRS(at_) REQUEST(XATTRS, xattrs, WIRE(XattrsRead, xattrs_read, .at = (at_)))
 #define REQUEST_STATFS(at_) REQUEST(STATFS, statfs, WIRE(StatfsRead, statfs_read, .at = (at_)))
+#define REQUEST_MIRROR(at_) REQUEST(MIRROR, mirror, WIRE(MirrorRead, mirror_read, .at = (at_)))
 #define REQUEST_DATA(...)   REQUEST(DATA, data, WIRE(DataRead, data_read, .at = __VA_ARGS__))
 #define REQUEST_CHILDREN(...) \
     REQUEST(CHILDREN, children, WIRE(ChildrenRead, children_read, .at = __VA_ARGS__))

@@ -6,6 +6,7 @@
  */
 #include "fs/mount/changes.h"
 
+#include <linux/xattr.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,21 +18,43 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/mirror/answers.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
 #include "fs/mount/replay/replay.h"
+
+/* Keeps the cached extended attributes of a node across a change of its data or its names. The kernel needs the ACL for
+ * each access, also in an outage. */
+static void keep_xattrs(struct mount *mount, const Wire__Attr *attr)
+{
+    struct inode *inode = inode_find(mount, attr->ino);
+    if (inode == NULL || !inode->promised || mount->events_missing ||
+        inode->xattrs_azxid != inode->attr.azxid || inode->xattrs.len == 0 ||
+        attr->azxid <= inode->attr.azxid) {
+        return;
+    }
+    /* A write removes the capabilities of a file. */
+    if (memmem(inode->xattrs.data, inode->xattrs.len, XATTR_NAME_CAPS, strlen(XATTR_NAME_CAPS)) ==
+        NULL) {
+        inode->xattrs_azxid = attr->azxid;
+    }
+}
 
 /* Handles a change of one name in the directory `ino`. The name was created or removed, or it now refers to a different
  * node. */
 static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *attr,
                          const ProtobufCBinaryData *name, enum name_inval how)
 {
+    if (attr != NULL) {
+        keep_xattrs(mount, attr);
+    }
     struct inode *parent =
         attr != NULL ? inode_take(mount, attr, 0, false /* make */) : inode_find(mount, ino);
     if (parent == NULL) {
@@ -56,11 +79,26 @@ static void listing_of_parent_drop(struct mount *mount, uint64_t ino)
     }
 }
 
+/* Replaces the cached content by the one that the event describes, or else drops it. */
+static void update_content(struct mount *mount, struct inode *inode, const Wire__Event *event)
+{
+    if (event->attr->mzxid != inode->attr.mzxid) {
+        return; /* An answer was newer than the event. */
+    }
+    struct content *old = inode->content != NULL ? content_ref(inode->content) : NULL;
+    content_drop(mount, inode);
+    struct content *content = content_after_event(old, event);
+    if (content != NULL) {
+        content_set(mount, inode, content);
+    }
+}
+
 static void data_changed(struct mount *mount, const Wire__Event *event)
 {
     Wire__Attr attr = *event->attr;
     /* Replicas do not record the kind of change before FEATURE_IN_PLACE. */
     attr.in_place = attr.in_place || !event->truncated;
+    keep_xattrs(mount, &attr);
     struct inode *known = inode_find(mount, attr.ino);
     uint64_t old_bytes = known != NULL ? known->attr.data_bytes : 0;
     struct inode *inode = inode_take(mount, &attr, 0, false /* make */);
@@ -70,9 +108,7 @@ static void data_changed(struct mount *mount, const Wire__Event *event)
     if ((old_bytes > 0) != (inode->attr.data_bytes > 0)) {
         stale_data_name(mount, inode);
     }
-    if (inode->content != NULL && inode->content->mzxid != inode->attr.mzxid) {
-        content_drop(mount, inode);
-    }
+    update_content(mount, inode, event);
     if (event->last_byte.len > 0) {
         inode->last_byte = event->last_byte.data[0];
         inode->last_byte_mzxid = attr.mzxid;
@@ -85,6 +121,8 @@ static void attr_changed(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *inode = attr != NULL ? inode_take(mount, attr, 0, false /* make */) : NULL;
     if (inode != NULL) {
+        inode->xattrs_azxid =
+            0; /* keep_xattrs might have kept them for an earlier part of the same entry. */
         stale_inode(mount, inode, true /* attr_only */);
     }
 }
@@ -225,6 +263,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     const struct replay_before before = replay_before(mount, event);
     mount->change_count++;
     link_count_changed(mount, event);
+    refill_note_event(mount, event);
     switch (event->kind) {
     case WIRE__EVENT_KIND__EVENT_CREATED:
         name_changed(mount, event->parent, event->parent_attr, &event->name, NAME_EXPIRED);
@@ -266,18 +305,81 @@ void changes_event(struct mount *mount, const Wire__Event *event)
 void changes_detached(struct mount *mount)
 {
     mount->events_missing = true;
+    if (mount->holds_back) {
+        mount->holds_back = false;
+        mount->reclaiming = mount->reclaim_runs;
+        order_progress(mount);
+    }
+}
+
+void changes_hold_back(struct mount *mount)
+{
+    mount->events_missing = true;
+    mount->holds_back = true;
+    mount->reclaiming = true;
 }
 
 static void on_reclaimed(void *arg, enum err err)
 {
     struct mount *mount = arg;
+    bool reclaims_again = mount->reclaims_again && err == ERR_OK;
+    mount->reclaim_runs = false;
+    mount->reclaims_again = false;
+    replay_reclaimed(mount);
+    if (mount->holds_back) {
+        return;
+    }
+    if (reclaims_again) {
+        changes_reclaim(mount);
+        return;
+    }
     if (err == ERR_OK) {
         mount->events_missing = false;
     }
     /* An error means that the connection has broken again. The reclaim is repeated after the next reconnect. */
     mount->reclaiming = false;
-    replay_reclaimed(mount);
     order_progress(mount);
+}
+
+/* Resets the zxids and drops what depends on them, so that any attributes from the replica are accepted as newer. */
+static void forget_zxids(struct mount *mount, struct inode *inode)
+{
+    versions_keep_committed(mount, inode); /* A restore may have replaced the content. */
+    content_drop(mount, inode);
+    inode->last_byte_mzxid = 0;
+    inode->xattrs_azxid = 0;
+    inode->attr.azxid = 0;
+    inode->attr.mzxid = 0;
+    inode->attr.pzxid = 0;
+}
+
+void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *attr)
+{
+    Wire__Attr state = *attr;
+    const Wire__Attr *known = &inode->attr;
+    if (attr->birth_ns != known->birth_ns || attr->azxid < known->azxid ||
+        attr->mzxid < known->mzxid || attr->pzxid < known->pzxid) {
+        forget_zxids(mount, inode);
+    }
+    inode->xattrs_azxid = 0;
+    changes_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC,
+                              .ino = inode->ino, .attr = &state));
+    content_drop(
+        mount, inode); /* An equal mzxid proves nothing after a restore. The mirror has the data. */
+}
+
+void changes_new_root(struct mount *mount, const Wire__Attr *attr)
+{
+    struct inode *old = inode_find(mount, mount->root_ino);
+    struct inode *root = inode_take(mount, attr, MIRROR_GRANT, true /* make */);
+    CHECK(old != NULL && root != NULL);
+    inode_ref(old);
+    old->nlookup[FACE_DIR] = 0;
+    mount->root_ino = root->ino;
+    inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
+    inode_unref(mount, old);
+    forget_zxids(mount, root); /* All its names are new to watchers. */
+    changes_resync(mount, root, attr);
 }
 
 void changes_restored(struct mount *mount)
@@ -285,14 +387,7 @@ void changes_restored(struct mount *mount)
     struct inode *next = NULL;
     for (struct inode *inode = mount->inodes; inode != NULL; inode = next) {
         inode_ref(inode);
-        versions_keep_committed(mount, inode); /* The restore may have replaced the content. */
-        /* Reset the zxids, so that any attributes from the replica are accepted as newer. */
-        inode->attr.azxid = 0;
-        inode->attr.mzxid = 0;
-        inode->attr.pzxid = 0;
-        inode->xattrs_azxid = 0;
-        inode->last_byte_mzxid = 0;
-        content_drop(mount, inode);
+        forget_zxids(mount, inode);
         listing_drop(mount, inode);
         names_forget_all(inode);
         if (inode->gone || !inode->promised) {
@@ -305,16 +400,20 @@ void changes_restored(struct mount *mount)
     }
 }
 
-void changes_attached(struct mount *mount)
+void changes_reclaim(struct mount *mount)
 {
+    mount->holds_back = false;
+    if (mount->reclaim_runs) {
+        mount->reclaims_again = true;
+        return;
+    }
     size_t count = 0;
     struct client_promise *promises = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *promises);
     CHECK(promises != NULL);
     replay_reclaiming(mount);
-    mount->grant_seen = 0; /* Grant numbers restart with each connection. */
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
         listing_drop(mount, inode);
-        if (inode->promised && !inode->gone) {
+        if (inode->promised && !inode->gone && !mirror_covers(mount, inode->ino)) {
             promises[count++] =
                 (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
         }
@@ -322,11 +421,19 @@ void changes_attached(struct mount *mount)
     /* Reclaim the promises. If no leader is known, the reclaim fails with ERR_CLOSED, because the session is not
      * attached. The mount then serves from possibly stale caches, and repeats the reclaim after the attach. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
+    mount->reclaim_runs = err == ERR_OK;
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {
         replay_reclaimed(mount);
+        order_progress(mount);
     }
     mount->events_missing = true;
     log_info("changes", "reclaim", "promises=%zu err=%s", count, err_name(err));
     free(promises);
+}
+
+void changes_attached(struct mount *mount)
+{
+    mount->grant_seen = 0; /* Grant numbers restart with each connection. */
+    changes_reclaim(mount);
 }

@@ -5,13 +5,27 @@
  */
 #pragma once
 
-#include "fs/mount/base/mount.h"
+#include "fs/mount/nodes/inode.h"
 
 /* Applies one event. Events arrive in commit order. */
 void changes_event(struct mount *mount, const Wire__Event *event);
 
 /* Reclaims the cache promises after the client has connected to a replica, which may be a different one than before. */
 void changes_attached(struct mount *mount);
+
+/* Gets promises for the cached nodes that a mirror does not cover. Replies wait until the replica has reported the
+ * changes of these nodes. */
+void changes_reclaim(struct mount *mount);
+
+/* Makes replies wait until the next changes_reclaim has ended, or the connection is lost. */
+void changes_hold_back(struct mount *mount);
+
+/* Brings an inode to a state that a mirror has learned. That state can be older than the inode's, after a restore.
+ * The caller must hold a reference to the inode. */
+void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *attr);
+
+/* Makes another directory the root of the mount. */
+void changes_new_root(struct mount *mount, const Wire__Attr *attr);
 
 /* Records that the connection is lost and that the mount is missing events. */
 void changes_detached(struct mount *mount);

@@ -30,6 +30,8 @@
 #include "fs/mount/kernel/turn_away.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lock.h"
+#include "fs/mount/mirror/answers.h"
+#include "fs/mount/mirroring.h"
 #include "fs/mount/modules.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/ops/dispatch.h"
@@ -84,6 +86,7 @@ struct life {
 static void close_rest(void *arg)
 {
     struct life *life = arg;
+    mirroring_close(&life->mount);
     modules_free(&life->mount);
     uv_close((uv_handle_t *)&life->timer, NULL);
     uv_close((uv_handle_t *)&life->root_timer, NULL);
@@ -127,6 +130,7 @@ static void begin_close(struct life *life)
 {
     if (life->phase != LIFE_CLOSING) {
         life->phase = LIFE_CLOSING;
+        mirroring_stop(&life->mount);
         client_close(life->mount.client, on_client_closed, life);
         stream_end_all(&life->mount);
     }
@@ -308,7 +312,9 @@ static void follow_session(struct life *life)
         changes_restored(mount);
     }
     reload_hurry(&life->reload);
-    changes_attached(mount);
+    if (!mirroring_attached(mount)) {
+        changes_attached(mount);
+    }
     lease_attached(mount);
     lock_attached(mount);
 }
@@ -385,6 +391,7 @@ static void apply_key_limits(struct life *life)
 {
     struct mount_options *options = life->options;
     struct client_status status = mount_status(&life->mount);
+    mirroring_saved_limits(&life->mount, &status);
     options->read_only = options->read_only || status.read_only;
     life->mount.names_callers = status.no_root;
     if (strcmp(options->subtree, "/") == 0 && strcmp(status.root, "/") != 0) {
@@ -401,9 +408,37 @@ static void find_root(struct life *life)
     struct call_options options = {.done = on_root, .arg = life};
     enum err err = ERR_OK;
     life->phase = LIFE_ROOT;
-    if (client_call(life->mount.client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))), &options,
+    if (!mirror_answer_root(&life->mount, on_root, life) &&
+        client_call(life->mount.client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))), &options,
                     &err) == NULL) {
         fail_start(life);
+    }
+}
+
+static void on_may_mount(void *arg)
+{
+    struct life *life = arg;
+    if (life->phase == LIFE_CONNECT &&
+        (life->mount.copy != NULL || mount_status(&life->mount).state == CLIENT_READY)) {
+        find_root(life);
+    }
+}
+
+/* Continues the start when a replica has answered. A mirror first tries to catch up. */
+static void on_connected(struct life *life)
+{
+    struct mount *mount = &life->mount;
+    const struct client_status status = mount_status(mount);
+    if (life->options->mirror != NULL && holder_device() < 0 &&
+        (!status.trusted || status.no_root)) {
+        (void)buffer_printf(&life->error, "%s", MIRRORING_NEEDS_TRUST);
+        fail_start(life);
+        return;
+    }
+    mount->events_missing = !status.is_attached;
+    (void)mirroring_attached(mount);
+    if (!mirroring_delays_mount(mount)) {
+        find_root(life);
     }
 }
 
@@ -413,6 +448,7 @@ static void on_state(void *arg, enum client_state state)
     struct mount *mount = &life->mount;
     if (state != CLIENT_READY) {
         changes_detached(mount);
+        mirroring_detached(mount);
         if (state == CLIENT_LOST) {
             log_warn("life", "session_lost", "%s", "");
             lease_session_lost(mount);
@@ -428,8 +464,7 @@ static void on_state(void *arg, enum client_state state)
         (void)buffer_printf(&life->error, "%s", "the ensemble was restored from an older copy");
         fail_start(life);
     } else if (life->phase == LIFE_CONNECT) {
-        mount->events_missing = !status.is_attached;
-        find_root(life);
+        on_connected(life);
     } else if (life->phase < LIFE_CLOSING && !life->is_adopting) {
         follow_session(life);
     }
@@ -442,7 +477,7 @@ static void on_event(void *arg, const Wire__Event *event)
         lock_granted(&life->mount, event);
         return;
     }
-    changes_event(&life->mount, event);
+    mirroring_event(&life->mount, event);
 }
 
 /* A takeover never gives up, because that would end the mount. */
@@ -589,6 +624,13 @@ static enum err start(struct life *life)
     err = modules_new(mount);
     if (err == ERR_OK && life->given.replay_fd >= 0) {
         err = replay_open(mount, life->given.replay_fd);
+    }
+    if (err == ERR_OK) {
+        const struct mirroring_start mirror = {.key = options.key != NULL ? options.key->name : "",
+                                               .takes_over = holder_device() >= 0,
+                                               .may_mount = on_may_mount,
+                                               .arg = life};
+        err = mirroring_open(mount, &mirror, &life->error);
     }
     if (err == ERR_OK) {
         err = client_new(&life->loop, &options, &mount->client, &life->error);

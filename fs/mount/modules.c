@@ -17,6 +17,7 @@
 #include "fs/mount/locks/release.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
+#include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
@@ -26,8 +27,9 @@
 enum err modules_new(struct mount *mount)
 {
     static enum err (*const news[])(struct mount * mount) = {
-        order_new,     names_new, removals_new,   publishes_new,  tasks_new,      locks_new,
-        lifetimes_new, lease_new, prefetches_new, unfinished_new, view_nodes_new, opened_paths_new,
+        order_new,      names_new,        removals_new, publishes_new,  tasks_new,
+        locks_new,      lifetimes_new,    lease_new,    prefetches_new, unfinished_new,
+        view_nodes_new, opened_paths_new, refills_new,
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
@@ -49,6 +51,7 @@ void modules_end(struct mount *mount)
     lifetime_done(mount);
     removed_done(mount);
     prefetches_end(mount);
+    refills_end(mount);
 }
 
 void modules_free(struct mount *mount)
@@ -65,6 +68,7 @@ void modules_free(struct mount *mount)
     publishes_free(mount->publishes);
     timer_free(mount->finish_timer);
     timer_free(mount->prefetch_timer);
+    timer_free(mount->refill_timer);
     timer_free(mount->removed_timer);
     names_free(mount->names);
     order_free(mount->order);

@@ -128,6 +128,7 @@ struct replica {
 
     /* server/native */
     struct watches *watches;
+    struct subtrees *subtrees;
     struct removed_nodes *removed_nodes;
     struct feeds *feeds;
 

@@ -31,7 +31,7 @@ enum wait_place {
 enum wait_obstacle {
     WAIT_READY,   /* none */
     WAIT_ON_DISK, /* the store is still fetching rows; the wait moves to WAIT_COLD */
-    WAIT_NO_ROOM, /* the client is not reading its replies; the wait moves to WAIT_BLOCKED */
+    WAIT_NO_ROOM, /* the client's queue or this turn is full; the wait moves to WAIT_BLOCKED */
 };
 
 /* Embedded in the waiting request; must start zeroed. */

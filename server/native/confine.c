@@ -122,6 +122,7 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
     answer.replaced_attr = visible_attr(replica, client, whole->replaced_attr, &replaced_attr);
     if (whole->attr != NULL && answer.attr == NULL) {
         answer.name = wire_bytes(NULL, 0);
+        answer.data = wire_bytes(NULL, 0);
     }
     if (answer.attr == NULL || answer.attr->parent == ROOT_INO) {
         /* Hide the name if the node or its parent is outside the client's directory. The client must not see the names
@@ -223,10 +224,14 @@ static void send_half_rename(struct replica *replica, struct client *client,
         *WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REMOVED, .zxid = event->zxid,
               .parent = is_from_inside ? event->parent : event->to_parent,
               .name = is_from_inside ? event->name : event->to_name,
-              .parent_attr = is_from_inside ? event->parent_attr : event->to_parent_attr);
+              .parent_attr = is_from_inside ? event->parent_attr : event->to_parent_attr,
+              .cookie = is_from_inside ? event->cookie : event->to_cookie, .own = event->own,
+              .more = event->more);
     Wire__Event come = gone;
 
     come.kind = WIRE__EVENT_KIND__EVENT_CREATED;
+    /* A mirror must not save its state between the two events. Only a mirror gets cookies. */
+    gone.more = gone.more || (gone.cookie != 0 && (event->exchanged || !is_from_inside));
     if (is_from_inside) {
         send_moved(replica, client, &gone, event->ino, event->attr);
         send_moved(replica, client, &come, event->replaced_ino,
@@ -252,15 +257,15 @@ static bool is_dir_inside(struct replica *replica, const struct client *client, 
 
 /* Sends the new attributes of a file that has gained or lost a hard link outside the client's directory. The name of
  * that link is not sent. */
-static void send_linked(struct replica *replica, struct client *client, uint64_t zxid,
+static void send_linked(struct replica *replica, struct client *client, const Wire__Event *cause,
                         const Wire__Attr *attr)
 {
     Wire__Attr room;
 
     if (visible_attr(replica, client, attr, &room) != NULL) {
         send_event(replica, client,
-                   WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC, .zxid = zxid,
-                        .ino = attr->ino, .attr = &room));
+                   WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC, .zxid = cause->zxid,
+                        .ino = attr->ino, .attr = &room, .own = cause->own, .more = cause->more));
     }
 }
 
@@ -294,10 +299,10 @@ static void send_change(struct replica *replica, struct client *client, const Wi
     if (is_from_inside || is_to_inside) {
         send_half_rename(replica, client, event, is_from_inside);
     } else if (changes_names && event->attr != NULL && event->attr->links != 0) {
-        send_linked(replica, client, event->zxid, event->attr);
+        send_linked(replica, client, event, event->attr);
     }
     if (event->left_attr != NULL) {
-        send_linked(replica, client, event->zxid, event->left_attr);
+        send_linked(replica, client, event, event->left_attr);
         revoke_if_outside(replica, client, event->zxid, event->left_attr->ino);
     }
     /* Revoke the promise on each node of the event that is now outside. The exception is a node that was inside the

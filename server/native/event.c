@@ -5,55 +5,123 @@
  * handles clients that release promises, or reclaim them after moving to another replica. Promises are granted in
  * answer.c.
  */
+#include "common/check.h"
 #include "common/plant.h"
 #include "server/base/state.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
-#include "server/native/native.h"
-#include "server/tree/tree_cached.h"
+#include "server/native/read.h"
+#include "server/native/subtrees.h"
 
+/* One change on its way to the clients. */
 struct event_target {
     struct replica *replica;
-    Wire__Event *event;
-    uint64_t maker;
     const struct tree_change *change;
+    const Wire__Event *event; /* the fields that all clients get */
+    uint64_t maker;
     struct buffer last_byte; /* read once for all clients */
+    bool is_last;
+    bool is_data_read; /* the fields below are set; they serve all clients */
+    struct buffer data;
+    uint64_t appended_to;
 };
 
-/* Reads the last byte of the changed data, unless that needs the disk or the data has changed again. */
-static void read_last_byte(struct tree *tree, const struct node_attr *attr, struct buffer *out)
+/* Reads the data that the change has appended, or else all data of the node, if that is small. */
+static void read_event_data(struct event_target *target)
 {
-    const struct tree_address at = {.ino = attr->ino};
-    const struct tree_extra_rows last = {.offset = attr->data_bytes - 1, .bytes = 1};
-    const struct tree_identity trusted = {.trusted = true};
-    struct node_attr now;
+    const struct tree_change *change = target->change;
+    bool is_append = change->attr.data_bytes > SMALL_DATA_BYTES_MAX && change->appended_to != 0;
 
-    if (attr->data_bytes == 0 || !tree_is_cached(tree, &at, &last) ||
-        tree_read(tree, &at, &trusted, last.offset, 1, &now, out) != ERR_OK ||
-        now.mzxid != attr->mzxid || now.version != attr->version) {
-        buffer_clear(out);
+    target->is_data_read = true;
+    if (read_small_data(target->replica->tree, &change->attr, is_append ? change->appended_at : 0,
+                        &target->data)) {
+        target->appended_to = is_append ? change->appended_to : 0;
+    }
+}
+
+/* True if the client would otherwise have to fetch the data of the node. */
+static bool needs_data(const struct event_target *target, const struct native_client *native)
+{
+    const struct tree_change *change = target->change;
+
+    if (native->subtree == 0) {
+        return change->kind == CHANGE_DATA &&
+               watch_has(target->replica->watches, &native->watcher, change->ino);
+    }
+    return change->kind == CHANGE_DATA || change->kind == CHANGE_CREATED ||
+           (change->kind == CHANGE_RENAMED && change->parent != change->to_parent);
+}
+
+/* Revokes a subtree promise if its directory has left the scope of the client's key. Otherwise confine.c would hide the
+ * changes, and the mirror would not know that it is old. */
+static void check_subtree(struct replica *replica, struct client *client, uint64_t zxid)
+{
+    struct native_client *native = native_of(client);
+    uint64_t promise = native->subtree;
+
+    if (promise != 0 && client->origin.is_bound &&
+        !tree_scope_has(replica->tree, client->origin.key, promise - SUBTREE_PROMISE)) {
+        promises_end_subtree(replica, client);
+        native_send_event(replica, client,
+                          WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REVOKED, .zxid = zxid,
+                               .ino = promise));
     }
 }
 
 static void send_event(void *arg, struct watcher *watcher)
 {
     struct event_target *target = arg;
+    const struct tree_change *change = target->change;
     struct client *client = watcher->owner;
+    const struct native_client *native = native_of(client);
     Wire__Event event = *target->event;
 
-    if (target->maker != 0 && client->session == target->maker) {
+    check_subtree(target->replica, client, change->zxid);
+    event.own = target->maker != 0 && client->session == target->maker;
+    if (native->subtree != 0) {
+        event.more = !target->is_last;
+        event.cookie = change->name.len > 0 ? tree_cookie(change->name) : 0;
+        event.to_cookie = change->to_name.len > 0 ? tree_cookie(change->to_name) : 0;
+    } else if (event.own) {
         return;
     }
-    if (target->change->kind == CHANGE_DATA && client->origin.trusted && !client->origin.no_root) {
-        if (target->last_byte.len == 0) {
-            read_last_byte(target->replica->tree, &target->change->attr, &target->last_byte);
+    if (native->gets_data && needs_data(target, native)) {
+        if (!target->is_data_read) {
+            read_event_data(target);
+        }
+        event.data = wire_bytes(target->data.data, target->data.len);
+        event.appended_to = target->appended_to;
+    }
+    if (change->kind == CHANGE_DATA && client->origin.trusted && !client->origin.no_root) {
+        if (target->last_byte.len == 0 && change->attr.data_bytes > 0) {
+            (void)read_small_data(target->replica->tree, &change->attr, change->attr.data_bytes - 1,
+                                  &target->last_byte);
         }
         event.last_byte = wire_bytes(target->last_byte.data, target->last_byte.len);
     }
     native_send_event(target->replica, client, &event);
 }
 
-static void send_change(struct replica *replica, const struct tree_change *change, uint64_t maker)
+/* Sends the event to the holders of the promises on `inos`, and of the subtree promises above the change. */
+static void send_to_watchers(struct event_target *target, const uint64_t *inos, size_t count)
+{
+    struct replica *replica = target->replica;
+    struct buffer promises = {0};
+
+    subtrees_change(replica->subtrees, replica->tree, replica->watches, target->change, &promises);
+    if (promises.len > 0) {
+        CHECK(buffer_append(&promises, inos, count * sizeof *inos) == ERR_OK);
+        inos = (const void *)promises.data;
+        count = promises.len / sizeof *inos;
+    }
+    watch_each(replica->watches, inos, count, send_event, target);
+    buffer_done(&promises);
+    buffer_done(&target->data);
+    buffer_done(&target->last_byte);
+}
+
+static void send_change(struct replica *replica, const struct tree_change *change, uint64_t maker,
+                        bool is_last)
 {
     Wire__Attr attrs[5];
     Wire__Event *event =
@@ -92,9 +160,8 @@ static void send_change(struct replica *replica, const struct tree_change *chang
         event->replaced_attr = NULL;
     }
     struct event_target target = {
-        .replica = replica, .event = event, .maker = maker, .change = change};
-    watch_each(replica->watches, inos, ino_count, send_event, &target);
-    buffer_done(&target.last_byte);
+        .replica = replica, .change = change, .event = event, .maker = maker, .is_last = is_last};
+    send_to_watchers(&target, inos, ino_count);
 }
 
 uint64_t native_maker(struct replica *replica, const struct tree_result *result)
@@ -109,12 +176,13 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
     return wants_events ? 0 : result->session;
 }
 
-void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker)
+void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker,
+                  bool is_last)
 {
     /* A quota counter is updated by the tree and not by a client's kernel. So the session that caused the update needs
      * this event too. */
-    if (watches_count(replica->watches) > 0) {
-        send_change(replica, change, tree_change_is_count(change) ? 0 : maker);
+    if (watches_count(replica->watches) > 0 || subtrees_are_used(replica->subtrees)) {
+        send_change(replica, change, tree_change_is_count(change) ? 0 : maker, is_last);
     }
 }
 
@@ -135,9 +203,22 @@ void native_grants(struct replica *replica, const struct tree_result *result)
     }
 }
 
+void promises_end_subtree(struct replica *replica, struct client *client)
+{
+    struct native_client *native = native_of(client);
+
+    if (native->subtree != 0) {
+        watch_forget(replica->watches, &native->watcher, native->subtree, UINT64_MAX);
+        native->subtree = 0;
+    }
+}
+
 void promises_forget(struct replica *replica, struct client *client, const Wire__Forget *forget)
 {
     for (size_t i = 0; i < forget->n_nodes; i++) {
+        if (forget->nodes[i]->ino == native_of(client)->subtree) {
+            promises_end_subtree(replica, client);
+        }
         watch_forget(replica->watches, &native_of(client)->watcher, forget->nodes[i]->ino,
                      forget->nodes[i]->grant);
     }
@@ -208,7 +289,8 @@ enum err promises_reclaim(struct replica *replica, struct client *client,
     }
     native_of(client)->watcher.last_grant++;
     for (size_t i = 0; i < reclaim->n_nodes; i++) {
-        if (grants && tree_scope_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {
+        if (grants && reclaim->nodes[i]->ino < SUBTREE_PROMISE &&
+            tree_scope_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {
             PLANT(RECLAIM_NO_PROMISE, (void)0,
                   answer_grant(replica, client, reclaim->nodes[i]->ino));
         }

@@ -102,6 +102,7 @@ static enum err take_hello(struct replica *replica, struct client *client,
     }
     native->errors = known_errors_of(hello);
     native->knows_faces = hello->faces;
+    native->gets_data = hello->small_data && client->origin.trusted && !client->origin.no_root;
     native->name_bytes_max =
         hello->name_bytes_max > NAME_BYTES_OLD ? hello->name_bytes_max : NAME_BYTES_OLD;
     take_name(&hello->host, client->name.host, sizeof client->name.host);

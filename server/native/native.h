@@ -22,6 +22,8 @@ struct native_client {
     uint64_t pong_ms;   /* when the last Pong was sent */
     bool promises;      /* the client caches answers, so it is sent events */
     bool knows_faces;   /* false for an older mount, which derives a node's type from its content */
+    bool gets_data;     /* lookups and events carry small data */
+    uint64_t subtree;   /* the number of the client's subtree promise, or 0 */
     size_t name_bytes_max;   /* longer names are sent shortened (short_names.c) */
     uint64_t confirmed_ping; /* the newest ping that the leader has confirmed */
     uint64_t reported_ping;  /* the newest confirmed ping reported to the client */
@@ -112,10 +114,13 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
  * entry's changes. The maker gets no events for these changes, because the answer to its request reports them. */
 uint64_t native_maker(struct replica *replica, const struct tree_result *result);
 /* Sends the change to all clients that hold a promise on the changed node or its directory, except the session
- * `maker`. */
-void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker);
+ * `maker`. Also sends it to the mirrors that hold the node. `is_last` is true for the last change of a log entry. */
+void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker,
+                  bool is_last);
 /* Notifies each waiting client that has obtained a lock through this log entry. */
 void native_grants(struct replica *replica, const struct tree_result *result);
+/* Removes the client's subtree promise, if it has one. */
+void promises_end_subtree(struct replica *replica, struct client *client);
 /* Removes the promises on nodes that the client has dropped from its cache. Promises that were granted again in the
  * meantime are kept. */
 void promises_forget(struct replica *replica, struct client *client, const Wire__Forget *forget);

@@ -5,11 +5,17 @@
  */
 #include "server/native/read.h"
 
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/check.h"
 #include "server/native/removed_nodes.h"
+#include "server/native/subtrees.h"
 #include "server/tree/tree_cached.h"
+
+/* The cost of a read for a mirror is counted in rows (subtrees.h). A KiB of data counts as one row. */
+#define ANSWER_ROWS 10u  /* the cost of any answer */
+#define PAGE_ROWS   500u /* the cost of a full page of a listing */
 
 struct tree_identity read_identity(const struct client *client, const Wire__Identity *claimed)
 {
@@ -47,13 +53,31 @@ enum err read_send(struct read *read, enum err outcome)
     return ERR_OK;
 }
 
+bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t offset,
+                     struct buffer *out)
+{
+    const struct tree_address at = {.ino = attr->ino};
+    const struct tree_extra_rows rest = {.offset = offset, .bytes = attr->data_bytes - offset};
+    const struct tree_identity trusted = {.trusted = true};
+    size_t len = out->len;
+    struct node_attr now;
+
+    /* A later part of the same transaction can have changed the data again, without a new mzxid. */
+    bool is_read = rest.bytes <= SMALL_DATA_BYTES_MAX && tree_is_cached(tree, &at, &rest) &&
+                   tree_read(tree, &at, &trusted, offset, rest.bytes, &now, out) == ERR_OK &&
+                   now.mzxid == attr->mzxid && now.version == attr->version &&
+                   now.data_bytes == attr->data_bytes;
+    out->len = is_read ? out->len : len;
+    return is_read;
+}
+
 /* ---- handlers ---- */
 
 static enum err read_lookup(struct read *read)
 {
     struct node_attr attr;
     struct node_attr parent = {.ino = UINT64_MAX};
-    struct buffer target = {0};
+    struct buffer data = {0};
     Wire__Attr wire_parent;
     enum err err = tree_lookup(read->tree, &read->at, &read->who, &attr, &parent);
 
@@ -62,15 +86,18 @@ static enum err read_lookup(struct read *read)
     }
     if (err == ERR_OK && attr.kind == NODE_SYMLINK) {
         struct tree_identity trusted = {.trusted = true};
-        err = tree_read(read->tree, &read->at, &trusted, 0, PATH_BYTES_MAX, &attr, &target);
-        read->answer.data = wire_bytes(target.data, target.len);
+        err = tree_read(read->tree, &read->at, &trusted, 0, PATH_BYTES_MAX, &attr, &data);
+    } else if (err == ERR_OK && attr.data_bytes > 0 && read->answer.grant != 0 &&
+               native_of(read->client)->gets_data) {
+        (void)read_small_data(read->tree, &attr, 0, &data);
     }
+    read->answer.data = wire_bytes(data.data, data.len);
     if ((err == ERR_OK || err == ERR_NO_NODE) && parent.ino != UINT64_MAX) {
         read->answer.parent_attr =
             answer_node(read->replica, read->client, &read->answer, &parent, &wire_parent);
     }
     err = read_send(read, err);
-    buffer_done(&target);
+    buffer_done(&data);
     return err;
 }
 
@@ -189,6 +216,30 @@ static enum err read_sync(struct read *read)
     return read_send(read, ERR_OK);
 }
 
+static enum err read_mirror(struct read *read)
+{
+    struct native_client *native = native_of(read->client);
+    struct node_attr attr;
+    enum err err = read->request->for_mirror
+                       ? tree_lookup(read->tree, &read->at, &read->who, &attr, NULL)
+                       : ERR_INVALID;
+
+    if (err == ERR_OK) {
+        err = subtrees_compute(read->replica->subtrees, read->tree, &attr);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    const struct subtree_sum sum = subtrees_sum(read->replica->subtrees, attr.ino);
+    promises_end_subtree(read->replica, read->client);
+    native->subtree = SUBTREE_PROMISE + attr.ino;
+    answer_grant(read->replica, read->client, native->subtree);
+    read_set_node(read, &attr);
+    read->answer.digest = sum.digest;
+    read->answer.subtree_bytes = sum.bytes;
+    return read_send(read, ERR_OK);
+}
+
 /* ---- access checks ---- */
 
 /* Checks that the client's key covers all addresses in the request. */
@@ -231,6 +282,17 @@ static enum err check_lock(const struct read *read)
     return is_involved ? ERR_OK : err;
 }
 
+/* A mirror serves all users of its host, so the kernel of that host must be trusted to check their permissions. */
+static enum err check_mirror(const struct read *read)
+{
+    const struct client *client = read->client;
+
+    if (!client->origin.trusted || client->origin.no_root) {
+        return ERR_ACCESS;
+    }
+    return client->phase == CLIENT_ATTACHED && read->at.zxid == 0 ? ERR_OK : ERR_INVALID;
+}
+
 static enum err check_admin(const struct read *read)
 {
     Wire__Request__BodyCase kind = read->request->body_case;
@@ -269,6 +331,7 @@ static const struct read_kind {
     [WIRE__REQUEST__BODY_HISTORY] = {read_history, check_nodes, false},
     [WIRE__REQUEST__BODY_LOG] = {read_log, check_nodes, false},
     [WIRE__REQUEST__BODY_ROLLOUT] = {read_rollout, check_nodes, false},
+    [WIRE__REQUEST__BODY_MIRROR] = {read_mirror, check_nodes, false},
     [WIRE__REQUEST__BODY_KEYS] = {read_keys, check_admin, false},
     [WIRE__REQUEST__BODY_SLOW] = {read_slow, check_admin, false},
     [WIRE__REQUEST__BODY_MEMBERS_CHANGE] = {admin_change_members, check_admin, false},
@@ -293,6 +356,8 @@ static struct tree_address address_of(const Wire__Request *request)
         at = request->statfs->at;
     } else if (request->body_case == WIRE__REQUEST__BODY_LOCKS) {
         at = request->locks->at;
+    } else if (request->body_case == WIRE__REQUEST__BODY_MIRROR) {
+        at = request->mirror->at;
     }
     if (at == NULL) {
         return (struct tree_address){0};
@@ -321,10 +386,14 @@ void answer_read(struct replica *replica, struct client *client, const Wire__Req
         .answer = *WIRE(Answer, answer, .call = request->call, .zxid = replica->applied_index),
     };
 
-    enum err err = kind->check(&read);
+    enum err err = request->for_mirror ? check_mirror(&read) : ERR_OK;
+    if (err == ERR_OK) {
+        err = kind->check(&read);
+    }
     if (err == ERR_OK) {
         read.answer.past = kind->grants && read.at.zxid != 0;
-        read.answer.grant = kind->grants && !read.answer.past ? answer_grants(client) : 0;
+        read.answer.grant =
+            kind->grants && !read.answer.past && !request->for_mirror ? answer_grants(client) : 0;
         err = kind->handle(&read);
     }
     if (err != ERR_OK) {
@@ -349,4 +418,25 @@ bool answer_is_cached(struct replica *replica, const Wire__Request *request)
         return true; /* Rows are not fetched in advance for the other requests. */
     }
     return tree_is_cached(replica->tree, &at, &rest);
+}
+
+bool answer_is_due(struct replica *replica, struct client *client, const Wire__Request *request)
+{
+    const struct read read = {.client = client, .at = address_of(request)};
+    const struct tree_identity trusted = {.trusted = true};
+    bool is_listing = request->body_case == WIRE__REQUEST__BODY_CHILDREN;
+    bool needs_digests = is_listing || request->body_case == WIRE__REQUEST__BODY_MIRROR;
+    struct node_attr attr;
+
+    if (check_mirror(&read) != ERR_OK ||
+        tree_scope_check(replica->tree, client->origin.key, &read.at) != ERR_OK ||
+        tree_lookup(replica->tree, &read.at, &trusted, &attr, NULL) != ERR_OK) {
+        return true; /* The answer is an error. */
+    }
+    uint64_t rows = is_listing      ? MIN(attr.children, PAGE_ROWS)
+                    : needs_digests ? 0
+                                    : MIN(attr.data_bytes, FILE_BYTES_MAX) / KIB;
+    return subtrees_may_read(replica->subtrees, ANSWER_ROWS + (uint32_t)rows) &&
+           (!needs_digests ||
+            subtrees_compute(replica->subtrees, replica->tree, &attr) != ERR_BUSY);
 }

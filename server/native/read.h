@@ -28,6 +28,14 @@ void answer_read(struct replica *replica, struct client *client, const Wire__Req
 /* True if the read would not block on the disk (tree_cached.h). */
 bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 
+/* Like answer_is_cached, for a read with Request.for_mirror. Returns false if the read must wait for another turn. */
+bool answer_is_due(struct replica *replica, struct client *client, const Wire__Request *request);
+
+/* Appends the node's data from `offset` on to `out`. Returns false and appends nothing if that is more than
+ * SMALL_DATA_BYTES_MAX, if it is not in memory, or if the data has changed since `attr`. Checks no permission. */
+bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t offset,
+                     struct buffer *out);
+
 /* Like request_identity, but for a read. The result points into `claimed`. */
 struct tree_identity read_identity(const struct client *client, const Wire__Identity *claimed);
 /* Sets answer.attr. If this kind of read grants promises, also grants one on the node. */

@@ -8,6 +8,7 @@
 
 #include "server/clients/writer.h"
 #include "server/native/read.h"
+#include "server/native/subtrees.h"
 #include "server/tree/tree_history.h"
 
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
@@ -21,6 +22,7 @@ struct list {
     size_t count;
     size_t packed_bytes; /* approximate size in the answer */
     size_t packed_bytes_max;
+    uint64_t data_from_zxid; /* of a listing for a mirror; otherwise UINT64_MAX */
     enum err err;
 };
 
@@ -121,7 +123,14 @@ enum err read_xattrs(struct read *read)
 struct child_row {
     Wire__Entry entry;
     Wire__Attr attr;
+    struct node_attr node;
 };
+
+static bool comes_with_data(const struct list *list, const struct node_attr *attr)
+{
+    return attr->azxid >= list->data_from_zxid && attr->data_bytes > 0 &&
+           attr->data_bytes <= SMALL_DATA_BYTES_MAX;
+}
 
 static bool child_add(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
                       const struct node_attr *attr)
@@ -130,13 +139,36 @@ static bool child_add(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     if (list->packed_bytes >= list->packed_bytes_max && !same) {
         return false;
     }
-    struct child_row row = {.entry = *WIRE(Entry, entry, .name.len = name_len, .cookie = cookie)};
+    struct child_row row = {.entry = *WIRE(Entry, entry, .name.len = name_len, .cookie = cookie),
+                            .node = *attr};
     (void)attr_to_wire(attr, &row.attr);
     list_append(list, &list->rows, &row, sizeof row);
     list_append(list, &list->bytes, name, name_len);
     list->count++;
     list->packed_bytes += name_len + ENTRY_OVERHEAD;
+    list->packed_bytes += comes_with_data(list, attr) ? attr->data_bytes : 0;
     return list->err == ERR_OK;
+}
+
+/* Adds the digests and the small data for a mirror. The entries then point into `data`. */
+static enum err children_mirror(struct read *read, const struct list *list,
+                                const struct node_attr *dir, struct buffer *data)
+{
+    struct child_row *rows = (void *)list->rows.data;
+    enum err err = subtrees_compute(read->replica->subtrees, read->tree, dir);
+
+    for (size_t i = 0; i < list->count && err == ERR_OK; i++) {
+        rows[i].entry.digest = subtrees_sum(read->replica->subtrees, rows[i].attr.ino).digest;
+        if (comes_with_data(list, &rows[i].node) &&
+            read_small_data(read->tree, &rows[i].node, 0, data)) {
+            rows[i].entry.data.len = rows[i].attr.data_bytes;
+        }
+    }
+    for (size_t i = 0, at = 0; i < list->count && at < data->len; i++) {
+        rows[i].entry.data.data = data->data + at;
+        at += rows[i].entry.data.len;
+    }
+    return err;
 }
 
 static enum err children_send(struct read *read, const struct list *list)
@@ -165,8 +197,12 @@ enum err read_children(struct read *read)
 {
     uint32_t wanted = read->request->children->bytes_max;
     uint64_t cookie = read->request->children->cookie;
+    bool for_mirror = read->request->for_mirror;
     size_t bytes_max = wanted < READDIR_BYTES_MAX ? wanted : READDIR_BYTES_MAX;
-    struct list list = {.packed_bytes_max = wanted != 0 ? bytes_max : CHILDREN_BYTES_DEFAULT};
+    struct list list = {.packed_bytes_max = wanted != 0 ? bytes_max : CHILDREN_BYTES_DEFAULT,
+                        .data_from_zxid =
+                            for_mirror ? read->request->children->data_from_zxid : UINT64_MAX};
+    struct buffer data = {0};
     struct node_attr attr;
     bool end = false;
     enum err err =
@@ -178,6 +214,9 @@ enum err read_children(struct read *read)
         read->answer.next_cookie = cookie;
     }
     err = err == ERR_OK ? list.err : err;
+    if (err == ERR_OK && for_mirror) {
+        err = children_mirror(read, &list, &attr, &data);
+    }
     if (err == ERR_OK) {
         read->answer.end = end;
         read_set_node(read, &attr);
@@ -185,6 +224,7 @@ enum err read_children(struct read *read)
     }
     buffer_done(&list.rows);
     buffer_done(&list.bytes);
+    buffer_done(&data);
     free(read->answer.entries);
     return err;
 }

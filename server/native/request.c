@@ -47,7 +47,12 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
         wait->fetch_deadline_ms = replica->now_ms + COLD_WAIT_MS_MAX;
     }
     bool is_late = replica->now_ms >= wait->fetch_deadline_ms;
-    return is_late || answer_is_cached(replica, wait->message->request) ? WAIT_READY : WAIT_ON_DISK;
+    const Wire__Request *request = wait->message->request;
+    if (!is_late && !answer_is_cached(replica, request)) {
+        return WAIT_ON_DISK;
+    }
+    return !request->for_mirror || answer_is_due(replica, client, request) ? WAIT_READY
+                                                                           : WAIT_NO_ROOM;
 }
 
 static void wait_is_over(struct replica *replica, struct client *client, struct wait *over)
@@ -222,7 +227,7 @@ enum err native_request(struct replica *replica, struct client *client,
     }
     uint64_t begin_us = replica_read_begins(replica);
     client->reads++;
-    if (request->body_case == WIRE__REQUEST__BODY_SYNC ||
+    if (request->body_case == WIRE__REQUEST__BODY_SYNC || request->for_mirror ||
         request->zxid_seen > replica->applied_index || !answer_is_cached(replica, request)) {
         enum err err = read_later(replica, client, message, begin_us);
         if (err != ERR_OK) {

@@ -160,10 +160,40 @@ bool file_may_be_written(const struct node *node)
     return node->attr.kind == NODE_FILE || node_may_have_children(&node->attr);
 }
 
+static bool only_appends(const struct write_plan *plan, uint64_t old_bytes)
+{
+    const Wire__WriteOp *op = plan->op;
+
+    for (size_t i = 0; i < op->n_ranges; i++) {
+        if (op->ranges[i]->offset < old_bytes) {
+            return false;
+        }
+    }
+    return plan->kept == old_bytes && plan->from == NULL && plan->stage.part_count == 0;
+}
+
+/* Reports the write under each name of the node. `before` holds the node's attributes before the write. */
+static void report_write(struct apply *apply, const struct node *node,
+                         const struct write_plan *plan, const struct node_attr *before)
+{
+    struct tree *tree = apply->tree;
+    size_t first = tree->output.change_count;
+
+    tree_event_add_each(apply, CHANGE_DATA, node, plan->op->truncate);
+    if (!only_appends(plan, before->data_bytes)) {
+        return;
+    }
+    for (size_t i = first; i < tree->output.change_count; i++) {
+        tree->output.changes[i].appended_to = before->mzxid;
+        tree->output.changes[i].appended_at = before->data_bytes;
+    }
+}
+
 /* Applies a patch that has passed all checks. Returns early if the patch needs another turn. */
 static void do_patch(struct apply *apply, struct node *node, const struct write_plan *plan)
 {
     struct node_attr *attr = &node->attr;
+    const struct node_attr before = *attr;
     int64_t growth = (int64_t)plan->bytes - (int64_t)attr->data_bytes;
     bool was_dir = node_shows_as_dir(attr);
     bool replaces = attr->data_bytes > 0 && plan->kept == 0 && plan->bytes > 0;
@@ -186,7 +216,7 @@ static void do_patch(struct apply *apply, struct node *node, const struct write_
         attr->face = was_dir ? FACE_AS_DIR : FACE_AS_FILE;
     }
     node_store(apply->tree, node);
-    tree_event_add_each(apply, CHANGE_DATA, node, plan->op->truncate);
+    report_write(apply, node, plan, &before);
     zk_quota_charge(apply, &(struct zk_quota_change){.written = node, .growth = growth});
 }
 

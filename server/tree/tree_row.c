@@ -13,13 +13,13 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "common/digest.h"
 #include "server/tree/tree_internal.h"
 
 /* Marks a removal in the digest, so that it differs from writing an empty value. */
 #define DIGEST_REMOVED 0x9e3779b97f4a7c15ULL
 
-#define COOKIE_MIN 16u /* lower cookies are reserved for entries such as "." */
-#define NAME_AT    17u /* offset of the name in a key with two numbers */
+#define NAME_AT 17u /* offset of the name in a key with two numbers */
 
 uint64_t digest_with(uint64_t digest, const void *bytes, size_t len)
 {
@@ -39,8 +39,7 @@ static void put_number(uint8_t *to, uint64_t number, size_t bytes)
 uint64_t tree_cookie(struct node_name name)
 {
     CHECK(name.len > 0 && name.len <= NAME_BYTES_MAX);
-    uint64_t hash = XXH3_64bits(name.bytes, name.len) & INT64_MAX;
-    return MAX(hash, COOKIE_MIN);
+    return digest_cookie(name.bytes, name.len);
 }
 
 struct row_key key_of_child(uint64_t parent, struct node_name name)

@@ -151,6 +151,9 @@ struct tree_change {
     bool only_xattr;    /* ATTR: an extended attribute other than an ACL was set */
     bool closed;        /* ATTR: a program opened the file for writing and wrote nothing */
     bool truncated;     /* DATA: the file was truncated before the write */
+    /* DATA: if the write has only appended, the mzxid and the length of the data before it. Otherwise both are 0. */
+    uint64_t appended_to;
+    uint64_t appended_at;
     /* After an exchange, the new state of the second node. After a replacement, the last state of the replaced node. */
     struct node_attr replaced_attr;
     size_t acl_at;  /* offset in tree_result.acls of the removed or replaced node's ACL */

@@ -8,6 +8,8 @@
  *   told       the file is changed 21 times; measures the time until the last client is notified
  *   returned   a replica was just killed; measures the time until all clients have a confirmed answer and their cache
  *              promises again
+ *
+ * With --mirrors 1, each client holds a subtree promise on the root instead of a promise on the file.
  */
 #include <err.h>
 #include <inttypes.h>
@@ -51,6 +53,7 @@ static struct {
     char *server[SERVERS]; /* their addresses */
     const struct tls_psk *key;
     uint64_t count;
+    uint64_t mirrors; /* 0 or 1 */
     struct mount mounts[MOUNTS_MAX];
     uint64_t file;       /* ino */
     uint64_t answer_ino; /* of the newest answer with a node */
@@ -134,7 +137,7 @@ static void on_event(void *arg, const Wire__Event *event)
     struct mount *mount = arg;
     const Wire__Attr *attr = event->attr;
 
-    if (attr != NULL && attr->ino == bench.file && attr->azxid > mount->file_zxid) {
+    if (attr != NULL && attr->ino == bench.file && attr->azxid > mount->file_zxid && !event->own) {
         bench.told += mount->file_version < bench.version && attr->version >= bench.version;
         mount->file_version = attr->version;
         mount->file_zxid = attr->azxid;
@@ -220,7 +223,11 @@ static void open_all(void)
     }
     run_until(&bench.answered, bench.count, "locked");
     for (uint64_t i = 0; i < bench.count; i++) {
-        ask(&bench.mounts[i], REQUEST_DATA(AT_INO(bench.file), .bytes_max = 100), on_answer);
+        Wire__Request *request = bench.mirrors != 0
+                                     ? REQUEST_MIRROR(AT_INO(0))
+                                     : REQUEST_DATA(AT_INO(bench.file), .bytes_max = 100);
+        request->for_mirror = bench.mirrors != 0;
+        ask(&bench.mounts[i], request, on_answer);
     }
     run_until(&bench.answered, 2 * bench.count, "opened");
     (void)printf("open mounts=%" PRIu64 " connected_ms=%.0f ms=%.0f\n", bench.count, connected_ms,
@@ -290,13 +297,14 @@ static void come_back(void)
 int main(int argc, char **argv)
 {
     static const char usage[] =
-        "Usage: bench_mounts --server ADDR,ADDR,ADDR --key FILE [--mounts N]\n";
+        "Usage: bench_mounts --server ADDR,ADDR,ADDR --key FILE [--mounts N] [--mirrors 0|1]\n";
     static void (*const steps[])(void) = {open_all, change, come_back};
     char *servers = NULL;
     char *key = NULL;
     const struct load_option options[] = {{"server", .text = &servers},
                                           {"key", .text = &key},
                                           {"mounts", .number = &bench.count, 2, MOUNTS_MAX},
+                                          {"mirrors", .number = &bench.mirrors, 0, 1},
                                           {0}};
 
     bench.count = 1000;

@@ -50,7 +50,7 @@ echo
 
 echo
 start_over
-for script in mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh mounts.sh; do
+for script in mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh mounts.sh mirror.sh; do
     tests/bench/$script
     echo
 done

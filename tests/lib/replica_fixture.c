@@ -416,7 +416,7 @@ struct client_conn *conn_greet(struct client_conn *conn)
 {
     Wire__ClientHello *hello =
         WIRE(ClientHello, client_hello, .version = 1, .program = wire_text("test"),
-             .errors = wire_bytes(err_numbers, err_count));
+             .small_data = true, .errors = wire_bytes(err_numbers, err_count));
 
     conn_hand_in(conn, TO_REPLICA(HELLO, hello, hello));
     assert_true(conn->welcomed);

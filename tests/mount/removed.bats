@@ -303,7 +303,7 @@ is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
     for how in "mv $B/new $B/f" "rm $B/f" "mv $A/new $A/f" "rm $A/f"; do
         echo "$how"
         echo old >"$B/f"
-        echo new >"$B/new"
+        : >"$B/new" # It is empty, because the mount caches the file that replaces a cached one.
         sync "$A"
         mount --bind "$A/f" "$T/bound"
         $how

@@ -237,6 +237,9 @@ TEST_BOTH_KEYS(no_read_leaves_the_directory_of_its_key)
             .inside = ERR_NO_HISTORY),
         ROW(rollout, WIRE(RolloutRead, rollout_read, .at = file), .has_address = true,
             .inside = ERR_NO_HISTORY),
+        /* test_subtrees.c tries it with Request.for_mirror. */
+        ROW(mirror, WIRE(MirrorRead, mirror_read, .at = file), .has_address = true,
+            .inside = ERR_INVALID),
         ROW(slow, WIRE(SlowRead, slow_read, ), .inside = ERR_NOT_ADMIN),
         ROW(sync, WIRE(SyncRead, sync_read, )),
         ROW(status, WIRE(StatusRead, status_read, )),

@@ -43,14 +43,14 @@ uint64_t mount_file_bytes_max(const struct mount *mount)
 bool mount_is_without_leader(struct mount *mount)
 {
     mount->no_leader = mount->no_leader && !mount->options->hard && mount_status(mount).leader == 0;
-    return mount->no_leader;
+    return mount->no_leader || mount->is_offline;
 }
 
 bool mount_is_without_replica(struct mount *mount)
 {
     mount->no_replica =
         mount->no_replica && !mount->options->hard && mount_status(mount).replica == 0;
-    return mount->no_replica;
+    return mount->no_replica || mount->is_offline;
 }
 
 void mount_note_outage(struct mount *mount, enum err err)

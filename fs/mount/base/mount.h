@@ -22,6 +22,20 @@
 #define NODEID_SLOT_ONE  (1ull << 46)
 #define NODEID_SLOT_BITS (0xffffu * NODEID_SLOT_ONE)
 
+/* The grant number of an answer from the mirror. The subtree promise covers its nodes, so nothing must be released. */
+#define MIRROR_GRANT UINT64_MAX
+
+/* What `.quorumfs/status` says about the mirror. */
+struct mirror_status {
+    const char *state;  /* NULL without a mirror */
+    const char *reason; /* why the mirror is off, or NULL */
+    uint64_t nodes;
+    uint64_t bytes;
+    uint64_t zxid;
+    uint64_t saved_zxid;
+    int save_errno; /* of the last save */
+};
+
 struct mount {
     const struct mount_options *options;
     uv_loop_t *loop;
@@ -69,6 +83,10 @@ struct mount {
     size_t prefetched_children;
     struct timer *prefetch_timer;
 
+    /* refill.c */
+    struct refill *refills; /* by directory and name, the oldest first */
+    struct timer *refill_timer;
+
     /* removed.c */
     struct removed *removed; /* removed files that programs might still use */
     struct timer *removed_timer;
@@ -79,6 +97,21 @@ struct mount {
     uint64_t change_count;
     bool reclaiming;     /* promises are being reclaimed, so replies must wait */
     bool events_missing; /* no replica pushes changes at the moment */
+
+    bool reclaim_runs;   /* client_reclaim has not ended yet */
+    bool reclaims_again; /* more promises must be reclaimed after that */
+    bool holds_back;     /* the mirror is catching up, and reclaims the promises afterwards */
+
+    /* mirroring.c */
+    struct mirror *mirror; /* NULL without the option mirror= */
+    struct copy *copy;     /* the copy of the subtree that answers reads, or NULL */
+    uint64_t own_zxid;     /* the newest change by this mount that `copy` has */
+    /* The mount shows the saved copy, and has not caught up since its start. Programs cannot ask a replica, which might
+     * belong to another ensemble. */
+    bool is_offline;
+    /* The time of the saved copy, by CLOCK_BOOTTIME. It wraps around if it lies before the boot, and is never 0. */
+    uint64_t offline_since_ms;
+    struct mirror_status mirror_status;
 
     /* device.c */
     uint64_t requests;   /* from the kernel, not counting FORGET and INTERRUPT */
@@ -134,6 +167,9 @@ static inline struct client_status mount_status(const struct mount *mount)
 {
     struct client_status status;
     client_status(mount->client, &status);
+    if (mount->is_offline) {
+        status.stale_since_ms = mount->offline_since_ms;
+    }
     return status;
 }
 
@@ -164,11 +200,11 @@ ProtobufCBinaryData mount_root_path(const struct mount *mount, const Wire__Answe
 uint64_t mount_file_bytes_max(const struct mount *mount);
 
 /* True if no leader is known and a write has already failed for that reason. Changes then fail at once. Always false
- * with the option `hard`. */
+ * with the option `hard`, unless the mount is offline. */
 bool mount_is_without_leader(struct mount *mount);
 
 /* True if no replica answers and a call has already timed out. Uncached reads then fail at once. Always false with the
- * option `hard`. */
+ * option `hard`, unless the mount is offline. */
 bool mount_is_without_replica(struct mount *mount);
 
 /* Call this function with the result of every request to the replica. It sets the flags that mount_is_without_leader

@@ -21,10 +21,12 @@
 #include "common/path.h"
 #include "fs/client/servers.h"
 
-#define TIMEO_S_DEFAULT 10u
-#define TIMEO_S_MAX     86400u
-#define CACHE_BYTES_MIN MIB
-#define CACHE_BYTES_MAX (1024ull * 1024u * MIB)
+#define TIMEO_S_DEFAULT       10u
+#define TIMEO_S_MAX           86400u
+#define CACHE_BYTES_MIN       MIB
+#define CACHE_BYTES_MAX       (1024ull * 1024u * MIB)
+#define DAY_S                 86400u
+#define OFFLINE_MAX_S_DEFAULT (30u * DAY_S)
 
 const char mount_options_help[] =
     "Usage: quorumfs [OPTION]... SERVERS[,/SUBTREE] MOUNTPOINT\n"
@@ -61,6 +63,10 @@ const char mount_options_help[] =
     "  session_timeout=S      end the session after S seconds without contact\n"
     "                         (default 10)\n"
     "  cache=BYTES            memory for contents of closed files (default 64M)\n"
+    "  mirror=DIR             keep the whole tree in memory and save it in DIR, so\n"
+    "                         that the host can boot without a replica\n"
+    "  mirror_private         also save files that not everybody may read\n"
+    "  offline_max=TIME       do not start from an older copy (default 30d)\n"
     "  uid=N, gid=N, umask=M  show all files with this owner, group, mode\n"
     "  name=NAME              the name under which this host appears as a writer or\n"
     "                         holder (default: the host name)\n"
@@ -176,6 +182,25 @@ static enum err parse_seconds(const char *name, const char *value, uint64_t min,
     return ERR_OK;
 }
 
+/* Parses a number of seconds, or of minutes, hours or days with the suffix m, h or d. */
+static enum err parse_age(const char *name, const char *value, uint64_t *out_ms,
+                          struct buffer *error)
+{
+    static const char suffixes[] = "smhd";
+    static const uint64_t seconds[] = {1, 60, 3600, DAY_S};
+    char digits[16];
+    uint64_t number = 0;
+    size_t len = strlen(value);
+    const char *suffix = len > 0 ? strchr(suffixes, value[len - 1]) : NULL;
+    (void)snprintf(digits, sizeof digits, "%.*s", (int)(suffix != NULL ? len - 1 : len), value);
+    if (len >= sizeof digits || parse_u64(digits, 0, UINT32_MAX, &number) != ERR_OK) {
+        return REFUSE(error, "%s must be a time such as 90s, 30m, 12h or 30d, not '%s'", name,
+                      value);
+    }
+    *out_ms = number * seconds[suffix != NULL ? suffix - suffixes : 0] * 1000u;
+    return ERR_OK;
+}
+
 /* Parses an option whose value must be either `first` or `second`. */
 static enum err parse_choice(const char *name, const char *value, const char *first,
                              const char *second, bool *out_second, struct buffer *error)
@@ -227,11 +252,8 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
     const struct {
         const char *name;
         char **text;
-    } texts[] = {{"name", &out->name},
-                 {"key", &out->key_file},
-                 {"subtree", &out->subtree},
-                 {"fsname", &out->fsname},
-                 {"log", &out->log}};
+    } texts[] = {{"name", &out->name},       {"key", &out->key_file},  {"mirror", &out->mirror},
+                 {"subtree", &out->subtree}, {"fsname", &out->fsname}, {"log", &out->log}};
     out->fsname_given = out->fsname_given || strcmp(name, "fsname") == 0;
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         if (strcmp(texts[i].name, name) == 0) {
@@ -264,6 +286,9 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
     if (strcmp(name, "session_timeout") == 0) {
         return parse_seconds(name, value, SESSION_TIMEOUT_MS_MIN / 1000u,
                              SESSION_TIMEOUT_MS_MAX / 1000u, &out->session_timeout_ms, error);
+    }
+    if (strcmp(name, "offline_max") == 0) {
+        return parse_age(name, value, &out->offline_max_ms, error);
     }
     if (strcmp(name, "read") == 0) {
         /* The value is checked but has no effect, because a reader keeps its content with either value. */
@@ -309,6 +334,7 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
         {"protect", &out->protect, true},
         {"noprotect", &out->protect, false},
         {"nolock", &out->nolock, true},
+        {"mirror_private", &out->mirror_private, true},
         {"sync", &out->sync, true},
         {"async", &out->sync, false},
         {"remount", &out->remount, true},
@@ -429,6 +455,28 @@ static enum err check_key_file(struct mount_options *out, struct buffer *error)
     return err;
 }
 
+static enum err check_mirror(const struct mount_options *out, bool root, struct buffer *error)
+{
+    if (out->mirror == NULL) {
+        return out->mirror_private ? REFUSE(error, "%s", "mirror_private needs mirror=DIR")
+                                   : ERR_OK;
+    }
+    if (out->mirror[0] != '/') {
+        return REFUSE(error, "mirror must be the absolute path of a folder, not '%s'", out->mirror);
+    }
+    if (!root) {
+        return REFUSE(
+            error, "%s",
+            "only root can mount with mirror=, because the kernel must check the permissions");
+    }
+    if (out->linearizable) {
+        return REFUSE(error, "%s",
+                      "consistency=linearizable asks the leader for each read; it cannot be "
+                      "combined with mirror=");
+    }
+    return ERR_OK;
+}
+
 /* Builds the source name for /proc/mounts. The name is a valid mount source, and quorumctl reads the ensemble, the key
  * and the subtree from it. */
 static enum err name_source(struct mount_options *out)
@@ -488,6 +536,7 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
         .allow_other = root,
         .default_permissions = root,
         .cache_bytes = CONTENT_CACHE_BYTES_MAX,
+        .offline_max_ms = OFFLINE_MAX_S_DEFAULT * 1000ull,
         .kernel_flags = MS_NOSUID | MS_NODEV, /* libfuse's defaults */
     };
     struct buffer lists = {0};
@@ -515,6 +564,9 @@ enum err mount_options_parse(int argc, char *const *argv, bool root, struct moun
     if (err == ERR_OK) {
         err = check_key_file(out, error);
     }
+    if (err == ERR_OK) {
+        err = check_mirror(out, root, error);
+    }
     if (err == ERR_OK && !out->remount) {
         err = name_source(out);
     }
@@ -533,6 +585,7 @@ void mount_options_done(struct mount_options *options)
     free(options->subtree);
     free(options->mountpoint);
     free(options->key_file);
+    free(options->mirror);
     free(options->fsname);
     free(options->log);
     free(options->name);

@@ -43,6 +43,10 @@ struct mount_options {
     uint32_t timeo_ms;
     uint32_t session_timeout_ms; /* 0 for the ensemble's default */
     uint64_t cache_bytes;        /* memory for the contents of closed files */
+    char *mirror;                /* absolute path of the folder of the mirror, or NULL; owned */
+    bool mirror_private;         /* the mirror also saves files that not everybody may read */
+    uint64_t offline_max_ms;     /* a saved copy that is older is not shown */
+
     /* If a show_* flag is set, all nodes are shown with the corresponding `uid`, `gid` or `mode`. */
     bool show_uid;
     bool show_gid;

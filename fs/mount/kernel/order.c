@@ -150,8 +150,9 @@ static void release_for_names(void *arg)
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once)
 {
     uint64_t ticket = inval_inodes_queued(mount->inval);
+    bool awaits_reclaim = mount->reclaiming && !answer->is_local;
     answer->avoids_epoch = answer->avoids_epoch && !at_once;
-    if (at_once || (!mount->reclaiming && inval_inodes_done(mount->inval) >= ticket)) {
+    if (at_once || (!awaits_reclaim && inval_inodes_done(mount->inval) >= ticket)) {
         return await_names(mount, answer);
     }
     wait_in(&mount->order->answers, answer, ticket);

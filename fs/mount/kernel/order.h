@@ -54,6 +54,8 @@ struct order_waiter {
     struct order_waiter **list; /* the list that contains the waiter; NULL if not waiting */
     uint64_t ticket;            /* number of the last invalidation to wait for (inval.h) */
     bool is_stuck;              /* set if `done` is called because an invalidation is stuck */
+    bool
+        is_local; /* the reply depends on no answer of a replica, so it need not wait for a reclaim */
     void (*done)(struct order_waiter *waiter);
     /* If set for a reply, the reply waits briefly for invalidations of names instead of starting an epoch. The request
      * must hold no lock of a directory other than `locked_nodeid`. */

@@ -546,6 +546,11 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         return;
     }
     bool is_unlock = wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE;
+    if (!is_unlock && lock->task.mount->is_offline) {
+        /* Even a request that may wait fails, so that a service does not hang when its host boots alone. */
+        task_fail(&lock->task, ERR_NO_LEADER);
+        return;
+    }
     if (!is_unlock) {
         unfinished_locked(lock->task.mount, lock->task.handle);
     }

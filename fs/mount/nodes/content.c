@@ -73,6 +73,43 @@ uint64_t content_hash(struct content *content, size_t len)
     return content->hash;
 }
 
+/* Returns `old` with the event's data appended, or NULL if memory runs out. Takes over the reference to `old`. */
+static struct content *content_append(struct content *old, const Wire__Event *event)
+{
+    size_t old_len = old->len;
+    size_t len = old_len + event->data.len;
+    /* A content that others reference must not change. */
+    bool is_shared = old->refs > 1;
+    struct content *content =
+        is_shared ? content_new(NULL, len, 0) : realloc(old, sizeof *old + len);
+    if (content != NULL && is_shared) {
+        memcpy(content->data, old->data, old_len);
+    }
+    if (content == NULL || is_shared) {
+        content_unref(old);
+    }
+    if (content != NULL) {
+        *content = (struct content){.refs = 1, .mzxid = event->attr->mzxid, .len = len};
+        memcpy(content->data + old_len, event->data.data, event->data.len);
+    }
+    return content;
+}
+
+struct content *content_after_event(struct content *old, const Wire__Event *event)
+{
+    const Wire__Attr *attr = event->attr;
+    bool is_whole = event->appended_to == 0 && event->data.len == attr->data_bytes;
+    if (old != NULL && !is_whole && old->mzxid == attr->mzxid && old->len == attr->data_bytes) {
+        return old;
+    }
+    if (old != NULL && event->appended_to != 0 && old->mzxid == event->appended_to &&
+        event->data.len > 0 && old->len + event->data.len == attr->data_bytes) {
+        return content_append(old, event);
+    }
+    content_unref(old);
+    return is_whole ? content_new(event->data.data, event->data.len, attr->mzxid) : NULL;
+}
+
 void content_drop(struct mount *mount, struct inode *inode)
 {
     if (inode->content == NULL) {
@@ -97,7 +134,7 @@ static void drop_oldest(struct mount *mount)
         if (mount->cached_bytes <= mount->options->cache_bytes) {
             return;
         }
-        if (inode->refs == 0 && !inode->gone) {
+        if (inode->refs == inode->refills && !inode->gone) {
             content_drop(mount, inode);
         }
     }
@@ -120,6 +157,19 @@ struct content *content_current(struct inode *inode)
         return NULL;
     }
     return content->mzxid == inode->attr.mzxid || inode->gone ? content : NULL;
+}
+
+void content_take_small(struct mount *mount, struct inode *inode, const Wire__Answer *answer)
+{
+    const Wire__Attr *attr = answer->attr;
+    if (answer->data.len == 0 || answer->data.len != attr->data_bytes || !inode->promised ||
+        attr->mzxid != inode->attr.mzxid || content_current(inode) != NULL) {
+        return;
+    }
+    struct content *content = content_new(answer->data.data, answer->data.len, attr->mzxid);
+    if (content != NULL) {
+        content_set(mount, inode, content);
+    }
 }
 
 /* ---- fetch ---- */

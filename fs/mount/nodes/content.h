@@ -27,6 +27,13 @@ void content_unref(struct content *content); /* `content` may be NULL */
 /* Returns a hash of the first `len` bytes. The hash is never 0. */
 uint64_t content_hash(struct content *content, size_t len);
 
+/* Returns the content that the node of an event has after it, or NULL if that must be fetched. `old` is the content
+ * before the event, or NULL. Takes over the reference to `old`. */
+struct content *content_after_event(struct content *old, const Wire__Event *event);
+
+/* Caches the data that the answer to a LookupRead might carry. */
+void content_take_small(struct mount *mount, struct inode *inode, const Wire__Answer *answer);
+
 /* Returns the inode's cached content if, as far as this mount knows, it matches the tree. Otherwise returns NULL. */
 struct content *content_current(struct inode *inode);
 

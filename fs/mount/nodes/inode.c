@@ -13,6 +13,7 @@
 #include <sys/param.h>
 
 #include "common/check.h"
+#include "common/digest.h"
 #include "common/limits.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/content.h"
@@ -174,6 +175,8 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
 struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t grant, bool make)
 {
     struct inode *inode = inode_find(mount, attr->ino);
+    bool is_mirrored = grant == MIRROR_GRANT;
+    grant = is_mirrored ? 0 : grant;
     mount->grant_seen = MAX(mount->grant_seen, grant);
     if (inode == NULL && make) {
         struct handover_node *record = handover_node_new(mount->handover, attr->ino);
@@ -191,7 +194,7 @@ struct inode *inode_take(struct mount *mount, const Wire__Attr *attr, uint64_t g
     if (is_newer(&inode->attr, attr)) {
         update_attr(mount, inode, attr);
     }
-    inode->promised = inode->promised || grant != 0;
+    inode->promised = inode->promised || grant != 0 || (is_mirrored && !digest_is_border(attr));
     return inode;
 }
 

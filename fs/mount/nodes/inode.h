@@ -36,6 +36,7 @@ struct inode {
     /* True if a writer has a kinode open, but the file's name now resolves to a different kinode. */
     bool writer_is_unnamed;
     uint32_t refs;    /* held by handles, tasks, publishes and fetches */
+    uint32_t refills; /* those of `refs` that refill.c holds; they do not keep the content cached */
     bool promised;    /* the replica has promised to report changes of this node */
     bool gone;        /* removed from the tree */
     bool awaits_copy; /* removed.c: the file is in mount->removed */

@@ -61,7 +61,9 @@ enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
             (void)inode_take(mount, entry->attr, answer->grant, false /* make */);
         }
     }
-    mount->grant_seen = MAX(mount->grant_seen, answer->grant);
+    if (answer->grant != MIRROR_GRANT) {
+        mount->grant_seen = MAX(mount->grant_seen, answer->grant);
+    }
     inode->listing = listing;
     DL_APPEND2(mount->listings, listing, previous, next);
     return ERR_OK;
@@ -75,7 +77,8 @@ void listing_drop(struct mount *mount, struct inode *inode)
     }
     inode->listing = NULL;
     DL_DELETE2(mount->listings, listing, previous, next);
-    for (size_t i = 0; i < listing->count && listing->grant != 0 && mount->client != NULL; i++) {
+    bool has_promises = listing->grant != 0 && listing->grant != MIRROR_GRANT;
+    for (size_t i = 0; i < listing->count && has_promises && mount->client != NULL; i++) {
         uint64_t ino = listing->entries[i].attr.ino;
         if (inode_find(mount, ino) == NULL) {
             client_forget(mount->client, ino, listing->grant);

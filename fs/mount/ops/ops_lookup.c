@@ -44,7 +44,10 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
     } else {
         task->inode = inode;
         inode_ref(inode);
-        prefetch_note_miss(task->mount, named->parent);
+        content_take_small(task->mount, inode, answer);
+        if (task->has_asked) {
+            prefetch_note_miss(task->mount, named->parent);
+        }
         task_reply(task, ops_reply_found);
     }
 }
@@ -420,7 +423,7 @@ static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
                listing_find(inode->listing, cookie, &from)) {
         readdir_reply(list, from);
     } else {
-        task_call(&list->task,
+        task_read(&list->task,
                   REQUEST_CHILDREN(AT_INO(inode->ino), .cookie = cookie, .bytes_max = PAGE_BYTES),
                   readdir_done);
     }

@@ -219,7 +219,7 @@ static void get_stored(struct task *task)
     } else if (are_cached(task->inode)) {
         reply_stored(task, &task->inode->xattrs);
     } else {
-        task_call(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), stored_answered);
+        task_read(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), stored_answered);
     }
 }
 

@@ -58,6 +58,8 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
          mount->old_versions},
         {"mount_old_version_bytes", "gauge", "bytes of those old contents",
          mount->old_version_bytes},
+        {"mount_mirror_failing", "gauge", "1 if the mirror is off or cannot be saved",
+         mount->mirror_status.reason != NULL || mount->mirror_status.save_errno != 0},
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {

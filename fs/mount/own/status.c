@@ -5,6 +5,7 @@
 #include "fs/mount/own/own.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "fs/mount/locks/lease.h"
@@ -38,6 +39,18 @@ uint64_t status_unpublished(const struct mount *mount)
         count += inode->publish != NULL;
     }
     return count;
+}
+
+static enum err put_mirror(const struct mirror_status *mirror, struct buffer *out)
+{
+    const char *error = mirror->reason != NULL    ? mirror->reason
+                        : mirror->save_errno != 0 ? strerror(mirror->save_errno)
+                                                  : "-";
+    return buffer_printf(
+        out,
+        "mirror %s\nmirror_nodes %" PRIu64 "\nmirror_bytes %" PRIu64 "\nmirror_zxid %" PRIu64
+        "\nmirror_saved_zxid %" PRIu64 "\nmirror_error %s\n",
+        mirror->state, mirror->nodes, mirror->bytes, mirror->zxid, mirror->saved_zxid, error);
 }
 
 void status_text(struct task *task)
@@ -85,6 +98,9 @@ void status_text(struct task *task)
                                  status.server[0] != '\0' ? status.server : "-");
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0] && err == ERR_OK; i++) {
         err = buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
+    }
+    if (err == ERR_OK && mount->mirror != NULL) {
+        err = put_mirror(&mount->mirror_status, &text);
     }
     own_reply_text(task, &text, err);
 }

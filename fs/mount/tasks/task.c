@@ -16,6 +16,7 @@
 #include "common/check.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
+#include "fs/mount/mirror/answers.h"
 
 /* A request that is interrupted by a signal gets this much time to finish, or longer if an answer is expected
  * (defers_signal). The reason is that even SIGCHLD and SIGURG cause an INTERRUPT, and many programs do not expect EINTR
@@ -244,6 +245,7 @@ void task_reply(struct task *task, void (*reply)(struct task *task))
                               oldest->opened_mark < task->mount->change_count;
     task->turn.locked_nodeid =
         task->inode != NULL ? inode_nodeid(task->mount, task->inode->ino, FACE_DIR) : 0;
+    task->turn.is_local = task->mount->copy != NULL && !task->has_asked;
     if (!order_await_answer(task->mount, &task->turn, task->holds_pages)) {
         reply_unless_dead(task);
     }
@@ -310,6 +312,7 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     struct call_options options = {
         .timeout_ms = task->has_no_deadline ? 0 : timeout_ms, .done = call_answered, .arg = task};
     task->answered = done;
+    task->has_asked = true;
     if (task->caller != NULL && request->identity == NULL) {
         request->identity = &task->caller->identity;
     }
@@ -342,10 +345,32 @@ void task_call(struct task *task, Wire__Request *request,
     }
 }
 
+/* While a mirror catches up, a task that has seen the replica's state must not return to the mirror's older one. */
+static bool may_use_mirror(const struct task *task)
+{
+    return !task->has_asked || !task->mount->holds_back;
+}
+
+static void mirror_answered(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct task *task = arg;
+    task->mark = task->mount->change_count;
+    task->answered(task, err, answer);
+}
+
+void task_read(struct task *task, Wire__Request *request,
+               void (*done)(struct task *task, enum err err, const Wire__Answer *answer))
+{
+    task->answered = done;
+    if (!may_use_mirror(task) || !mirror_answer(task->mount, request, mirror_answered, task)) {
+        task_call(task, request, done);
+    }
+}
+
 void task_look_up(struct task *task, uint64_t ino, const char *name, size_t name_len,
                   void (*done)(struct task *task, enum err err, const Wire__Answer *answer))
 {
-    task_call(task, REQUEST_LOOKUP(AT_NAME(ino, name, name_len)), done);
+    task_read(task, REQUEST_LOOKUP(AT_NAME(ino, name, name_len)), done);
 }
 
 static void barrier_answered(struct task *task, enum err err, const Wire__Answer *answer)
@@ -404,6 +429,11 @@ void task_fetch(struct task *task, void (*done)(struct task *task, enum err err)
     task->done = done;
     task->fetch.done = fetch_done;
     task->fetch.caller = task->caller;
+    if (may_use_mirror(task) && mirror_give_content(task->mount, task->inode)) {
+        fetch_done(&task->fetch, ERR_OK);
+        return;
+    }
+    task->has_asked = true;
     enum err err = mount_is_without_replica(task->mount)
                        ? ERR_TIMEOUT
                        : content_fetch(task->mount, task->inode, &task->fetch);
@@ -441,6 +471,7 @@ static void wait_for_publish(struct task *task,
 {
     task->done = done;
     task->publish.done = publish_done_for_task;
+    task->has_asked = true;
     task_limit_wait(task);
     if (!begin(task->inode, &task->publish)) {
         task->deadline_ms = 0;

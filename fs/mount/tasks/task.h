@@ -65,6 +65,7 @@ struct task {
     uint64_t deadline_ms;
     uint64_t signalled_ms;   /* when the caller received a signal, or 0 */
     uint64_t interrupted_ms; /* next time to check whether the signal ends the wait, or 0 */
+    bool has_asked;          /* the task has waited for a replica */
     bool uninterruptible;
     bool has_no_deadline; /* the task's calls have no deadline */
     uint32_t call_ms;     /* timeout of the task's calls; 0 for the mount's default */
@@ -154,6 +155,10 @@ void task_call(struct task *task, Wire__Request *request,
 /* As task_call, but if the call cannot start, returns the error of client_call and leaves the task waiting. */
 enum err task_try_call(struct task *task, Wire__Request *request,
                        void (*done)(struct task *task, enum err err, const Wire__Answer *answer));
+
+/* As task_call, for a read that a mirror can answer (mirror_answer). `done` can be called at once. */
+void task_read(struct task *task, Wire__Request *request,
+               void (*done)(struct task *task, enum err err, const Wire__Answer *answer));
 
 /* Asks the replica for the attributes of `name` in the directory `ino`, or of `ino` itself if the name is empty. */
 void task_look_up(struct task *task, uint64_t ino, const char *name, size_t name_len,

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The copy of a subtree that a mirror keeps in memory: all names, attributes, data and extended attributes. This module
+ * does no I/O. It keeps the digests of the directories current (common/digest.h), and lists what is still missing.
+ *
+ * If memory runs out, a function sets copy->has_failed. The copy must then be freed.
+ */
+#pragma once
+
+#include "common/digest.h"
+#include "fs/mount/nodes/content.h"
+
+struct copy_name {
+    struct copy_node *dir;
+    struct copy_node *node;
+    struct copy_name *next; /* another name of the same node */
+    uint64_t cookie;
+    uint64_t share; /* in the digest of `dir` */
+    size_t len;
+    char text[];
+};
+
+struct copy_node {
+    uint64_t ino;
+    UT_hash_handle hh;
+    Wire__Attr attr;
+    struct copy_name *names;
+    struct buffer children; /* struct copy_name *, ascending by cookie */
+    uint64_t digest;
+    struct content *content; /* one reference; NULL if the data is missing or empty */
+    struct content *xattrs;  /* a packed MirrorNode; NULL if they are missing or there are none */
+    uint8_t acl_perms;       /* the permission bits that every entry of the access ACL has */
+    bool has_only_acls;      /* the node has no other extended attributes */
+
+    bool needs_listing; /* the names in this directory might be wrong or incomplete */
+    bool is_fetched;    /* fill.c is working on the node, so it is not in copy->wanted */
+    struct copy_node *wanted_previous;
+    struct copy_node *wanted_next;
+    struct copy_node *next_orphan;
+    bool is_orphan; /* in copy->orphans */
+
+    /* copy_file.c */
+    bool is_saved; /* the node has not changed since it was written to the file */
+    bool is_public;
+    bool is_secret_saved; /* the file has data or extended attributes of this node, of any age */
+    bool was_public;      /* is_public at the last save */
+    size_t saved_bytes;
+};
+
+struct copy {
+    struct copy_node *nodes; /* by ino */
+    struct copy_node *root;
+    struct copy_node *wanted;  /* nodes that lack something; those that need a listing come first */
+    struct copy_node *orphans; /* nodes that might have no name; copy_sweep frees them */
+    size_t unlisted;           /* nodes with needs_listing */
+    size_t unfinished;         /* nodes with Attr.unfinished */
+    uint64_t bytes;            /* sum of Attr.data_bytes */
+    uint64_t zxid;             /* the newest log entry that the copy reflects */
+    bool has_failed;
+};
+
+/* Both return NULL if memory runs out. A clone shares the contents of the original. It serves only for
+ * reading, and has no digests. */
+struct copy *copy_new(const Wire__Attr *root);
+struct copy *copy_clone(const struct copy *original);
+void copy_free(struct copy *copy); /* accepts NULL */
+
+/* ---- reading ---- */
+
+/* Returns NULL if the copy has no such node. */
+struct copy_node *copy_find(const struct copy *copy, uint64_t ino);
+
+static inline size_t copy_child_count(const struct copy_node *dir)
+{
+    return dir->children.len / sizeof(struct copy_name *);
+}
+
+static inline struct copy_name *copy_child_at(const struct copy_node *dir, size_t index)
+{
+    return ((struct copy_name **)(void *)dir->children.data)[index];
+}
+
+/* Returns the index of the first child whose cookie is at least `cookie`. */
+size_t copy_child_from(const struct copy_node *dir, uint64_t cookie);
+/* Returns NULL if the directory has no such name. */
+struct copy_name *copy_child(const struct copy_node *dir, uint64_t cookie,
+                             ProtobufCBinaryData name);
+
+/* True if the node has data, or extended attributes, that the copy should hold and does not. */
+bool copy_lacks_data(const struct copy_node *node);
+bool copy_lacks_xattrs(const struct copy_node *node);
+
+/* Unpacks node->xattrs, which must be set. Returns NULL if memory runs out. Free the result with wire_free. */
+Wire__MirrorNode *copy_xattrs(const struct copy_node *node);
+
+/* True if the attributes belong to different nodes, or to different states of one node. */
+bool copy_attrs_differ(const Wire__Attr *a, const Wire__Attr *b);
+
+/* ---- changing ---- */
+
+/* Adds a node or replaces its attributes. Drops its data if that has another version. A new node must get a name before
+ * the next copy_sweep. Returns NULL if memory runs out. */
+struct copy_node *copy_put(struct copy *copy, const Wire__Attr *attr);
+
+/* Sets the node's data, and takes over the reference. NULL drops the data. */
+void copy_set_content(struct copy *copy, struct copy_node *node, struct content *content);
+/* Sets the node's extended attributes. A count of 0 drops them. */
+void copy_set_xattrs(struct copy *copy, struct copy_node *node, Wire__Xattr **xattrs, size_t count);
+
+void copy_set_needs_listing(struct copy *copy, struct copy_node *dir, bool needs_listing);
+void copy_set_fetched(struct copy *copy, struct copy_node *node, bool is_fetched);
+
+/* Makes the name refer to `node`. A directory loses its other name. Returns false and changes nothing if the name is
+ * invalid, if `dir` holds no children, or if `node` is the root or an ancestor of `dir`. */
+bool copy_link(struct copy *copy, struct copy_node *dir, uint64_t cookie, ProtobufCBinaryData name,
+               struct copy_node *node);
+/* Removes and frees a name. `name` may be NULL. */
+void copy_unlink(struct copy *copy, struct copy_name *name);
+
+/* Frees the nodes that have no name, with their subtrees. Calls leaves() for each of them first, unless it is NULL. */
+void copy_sweep(struct copy *copy, void (*leaves)(void *arg, const struct copy_node *node),
+                void *arg);

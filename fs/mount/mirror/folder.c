@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads and writes the file of a mirror.
+ *
+ * Invariant: the file is only appended to, or replaced by a synced file. So a crash can only cut off its end.
+ */
+#include "fs/mount/mirror/folder.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/check.h"
+#include "common/disk.h"
+#include "common/path.h"
+
+#define FILE_NAME "tree"
+#define NEW_NAME  "tree.new"
+/* A mount that has just been unmounted might still be saving. The next mount waits this long for the lock. */
+#define LOCK_WAIT_MS 3000u
+#define LOCK_STEP_MS 10u
+
+struct folder {
+    int fd;
+    bool is_writing;
+    bool has_thread;
+    pthread_t thread;
+    /* The thread owns these fields while it runs. */
+    struct buffer bytes;
+    bool is_whole;
+    int write_errno;
+};
+
+/* ---- opening ---- */
+
+static bool is_below(const char *path, const char *mountpoint)
+{
+    char *real = realpath(path, NULL);
+    bool is_within = real != NULL && path_is_within((const uint8_t *)real, strlen(real), mountpoint,
+                                                    strlen(mountpoint));
+    free(real);
+    return is_within;
+}
+
+static bool wait_for_lock(int fd)
+{
+    for (unsigned waited_ms = 0; flock(fd, LOCK_EX | LOCK_NB) != 0; waited_ms += LOCK_STEP_MS) {
+        if (waited_ms >= LOCK_WAIT_MS) {
+            return false;
+        }
+        (void)nanosleep(&(struct timespec){.tv_nsec = LOCK_STEP_MS * 1000000L}, NULL);
+    }
+    return true;
+}
+
+/* Returns NULL, or the reason why the open folder cannot be used. */
+static const char *check_folder(int fd, bool needs_lock)
+{
+    struct stat status;
+    if (fstat(fd, &status) != 0) {
+        return strerror(errno);
+    }
+    /* Another user who can write the file could give the host any content with any owner. */
+    if (status.st_uid != geteuid() || (status.st_mode & S_ISVTX) != 0) {
+        return "other users own or share it; name a folder that is only for this mirror";
+    }
+    if ((status.st_mode & 077) != 0 && fchmod(fd, 0700) != 0) {
+        return strerror(errno);
+    }
+    return !needs_lock || wait_for_lock(fd)
+               ? NULL
+               : "another mount is using it; give each mount its own folder";
+}
+
+enum err folder_open(const char *path, const char *mountpoint, bool needs_lock, struct folder **out,
+                     struct buffer *error)
+{
+    bool is_new = mkdir(path, 0700) == 0;
+    int fd = is_new || errno == EEXIST ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    const char *reason = fd < 0 ? strerror(errno) : NULL;
+    if (reason == NULL && is_below(path, mountpoint)) {
+        reason = "it lies below the mount point; name a folder on a local disk";
+    }
+    if (reason == NULL) {
+        reason = check_folder(fd, needs_lock);
+    }
+    if (reason == NULL && is_new && disk_sync_parent(path) != 0) {
+        reason = strerror(errno);
+    }
+    struct folder *folder = reason == NULL ? calloc(1, sizeof *folder) : NULL;
+    if (folder == NULL) {
+        (void)buffer_printf(error, "cannot keep the mirror in '%s': %s", path,
+                            reason != NULL ? reason : err_text(ERR_MEMORY));
+        (void)disk_close(fd, 0);
+        if (is_new) {
+            (void)rmdir(path);
+        }
+        return ERR_CONFIG;
+    }
+    folder->fd = fd;
+    *out = folder;
+    return ERR_OK;
+}
+
+void folder_close(struct folder *folder)
+{
+    int write_errno = 0;
+    if (folder != NULL) {
+        (void)folder_write_ended(folder, true /* waits */, &write_errno);
+        (void)close(folder->fd);
+        free(folder);
+    }
+}
+
+/* ---- reading ---- */
+
+int folder_read(const struct folder *folder, struct buffer *out)
+{
+    struct stat status;
+    int fd = openat(folder->fd, FILE_NAME, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &status) != 0) {
+        return disk_close(fd, errno);
+    }
+    if (!S_ISREG(status.st_mode) || status.st_uid != geteuid()) {
+        return disk_close(fd, EPERM);
+    }
+    size_t end = out->len + (size_t)status.st_size;
+    if (end > out->len && buffer_reserve(out, end - out->len) == NULL) {
+        return disk_close(fd, ENOMEM);
+    }
+    /* A read error ends the file early. The part before it might still hold a complete state. */
+    while (out->len < end) {
+        ssize_t got = read(fd, out->data + out->len, end - out->len);
+        if (got == 0 || (got < 0 && errno != EINTR)) {
+            break;
+        }
+        out->len += got > 0 ? (size_t)got : 0;
+    }
+    return disk_close(fd, 0);
+}
+
+/* ---- writing ---- */
+
+static int append(const struct folder *folder)
+{
+    int fd = openat(folder->fd, FILE_NAME, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
+    return fd < 0 ? -1 : disk_write_and_close(fd, folder->bytes.data, folder->bytes.len);
+}
+
+static int replace(const struct folder *folder)
+{
+    (void)unlinkat(folder->fd, NEW_NAME, 0); /* A crash might have left it. */
+    int fd = openat(folder->fd, NEW_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        return -1;
+    }
+    if (disk_write_and_close(fd, folder->bytes.data, folder->bytes.len) != 0 ||
+        renameat(folder->fd, NEW_NAME, folder->fd, FILE_NAME) != 0) {
+        int reason = errno;
+        (void)unlinkat(folder->fd, NEW_NAME, 0);
+        errno = reason;
+        return -1;
+    }
+    return fsync(folder->fd);
+}
+
+static void *run_write(void *arg)
+{
+    struct folder *folder = arg;
+    bool is_written = flock(folder->fd, LOCK_EX | LOCK_NB) == 0 &&
+                      (folder->is_whole ? replace(folder) : append(folder)) == 0;
+    folder->write_errno = is_written ? 0 : errno;
+    return NULL;
+}
+
+void folder_write(struct folder *folder, struct buffer *bytes, bool is_whole)
+{
+    CHECK(!folder->is_writing);
+    folder->bytes = *bytes;
+    *bytes = (struct buffer){0};
+    folder->is_whole = is_whole;
+    folder->is_writing = true;
+    int reason = pthread_create(&folder->thread, NULL, run_write, folder);
+    folder->has_thread = reason == 0;
+    if (!folder->has_thread) {
+        folder->write_errno = reason;
+    }
+}
+
+bool folder_write_ended(struct folder *folder, bool waits, int *out_errno)
+{
+    if (!folder->is_writing ||
+        (folder->has_thread && (waits ? pthread_join(folder->thread, NULL)
+                                      : pthread_tryjoin_np(folder->thread, NULL)) != 0)) {
+        return false;
+    }
+    buffer_done(&folder->bytes);
+    folder->is_writing = false;
+    *out_errno = folder->write_errno;
+    return true;
+}
+
+bool folder_is_writing(const struct folder *folder)
+{
+    return folder->is_writing;
+}

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The folder of a mirror on the host's disk. It holds one file, and is locked while a mount uses it. A thread does the
+ * writing, so that a slow disk never delays the mount. Call all functions from one thread.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "common/buffer.h"
+
+struct folder;
+
+/* Opens the folder, creates it if it is missing, and gives it the mode 700. It must not lie below `mountpoint`. If
+ * `needs_lock` is set, fails if another mount keeps the folder locked. Otherwise only the writes fail while that is so.
+ * On an error, writes a message to `error`. */
+enum err folder_open(const char *path, const char *mountpoint, bool needs_lock, struct folder **out,
+                     struct buffer *error);
+
+/* Waits for the running write, and frees the folder. `folder` may be NULL. */
+void folder_close(struct folder *folder);
+
+/* Appends the content of the file to `out`. Returns 0, or an errno. */
+int folder_read(const struct folder *folder, struct buffer *out);
+
+/* Starts to replace the file with these bytes, or to append them, and to sync it. Takes over the memory of `bytes`. No
+ * other write may be running. */
+void folder_write(struct folder *folder, struct buffer *bytes, bool is_whole);
+
+/* Returns true once for each write, when it has ended. *out_errno is then 0, or the reason for its failure. If `waits`
+ * is set, waits for the end. */
+bool folder_write_ended(struct folder *folder, bool waits, int *out_errno);
+bool folder_is_writing(const struct folder *folder);

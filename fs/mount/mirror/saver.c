@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The schedule of a mirror's saves.
+ */
+#include "fs/mount/mirror/saver.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/logging.h"
+
+#define SAVE_MS  1000u /* between two saves */
+#define RETRY_MS 5000u /* after a failed save, which makes the next one write the whole file */
+/* A save waits this long for the first content of a new file. Otherwise the host could boot with an empty one. */
+#define UNFINISHED_MS 10000u
+/* An unchanged copy gets a new commit this often, because its age counts from the last one. */
+#define REFRESH_NS (60 * INT64_C(1000000000))
+
+enum err saver_init(struct saver *saver, struct mount *mount, const char *key, bool needs_lock,
+                    struct buffer *error)
+{
+    const struct mount_options *options = mount->options;
+    *saver =
+        (struct saver){.mount = mount,
+                       .file = {.with_private = options->mirror_private,
+                                .is_private = options->show_mode && (options->mode & 055u) != 055u},
+                       .subtree = strdup(options->subtree)};
+    (void)snprintf(saver->key, sizeof saver->key, "%s", key);
+    if (saver->subtree == NULL) {
+        return ERR_MEMORY;
+    }
+    return folder_open(options->mirror, options->mountpoint, needs_lock, &saver->folder, error);
+}
+
+/* ---- loading ---- */
+
+static bool is_text(ProtobufCBinaryData bytes, const char *text)
+{
+    return bytes.len == strlen(text) &&
+           (bytes.len == 0 || memcmp(bytes.data, text, bytes.len) == 0);
+}
+
+/* Returns NULL, or the reason why the file is of no use to this mount. */
+static const char *check_head(const struct saver *saver, const Wire__MirrorHead *head)
+{
+    if (head->ensemble.len != sizeof saver->origin.ensemble || head->key_root.len == 0 ||
+        head->key_root.len >= sizeof saver->origin.key_root) {
+        return err_text(ERR_CORRUPT);
+    }
+    if (!is_text(head->subtree, saver->subtree)) {
+        return "it is a copy of another subtree";
+    }
+    return is_text(head->key, saver->key) ? NULL : "it was made with a key of another name";
+}
+
+static void take_loaded(struct saver *saver, const struct copy_loaded *loaded, size_t file_bytes)
+{
+    const Wire__MirrorHead *head = loaded->head->head;
+    memcpy(saver->origin.ensemble, head->ensemble.data, head->ensemble.len);
+    memcpy(saver->origin.key_root, head->key_root.data, head->key_root.len);
+    saver->origin.read_only = head->read_only;
+    saver->current_ns = loaded->time_ns;
+    saver->saved_ns = loaded->time_ns;
+    saver->mount->mirror_status.saved_zxid = loaded->copy->zxid;
+    /* Private data leaves the disk as soon as the option is gone, even if no replica answers. */
+    saver->is_changed = head->with_private && !saver->file.with_private;
+    if (loaded->good_bytes < file_bytes) {
+        log_warn("mirror", "file_cut",
+                 "bytes=%zu good_bytes=%zu action=\"using the state before the damage\"",
+                 file_bytes, loaded->good_bytes);
+    }
+    log_info("mirror", "loaded", "zxid=%" PRIu64 " nodes=%u", loaded->copy->zxid,
+             HASH_COUNT(loaded->copy->nodes));
+}
+
+struct copy *saver_load(struct saver *saver)
+{
+    struct buffer bytes = {0};
+    struct copy_loaded loaded = {0};
+    int read_errno = folder_read(saver->folder, &bytes);
+    enum err err = read_errno == 0 ? copy_file_decode(bytes.data, bytes.len, &loaded) : ERR_IO;
+    const char *reason = read_errno != 0 ? strerror(read_errno)
+                         : err != ERR_OK ? err_text(err)
+                                         : check_head(saver, loaded.head->head);
+    if (err == ERR_OK && reason == NULL) {
+        take_loaded(saver, &loaded, bytes.len);
+    } else {
+        copy_free(loaded.copy);
+        loaded.copy = NULL;
+    }
+    if (reason != NULL && read_errno != ENOENT) {
+        log_warn("mirror", "file_ignored", "folder=%s reason=\"%s\"", saver->mount->options->mirror,
+                 reason);
+    }
+    wire_free((ProtobufCMessage *)loaded.head);
+    buffer_done(&bytes);
+    return loaded.copy;
+}
+
+/* ---- saving ---- */
+
+void saver_note_change(struct saver *saver)
+{
+    if (!saver->is_changed) {
+        saver->is_changed = true;
+        saver->changed_ms = uv_now(saver->mount->loop);
+    }
+}
+
+static void note_outcome(struct saver *saver, int write_errno)
+{
+    struct mirror_status *status = &saver->mount->mirror_status;
+    if (write_errno != 0 && write_errno != status->save_errno) {
+        log_error("mirror", "not_saved", "folder=%s error=\"%s\"", saver->mount->options->mirror,
+                  strerror(write_errno));
+    } else if (write_errno == 0 && status->save_errno != 0) {
+        log_info("mirror", "saved_again", "zxid=%" PRIu64, saver->writing_zxid);
+    }
+    status->save_errno = write_errno;
+    if (write_errno == 0) {
+        status->saved_zxid = saver->writing_zxid;
+    } else {
+        saver->file.bytes = 0;
+        saver->due_ms = uv_now(saver->mount->loop) + RETRY_MS;
+        saver_note_change(saver);
+    }
+}
+
+static void end_save(struct saver *saver, bool waits)
+{
+    int write_errno = 0;
+    if (folder_write_ended(saver->folder, waits, &write_errno)) {
+        note_outcome(saver, write_errno);
+    }
+}
+
+static void start_save(struct saver *saver, struct copy *copy)
+{
+    const struct copy_origin *origin = &saver->origin;
+    const Wire__MirrorHead *head = WIRE(
+        MirrorHead, mirror_head, .ensemble = wire_bytes(origin->ensemble, sizeof origin->ensemble),
+        .subtree = wire_text(saver->subtree), .key = wire_text(saver->key),
+        .key_root = wire_text(origin->key_root), .read_only = origin->read_only);
+    struct buffer bytes = {0};
+    bool is_whole = false;
+    enum err err = copy_file_encode(&saver->file, copy, head, saver->current_ns, &bytes, &is_whole);
+    /* After ERR_BUSY, the arrival of the missing data counts as a change. */
+    saver->is_changed = false;
+    saver->saved_ns = saver->current_ns;
+    if (err == ERR_OK) {
+        saver->due_ms = uv_now(saver->mount->loop) + SAVE_MS;
+        saver->writing_zxid = copy->zxid;
+        folder_write(saver->folder, &bytes, is_whole);
+    } else if (err != ERR_BUSY) {
+        note_outcome(saver, err_errno(err));
+    }
+    buffer_done(&bytes);
+}
+
+static bool awaits_content(const struct saver *saver, const struct copy *copy)
+{
+    uint64_t now_ms = uv_now(saver->mount->loop);
+    return copy->unfinished > 0 && saver->unfinished_ms != 0 &&
+           now_ms - saver->unfinished_ms < UNFINISHED_MS &&
+           now_ms - saver->changed_ms < UNFINISHED_MS;
+}
+
+bool saver_turn(struct saver *saver, struct copy *copy, bool is_current)
+{
+    end_save(saver, false /* waits */);
+    if (copy == NULL) {
+        return folder_is_writing(saver->folder);
+    }
+    if (is_current) {
+        saver->current_ns = clock_realtime_ns();
+    }
+    /* When an outage begins, the file gets the exact time. */
+    if (llabs(saver->current_ns - saver->saved_ns) > (is_current ? REFRESH_NS : 0)) {
+        saver_note_change(saver);
+    }
+    if (saver->is_changed && !folder_is_writing(saver->folder) &&
+        uv_now(saver->mount->loop) >= saver->due_ms && !awaits_content(saver, copy)) {
+        start_save(saver, copy);
+    }
+    return saver->is_changed || folder_is_writing(saver->folder);
+}
+
+void saver_done(struct saver *saver, struct copy *copy)
+{
+    if (saver->folder != NULL) {
+        end_save(saver, true /* waits */);
+    }
+    if (copy != NULL && (saver->is_changed || saver->current_ns != saver->saved_ns) &&
+        !awaits_content(saver, copy)) {
+        start_save(saver, copy);
+        end_save(saver, true /* waits */);
+    }
+    folder_close(saver->folder);
+    free(saver->subtree);
+}

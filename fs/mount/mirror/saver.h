@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps the file of a mirror up to date, and loads it at the start. It decides when to save, and reports failures in
+ * mount->mirror_status. A failure only stops the saving.
+ */
+#pragma once
+
+#include "fs/mount/base/mount.h"
+#include "fs/mount/mirror/copy_file.h"
+#include "fs/mount/mirror/folder.h"
+
+/* Whose tree a copy shows, as a replica has reported it. */
+struct copy_origin {
+    uint8_t ensemble[CLIENT_ENSEMBLE_BYTES];
+    char key_root[PATH_BYTES_MAX + 1];
+    bool read_only;
+};
+
+struct saver {
+    struct mount *mount;
+    struct folder *folder;
+    struct copy_file file;
+    char *subtree; /* as the options name it, before the key's directory replaces "/"; owned */
+    char key[KEY_NAME_BYTES_MAX + 1];
+    struct copy_origin origin;
+    int64_t
+        current_ns;   /* when the copy was last known to be the newest state, by the host's clock */
+    int64_t saved_ns; /* current_ns in the newest commit */
+    bool is_changed;  /* the copy has changed since the last save */
+    uint64_t due_ms;  /* no save starts before this time */
+    uint64_t changed_ms;    /* when is_changed was set */
+    uint64_t unfinished_ms; /* when a file was last created whose content is still to come */
+    uint64_t writing_zxid;
+};
+
+/* Opens the folder that the mount's options name. `key` is the name of the host's key, or "". For `needs_lock` and
+ * `error`, see folder_open. Always call saver_done. */
+enum err saver_init(struct saver *saver, struct mount *mount, const char *key, bool needs_lock,
+                    struct buffer *error);
+
+/* Saves `copy` a last time unless it is NULL, and waits for that. */
+void saver_done(struct saver *saver, struct copy *copy);
+
+/* Returns the saved copy, and sets `origin` and current_ns. Returns NULL if there is no usable copy, and logs why. */
+struct copy *saver_load(struct saver *saver);
+
+/* Call when the copy has changed. */
+void saver_note_change(struct saver *saver);
+
+/* Ends and starts saves. `copy` is NULL while it is not a state that the tree has had. `is_current` is true while it
+ * follows the tree. Returns true if the function should be called again soon. */
+bool saver_turn(struct saver *saver, struct copy *copy, bool is_current);

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The mirror of a mount (the option mirror=, docs/hosts.md, "The mirror"). It keeps a copy of the whole subtree
+ * current, shows that copy as mount->copy, and saves it. All functions accept a mount without a mirror.
+ */
+#pragma once
+
+#include "fs/mount/base/mount.h"
+
+#define MIRRORING_NEEDS_TRUST \
+    "a mirror needs a key without --no-root, or the socket of a replica on this host"
+
+struct mirroring_start {
+    const char *key; /* the name of the host's key, or "" */
+    /* This process takes over a mount. Programs might have seen a newer state than the saved one, so it is not shown. */
+    bool takes_over;
+    void (*may_mount)(void *arg); /* called once, when mirroring_delays_mount becomes false */
+    void *arg;
+};
+
+/* Opens the folder and loads the saved copy, if the options ask for a mirror. On an error, writes a message to
+ * `error`. */
+enum err mirroring_open(struct mount *mount, const struct mirroring_start *start,
+                        struct buffer *error);
+
+/* Call mirroring_stop before the client is closed. Call mirroring_close afterwards; it saves a last time. */
+void mirroring_stop(struct mount *mount);
+void mirroring_close(struct mount *mount);
+
+/* True while the start should wait for the mirror to catch up. */
+bool mirroring_delays_mount(const struct mount *mount);
+
+/* Replaces the limits of the key in `status` by the saved ones, if no replica has reported them yet. */
+void mirroring_saved_limits(const struct mount *mount, struct client_status *status);
+
+/* Call when the client is ready. Returns true if the mirror first catches up, and then reclaims the mount's promises.
+ * Otherwise the caller must reclaim them. */
+bool mirroring_attached(struct mount *mount);
+void mirroring_detached(struct mount *mount);
+
+/* Applies an event to the mirror and to the mount, in the place of changes_event. */
+void mirroring_event(struct mount *mount, const Wire__Event *event);

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fetches a cached file again after another host has replaced or changed it, if the event did not carry the new data.
+ * Otherwise an outage would make exactly those files unreadable that were edited last. A mirror does not need this.
+ */
+#pragma once
+
+#include "fs/mount/nodes/inode.h"
+
+/* Call for each event, before it is applied. */
+void refill_note_event(struct mount *mount, const Wire__Event *event);
+
+/* Creates mount->refill_timer. Fails with ERR_MEMORY. */
+enum err refills_new(struct mount *mount);
+/* Call after all calls to the replica have ended. */
+void refills_end(struct mount *mount);

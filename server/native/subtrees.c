@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The table of mirrored directories.
+ *
+ * Invariants:
+ *   1. Each directory whose children a mirror holds is in the table.
+ *   2. `parent` is right as of the last reported change. The tree itself is already at the end of the log entry, where
+ *      the directory might be gone.
+ *   3. If a directory has a sum, all directories below it are in the table and have one too.
+ */
+#include "server/native/subtrees.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/check.h"
+#include "common/digest.h"
+#include "common/table.h"
+#include "server/native/native.h"
+
+#define TURN_ROWS 3000 /* rows that are read for mirrors in one turn: about 3 ms */
+
+struct mirrored {
+    uint64_t ino;
+    uint64_t parent;
+    uint64_t stamp; /* of the last change that has passed this directory */
+    struct subtree_sum sum;
+    bool has_sum;
+    bool was_summed; /* the directory has had a sum before */
+    UT_hash_handle hh;
+};
+
+struct subtrees {
+    struct mirrored *dirs;
+    uint64_t stamp;
+    bool is_used;      /* a mirror has connected since this replica started */
+    int64_t rows_left; /* in this turn; later turns make up for a negative number */
+    bool has_refused;  /* work is waiting for the next turn */
+};
+
+static const struct tree_identity trusted = {.trusted = true};
+
+struct subtrees *subtrees_new(void)
+{
+    return calloc(1, sizeof(struct subtrees));
+}
+
+static struct mirrored *find(const struct subtrees *subtrees, uint64_t ino)
+{
+    struct mirrored *dir = NULL;
+
+    HASH_FIND(hh, subtrees->dirs, &ino, sizeof ino, dir);
+    return dir;
+}
+
+static void drop(struct subtrees *subtrees, struct mirrored *dir)
+{
+    if (dir != NULL) {
+        HASH_DEL(subtrees->dirs, dir); // NOLINT(clang-analyzer-core.NullDereference): uthash
+        free(dir);
+    }
+}
+
+void subtrees_free(struct subtrees *subtrees)
+{
+    while (subtrees != NULL && subtrees->dirs != NULL) {
+        drop(subtrees, subtrees->dirs);
+    }
+    free(subtrees);
+}
+
+/* Finds or adds a directory. Without memory the replica stops, as it does when it applies an entry. Otherwise mirrors
+ * would miss changes. */
+static struct mirrored *enter(struct subtrees *subtrees, uint64_t ino, uint64_t parent)
+{
+    struct mirrored *dir = find(subtrees, ino);
+
+    if (dir == NULL) {
+        dir = calloc(1, sizeof *dir);
+        CHECK(dir != NULL);
+        dir->ino = ino;
+        HASH_ADD(hh, subtrees->dirs, ino, sizeof dir->ino, dir);
+        CHECK(dir->hh.tbl != NULL);
+    }
+    dir->parent = parent;
+    return dir;
+}
+
+static void append_number(struct buffer *list, uint64_t number)
+{
+    CHECK(buffer_append(list, &number, sizeof number) == ERR_OK);
+}
+
+static bool has_children(const struct node_attr *attr)
+{
+    Wire__Attr wire;
+
+    return digest_has_children(attr_to_wire(attr, &wire));
+}
+
+/* ---- sums ---- */
+
+struct scan {
+    struct subtrees *subtrees;
+    uint64_t ino;
+    struct buffer *stack; /* inos of the directories that need a sum */
+    struct subtree_sum sum;
+    int64_t rows;
+};
+
+static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
+                      const struct node_attr *attr)
+{
+    struct scan *scan = arg;
+    struct subtree_sum below = {0};
+    Wire__Attr wire;
+
+    (void)name, (void)name_len, (void)same;
+    if (digest_has_children(attr_to_wire(attr, &wire))) {
+        struct mirrored *dir = enter(scan->subtrees, attr->ino, scan->ino);
+        if (!dir->has_sum) {
+            dir->sum = (struct subtree_sum){.nodes = attr->children}; /* a lower bound */
+            dir->has_sum = attr->children == 0;
+        }
+        if (!dir->has_sum) {
+            append_number(scan->stack, attr->ino);
+        }
+        below = dir->sum;
+    }
+    scan->sum.digest += digest_of_child(cookie, &wire, below.digest);
+    scan->sum.nodes += 1 + below.nodes;
+    scan->sum.bytes += attr->data_bytes + below.bytes;
+    scan->rows++;
+    return scan->sum.nodes <= MIRROR_NODES_MAX;
+}
+
+/* Gives a directory its sum, or else pushes the subdirectories that need one first. */
+static enum err scan_dir(struct subtrees *subtrees, struct tree *tree, struct mirrored *dir,
+                         struct buffer *stack)
+{
+    struct scan scan = {.subtrees = subtrees, .ino = dir->ino, .stack = stack};
+    size_t stack_len = stack->len;
+    struct node_attr attr;
+    bool end = false;
+    enum err err = tree_children(tree, &(struct tree_address){.ino = dir->ino}, &trusted, 0,
+                                 add_child, &scan, &attr, &end);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    /* Only a scan that yields a result counts. Each turn passes the ancestors again, and must get beyond them. */
+    if (stack->len == stack_len || !end) {
+        subtrees->rows_left -= scan.rows;
+    }
+    if (!end) {
+        return ERR_TOO_BIG;
+    }
+    if (stack->len == stack_len) {
+        dir->sum = scan.sum;
+        dir->has_sum = true;
+        dir->was_summed = true;
+    }
+    return ERR_OK;
+}
+
+enum err subtrees_compute(struct subtrees *subtrees, struct tree *tree, const struct node_attr *dir)
+{
+    struct buffer stack = {0};
+    enum err err = ERR_OK;
+
+    subtrees->is_used = true;
+    if (!has_children(dir)) {
+        return ERR_OK;
+    }
+    append_number(&stack, enter(subtrees, dir->ino, dir->parent)->ino);
+    while (stack.len > 0 && err == ERR_OK) {
+        struct mirrored *top =
+            find(subtrees, *(const uint64_t *)(void *)(stack.data + stack.len - sizeof(uint64_t)));
+        /* Only a first sum waits for another turn. Otherwise a subtree that changes in each turn would never get
+         * one. */
+        if (top->has_sum) {
+            stack.len -= sizeof(uint64_t);
+        } else if (top->was_summed || subtrees_may_read(subtrees, 0)) {
+            err = scan_dir(subtrees, tree, top, &stack);
+        } else {
+            err = ERR_BUSY;
+        }
+    }
+    buffer_done(&stack);
+    return err;
+}
+
+struct subtree_sum subtrees_sum(const struct subtrees *subtrees, uint64_t ino)
+{
+    const struct mirrored *dir = find(subtrees, ino);
+
+    return dir != NULL && dir->has_sum ? dir->sum : (struct subtree_sum){0};
+}
+
+/* ---- changes ---- */
+
+struct route {
+    struct subtrees *subtrees;
+    const struct watches *watches;
+    struct buffer *promises;
+};
+
+static bool add_promise(const struct route *route, uint64_t ino)
+{
+    bool is_promised = watch_is_promised(route->watches, SUBTREE_PROMISE + ino);
+
+    if (is_promised) {
+        append_number(route->promises, SUBTREE_PROMISE + ino);
+    }
+    return is_promised;
+}
+
+/* Drops the sums of a directory and its ancestors, and collects their subtree promises. */
+static void walk_up(const struct route *route, uint64_t ino)
+{
+    struct subtrees *subtrees = route->subtrees;
+    struct mirrored *dir = find(subtrees, ino);
+
+    for (; dir != NULL && dir->stamp != subtrees->stamp; dir = find(subtrees, dir->parent)) {
+        dir->stamp = subtrees->stamp;
+        dir->has_sum = false;
+        (void)add_promise(route, dir->ino);
+    }
+}
+
+static void walk_up_from_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
+{
+    (void)name, (void)moved;
+    walk_up(arg, parent);
+}
+
+/* A new, moved or removed hard link changes the attributes of a file under all its names. */
+static void walk_up_from_names(struct route *route, struct tree *tree, uint64_t ino)
+{
+    struct node_attr attr;
+
+    if (tree_lookup(tree, &(struct tree_address){.ino = ino}, &trusted, &attr, NULL) == ERR_OK) {
+        walk_up(route, attr.parent);
+        tree_names(tree, ino, walk_up_from_name, route);
+    }
+}
+
+/* Updates the table for a node that is now in the directory `parent`, or is gone. */
+static void follow_node(const struct route *route, const struct node_attr *attr, uint64_t parent,
+                        bool is_gone)
+{
+    struct subtrees *subtrees = route->subtrees;
+    struct mirrored *dir = find(subtrees, attr->ino);
+    bool is_mirror_root = add_promise(route, attr->ino);
+
+    if (is_gone || !has_children(attr)) {
+        drop(subtrees, dir);
+    } else if (dir != NULL || is_mirror_root || find(subtrees, parent) != NULL) {
+        (void)enter(subtrees, attr->ino, parent);
+    }
+}
+
+bool subtrees_are_used(const struct subtrees *subtrees)
+{
+    return subtrees->is_used;
+}
+
+void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct watches *watches,
+                     const struct tree_change *change, struct buffer *promises)
+{
+    struct route route = {.subtrees = subtrees, .watches = watches, .promises = promises};
+    bool is_removal = change->kind == CHANGE_REMOVED;
+    bool is_rename = change->kind == CHANGE_RENAMED;
+
+    if (!subtrees->is_used) {
+        return;
+    }
+    subtrees->stamp++;
+    walk_up(&route, change->parent);
+    if (is_rename) {
+        walk_up(&route, change->to_parent);
+    }
+    if ((is_removal || is_rename || change->kind == CHANGE_CREATED) &&
+        change->attr.links > (is_removal ? 0 : 1)) {
+        walk_up_from_names(&route, tree, change->ino);
+    }
+    follow_node(&route, &change->attr, is_rename ? change->to_parent : change->parent, is_removal);
+    if (change->replaced || change->exchanged) {
+        walk_up_from_names(&route, tree, change->replaced_attr.ino);
+        follow_node(&route, &change->replaced_attr, change->parent, change->replaced);
+    }
+}
+
+/* ---- pace ---- */
+
+bool subtrees_may_read(struct subtrees *subtrees, uint32_t rows)
+{
+    if (subtrees->rows_left <= 0) {
+        subtrees->has_refused = true;
+        return false;
+    }
+    subtrees->rows_left -= rows;
+    return true;
+}
+
+bool subtrees_turn(struct subtrees *subtrees)
+{
+    bool has_refused = subtrees->has_refused;
+
+    subtrees->has_refused = false;
+    subtrees->rows_left = MIN(subtrees->rows_left + TURN_ROWS, TURN_ROWS);
+    return has_refused;
+}

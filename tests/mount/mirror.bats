@@ -1,0 +1,308 @@
+# shellcheck shell=bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# The option mirror=. $A is a plain mount of the whole tree, and $B mirrors its directory /etc.
+# Long form: MIRROR_ROUNDS=50 MIRROR_SEED=n.
+
+load ../lib/mounts
+
+setup_file() { :; }
+teardown_file() { :; }
+
+setup()
+{
+    ensemble_setup
+    export_folders
+    start_ensemble 1
+    mount_tree a
+    mkdir "$A/etc"
+}
+
+teardown()
+{
+    kill -CONT "${MOUNT_PIDS[b]:-}" 2>/dev/null || true
+    ensemble_teardown
+}
+
+# mount_mirror [OPTION,...]: mounts $B. SERVER replaces the replica's socket.
+mount_mirror() { mount_with b -o "mirror=$T/copy,timeo=2${1:+,$1}" "${SERVER:-unix:$T/1/sock},/etc"; }
+
+unmount_mirror()
+{
+    umount "$B"
+    wait "${HOLDERS[b]}"
+}
+
+is_current() { sync "$B" && is_figure "$B" mirror current; }
+
+# The file has all that the mirror shows.
+is_saved() { is_current && is_figure "$B" mirror_saved_zxid "$(figure "$B" mirror_zxid)"; }
+
+# The mirror shows what the plain mount shows, and asks no replica for that.
+is_same()
+{
+    local calls
+    sync "$A" && is_current && run_script mirrored.py show "$A/etc" >"$T/wanted" || return 1
+    calls=$(figure "$B" calls)
+    run_script mirrored.py show "$B" | diff "$T/wanted" - && is_figure "$B" calls "$calls"
+}
+
+# boot_alone [OPTION,...]: the power fails everywhere, and only the host of the mirror comes back.
+boot_alone()
+{
+    wait_for 20 is_saved
+    kill_mount b
+    umount -l "$B"
+    kill_replica 1
+    mount_mirror "$@"
+}
+
+replica_returns()
+{
+    start_replica 1
+    wait_for 20 sync "$A"
+}
+
+# behind_its_back COMMAND...: starts the replica and runs the command, while the mirror's process is stopped.
+behind_its_back()
+{
+    kill -STOP "${MOUNT_PIDS[b]}"
+    replica_returns
+    "$@"
+    kill -CONT "${MOUNT_PIDS[b]}"
+    wait_for 20 is_current
+}
+
+# refuses_mount TEXT OPTIONS [SERVER]
+refuses_mount()
+{
+    mkdir -p "$T/c"
+    fails_with "$1" timeout 20 "$QUORUMFS_BIN/quorumfs" -f -o "$2" "${3:-unix:$T/1/sock}" "$T/c"
+}
+
+# follows_random_changes OPTION,...: the changes come from both mounts, and move nodes across the border of /etc.
+follows_random_changes()
+{
+    local round seed=${MIRROR_SEED:-1}
+    echo "seed $seed"
+    mkdir "$A/other"
+    run_script mirrored.py change "$seed" 30 "$A"
+    mount_mirror "$1"
+    for ((round = 0; round < ${MIRROR_ROUNDS:-1}; round++)); do
+        run_script mirrored.py change "$seed.$round" 120 "$A" "$A" "$B"
+        wait_for 20 is_same
+        kill_replica 1
+        behind_its_back run_script mirrored.py change "$seed.$round.away" 30 "$A"
+        wait_for 20 is_same
+    done
+    boot_alone "$1"
+    run_script mirrored.py show "$B" | diff "$T/wanted" -
+    run -1 grep -E 'event=(differs|off)' "$T/b.log"
+}
+
+@test "a mirror follows random changes, also those that it has missed, and boots with the result" {
+    follows_random_changes mirror_private
+}
+
+@test "a mirror whose key is confined to the subtree follows random changes" {
+    ctl 1 key add web --path /etc >"$T/web.key"
+    SERVER=127.0.0.1:${CLIENT_PORTS[1]} MIRROR_SEED=$((${MIRROR_SEED:-1} + 1)) \
+        follows_random_changes "mirror_private,key=$T/web.key"
+}
+
+@test "a host that boots alone reads its copy, cannot change it, and then catches up with inotify events" {
+    mkdir "$A/etc/sites" "$A/etc/registry"
+    set_znode "$A/etc/registry" lifetime session
+    for name in changed removed moved replaced; do
+        echo old >"$A/etc/sites/$name"
+    done
+    head -c 3000000 /dev/urandom >"$T/large"
+    cp "$T/large" "$A/etc/large"
+    mount_mirror hard
+    boot_alone hard
+    is_figure "$B" mirror 'saved copy'
+    [ "$(figure "$B" stale_ms)" -gt 0 ]
+    cmp "$T/large" "$B/large"
+    fails_with 'No such file' cat "$B/missing"
+    fails_with 'Read-only' touch "$B/new"
+    fails_with 'Read-only' tee "$B/large" </dev/null
+    fails_with 'Read-only' flock "$B/large" true
+    fails_with 'timed out' sync "$B/large"
+    [ -d "$B/registry" ]
+    fails_with 'timed out' ls "$B/registry"
+
+    watch "$B/sites" "$T/events" -e create,close_write,delete,move .
+    change()
+    {
+        cd "$A/etc/sites" || return
+        echo new | tee changed created temporary >/dev/null
+        mv temporary replaced
+        mv moved here
+        rm removed
+        cd /
+    }
+    behind_its_back change
+    for event in 'CLOSE_WRITE,CLOSE ./changed' 'CREATE ./created' 'DELETE ./removed' 'MOVED_TO ./here' \
+        'CREATE ./replaced'; do
+        wait_for 20 contains "$T/events" "$event"
+    done
+    lists "$B/sites" changed created here replaced
+    has "$B/sites/replaced" new
+    is_figure "$B" stale_ms 0
+    echo again >"$B/sites/changed"
+}
+
+@test "a directory with a lifetime is not mirrored, and shows its changes like any other" {
+    mkdir "$A/etc/registry"
+    echo first >"$A/etc/registry/first"
+    mount_mirror
+    has "$B/registry/first" first
+    set_znode "$A/etc/registry" lifetime session
+    echo second | tee "$A/etc/registry/second" >"$A/etc/registry/first"
+    sync "$B"
+    lists "$B/registry" first second
+    has "$B/registry/first" second
+    wait_for 20 is_figure "$B" mirror_nodes 2
+    set_znode "$A/etc/registry" lifetime persistent
+    wait_for 20 is_same
+}
+
+@test "private files reach the disk only on request, and leave it when they become private or change" {
+    mkdir -m 700 "$A/etc/closed"
+    for name in public key closed/inside denied later; do
+        echo "secret of $name" >"$A/etc/$name"
+    done
+    chmod 600 "$A/etc/key"
+    setfattr -n user.note -v 'secret of a note' "$A/etc/key"
+    setfacl -m u:1234:- "$A/etc/denied"
+    on_disk() { prints "$*" sh -c "cat $T/copy/* | grep -ao 'secret of [a-z/]*' | cut -c 11- | sort | xargs"; }
+    mount_mirror
+    wait_for 20 is_saved
+    on_disk later public
+    prints '700 600' sh -c "stat -c %a $T/copy $T/copy/* | xargs"
+    chmod 640 "$A/etc/later"
+    boot_alone
+    on_disk public
+    has "$B/public" 'secret of public'
+    fails_with 'timed out' cat "$B/key"
+    fails_with 'Permission denied' as 1234 cat "$B/denied"
+    unmount_mirror
+
+    replica_returns
+    mount_mirror mirror_private
+    wait_for 20 on_disk a closed/inside denied key later public
+    echo 'secret of newer' >"$A/etc/key"
+    boot_alone mirror_private
+    on_disk a closed/inside denied later newer public
+    has "$B/key" 'secret of newer'
+    unmount_mirror
+    mount_mirror
+    wait_for 20 on_disk public
+}
+
+@test "a mirror follows an ensemble that was restored or made anew while its host was off" {
+    echo older >"$A/etc/file"
+    stop_replica 1
+    cp -a --sparse=always "$T/1/data" "$T/older"
+    replica_returns
+    echo newer | tee "$A/etc/file" >"$A/etc/lost"
+    mount_mirror
+    boot_alone
+    has "$B/file" newer
+    has "$B/lost" newer
+    rm -r "$T/1/data"
+    mv "$T/older" "$T/1/data"
+    behind_its_back wait_for 20 mkdir "$A/etc/reused"
+    has "$B/file" older
+    lists "$B" file reused
+
+    boot_alone
+    has "$B/file" older
+    umount "$A"
+    rm -r "$T/1/data"
+    start_replica 1
+    wait_for 20 contains "$T/b.log" 'which is of another ensemble'
+    has "$B/file" older
+    kill -STOP "${MOUNT_PIDS[b]}"
+    mount_tree a
+    mkdir "$A/first" "$A/etc"
+    echo another >"$A/etc/file"
+    kill_replica 1
+    behind_its_back true
+    wait_for 20 is_same
+}
+
+@test "a subtree that is too large is read from the replicas, and a full disk only stops the saving" {
+    mount_other disk -t tmpfs -o size=256k none
+    echo small >"$A/etc/file"
+    mount_with b -o "mirror=$T/disk/copy,cache=1M" "unix:$T/1/sock,/etc"
+    wait_for 20 is_saved
+    head -c 500000 /dev/urandom >"$A/etc/large"
+    wait_for 20 is_figure "$B" mirror_error 'No space left on device'
+    wait_for 20 is_same
+    has "$B/file" small
+    head -c 600000 /dev/urandom >"$A/etc/larger"
+    wait_for 20 is_figure "$B" mirror off
+    contains "$B/.quorumfs/status" 'raise cache='
+    echo changed >"$A/etc/file"
+    sync "$B"
+    has "$B/file" changed
+    unmount_mirror
+    kill_replica 1
+    mount_with b -o "mirror=$T/disk/copy,cache=1M" "unix:$T/1/sock,/etc"
+    lists "$B" file
+    has "$B/file" small
+    unmount_mirror
+}
+
+@test "the successor of a killed mount program mirrors again, and a copy that is too old is not shown" {
+    echo one >"$A/etc/file"
+    mount_mirror
+    has "$B/file" one
+    kill -9 "${MOUNT_PIDS[b]}"
+    echo two >"$A/etc/file"
+    wait_for 20 is_same
+    wait_for 20 is_saved
+    unmount_mirror
+    kill_replica 1
+    in_background "$QUORUMFS_BIN/quorumfs" -f -o "mirror=$T/copy,offline_max=0" "unix:$T/1/sock,/etc" "$B" 2>"$T/old.log"
+    wait_for 20 contains "$T/old.log" event=too_old
+    run -1 is_mounted b
+}
+
+@test "without a mirror, a file that was read stays readable in an outage, however it was edited since" {
+    local names=(appended long rewritten renamed recreated large acl) name
+    cd "$A/etc"
+    seq 3 | tee "${names[@]}" >/dev/null
+    seq 500000 >long
+    setfacl -m u:1234:r acl
+    mount_with b -o timeo=2 "unix:$T/1/sock,/etc"
+    as 1234 cat "${names[@]/#/$B/}" >/dev/null
+    echo more | tee -a appended long acl >/dev/null
+    seq 100 >rewritten
+    sed -i "s/1/$(seq -s , 100)/" renamed
+    rm recreated && seq 100 >recreated
+    seq 5000 >large
+    cat "${names[@]}" >"$T/wanted"
+    cd /
+    sync "$B"
+    has_all() { [ "$(figure "$B" content_bytes)" -ge "$(stat -c %s "$T/wanted")" ]; }
+    wait_for 20 has_all
+    kill_replica 1
+    as 1234 cat "${names[@]/#/$B/}" | cmp "$T/wanted" -
+}
+
+@test "a mirror refuses options, keys and folders with which it cannot keep its promises" {
+    refuses_mount 'absolute path' mirror=copy
+    refuses_mount 'needs mirror=DIR' mirror_private
+    refuses_mount 'cannot be combined' "mirror=$T/copy,consistency=linearizable"
+    refuses_mount 'a time such as' "mirror=$T/copy,offline_max=1y"
+    refuses_mount 'below the mount point' "mirror=$T/c/copy"
+    install -d -o 1234 "$T/foreign"
+    refuses_mount 'other users own' "mirror=$T/foreign"
+    ctl 1 key add guest --no-root >"$T/guest.key"
+    refuses_mount 'without --no-root' "mirror=$T/copy,key=$T/guest.key" "127.0.0.1:${CLIENT_PORTS[1]}"
+    refuses_mount 'without --no-root' "mirror=$T/copy" "127.0.0.1:${CLIENT_PORTS[1]}"
+    mount_mirror
+    refuses_mount 'another mount is using it' "mirror=$T/copy"
+}
