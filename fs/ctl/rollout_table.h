@@ -43,6 +43,10 @@ const Wire__Rollout *rollout_unserved(const struct rollout_table *table);
 /* True if a host refuses the row's change although it worked before. The table must list the refusals. */
 bool rollout_has_witness(const struct rollout_table *table, const Wire__Rollout *row);
 
+/* True if most hosts run the row's change and have never run an older state. `all` must list all reports, and come from
+ * an ensemble at FEATURE_ROLLOUTS, because no report has an `earlier_zxid` below that level. */
+bool rollout_has_new_majority(const struct rollout_table *all, const Wire__Rollout *row);
+
 /* Returns the newest state before the change of `row` that most hosts of its path, or of a path below it, have accepted.
  * Returns 0 if there is none. `all` must list all reports. */
 uint64_t rollout_accepted_zxid(const struct rollout_table *all, const Wire__Rollout *row);

@@ -8,11 +8,12 @@
  *      `rollout wait` for it.
  *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
  *   3. One sick host cannot take changes away from the others. An undo never goes behind a state that most hosts had
- *      accepted before the refused change.
+ *      accepted before the refused change, nor behind the only state that most hosts have ever run.
  */
 #include <string.h>
 
 #include "common/path.h"
+#include "common/version.h"
 #include "fs/ctl/restore_past.h"
 #include "fs/ctl/rollout_table.h"
 
@@ -36,7 +37,8 @@ static const struct {
     [UNDO_CHANGED] = {"changed", "it has changed since the wait began"},
     [UNDO_IS_UNDO] = {"already_undone", "the refused change is itself an undo"},
     [UNDO_UNKNOWN] = {"no_good_state", "no earlier state has ever worked on the refusing hosts"},
-    [UNDO_ACCEPTED] = {"accepted", "most hosts run it, and the others were failing before it"},
+    [UNDO_ACCEPTED] = {"accepted",
+                       "most hosts run it, and the others were failing or behind before it"},
     [UNDO_SAME] = {"same", "it already equals the last state that worked"},
     [UNDO_FAILED] = {"failed", "the restore has failed"},
 };
@@ -101,15 +103,27 @@ static bool may_restore(struct ctl *ctl, void *arg)
     return undo->outcome == UNDO_RESTORED;
 }
 
+/* True if the hosts that run the change outweigh those that refuse it. */
+static bool is_accepted(struct ctl *ctl, const struct rollout_table *table,
+                        const struct rollout_table *all, const Wire__Rollout *row)
+{
+    if (!rollout_has_witness(table, row)) {
+        return row->applied - row->undoers >= row->refused;
+    }
+    return all != NULL && rollout_has_new_majority(all, row) &&
+           ctl_require_level(ctl, FEATURE_ROLLOUTS) == ERR_OK;
+}
+
 /* Chooses the state to restore, or sets the reason why there is none. */
-static void choose_state(const struct rollout_table *table, const struct rollout_table *all,
-                         const Wire__Rollout *row, struct undo *undo)
+static void choose_state(struct ctl *ctl, const struct rollout_table *table,
+                         const struct rollout_table *all, const Wire__Rollout *row,
+                         struct undo *undo)
 {
     uint64_t running = running_zxid(table, row);
 
     if (running == 0) {
         undo->outcome = UNDO_UNKNOWN;
-    } else if (!rollout_has_witness(table, row) && row->applied - row->undoers >= row->refused) {
+    } else if (is_accepted(ctl, table, all, row)) {
         undo->outcome = UNDO_ACCEPTED;
     } else if (all == NULL) {
         undo->outcome = UNDO_FAILED;
@@ -176,7 +190,7 @@ void rollout_undo(struct ctl *ctl, const struct rollout_table *table,
         struct undo undo = {
             .request = {.path = path, .program = PROGRAM, .may_restore = may_restore, .arg = &undo},
             .begin_zxid = begin_zxid};
-        choose_state(table, all, row, &undo);
+        choose_state(ctl, table, all, row, &undo);
         undo_path(ctl, &undo);
         restored = undo.outcome == UNDO_RESTORED ? row : restored;
         if (json != NULL) {

@@ -76,10 +76,12 @@ const Wire__Rollout *rollout_unserved(const struct rollout_table *table)
 
 static bool is_enough(const Wire__Rollout *row, const struct rollout_goal *goal)
 {
+    uint64_t running = running_hosts(row);
+
     if (goal->hosts != 0) {
-        return row->waiting == 0 || row->applied >= goal->hosts;
+        return row->waiting == 0 || running >= goal->hosts;
     }
-    return row->applied * 100 >= goal->percent * (row->applied + row->waiting);
+    return running * 100 >= goal->percent * (running + row->waiting);
 }
 
 enum ctl_exit rollout_verdict(const struct rollout_table *table, const struct rollout_goal *goal)
@@ -93,7 +95,7 @@ enum ctl_exit rollout_verdict(const struct rollout_table *table, const struct ro
         if (row->refused != 0) {
             return CTL_REFUSED;
         }
-        applied += row->zxid >= zxid ? row->applied : 0;
+        applied += row->zxid >= zxid ? running_hosts(row) : 0;
         is_done = is_done && is_enough(row, goal);
     }
     return is_done && applied >= goal->hosts && rollout_unserved(table) == NULL ? CTL_OK
@@ -112,6 +114,18 @@ bool rollout_has_witness(const struct rollout_table *table, const Wire__Rollout 
         }
     }
     return false;
+}
+
+bool rollout_has_new_majority(const struct rollout_table *all, const Wire__Rollout *row)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < all->report_count; i++) {
+        const Wire__HostReport *report = all->reports[i];
+        count += report->state == WIRE__HOST_STATE__HOST_APPLIED && report->running_zxid != 0 &&
+                 report->earlier_zxid == 0 && ctl_is_equal(report->path, row->path);
+    }
+    return 2 * count > running_hosts(row) + row->refused + row->pinned;
 }
 
 /* The hosts of one path, and the change that is to be undone. */

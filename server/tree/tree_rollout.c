@@ -345,20 +345,22 @@ static bool is_pinned(struct page *page, const struct group *group, const struct
     return allowed != 0 && (allowed < group->rollout.zxid || allowed < group->since_zxid);
 }
 
-/* True if the newest change might be the reason why this host is away. */
+/* True if the newest change might be the reason why this host is away. A further change does not excuse a host that has
+ * left during the wait. */
 static bool is_lost(const struct page *page, const struct group *group, const struct report *report)
 {
     uint64_t zxid = group->rollout.zxid;
     uint64_t begin_zxid = page->read->begin_zxid;
+    bool has_left_in_wait = begin_zxid != 0 && report->left_zxid > begin_zxid;
 
-    if (report->undoes || report->left_zxid <= zxid) {
+    if (report->undoes || (report->left_zxid <= zxid && !has_left_in_wait)) {
         return false;
     }
     if (report->zxid < zxid) {
         return !report->pinned || report->left_zxid > group->watched.pin_zxid;
     }
     /* A session that is younger than the change belongs to a watch that comes and goes, as with --once. */
-    return begin_zxid != 0 && report->left_zxid > begin_zxid && report->session < zxid;
+    return has_left_in_wait && report->session < zxid;
 }
 
 struct standing {

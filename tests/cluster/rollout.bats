@@ -189,6 +189,19 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     [ "$(ctl 1 get /config/app)" = 'not-db3 good3' ]
 }
 
+@test "--undo keeps the only state that most hosts have run, although an old host refuses it" {
+    host db3
+    wait_for_hosts
+    end_process "${WATCHES[db3]}"
+    ctl 1 set /config/app not-db3
+    host web1
+    host web2
+    wait_for_hosts -n 2
+    host db3
+    wait_for 10 has_counts 2 1 0 0 0
+    fails 3 '*Not undone: /config: most hosts run it*' wait_for_hosts --undo
+}
+
 @test "only and all warn of a path that does not exist, and history warns when it ends pins" {
     [[ $(ctl 1 rollout only web1 /config/ap 2>&1) == *"/config/ap: warning: this path does not exist"* ]]
     [[ $(ctl 1 rollout all /config/ap 2>&1) == *"/config/ap: warning: this path does not exist"* ]]
@@ -234,7 +247,9 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     host web1
     start_ctl 2 watch -r --no-copy --name guard /config \
         --exec "quorumctl --server 'unix:$T/2/sock' rollout wait --undo /config || true" >"$T/guard.log"
-    wait_for_hosts -n 2
+    wait_for 10 has_counts 2 0 0 0 0
+    run -4 ctl 1 rollout status -n 2 /config # The undo service is not a host, and has no vote in an undo.
+    ctl 1 --json rollout status --long /config | is_true '.hosts[0] | .host == "guard" and .running_zxid == 0'
     ctl 1 set /config/app bad
     wait_for 10 has_counts 2 0 0 0 0
     [ "$(ctl 1 get /config/app)" = good1 ]

@@ -188,6 +188,10 @@ TEST_F(a_host_that_applied_the_change_is_lost_only_if_it_leaves_during_the_wait)
     assert_ok(close_session(during));
     assert_ok(close_session(add_host("once", NGINX, "")));
     expect_hosts(NGINX, "before away;during lost;once away;");
+    change(MAIN);
+    expect_hosts(NGINX, "before away;during lost;once lost;");
+    begin_zxid = last_zxid();
+    expect_hosts(NGINX, "before away;during away;once away;");
 }
 
 TEST_F(a_wait_does_not_chase_changes_that_the_history_does_not_list)
