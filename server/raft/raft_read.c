@@ -28,8 +28,9 @@
 
 #define CAPACITY_MIN      64u
 #define RESEND_HEARTBEATS 2u /* heartbeats until an unanswered request is resent */
-/* How long a read waits at most while a leader exists, counted in election timeouts. */
-#define TIMEOUT_ELECTIONS 5u
+/* How long a read waits at most while a leader exists, counted in election timeouts. The read may need a commit on
+ * slow disks. */
+#define TIMEOUT_ELECTIONS 20u
 
 static struct raft_waiting_read *read_at(const struct raft_reads *reads, size_t i)
 {

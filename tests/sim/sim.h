@@ -86,8 +86,8 @@ struct sim_known {
 /* The scene that a seed plays (sim_scene.c). */
 struct sim_scene {
     const struct sim_script *script; /* NULL: the seed mixes faults instead */
-    uint64_t term;                   /* the term in which the scene began */
-    uint64_t terms_max;              /* how many more terms it may take */
+    uint64_t leaders;                /* how many terms had a leader before the scene */
+    uint64_t leaders_max;            /* how many more may have one */
     bool leases_may_end;
     struct sim_node *victim; /* the node that the scene is about, or NULL */
     uint64_t doomed_session; /* the session of client 0, if that client is not healthy */

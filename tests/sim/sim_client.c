@@ -144,7 +144,7 @@ static void expired(struct sim_client *client)
 
 bool sim_client_has_lease(const struct sim_client *client)
 {
-    return client->session != 0 &&
+    return client->session != 0 && client->lease_us != 0 &&
            client->sim->now_us < client->lease_us + timeout_us(client) * 3 / 4;
 }
 
@@ -382,6 +382,11 @@ static void tick(struct sim *sim, void *arg)
 {
     struct sim_client *client = arg;
     if (sim->ended) {
+        return;
+    }
+    if (sim->now_us < client->nap_until_us && !sim->healing) {
+        client->last_heard_us = sim->now_us;
+        sim_at(sim, sim->now_us + TICK_US, tick, client);
         return;
     }
     uint64_t patience_us = client->attached ? LEAVE_US : ATTACH_US;

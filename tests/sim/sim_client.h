@@ -134,6 +134,7 @@ struct sim_client {
     uint64_t mark;
     uint64_t hello_us;
     uint64_t away_until_us; /* the client stays away until then, unless the faults end */
+    uint64_t nap_until_us;  /* likewise, but the client keeps its connection */
     uint64_t last_heard_us;
     uint64_t ping; /* number of the last ping on this connection */
     uint64_t ping_at_us;

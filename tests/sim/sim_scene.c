@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Scenes. Most seeds mix many faults, so they can demand progress only after the faults have ended. Every seventh seed
- * instead plays one scene in an otherwise healthy ensemble, with the default session timeout, and demands progress all
- * the time (docs/consensus.md, "Slow disks and links").
+ * instead plays one scene in an otherwise healthy ensemble, and demands progress all the time
+ * (docs/consensus.md, "Slow disks and links").
  *
  * Checks (a violation calls sim_failed):
  *   1. Every healthy client completes a write and a read within the scene's patience, again and again.
  *   2. The lease of a healthy client never ends.
- *   3. The scene takes no more terms than it needs.
+ *   3. The scene has no more leaders than it needs.
  *   4. What the scene's `check` says.
  */
 #include <inttypes.h>
+#include <string.h>
 
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
@@ -23,6 +24,8 @@
 #define LINK_BYTES_MS    250u             /* 2 Mbit/s */
 #define LARGE_WRITES_US  (15 * SECOND_US) /* large writes begin during this time */
 #define BEHIND_US        (7 * SECOND_US) /* a replica with a hanging disk serves at most this long */
+#define NAP_SESSION_MS   1000u
+#define NAP_US           1300000u /* the longest silence of a client with such a session */
 #define EXPIRY_LATE_US   (2 * SECOND_US)
 #define PRIORITY_TERM_US (60 * SECOND_US)
 
@@ -32,6 +35,7 @@ struct sim_script {
     void (*check)(struct sim *sim); /* runs every LOOK_US; may be NULL */
     uint64_t duration_us;
     uint64_t patience_us;
+    uint32_t session_ms;
 };
 
 static struct sim_node *leader_of(struct sim *sim)
@@ -49,9 +53,9 @@ static uint64_t played_us(const struct sim *sim)
     return sim->now_us - BEGIN_US;
 }
 
-static uint64_t new_terms(const struct sim *sim)
+static uint64_t new_leaders(const struct sim *sim)
 {
-    return sim->known.last_term - sim->scene.term;
+    return omap_count(sim->known.leaders) - sim->scene.leaders;
 }
 
 /* Check 4 for client 0, which is not healthy: its session ends at most `after_us` after the scene began. */
@@ -78,7 +82,7 @@ static void draw_disks(struct sim *sim)
         node->slow_sync_us = are_equal ? equal_us : times_us[sim_random(sim, 4)];
         sim_trace(sim, "node %" PRIu64 " syncs in %" PRIu64 " us", node->id, node->slow_sync_us);
     }
-    sim->scene.terms_max = are_equal ? 0 : 2;
+    sim->scene.leaders_max = are_equal ? 0 : 2;
 }
 
 static void kill_leader(struct sim *sim, void *arg)
@@ -88,13 +92,14 @@ static void kill_leader(struct sim *sim, void *arg)
     (void)arg;
     if (leader != NULL) {
         sim_node_crash(leader);
+        /* Among five voters, a majority may be faster than the successor. */
+        sim->scene.leaders_max = new_leaders(sim) + (sim->node_count == 3 ? 1 : 3);
     }
 }
 
 static void begin_election(struct sim *sim)
 {
     draw_disks(sim);
-    sim->scene.terms_max += 3;
     sim->scene.leases_may_end = true; /* An election on the slowest disks outlasts a lease. */
     sim_at(sim, sim->now_us + sim_random(sim, 5 * SECOND_US), kill_leader, NULL);
 }
@@ -108,7 +113,7 @@ static void begin_hang(struct sim *sim)
     sim->scene.victim = client->conn->node;
     sim->scene.victim->slow_sync_us = sim->faults_until_us;
     sim->scene.doomed_session = client->session;
-    sim->scene.terms_max = 1;
+    sim->scene.leaders_max = 1;
     client->is_pinned = true;
 }
 
@@ -150,6 +155,13 @@ static void check_links(struct sim *sim)
 
 /* ---- a dead client while leaders change ---- */
 
+static void transfer(struct sim_node *leader)
+{
+    sim_node_time(leader);
+    replica_transfer_leader(leader->replica);
+    sim_node_soon(leader);
+}
+
 static void hand_over(struct sim *sim, void *arg)
 {
     struct sim_node *leader = leader_of(sim);
@@ -159,9 +171,7 @@ static void hand_over(struct sim *sim, void *arg)
         return;
     }
     if (leader != NULL) {
-        sim_node_time(leader);
-        replica_transfer_leader(leader->replica);
-        sim_node_soon(leader);
+        transfer(leader);
     }
     sim_at(sim, sim->now_us + SECOND_US + sim_random(sim, 5 * SECOND_US), hand_over, NULL);
 }
@@ -171,7 +181,7 @@ static void begin_handovers(struct sim *sim)
     struct sim_client *client = &sim->client[0];
 
     sim->scene.doomed_session = client->session;
-    sim->scene.terms_max = UINT64_MAX;
+    sim->scene.leaders_max = UINT64_MAX;
     sim_client_leave(client);
     client->away_until_us = sim->faults_until_us;
     hand_over(sim, NULL);
@@ -180,6 +190,53 @@ static void begin_handovers(struct sim *sim)
 static void check_handovers(struct sim *sim)
 {
     expect_expiry(sim, SESSION_MS * 1000u);
+}
+
+/* ---- clients that renew their sessions at the last moment, while leaders change ---- */
+
+static void unseat(struct sim *sim, void *arg)
+{
+    struct sim_node *leader = leader_of(sim);
+    uint64_t dice = sim_random(sim, 4);
+
+    (void)arg;
+    if (sim->healing) {
+        return;
+    }
+    memset(sim->cut, 0, sizeof sim->cut);
+    sim_at(sim, sim->now_us + NAP_US / 4 + sim_random(sim, NAP_US / 2), unseat, NULL);
+    if (leader == NULL || !sim_node_is_running(leader)) {
+        return;
+    }
+    if (dice == 0) {
+        transfer(leader);
+    } else if (dice == 1) {
+        sim_node_stop(leader);
+    } else if (dice == 2) {
+        sim_node_pause(leader, sim->now_us + sim_random(sim, NAP_US));
+    } else {
+        for (size_t i = 0; i < sim->node_count; i++) {
+            sim->cut[i][leader->id - 1] = sim->cut[leader->id - 1][i] = true;
+        }
+    }
+}
+
+static void begin_naps(struct sim *sim)
+{
+    sim->scene.leases_may_end = true;
+    sim->scene.leaders_max = UINT64_MAX;
+    unseat(sim, NULL);
+}
+
+/* The model checks that no session ends before its lease. */
+static void send_to_sleep(struct sim *sim)
+{
+    for (size_t i = 0; i < SIM_CLIENTS; i++) {
+        struct sim_client *client = &sim->client[i];
+        if (client->attached && sim->now_us > client->nap_until_us + LOOK_US / 2) {
+            client->nap_until_us = sim->now_us + sim_random(sim, NAP_US);
+        }
+    }
 }
 
 /* ---- priorities ---- */
@@ -192,12 +249,12 @@ static void begin_priorities(struct sim *sim)
         sim->scene.victim = node->led ? sim->scene.victim : node;
     }
     sim->scene.victim->replica->options.priority = 3;
-    sim->scene.terms_max = 1;
+    sim->scene.leaders_max = 1;
 }
 
 static void check_priorities(struct sim *sim)
 {
-    if (new_terms(sim) > 0 && sim->now_us < PRIORITY_TERM_US) {
+    if (new_leaders(sim) > 0 && sim->now_us < PRIORITY_TERM_US) {
         sim_failed(sim, "a priority takes over too early", sim->scene.victim->id, sim->now_us);
     }
     if (played_us(sim) > PRIORITY_TERM_US && !sim->scene.victim->led) {
@@ -211,20 +268,21 @@ static void begin_survivor(struct sim *sim)
 {
     sim->scene.victim = &sim->node[sim_random(sim, sim->node_count)];
     sim->scene.leases_may_end = true;
-    sim->scene.terms_max = UINT64_MAX;
+    sim->scene.leaders_max = UINT64_MAX;
     sim_copy_all(sim, NULL);
 }
 
 /* ---- all scenes ---- */
 
 static const struct sim_script scripts[] = {
-    {"slow disks", draw_disks, NULL, 25 * SECOND_US, 10 * SECOND_US},
-    {"an election on slow disks", begin_election, NULL, 30 * SECOND_US, 22 * SECOND_US},
-    {"a hanging disk", begin_hang, check_hang, 20 * SECOND_US, 8 * SECOND_US},
-    {"slow links", begin_links, check_links, 30 * SECOND_US, 18 * SECOND_US},
-    {"handovers", begin_handovers, check_handovers, 15 * SECOND_US, 3 * SECOND_US},
-    {"priorities", begin_priorities, check_priorities, 61 * SECOND_US, 3 * SECOND_US},
-    {"a restored majority", begin_survivor, NULL, 20 * SECOND_US, 20 * SECOND_US},
+    {"naps", begin_naps, send_to_sleep, 30 * SECOND_US, UINT64_MAX, NAP_SESSION_MS},
+    {"slow disks", draw_disks, NULL, 25 * SECOND_US, 10 * SECOND_US, SESSION_MS},
+    {"an election on slow disks", begin_election, NULL, 30 * SECOND_US, 22 * SECOND_US, SESSION_MS},
+    {"a hanging disk", begin_hang, check_hang, 20 * SECOND_US, 8 * SECOND_US, SESSION_MS},
+    {"slow links", begin_links, check_links, 30 * SECOND_US, 18 * SECOND_US, SESSION_MS},
+    {"handovers", begin_handovers, check_handovers, 15 * SECOND_US, 3 * SECOND_US, SESSION_MS},
+    {"priorities", begin_priorities, check_priorities, 61 * SECOND_US, 3 * SECOND_US, SESSION_MS},
+    {"a restored majority", begin_survivor, NULL, 20 * SECOND_US, 20 * SECOND_US, SESSION_MS},
 };
 
 static void check_client(struct sim *sim, struct sim_client *client)
@@ -251,8 +309,8 @@ static void look(struct sim *sim, void *arg)
     for (size_t i = sim->scene.doomed_session != 0 ? 1 : 0; i < SIM_CLIENTS; i++) {
         check_client(sim, &sim->client[i]);
     }
-    if (new_terms(sim) > sim->scene.terms_max) {
-        sim_failed(sim, "too many elections", new_terms(sim), sim->scene.terms_max);
+    if (new_leaders(sim) > sim->scene.leaders_max) {
+        sim_failed(sim, "too many leaders", new_leaders(sim), sim->scene.leaders_max);
     }
     if (sim->scene.script->check != NULL) {
         sim->scene.script->check(sim);
@@ -264,7 +322,7 @@ static void begin(struct sim *sim, void *arg)
 {
     (void)arg;
     sim_trace(sim, "the scene is: %s", sim->scene.script->name);
-    sim->scene.term = sim->known.last_term;
+    sim->scene.leaders = omap_count(sim->known.leaders);
     sim->scene.script->begin(sim);
     look(sim, NULL);
 }
@@ -286,7 +344,7 @@ bool sim_scene_draw(struct sim *sim)
         .flush_every_us = SECOND_US,
         .log_keep_bytes = UINT32_MAX,
         .segment_bytes = 64 * KIB,
-        .session_ms = SESSION_MS,
+        .session_ms = sim->scene.script->session_ms,
     };
     sim_at(sim, BEGIN_US, begin, NULL);
     return true;
