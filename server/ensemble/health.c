@@ -423,7 +423,8 @@ static void say_refusal(const struct replica *replica, struct health *health)
     } else if (upkeep_refuses_growth(replica)) {
         SAY(text, "the disk of a member is nearly full");
     } else if (reports_commits_hang(replica)) {
-        SAY(text, "a majority of the members cannot save changes: their disks are full or stalled");
+        SAY(text, "a majority of the members cannot save changes: their disks are full or stalled, "
+                  "or their links are slow");
     }
 }
 

@@ -435,6 +435,36 @@ TEST_F(a_log_opens_although_the_record_of_its_end_is_damaged)
     }
 }
 
+static int end_fd;
+
+static int open_noting_end(void *context, const char *path, int flags, mode_t mode)
+{
+    int fd = sim_disk_io(tested.disk)->open(context, path, flags, mode);
+
+    end_fd = strcmp(path, LOG_FOLDER "/end") == 0 ? fd : end_fd;
+    return fd;
+}
+
+static ssize_t read_all_but_end(void *context, int fd, void *to, size_t len, off_t offset)
+{
+    if (fd == end_fd) {
+        errno = EIO;
+        return -1;
+    }
+    return sim_disk_io(tested.disk)->pread(context, fd, to, len, offset);
+}
+
+TEST_F(a_log_opens_although_the_record_of_its_end_cannot_be_read)
+{
+    append_groups(1, 3, 1);
+    end_fd = -1;
+    tested.io.open = open_noting_end;
+    tested.io.pread = read_all_but_end;
+    restart();
+    assert_int_not_equal(end_fd, -1);
+    assert_int_equal(tested.state.last_index, 3);
+}
+
 TEST_F(a_loss_that_the_leader_reports_is_remembered_until_an_entry_of_a_later_term)
 {
     append_groups(1, 3, 1);
