@@ -32,7 +32,7 @@ cd "$(dirname "$0")/.." || exit 1
 kinds=${*:-unit raft fuzz kernel sim clients cluster mount mount@6.1 tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end.
-longest='kernel/debian tidy cluster/containers cluster/packages clients/differential clients/import mount/posix
+longest='kernel/debian tidy cluster/boot cluster/containers cluster/packages clients/differential clients/import mount/posix
     mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/rollouts mount/failover mount/files. cluster/health
     mount/removed cluster/replica mount/lifetimes mount/inotify cluster/network cluster/members
     mount/large. cluster/watch cluster/reload clients/words mount/counted mount/replay mount/locks cluster/lock. clients/kazoo

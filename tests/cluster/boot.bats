@@ -1,0 +1,239 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# A site boots and shuts down, with the packages and systemd, as docs/hosts.md says. Machines 1 to 3 have replicas. On 4
+# and 5, nginx and sshd read from the tree; 4 mounts it by fstab, and 5 by the unit. SOAK=1 adds more orders of booting.
+
+load ../lib/cluster
+load ../lib/packages
+load ../lib/podman
+load ../lib/machines
+
+SERVERS=10.78.0.1,10.78.0.2,10.78.0.3
+MIRROR=,mirror=/var/lib/quorumfs-mirror/q
+
+# manual FIRST LAST: prints the lines of the manual from the one that begins with FIRST to the one with LAST.
+manual()
+{
+    sed -n "/^    $1/,/^    $2/s/^    //p" "$BATS_TEST_DIRNAME/../../docs/hosts.md" | grep .
+}
+
+set_up_replica()
+{
+    on_disk "$1" <<SCRIPT
+(umask 077; echo "the key of this test" >/etc/quorumfs/peer.key)
+printf '%s\n' 'id = $1' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' 'key_file = /etc/quorumfs/peer.key' \
+    '[members]' '1 = 10.78.0.1:2888' '2 = 10.78.0.2:2888' '3 = 10.78.0.3:2888' >/etc/quorumfs/quorumd.conf
+systemctl enable quorumd
+SCRIPT
+}
+
+# A service that writes into the tree when it stops.
+add_last_words()
+{
+    on_disk "$1" <<'SCRIPT'
+printf '%s\n' '[Unit]' 'After=remote-fs.target' '[Service]' 'RemainAfterExit=yes' 'ExecStart=true' \
+    'ExecStop=touch /mnt/q/stopped-%H' '[Install]' 'WantedBy=multi-user.target' >/etc/systemd/system/last.service
+systemctl enable last
+SCRIPT
+}
+
+set_up_host()
+{
+    add_last_words "$1"
+    on_disk "$1" <<SCRIPT
+(umask 077; echo '$(at 1 quorumctl key add "m$1")' >/etc/quorumfs/mount.key)
+mkdir /mnt/q /etc/systemd/system/nginx.service.d
+echo 'pid /run/nginx.pid; events {} http { include /mnt/q/nginx/*.conf; }' >/etc/nginx/nginx.conf
+echo '$(manual '\[Unit' WantedBy)' >/etc/systemd/system/nginx.service.d/tree.conf
+echo '$(manual 'MOUNTPOINT=.*q$' EXEC= | tail -n 4)' >/etc/quorumfs/watches/nginx
+printf '%s\n' 'AuthorizedKeysFile /mnt/q/ssh/%u' 'UsePAM no' 'HostKey /etc/ssh/ssh_host_ed25519_key' >/etc/ssh/sshd_config
+usermod --password '*' root
+SCRIPT
+}
+
+# configure_mounts OPTIONS: writes the settings of both hosts, with these further options.
+configure_mounts()
+{
+    on_disk 4 <<<"echo '$SERVERS /mnt/q quorumfs key=/etc/quorumfs/mount.key,_netdev,bg$1 0 0' >/etc/fstab"
+    on_disk 5 <<<"printf '%s\n' SERVERS=$SERVERS MOUNTPOINT=/mnt/q OPTIONS=key=/etc/quorumfs/mount.key$1 >/etc/quorumfs/mounts/q"
+}
+
+# publish TEXT: nginx is to answer with this text.
+publish() { at 1 sh -c "echo 'server { return 200 $1; }' >/mnt/q/nginx/site.conf"; }
+
+is_writable() { at 1 touch /mnt/q/nginx; }
+
+answers() { [ "$(on_host curl -s --noproxy '*' --max-time 10 "http://10.78.0.$1/")" = "$2" ]; }
+
+logs_in()
+{
+    on_host ssh -n -F none -i "$T/id" -o BatchMode=yes -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null \
+        -o KexAlgorithms=curve25519-sha256 "root@10.78.0.$1" true
+}
+
+# hosts_boot_with TEXT: when a host has booted, its services have their configuration already.
+hosts_boot_with()
+{
+    local host
+    for host in 4 5; do
+        wait_for 120 has_booted "$host"
+        answers "$host" "$1"
+        logs_in "$host"
+    done
+}
+
+hosts_get()
+{
+    wait_for 90 answers 4 "$1"
+    wait_for 90 answers 5 "$1"
+}
+
+# hosts_follow TEXT: the tree changes as soon as it can, and nginx has the change without anybody's help.
+hosts_follow()
+{
+    wait_for 120 is_writable
+    publish "$1"
+    hosts_get "$1"
+}
+
+hosts_have_saved()
+{
+    wait_for 60 on_host grep -rq "return 200 $1;" /mnt/4/var/lib/quorumfs-mirror/q
+    wait_for 60 on_host grep -rq "return 200 $1;" /mnt/5/var/lib/quorumfs-mirror/q
+}
+
+needs_soak() { [ -n "${SOAK:-}" ] || skip "runs with SOAK=1"; }
+
+setup_file()
+{
+    local i
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
+    needs_root
+    ensemble_setup
+    export T
+    start_machine_host
+    for i in 1 2 3 4 5; do
+        new_machine "$i"
+    done
+    for i in 1 2 3; do
+        set_up_replica "$i"
+    done
+    add_last_words 1
+    on_disk 1 <<<"mkdir /mnt/q; echo 'unix:/run/quorumfs/quorumd.sock /mnt/q quorumfs _netdev,bg 0 0' >/etc/fstab"
+    boot 1 2 3
+    wait_for 120 at 1 mountpoint /mnt/q
+    wait_for 60 at 1 quorumctl key ls
+    ssh-keygen -q -t ed25519 -N '' -f "$T/id"
+    at 1 sh -c 'chmod 755 /mnt/q; mkdir /mnt/q/nginx /mnt/q/ssh; cat >/mnt/q/ssh/root' <"$T/id.pub"
+    set_up_host 4
+    set_up_host 5
+    on_disk 4 <<<'systemctl enable nginx ssh quorumfs-watch@nginx'
+    on_disk 5 <<<'systemctl enable nginx ssh quorumfs-watch@nginx quorumfs@q'
+}
+
+teardown_file()
+{
+    [ -n "${T:-}" ] || return 0
+    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
+    ensemble_teardown
+}
+
+# Each test begins with the replicas running, the hosts off, and the text `old` in the tree.
+setup()
+{
+    boot 1 2 3
+    wait_for 120 is_writable
+    publish old
+    configure_mounts "$MIRROR"
+}
+
+teardown()
+{
+    local i
+    if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
+        for i in 1 4 5; do
+            at "$i" journalctl --boot --no-pager --lines 50 || true
+        done
+    fi
+    podman stop --ignore --time 0 m4 m5
+}
+
+@test "hosts that boot alone serve their sites, and follow the replicas when these return" {
+    boot 4 5
+    hosts_boot_with old
+    hosts_have_saved old
+    cut_power 1 2 3 4 5
+
+    boot 4 5
+    hosts_boot_with old
+    boot 1 2 3
+    hosts_follow new
+
+    shut_down 1 4 5
+    prints '*stopped-m1*stopped-m4*stopped-m5*' at 2 sh -c 'quorumctl sync; quorumctl ls / | sort'
+}
+
+@test "hosts that boot after the replicas start with the changes that they have missed" {
+    needs_soak
+    publish missed
+    boot 4 5
+    hosts_boot_with missed
+}
+
+@test "hosts and replicas boot at the same time" {
+    needs_soak
+    boot 4 5
+    hosts_have_saved old
+    cut_power 1 2 3 4 5
+    boot 5 4 3 2 1
+    hosts_boot_with old
+    hosts_follow new
+}
+
+@test "without a mirror, one replica is enough for a boot" {
+    needs_soak
+    configure_mounts ""
+    shut_down 1 2 3
+    boot 1
+    wait_for 120 has_booted 1
+    at 1 test -e /mnt/q/nginx/site.conf
+    boot 4 5
+    hosts_boot_with old
+    boot 2 3
+    hosts_follow new
+}
+
+@test "without a mirror, nginx starts when the replicas return, and nothing is written beneath the mount point" {
+    needs_soak
+    configure_mounts ""
+    cut_power 1 2 3
+    boot 4 5
+    for i in 4 5; do
+        wait_for 120 has_booted "$i"
+        run ! at "$i" systemctl is-active nginx
+        fails 1 '*not permitted' at "$i" touch /mnt/q/early
+    done
+    boot 1 2 3
+    hosts_get old
+    hosts_follow new
+    at 4 journalctl --identifier quorumfs | grep event=mounted
+}
+
+@test "units stop and restart without an error" {
+    needs_soak
+    boot 5
+    wait_for 120 has_booted 5
+    at 5 systemctl reload quorumfs@q
+    at 5 systemctl restart quorumfs@q
+    wait_for 60 answers 5 old
+    at 5 systemctl stop quorumfs-watch@nginx quorumfs@q
+    at 5 systemctl start mnt-q.mount
+    at 5 sh -c 'cd /mnt/q; systemctl stop quorumfs@q'
+    at 3 systemctl stop quorumd
+    for i in 3 5; do
+        at "$i" journalctl --sync
+    done
+    run ! grep -E 'level=error|Failed' <(at 5 journalctl --unit 'quorum*' --unit mnt-q.mount && at 3 journalctl --unit 'quorum*')
+    cut_power 3
+}
