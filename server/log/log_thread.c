@@ -34,9 +34,10 @@
 #define SPACE_CHECK_MS 1000 /* interval between checks of the free space while idle */
 #define END_SYNC_MS    1000 /* minimum interval between syncs of the file `end` */
 #define END_SYNC_PART  10   /* a slow disk spends at most about 1/10 of its time on these syncs */
-/* After a batch the thread looks this often whether the entries were committed, for at most SPACE_CHECK_MS. If the loop
+/* After a batch the thread looks this often whether the entries were committed, for at most COMMIT_WAIT_MS. If the loop
  * woke the thread for that, each write would cost one more switch of threads. */
-#define COMMIT_CHECK_MS 5
+#define COMMIT_CHECK_MS 1
+#define COMMIT_WAIT_MS  200
 
 struct job {
     STAILQ_ENTRY(job) link;
@@ -336,8 +337,8 @@ static bool write_batch(struct log_thread *thread, const struct log_save *save)
 /* Sleeps until there is something to do, at most SPACE_CHECK_MS. The caller holds the lock. */
 static void wait_for_work(struct log_thread *thread)
 {
-    bool awaits_commit = thread->log->commit_index < thread->log->last.index &&
-                         now_us() - thread->batch_us < SPACE_CHECK_MS * 1000;
+    bool awaits_commit = thread->log->end_commit_index < thread->log->last.index &&
+                         now_us() - thread->batch_us < COMMIT_WAIT_MS * 1000;
     uint64_t until_us = now_us() + (awaits_commit ? COMMIT_CHECK_MS * 1000 : SPACE_CHECK_MS * 1000);
 
     while (STAILQ_EMPTY(&thread->waiting) && !thread->stop && thread->compact_index == 0 &&
@@ -381,10 +382,14 @@ static void *run(void *arg)
         continues = has_batch || !thread->stop;
         CHECK(pthread_mutex_unlock(&thread->lock) == 0);
         if (has_batch) {
+            /* The batch writes the file `end` anyway. */
+            thread->log->commit_index =
+                MAX(thread->log->commit_index, atomic_load(&thread->commit_index));
             continues = do_batch(thread, &batch);
             thread->batch_us = now_us();
+        } else {
+            save_commit(thread);
         }
-        save_commit(thread);
         compact(thread);
         sync_end(thread);
     }
