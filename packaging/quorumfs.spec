@@ -68,6 +68,7 @@ loss of one. ZooKeeper clients can use the same tree.
 %make_install PREFIX=%{_prefix} %{?rocksdb:ROCKSDB=%{rocksdb}}
 # From Fedora 42 on, sbin is merged into bin.
 [ %{_sbindir} = %{_prefix}/sbin ] || mv %{buildroot}%{_prefix}/sbin/* %{buildroot}%{_sbindir}
+install -d %{buildroot}%{_localstatedir}/lib/quorumfs-mirror
 install -D -m 644 packaging/user/quorumfs.conf %{buildroot}%{_sysusersdir}/quorumfs-server.conf
 install -D -m 644 -t %{buildroot}%{_unitdir}/quorumd.service.d packaging/user/quorumd.service.d/user.conf
 
@@ -86,6 +87,7 @@ systemd-sysusers quorumfs-server.conf
 %{_bindir}/quorumfs
 %{_sbindir}/mount.*quorumfs
 %{_unitdir}/quorumfs@.service
+%dir %{_localstatedir}/lib/quorumfs-mirror
 %{_unitdir}/quorumfs-watch@.service
 %{_prefix}/lib/systemd/system-generators/quorumfs-generator
 %{_mandir}/man1/quorumctl.1*

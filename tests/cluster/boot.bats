@@ -103,8 +103,6 @@ hosts_have_saved()
     wait_for 60 on_host grep -rq "return 200 $1;" /mnt/5/var/lib/quorumfs-mirror/q
 }
 
-needs_soak() { [ -n "${SOAK:-}" ] || skip "runs with SOAK=1"; }
-
 setup_file()
 {
     local i
@@ -140,17 +138,27 @@ teardown_file()
 }
 
 # Each test begins with the replicas running, the hosts off, and the text `old` in the tree.
-setup()
+begin()
 {
+    HAS_BEGUN=1
     boot 1 2 3
     wait_for 120 is_writable
     publish old
     configure_mounts "$MIRROR"
 }
 
+begin_in_soak()
+{
+    [ -n "${SOAK:-}" ] || skip "runs with SOAK=1"
+    begin
+}
+
+setup() { :; }
+
 teardown()
 {
     local i
+    [ -n "${HAS_BEGUN:-}" ] || return 0
     if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
         for i in 1 4 5; do
             at "$i" journalctl --boot --no-pager --lines 50 || true
@@ -160,6 +168,7 @@ teardown()
 }
 
 @test "hosts that boot alone serve their sites, and follow the replicas when these return" {
+    begin
     boot 4 5
     hosts_boot_with old
     hosts_have_saved old
@@ -175,14 +184,14 @@ teardown()
 }
 
 @test "hosts that boot after the replicas start with the changes that they have missed" {
-    needs_soak
+    begin_in_soak
     publish missed
     boot 4 5
     hosts_boot_with missed
 }
 
 @test "hosts and replicas boot at the same time" {
-    needs_soak
+    begin_in_soak
     boot 4 5
     hosts_have_saved old
     cut_power 1 2 3 4 5
@@ -192,7 +201,7 @@ teardown()
 }
 
 @test "without a mirror, one replica is enough for a boot" {
-    needs_soak
+    begin_in_soak
     configure_mounts ""
     shut_down 1 2 3
     boot 1
@@ -205,7 +214,7 @@ teardown()
 }
 
 @test "without a mirror, nginx starts when the replicas return, and nothing is written beneath the mount point" {
-    needs_soak
+    begin_in_soak
     configure_mounts ""
     cut_power 1 2 3
     boot 4 5
@@ -221,7 +230,7 @@ teardown()
 }
 
 @test "units stop and restart without an error" {
-    needs_soak
+    begin_in_soak
     boot 5
     wait_for 120 has_booted 5
     at 5 systemctl reload quorumfs@q
