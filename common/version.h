@@ -46,7 +46,6 @@ extern const char version_text[];
 /* The tree knows the newest change of each watched path, and when a host left. A pin guards history settings. */
 #define FEATURE_ROLLOUTS 13u
 #define FEATURE_EXPIRIES 13u /* a former leader tells the others when sessions expire */
-#define FEATURE_ROLLOUTS 13u
 /* Native clients stage chunks and transactions, a node can succeed a past node, and its data can have its own id. */
 #define FEATURE_RESTORES  13u
 #define FEATURE_LEVEL_MAX FEATURE_IN_PLACE

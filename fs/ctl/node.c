@@ -102,6 +102,11 @@ Wire__Attr node_copy_attr(const Wire__Attr *attr)
     return copy;
 }
 
+uint32_t node_creates(const Wire__Attr *attr)
+{
+    return (attr->cversion + (uint32_t)attr->children) / 2;
+}
+
 /* ---- data ---- */
 
 /* Reads the next part of the data. Fails with ERR_BAD_VERSION if the node has changed since the earlier parts were

@@ -40,6 +40,9 @@ enum err node_ensure(struct ctl *ctl, Wire__Address *at, Wire__Kind kind, Wire__
 /* Returns a copy of the attributes. The copy remains valid after the answer that held them is freed. */
 Wire__Attr node_copy_attr(const Wire__Attr *attr);
 
+/* Returns the number that the node's next sequential child gets. */
+uint32_t node_creates(const Wire__Attr *attr);
+
 struct node_version {
     Wire__Attr attr;
     uint64_t zxid; /* zxid of the replica's state when the node was read */

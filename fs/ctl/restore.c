@@ -16,8 +16,10 @@
 #include "fs/ctl/node.h"
 #include "fs/ctl/restore_copy.h"
 #include "fs/ctl/restore_past.h"
+#include "fs/ctl/subtree.h"
 
-#define NEW_NAME "new" /* name of the copy in the staging directory */
+#define READ_TRIES_MAX 20u
+#define NEW_NAME       "new" /* name of the copy in the staging directory */
 
 struct restore {
     struct ctl *ctl;
@@ -168,6 +170,62 @@ static enum err make_staging(struct restore *restore)
 
 /* ---- the atomic step ---- */
 
+/* A directory of the target might be missing in the copy, or be a file there. */
+static enum err take_counted(void *arg, size_t item, enum err err, const Wire__Answer *answer)
+{
+    (void)arg, (void)item, (void)answer;
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+}
+
+/* Reads the target. Repeats that if one of its directories disappears meanwhile. */
+static enum err read_target(struct subtree *today)
+{
+    enum err err = ERR_BAD_VERSION;
+
+    for (unsigned tries = 0; err == ERR_BAD_VERSION && tries < READ_TRIES_MAX; tries++) {
+        subtree_done(today);
+        err = subtree_read(today);
+    }
+    return err;
+}
+
+/* Lets each directory of the copy continue the sequence numbers of the directory that it replaces. A target that is too
+ * large to read, or that keeps changing, is still replaced, with a warning. */
+static enum err continue_counters(const struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    struct subtree today = {.ctl = ctl, .top = (const char *)ctl->path.data};
+    struct pipeline pipeline = {.ctl = ctl, .take = take_counted};
+    struct buffer path = {0};
+    Wire__Answer *staging = NULL;
+    enum err err = read_target(&today);
+
+    if (err == ERR_TOO_BIG || err == ERR_BAD_VERSION) {
+        (void)complain(restore->to,
+                       "warning: its sequence numbers go back to those of the snapshot");
+        subtree_done(&today);
+        return ERR_OK;
+    }
+    if (err == ERR_OK) {
+        err = ctl_fetch(ctl, REQUEST_STATFS(AT_INO(restore->staging)), &staging);
+    }
+    for (size_t i = 0; err == ERR_OK && i < today.count; i++) {
+        uint32_t creates = node_creates(&today.nodes[i].attr);
+        buffer_clear(&path);
+        err = buffer_printf(&path, "%.*s/" NEW_NAME "%s", (int)staging->name.len,
+                            (const char *)staging->name.data, today.nodes[i].path);
+        if (err == ERR_OK && creates != 0 && path.len <= PATH_BYTES_MAX) {
+            pipeline_add(&pipeline,
+                         REQUEST_SETATTR(AT_PATH(path.data, path.len), .creates_min = creates), i,
+                         0);
+        }
+    }
+    enum err failed = pipeline_wait(&pipeline);
+    buffer_done(&path);
+    subtree_done(&today);
+    return err != ERR_OK ? err : failed;
+}
+
 static enum err put_in_place(const struct restore *restore)
 {
     struct ctl *ctl = restore->ctl;
@@ -217,6 +275,9 @@ static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tr
         return complain(path, "is ephemeral and cannot be restored without its session");
     }
     err = restore_copy_run(&copy, &attr, restore->staging, NEW_NAME);
+    if (err == ERR_OK && restore->ctl->given['r']) {
+        err = continue_counters(restore);
+    }
     if (err == ERR_OK) {
         err = put_in_place(restore);
     }

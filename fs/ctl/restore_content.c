@@ -282,12 +282,6 @@ static void restore_data(struct content *content)
 
 /* ---- kind and counters ---- */
 
-/* The number of children ever created, from which cversion is computed. */
-static uint32_t creates_of(const Wire__Attr *attr)
-{
-    return (attr->cversion + (uint32_t)attr->children) / 2;
-}
-
 /* True if the node differs in a way that decides what ZooKeeper clients can do with it, or how mounts show it. */
 static bool is_other_kind(const struct content *content)
 {
@@ -309,7 +303,7 @@ static bool has_lower_counters(const struct content *content)
     return past->ino != today->ino &&
            (content->node->gets_children ||
             (past->kind == WIRE__KIND__KIND_PLAIN &&
-             (content->loses_privileges || creates_of(today) < creates_of(past))));
+             (content->loses_privileges || node_creates(today) < node_creates(past))));
 }
 
 static void restore_kind(struct content *content)
@@ -330,9 +324,25 @@ static void restore_kind(struct content *content)
     buffer_done(&path);
     if (content->changes_kind) {
         plan_describe(plan, content->index, "kind of node");
-    } else if (creates_of(&content->today->attr) < creates_of(&content->past->attr) &&
+    } else if (node_creates(&content->today->attr) < node_creates(&content->past->attr) &&
                !content->node->gets_children) {
         plan_describe(plan, content->index, "sequence counter");
+    }
+}
+
+/* If the node takes the path of another directory, continues the sequence numbers of that directory. */
+static void continue_displaced(const struct content *content)
+{
+    const struct plan *plan = content->plan;
+    size_t displaced = subtree_find(plan->today, content->past->path);
+
+    if (displaced == SUBTREE_NONE || displaced == content->index || !copies_nodes(plan) ||
+        !subtree_is_dir(content->past) || !is_own(content)) {
+        return;
+    }
+    uint32_t creates = node_creates(&plan->today->nodes[displaced].attr);
+    if (creates > node_creates(&(is_new(content) ? content->past : content->today)->attr)) {
+        add_setattr(content, WIRE(SetattrOp, setattr_op, .creates_min = creates));
     }
 }
 
@@ -561,6 +571,7 @@ void plan_content(struct plan *plan, size_t index)
 
     restore_data(&content);
     restore_kind(&content);
+    continue_displaced(&content);
     restore_owner(&content);
     restore_xattrs(&content);
     restore_lifetime(&content);

@@ -145,7 +145,10 @@ static enum err set_acl(struct apply *apply, struct node *node, const Wire__Seta
 /* Raises the directory's next sequence number to creates_min. Existing children are not affected. */
 static enum err raise_creates(struct apply *apply, struct node *node, uint64_t creates_min)
 {
-    if (!apply->who.trusted) {
+    bool is_owner =
+        apply->tree->feature_level >= FEATURE_RESTORES && access_is_owner(&node->attr, &apply->who);
+
+    if (!apply->who.trusted && !is_owner) {
         return ERR_PERM;
     }
     if (!node_may_have_children(&node->attr)) {

@@ -83,6 +83,7 @@ struct tree {
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
     uint64_t draft_bytes; /* size of the rows in `draft` that exceed DATA_INLINE_BYTES_MAX */
     uint64_t put_bytes;   /* bytes of all rows written so far, as a measure of work */
+    uint64_t scans;       /* number of scans so far, likewise */
     /* The state of an entry that continues in the next turn. All three are NULL if there is no such entry. */
     Wire__Command *command;
     struct patch *patch; /* the entry's write (tree_patch.c) */

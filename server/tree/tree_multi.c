@@ -15,10 +15,11 @@ static size_t changes_max(const struct tree *tree)
 }
 
 /* One turn applies TURN_PARTS parts, which is about 10 ms of work. Writing PART_BYTES of data counts as one part. So
- * does unpacking UNPACKED_PARTS parts. */
+ * does unpacking UNPACKED_PARTS parts, or PART_SCANS scans; a part that reads the past needs about ten. */
 #define TURN_PARTS     500u
 #define PART_BYTES     (4u * KIB)
 #define UNPACKED_PARTS 10u
+#define PART_SCANS     2u
 
 /* The tree's counters in memory, which a rollback restores. */
 struct counters {
@@ -333,6 +334,7 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     struct tree *tree = apply->tree;
     struct tree_result result = {.zxid = apply->zxid};
     uint64_t put_before = tree->put_bytes;
+    uint64_t scans_before = tree->scans;
     struct apply one = *apply;
     const Wire__Part *part = NULL;
 
@@ -350,7 +352,8 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
         journal_index(tree);
     }
     copy_result(apply, part, &result, out);
-    *work += 1 + (size_t)(tree->put_bytes - put_before) / PART_BYTES;
+    *work += 1 + (size_t)(tree->put_bytes - put_before) / PART_BYTES +
+             (size_t)(tree->scans - scans_before) / PART_SCANS;
     return result.err;
 }
 

@@ -22,6 +22,8 @@
 #define ZXID_BYTES 8u
 /* Maximum number of names to examine for one page of a listing. Each name costs up to four seeks. */
 #define PAGE_NAMES 192u
+/* Maximum number of nodes, and of gaps between them, that are searched for the counters of one name. */
+#define NAME_USES_MAX 32u
 /* Maximum number of journal rows to search for the names that have changed in a directory. */
 #define RECENT_PARTS 512u
 
@@ -273,46 +275,69 @@ bool past_load_child(struct tree *tree, const struct node_attr *dir, struct node
     return !is_hidden(tree, &out->attr);
 }
 
-/* The search of past_last_state. */
-struct last_state {
-    struct node_attr attr;
-    uint64_t
-        zxid; /* the entry that ended the state `attr`, if the last scan found the node; else 0 */
+/* One saved version of a name's row. */
+struct version {
+    uint64_t zxid;         /* the entry that ended it, or 0 if there is no such version */
+    struct node_attr attr; /* `ino` is 0 if the name was free or a hard link */
 };
 
-static bool take_state(void *arg, const struct row *row)
+static bool take_attr(void *arg, const struct row *row)
 {
-    struct last_state *last = arg;
-    struct node_attr attr;
+    struct version *version = arg;
     struct link_row link;
 
+    version->zxid = get_be64(row->key + row->key_len - ZXID_BYTES);
     if (row->value_len != 0 && !link_row_decode(row->value, row->value_len, &link)) {
-        node_attr_decode(row->value, row->value_len, last->attr.parent, &attr);
-        if (attr.ino == last->attr.ino) {
-            *last = (struct last_state){attr, get_be64(row->key + row->key_len - ZXID_BYTES)};
-        }
+        node_attr_decode(row->value, row->value_len, /* parent */ 0, &version->attr);
     }
     return false;
 }
 
-struct node_attr past_last_state(struct tree *tree, const struct node *node)
+static struct version version_after(struct tree *tree, const struct node *node, uint64_t zxid)
 {
-    struct last_state last = {.attr = node->attr};
-    uint64_t low = node->attr.past_zxid;
-    uint64_t high = low != 0 && node->attr.ino != ROOT_INO ? tree->index : low;
+    struct version version = {.zxid = 0};
+    struct past_key bytes;
+    const struct row_key from =
+        key_of_version(&bytes, key_of_child(node->attr.parent, node->name), zxid + 1);
 
-    /* A queue can have millions of versions, so bisect. Most nodes have one, which the first two steps find out. */
-    for (size_t step = 0; low < high; step++) {
-        uint64_t probe = step < 2 ? low : low + (high - low) / 2;
-        struct past_key bytes;
-        const struct row_key from =
-            key_of_version(&bytes, key_of_child(node->attr.parent, node->name), probe + 1);
-        last.zxid = 0;
-        row_scan(tree, from, bytes.len - ZXID_BYTES + 1, take_state, &last);
-        low = MAX(low, last.zxid);
-        high = last.zxid != 0 ? high : probe;
+    row_scan(tree, from, bytes.len - ZXID_BYTES + 1, take_attr, &version);
+    return version;
+}
+
+/* Returns the last version of the name that has the same node as `last`. A queue can have millions of versions, so this
+ * bisects. Most nodes have one, which the first step finds out. */
+static struct version last_version(struct tree *tree, const struct node *node, struct version last)
+{
+    uint64_t probe = last.zxid;
+
+    for (uint64_t high = tree->index; last.zxid < high;
+         probe = last.zxid + (high - last.zxid) / 2) {
+        const struct version next = version_after(tree, node, probe);
+        if (next.attr.ino == last.attr.ino) {
+            last = next;
+        } else {
+            high = probe;
+        }
     }
-    return last.attr;
+    return last;
+}
+
+struct node_attr past_with_last_counters(struct tree *tree, const struct node *node)
+{
+    struct node_attr attr = node->attr;
+    size_t steps = node_may_have_children(&attr) ? NAME_USES_MAX : 1;
+    struct version last = {.zxid = attr.ino != ROOT_INO ? attr.past_zxid : 0};
+
+    for (; steps > 0 && last.zxid != 0; steps--) {
+        last = version_after(tree, node, last.zxid);
+        if (last.attr.ino != 0) {
+            last = last_version(tree, node, last);
+            attr.creates = MAX(attr.creates, last.attr.creates);
+            attr.version = MAX(attr.version, last.attr.version);
+            attr.aversion = MAX(attr.aversion, last.attr.aversion);
+        }
+    }
+    return attr;
 }
 
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,

@@ -98,9 +98,9 @@ bool past_row_get(struct tree *tree, const struct node_attr *attr, struct row_ke
  * tree_history_find does. Fails with the errors of that function, ERR_HISTORY_EXPIRED or ERR_HISTORY_FUTURE. */
 enum err past_enter(struct tree *tree, const struct tree_address *at,
                     const struct tree_identity *who, struct place *place, size_t *out_dir_len);
-/* Returns the newest attributes that the history has saved for this node of the past under the same name. For a removed
- * node these are its last attributes. */
-struct node_attr past_last_state(struct tree *tree, const struct node *node);
+/* Returns the attributes of a node of the past, with the highest counters that the history has saved for it since. For a
+ * node that can have children, the next nodes with the same name count too. */
+struct node_attr past_with_last_counters(struct tree *tree, const struct node *node);
 /* True if a node existed at a prefix of at->path, as of at->zxid. The prefix is `len` bytes long. Its first dir_len
  * bytes name the history's directory. */
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,

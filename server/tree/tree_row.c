@@ -382,6 +382,7 @@ bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn 
     if (tree->draft != NULL) {
         merge_move(&merge, omap_seek(tree->draft, first.bytes, first.len));
     }
+    tree->scans++;
     tree->kv.scan(tree->kv.context, first.bytes, first.len, prefix_len, merge_row, &merge);
     merge_draft(&merge, NULL, 0);
     return !merge.is_stopped;

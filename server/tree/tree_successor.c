@@ -15,15 +15,10 @@ static enum err find(struct apply *apply, const Wire__Address *address, struct n
     struct place *from = &apply->tree->scratch.to;
     enum err err = place_find_wire(apply, address, from);
 
-    if (err != ERR_OK) {
-        return err;
+    if (err == ERR_OK) {
+        *out = past_with_last_counters(apply->tree, from->node);
     }
-    const struct node_attr last = past_last_state(apply->tree, from->node);
-    *out = from->node->attr;
-    out->creates = MAX(out->creates, last.creates);
-    out->version = MAX(out->version, last.version);
-    out->aversion = MAX(out->aversion, last.aversion);
-    return ERR_OK;
+    return err;
 }
 
 static void continue_counters(struct node_attr *attr, const struct node_attr *from)

@@ -112,6 +112,21 @@ of() { field "$2" q --json stat "$1"; }
     prints '*10*' q quota /config/open/queue
 }
 
+@test "a queue that takes the place of another one continues its numbers, also from a snapshot" {
+    start
+    q create --dir /config/queue
+    before=$(applied 1)
+    q snapshot save "$T/snapshot"
+    q mv /config/queue /config/old
+    q create --dir /config/queue
+    add() { q create --sequential /config/queue/job- x; }
+    add
+    q restore --at "$before" /config
+    [ "$(add)" = /config/queue/job-0000000001 ]
+    q restore --replace "$T/snapshot" /config/queue
+    [ "$(add)" = /config/queue/job-0000000002 ]
+}
+
 @test "a mount shows restored ZooKeeper nodes as it did before" {
     start
     mount_tree a 1

@@ -162,8 +162,12 @@ TEST_F(a_successor_continues_the_last_counters_of_its_predecessor)
     assert_err(create_with("/h/q", NODE_DIR, .from = PAST("/h/q", then)), ERR_INVALID);
     make_with("/h/q", NODE_PLAIN, .from = PAST("/h/q", then));
     expect_data("/h/q", "data");
-    expect_attr("/h/q", .version == 21);
+    expect_attr("/h/q", .version == 22); /* The directory has had version 21. */
     add_job("0000000020");
+
+    assert_ok(remove_node("/h/q"));
+    make_with("/h/q", NODE_PLAIN, .from = PAST("/h/q", then));
+    add_job("0000000021");
 }
 
 TEST_F(only_the_owner_changes_the_kind_of_a_node)
