@@ -469,9 +469,12 @@ static bool has_past_xattrs(const struct content *content)
         return !past->has_xattrs;
     }
     const Wire__Attr *today = &content->today->attr;
+    /* A renamed file can inherit a ZooKeeper ACL without a new aversion. */
+    bool has_same_acl = past->ino == today->ino && past->aversion == today->aversion &&
+                        !content->changes_kind &&
+                        strcmp(content->past->path, content->today->path) == 0;
     return subtree_is_unchanged(content->past, content->today) ||
-           (past->ino == today->ino && past->aversion == today->aversion && !past->has_xattrs &&
-            !today->has_xattrs);
+           (has_same_acl && !past->has_xattrs && !today->has_xattrs);
 }
 
 static void restore_xattrs(const struct content *content)
