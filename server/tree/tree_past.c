@@ -24,6 +24,8 @@
 #define PAGE_NAMES 192u
 /* Maximum number of nodes, and of gaps between them, that are searched for the counters of one name. */
 #define NAME_USES_MAX 32u
+/* Likewise for all names of a path together. */
+#define PATH_USES_MAX 128u
 /* Maximum number of journal rows to search for the names that have changed in a directory. */
 #define RECENT_PARTS 512u
 
@@ -293,12 +295,11 @@ static bool take_attr(void *arg, const struct row *row)
     return false;
 }
 
-static struct version version_after(struct tree *tree, const struct node *node, uint64_t zxid)
+static struct version version_after(struct tree *tree, struct row_key name, uint64_t zxid)
 {
     struct version version = {.zxid = 0};
     struct past_key bytes;
-    const struct row_key from =
-        key_of_version(&bytes, key_of_child(node->attr.parent, node->name), zxid + 1);
+    const struct row_key from = key_of_version(&bytes, name, zxid + 1);
 
     row_scan(tree, from, bytes.len - ZXID_BYTES + 1, take_attr, &version);
     return version;
@@ -306,13 +307,13 @@ static struct version version_after(struct tree *tree, const struct node *node, 
 
 /* Returns the last version of the name that has the same node as `last`. A queue can have millions of versions, so this
  * bisects. Most nodes have one, which the first step finds out. */
-static struct version last_version(struct tree *tree, const struct node *node, struct version last)
+static struct version last_version(struct tree *tree, struct row_key name, struct version last)
 {
     uint64_t probe = last.zxid;
 
     for (uint64_t high = tree->index; last.zxid < high;
          probe = last.zxid + (high - last.zxid) / 2) {
-        const struct version next = version_after(tree, node, probe);
+        const struct version next = version_after(tree, name, probe);
         if (next.attr.ino == last.attr.ino) {
             last = next;
         } else {
@@ -324,20 +325,69 @@ static struct version last_version(struct tree *tree, const struct node *node, s
 
 struct node_attr past_with_last_counters(struct tree *tree, const struct node *node)
 {
+    const struct row_key name = key_of_child(node->attr.parent, node->name);
     struct node_attr attr = node->attr;
     size_t steps = node_may_have_children(&attr) ? NAME_USES_MAX : 1;
     struct version last = {.zxid = attr.ino != ROOT_INO ? attr.past_zxid : 0};
 
     for (; steps > 0 && last.zxid != 0; steps--) {
-        last = version_after(tree, node, last.zxid);
+        last = version_after(tree, name, last.zxid);
         if (last.attr.ino != 0) {
-            last = last_version(tree, node, last);
+            last = last_version(tree, name, last);
             attr.creates = MAX(attr.creates, last.attr.creates);
             attr.version = MAX(attr.version, last.attr.version);
             attr.aversion = MAX(attr.aversion, last.attr.aversion);
         }
     }
     return attr;
+}
+
+/* The search of past_highest_creates. */
+struct uses {
+    struct tree *tree;
+    const struct tree_address *at;
+    size_t steps;
+    uint64_t creates;
+};
+
+/* Follows the path from `offset` on, through each node that has had the next name in `dir` since at->zxid. */
+static void follow_uses(struct uses *uses, const struct node_attr *dir, size_t offset)
+{
+    struct tree *tree = uses->tree;
+    struct version last = {.zxid = uses->at->zxid};
+    uint64_t followed = 0;
+    struct node_name name;
+
+    if (!path_next_name(name_of(uses->at->path, uses->at->path_len), &offset, &name)) {
+        uses->creates = MAX(uses->creates, dir->creates);
+        return;
+    }
+    const struct row_key key = key_of_child(dir->ino, name);
+    while (last.zxid != 0 && uses->steps > 0) {
+        uses->steps--;
+        last = version_after(tree, key, last.zxid);
+        if (last.attr.ino != 0) {
+            last = last_version(tree, key, last);
+            followed = last.attr.ino;
+            follow_uses(uses, &last.attr, offset);
+        } else if (last.zxid == 0 && node_load_child(tree, dir->ino, name, &tree->scratch.walker) &&
+                   tree->scratch.walker.attr.ino != followed) {
+            const struct node_attr now = tree->scratch.walker.attr;
+            follow_uses(uses, &now, offset);
+        }
+    }
+}
+
+uint64_t past_highest_creates(struct tree *tree, const struct tree_address *at, struct place *place)
+{
+    static const struct tree_identity trusted = {.trusted = true};
+    struct uses uses = {.tree = tree, .at = at, .steps = PATH_USES_MAX};
+    size_t dir_len = 0;
+
+    if (at->zxid != 0 && past_enter(tree, at, &trusted, place, &dir_len) == ERR_OK) {
+        follow_uses(&uses, &place->node->attr, dir_len);
+    }
+    return uses.creates;
 }
 
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,

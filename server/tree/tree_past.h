@@ -101,6 +101,10 @@ enum err past_enter(struct tree *tree, const struct tree_address *at,
 /* Returns the attributes of a node of the past, with the highest counters that the history has saved for it since. For a
  * node that can have children, the next nodes with the same name count too. */
 struct node_attr past_with_last_counters(struct tree *tree, const struct node *node);
+/* Returns the highest create counter that the history has saved for any node with this path since at->zxid, even if its
+ * ancestors were replaced too. Uses *place as scratch space. */
+uint64_t past_highest_creates(struct tree *tree, const struct tree_address *at,
+                              struct place *place);
 /* True if a node existed at a prefix of at->path, as of at->zxid. The prefix is `len` bytes long. Its first dir_len
  * bytes name the history's directory. */
 bool past_has_path(struct tree *tree, const struct history *history, const struct tree_address *at,

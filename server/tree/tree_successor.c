@@ -9,16 +9,23 @@
  */
 #include "server/tree/tree_operation.h"
 
-/* Gets the attributes of a node, with the highest counters that it has had under this name. */
+/* Gets the attributes of a node, with the highest counters that it has had under this path. */
 static enum err find(struct apply *apply, const Wire__Address *address, struct node_attr *out)
 {
     struct place *from = &apply->tree->scratch.to;
     enum err err = place_find_wire(apply, address, from);
 
-    if (err == ERR_OK) {
-        *out = past_with_last_counters(apply->tree, from->node);
+    if (err != ERR_OK) {
+        return err;
     }
-    return err;
+    *out = past_with_last_counters(apply->tree, from->node);
+    /* This search costs more, so it skips the many PLAIN nodes that serve as files. */
+    if (node_shows_as_dir(out) || out->creates != 0) {
+        const struct tree_address at = address_from_wire(address);
+        uint64_t creates = past_highest_creates(apply->tree, &at, from);
+        out->creates = MAX(out->creates, creates);
+    }
+    return ERR_OK;
 }
 
 static void continue_counters(struct node_attr *attr, const struct node_attr *from)

@@ -170,6 +170,25 @@ TEST_F(a_successor_continues_the_last_counters_of_its_predecessor)
     add_job("0000000021");
 }
 
+TEST_F(a_queue_continues_its_numbers_after_each_restore_of_its_parent)
+{
+    make_dir("/h/p");
+    make_dir("/h/p/q");
+    uint64_t then = last_zxid();
+
+    for (uint64_t round = 1; round <= 5; round++) {
+        make_file("/h/p/q/job", "");
+        assert_ok(remove_node("/h/p/q/job"));
+        assert_ok(remove_node("/h/p/q"));
+        if (round != 3) {
+            assert_ok(remove_node("/h/p"));
+            make_with("/h/p", NODE_DIR, .mode = 0755, .from = PAST("/h/p", then));
+        }
+        make_with("/h/p/q", NODE_DIR, .mode = 0755, .from = PAST("/h/p/q", then));
+        expect_attr("/h/p/q", .creates == round);
+    }
+}
+
 TEST_F(only_the_owner_changes_the_kind_of_a_node)
 {
     make_with("/h/d", NODE_PLAIN, .mode = 0777, .container = true);
