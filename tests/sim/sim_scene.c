@@ -99,9 +99,12 @@ static void kill_leader(struct sim *sim, void *arg)
 
 static void begin_election(struct sim *sim)
 {
+    /* If the leader dies at once, the slow disks have no backlog yet, and their replicas campaign too. */
+    uint64_t after_us = sim_chance(sim, 600000) ? 0 : sim_random(sim, 5 * SECOND_US);
+
     draw_disks(sim);
     sim->scene.leases_may_end = true; /* An election on the slowest disks outlasts a lease. */
-    sim_at(sim, sim->now_us + sim_random(sim, 5 * SECOND_US), kill_leader, NULL);
+    sim_at(sim, sim->now_us + after_us, kill_leader, NULL);
 }
 
 /* ---- a hanging disk ---- */
