@@ -39,7 +39,7 @@
     X(MEMBER_USED, 29, EEXIST, "this member id was already used: choose a higher one")             \
     X(MEMBERS_BUSY, 30, EAGAIN, "another membership change is in progress: try again")             \
     X(LAST_VOTER, 31, EINVAL, "the last voter cannot be removed or demoted")                       \
-    X(DISK_LOW, 32, ENOSPC, "the leader's disk is nearly full")                                    \
+    X(DISK_LOW, 32, ENOSPC, "the disks of the replicas are nearly full")                           \
     X(NO_QUORUM, 33, EAGAIN, "a majority of the new voters must be online")                        \
     X(OLD_REPLICAS, 34, ENOTSUP, "all replicas must be upgraded first")                            \
     X(ADDRESS_USED, 35, EADDRINUSE, "another member has this address")                             \

@@ -107,7 +107,9 @@
 #define REQUESTS_WAITING_MAX 4096u  /* waiting requests of one connection */
 /* If the pending writes of a connection reach this size, the replica stops reading from that connection. */
 #define WRITES_WAITING_BYTES_MAX (16u * MIB)
-#define PROPOSALS_MAX            65536u /* writes that are pending in one replica */
+/* Work of one client that is on its way through the log at once: this many nodes, or 4 MiB. More commands wait. */
+#define WORK_IN_FLIGHT_MAX 1024u
+#define PROPOSALS_MAX      65536u /* writes that are pending in one replica */
 /* Limit for the total size of the waiting writes. Above this size, the replica stops reading from any connection that
  * sends writes. */
 #define PROPOSALS_BYTES_MAX (96u * MIB)
@@ -115,6 +117,9 @@
 #define FORWARD_UNSENT_BYTES_MAX (4u * MIB)
 /* Unsent bytes of one connection. Above this, the connection is closed. */
 #define SEND_QUEUE_BYTES_MAX (16u * MIB)
+/* Unsent bytes of all clients together, besides large answers. Above this, the replica closes connections of clients
+ * that do not keep up with reading. */
+#define SEND_QUEUES_BYTES_MAX (64u * MIB)
 /* Unsent bytes of large answers on all connections. Above this, no new large answer is started. */
 #define LARGE_ANSWERS_BYTES_MAX (64u * MIB)
 /* Cache promises of one session. At the limit, the oldest promise is revoked. */
@@ -141,13 +146,15 @@
 #define ZK_TIMEOUT_MS_MIN         4000u         /* session timeout: 2 ZooKeeper ticks of 2 s */
 #define ZK_TIMEOUT_MS_MAX         40000u        /* 20 ticks, unless the configuration says more */
 #define ZK_SUPER_DIGEST_BYTES_MAX 255u
-#define ZK_DEFAULT_ACL_BYTES_MAX  255u   /* length of zk_default_acl in a configuration */
-#define PASSWORD_BYTES            16u    /* length of a session's password */
-#define PROGRAM_BYTES_MAX         64u    /* stored length of a client's name, for display */
-#define HOST_NAME_BYTES_MAX       64u    /* HOST_NAME_MAX of Linux */
-#define SESSIONS_PAGE_MAX         1000u  /* sessions in one answer */
-#define LOCKS_PAGE_MAX            1000u  /* locks of a node in an answer */
-#define LOCKS_PER_SESSION_MAX     65536u /* locks held and waited for */
+#define ZK_DEFAULT_ACL_BYTES_MAX  255u  /* length of zk_default_acl in a configuration */
+#define PASSWORD_BYTES            16u   /* length of a session's password */
+#define PROGRAM_BYTES_MAX         64u   /* stored length of a client's name, for display */
+#define HOST_NAME_BYTES_MAX       64u   /* HOST_NAME_MAX of Linux */
+#define SESSIONS_PAGE_MAX         1000u /* sessions in one answer */
+#define SHOWN_PATH_BYTES_MAX \
+    1024u /* a path in such an answer is cut, so that the answer fits a frame */
+#define LOCKS_PAGE_MAX        1000u  /* locks of a node in an answer */
+#define LOCKS_PER_SESSION_MAX 65536u /* locks held and waited for */
 /* Maximum number of ephemeral nodes per session, including the children of these nodes. ZooKeeper sessions have no such
  * limit. */
 #define EPHEMERALS_PER_SESSION_MAX 10000u
@@ -209,6 +216,10 @@
 #define ROWS_FETCHED_MAX     64u          /* rows prefetched at once for the event loop */
 /* The store is flushed each time the log has grown by this many bytes. This limits the replay time at startup. */
 #define STORE_FLUSH_LOG_BYTES (16u * MIB)
+
+/* The tree leaves a quarter of a disk to the log and to garbage, but no more than this. */
+#define DISK_HEADROOM_PART      4u
+#define DISK_HEADROOM_BYTES_MAX (512u * MIB)
 
 /* The recent changes that a replica keeps for clients (server/clients/recent_changes.h). */
 #define RECENT_CHANGES_MAX         100000u     /* changes remembered */

@@ -148,6 +148,8 @@ void stream_send_large(struct stream *stream, size_t bytes);
 
 /* Bytes queued but not yet taken by the kernel. */
 size_t stream_unsent_bytes(const struct stream *stream);
+/* The unsent bytes without those of stream_send_large. */
+size_t stream_ordinary_bytes(const struct stream *stream);
 /* True if so much output is unsent that no frames are delivered. */
 bool stream_is_backlogged(const struct stream *stream);
 /* True if the kernel has accepted output since the last call, or if no output is pending. Sets *out_is_slow if the

@@ -48,6 +48,13 @@ size_t stream_unsent_bytes(const struct stream *stream)
            stream->written;
 }
 
+size_t stream_ordinary_bytes(const struct stream *stream)
+{
+    size_t bytes = stream_unsent_bytes(stream);
+
+    return bytes - MIN(bytes, stream->large_bytes);
+}
+
 bool stream_is_backlogged(const struct stream *stream)
 {
     return stream_unsent_bytes(stream) > BACKLOG_BYTES;

@@ -23,6 +23,7 @@
 #include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
+#include "server/clients/share.h"
 #include "server/clients/wait.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
@@ -34,6 +35,7 @@
 #include "server/ensemble/reap.h"
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
 #include "server/native/native.h"
@@ -553,6 +555,11 @@ static uint64_t run_steps(struct replica *replica)
     }
 
     /* Unlike the steps in the loop above, the following steps run only once per turn. */
+    deadline = least(deadline, space_turn(replica, removed_nodes_bytes(replica->removed_nodes)));
+    if (space_is_short(replica)) {
+        removed_nodes_make_room(replica->removed_nodes);
+    }
+    deadline = least(deadline, shares_turn(replica));
     upkeep_turn(replica);
     leadership_turn(replica);
     agreement_turn(replica);

@@ -79,6 +79,16 @@ static void print_members(const Wire__Health *health)
     }
 }
 
+static void print_space(const Wire__Space *space)
+{
+    if (space != NULL) {
+        ctl_row("disk use", "tree %s, history %s, log %s, garbage %s",
+                text_of_bytes(space->tree_bytes).text, text_of_bytes(space->history_bytes).text,
+                text_of_bytes(space->log_bytes).text, text_of_bytes(space->garbage_bytes).text);
+        ctl_row("writable", "%s", text_of_bytes(space->writable_bytes).text);
+    }
+}
+
 static void print_text(const Wire__Status *status)
 {
     print_summary(status->health);
@@ -100,6 +110,7 @@ static void print_text(const Wire__Status *status)
     ctl_row_number("connections", status->connections);
     ctl_row_number("nodes", status->nodes);
     ctl_row_number("data bytes", status->data_bytes);
+    print_space(status->space);
     ctl_row_number("promises", status->promises);
     ctl_row("uptime", "%" PRIu64 ".%03" PRIu64 " s", status->uptime_ms / 1000,
             status->uptime_ms % 1000);
@@ -151,6 +162,14 @@ static json_t *add_health(json_t *object, const Wire__Health *health)
                       FIELD("members", members));
 }
 
+static json_t *space_json(const Wire__Space *space)
+{
+    return OBJECT(
+        FIELD("tree_bytes", space->tree_bytes), FIELD("history_bytes", space->history_bytes),
+        FIELD("log_bytes", space->log_bytes), FIELD("garbage_bytes", space->garbage_bytes),
+        FIELD("writable_bytes", space->writable_bytes));
+}
+
 static json_t *status_json(const Wire__Status *status)
 {
     return OBJECT(
@@ -162,6 +181,7 @@ static json_t *status_json(const Wire__Status *status)
         FIELD("data_bytes", status->data_bytes), FIELD("promises", status->promises),
         FIELD("uptime_ms", status->uptime_ms), FIELD("feature_level", status->feature_level),
         FIELD("feature_level_known", status->feature_level_known),
+        FIELD_OR_NULL(status->space != NULL, "space", space_json(status->space)),
         FIELD("refusal", status->refusal), field_string("ensemble", ensemble_text(status).text));
 }
 
@@ -222,8 +242,8 @@ const struct command command_status = {
     .summary = "show the health of the ensemble and the state of a replica",
     .help = "Show the health of the ensemble as the replica that answers sees it: works, at\n"
             "risk, or no changes, with the reasons. Also show that replica's role, leader and\n"
-            "log positions, and each member's version, disk, clock and lag. The exit status\n"
-            "is 1 if the replica currently accepts no changes. Otherwise it is 0, even if the\n"
-            "ensemble is at risk.\n",
+            "log positions, what takes its disk, and each member's version, disk, clock and\n"
+            "lag. The exit status is 1 if the replica currently accepts no changes. Otherwise\n"
+            "it is 0, even if the ensemble is at risk.\n",
     .run = run,
 };

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <termios.h>
 #include <unistd.h>
 
@@ -14,12 +15,16 @@
 
 #define DELAY_S_DEFAULT 2u
 #define DELAY_S_MAX     3600u
+#define BYTES_PER_NODE  4096 /* this many bytes cause about as much work as one node */
+#define DIRECTORY_WIDTH 20
 #define HEAD_LINES      3 /* number of header lines above the sessions */
 
 /* A session and its rates. */
 struct load {
     Wire__Session *session; /* points into one of the pages */
     double changes;         /* per second */
+    double nodes;
+    double bytes;
     double reads;
 };
 
@@ -33,6 +38,8 @@ struct sample {
 enum order {
     BY_TOTAL,
     BY_CHANGES,
+    BY_NODES,
+    BY_BYTES,
     BY_READS,
     BY_LOCKS,
     BY_EPHEMERALS,
@@ -40,7 +47,8 @@ enum order {
 };
 
 /* The sort orders. In a terminal, the user selects one by pressing its first letter. */
-static const char *const order_names[ORDERS] = {"total", "changes", "reads", "locks", "ephemerals"};
+static const char *const order_names[ORDERS] = {"total", "changes", "nodes",     "bytes",
+                                                "reads", "locks",   "ephemerals"};
 
 struct top {
     struct ctl *ctl;
@@ -57,8 +65,15 @@ struct top {
 
 static double value_of(const struct load *load, enum order order)
 {
-    const double values[ORDERS] = {load->changes + load->reads, load->changes, load->reads,
-                                   (double)load->session->locks, (double)load->session->ephemerals};
+    /* An older replica counts no nodes, and a change such as a lock has none. */
+    double total = MAX(load->changes, load->nodes) + load->bytes / BYTES_PER_NODE + load->reads;
+    const double values[ORDERS] = {total,
+                                   load->changes,
+                                   load->nodes,
+                                   load->bytes,
+                                   load->reads,
+                                   (double)load->session->locks,
+                                   (double)load->session->ephemerals};
 
     return values[order];
 }
@@ -120,19 +135,27 @@ static double rate(uint64_t now, uint64_t before, double seconds)
 /* Computes the rates since the previous sample. A new session counts from 0. */
 static void set_rates(const struct top *top, const struct sample *sample, uint64_t now_ms)
 {
+    static const Wire__Session none = WIRE__SESSION__INIT;
     double seconds = now_ms > top->previous_ms ? (double)(now_ms - top->previous_ms) / 1000 : 1;
 
     for (size_t i = 0; i < sample->count; i++) {
         struct load *load = &sample->loads[i];
         const struct load *old =
             bsearch(load, top->previous.loads, top->previous.count, sizeof *load, compare_ids);
-        load->changes =
-            rate(load->session->changes, old != NULL ? old->session->changes : 0, seconds);
-        load->reads = rate(load->session->reads, old != NULL ? old->session->reads : 0, seconds);
+        const Wire__Session *before = old != NULL ? old->session : &none;
+        load->changes = rate(load->session->changes, before->changes, seconds);
+        load->nodes = rate(load->session->nodes, before->nodes, seconds);
+        load->bytes = rate(load->session->bytes, before->bytes, seconds);
+        load->reads = rate(load->session->reads, before->reads, seconds);
     }
 }
 
 /* ---- showing ---- */
+
+static bool has_directory(const struct load *load)
+{
+    return load->nodes > 0 && load->session->directory.len != 0;
+}
 
 static void print_json(const struct sample *sample)
 {
@@ -142,11 +165,14 @@ static void print_json(const struct sample *sample)
         const struct load *load = &sample->loads[i];
         const Wire__Session *session = load->session;
         (void)json_array_append_new(
-            list, OBJECT(FIELD("session", session->id), FIELD("host", session->host),
-                         FIELD("program", session->program), FLAG("is_here", session->is_here),
-                         FIELD("changes_per_second", load->changes),
-                         FIELD("reads_per_second", load->reads), FIELD("locks", session->locks),
-                         FIELD("ephemerals", session->ephemerals)));
+            list,
+            OBJECT(FIELD("session", session->id), FIELD("host", session->host),
+                   FIELD("program", session->program), FLAG("is_here", session->is_here),
+                   FIELD("changes_per_second", load->changes),
+                   FIELD("nodes_per_second", load->nodes), FIELD("bytes_per_second", load->bytes),
+                   FIELD_OR_NULL(has_directory(load), "directory", session->directory),
+                   FIELD("reads_per_second", load->reads), FIELD("locks", session->locks),
+                   FIELD("ephemerals", session->ephemerals)));
     }
     ctl_json_print(list);
 }
@@ -180,8 +206,8 @@ static void print_text(const struct top *top, const struct sample *sample)
         }
         (void)printf(" q=end\n");
     }
-    (void)printf("%10s %10s %6s %10s  %s\n", "CHANGES/S", "READS/S", "LOCKS", "EPHEMERALS",
-                 "CLIENT");
+    (void)printf("%10s %10s %6s %10s %10s %10s  %-*s  %s\n", "CHANGES/S", "READS/S", "LOCKS",
+                 "EPHEMERALS", "NODES/S", "BYTES/S", DIRECTORY_WIDTH, "DIRECTORY", "CLIENT");
     for (size_t i = 0; i < line_count(top, sample); i++) {
         const struct load *load = &sample->loads[i];
         (void)printf("%10.1f ", load->changes);
@@ -191,8 +217,9 @@ static void print_text(const struct top *top, const struct sample *sample)
             /* A session's reads are counted only by the replica to which the session is connected. */
             (void)printf("%10s", "-");
         }
-        (void)printf(" %6" PRIu64 " %10" PRIu64 "  ", load->session->locks,
-                     load->session->ephemerals);
+        (void)printf(" %6" PRIu64 " %10" PRIu64 " %10.1f %10.0f  %-*s  ", load->session->locks,
+                     load->session->ephemerals, load->nodes, load->bytes, DIRECTORY_WIDTH,
+                     has_directory(load) ? ESCAPED(load->session->directory) : "-");
         session_print_client(load->session);
     }
     (void)fflush(stdout);
@@ -275,9 +302,10 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     while (ctl->given['s'] && strcmp(order_names[top.order], ctl->value['s']) != 0) {
         if (++top.order == ORDERS) {
-            return ctl_usage(ctl,
-                             "cannot sort by '%s': use total, changes, reads, locks or ephemerals",
-                             ctl->value['s']);
+            return ctl_usage(
+                ctl,
+                "cannot sort by '%s': use total, changes, nodes, bytes, reads, locks or ephemerals",
+                ctl->value['s']);
         }
     }
     if (!ctl_connect(ctl, /* session */ false)) {
@@ -301,14 +329,16 @@ const struct command command_top = {
     .name = "top",
     .arguments = "",
     .summary = "show which clients cause the load",
-    .help = "Show for each session the changes and reads per second, and its locks and\n"
-            "ephemeral nodes. In a terminal, press the first letter of a column to sort by\n"
+    .help = "Show for each session its changes and reads per second, its locks and ephemeral\n"
+            "nodes, the nodes and bytes that it changes per second, and the directory that\n"
+            "it changes most. In a terminal, press the first letter of a column to sort by\n"
             "it, or q to quit. Reads are counted only for clients of the replica that answers\n"
             "(see --server).\n"
             "\n"
             "  -d, --delay S          update every S seconds (default 2)\n"
             "  -n, --times N          end after N updates; 1 for scripts\n"
-            "  -s, --sort COLUMN      total (default), changes, reads, locks or ephemerals\n",
+            "  -s, --sort COLUMN      total (default), changes, nodes, bytes, reads, locks or\n"
+            "                         ephemerals\n",
     .options = {{'d', "delay", true}, {'n', "times", true}, {'s', "sort", true}},
     .run = run,
 };

@@ -14,6 +14,7 @@
 #include "common/wire.h"
 #include "server/log/log.h"
 #include "server/raft/raft.h"
+#include "server/store/disk_use.h"
 
 struct replica;
 struct client;      /* one client connection, as the modules of a replica see it */
@@ -144,10 +145,12 @@ struct replica_env {
      * snapshot transfer needs. */
     uint64_t (*log_index_of_bytes)(void *context, uint64_t bytes);
     void (*log_compact)(void *context, uint64_t index);
-    /* These three correspond to store_is_full, store_poll and store_disk_space. */
+    /* These correspond to store_is_full, store_poll, store_disk_use and store_reclaim. `reclaim` is never called if
+     * the size of the disk is unknown. */
     bool (*store_is_full)(void *context);
     void (*store_poll)(void *context, uint64_t now_ms, uint64_t log_bytes);
-    void (*disk_space)(void *context, uint64_t *out_total, uint64_t *out_free);
+    void (*disk_use)(void *context, struct disk_use *out);
+    bool (*reclaim)(void *context, const struct reclaim_request *request);
     /* Called when the ensemble has formed. The environment must take three steps in order. First it durably appends log
      * entry 1 (term 1, type MEMBERS, identity->founders, founded_ns). Then it makes `identity` durable. Finally, in a
      * later turn, it calls replica_start. */
@@ -164,7 +167,7 @@ struct replica_env {
     enum err (*save)(void *context, const Wire__Save *wanted, struct save_state *out);
     /* Writes `count` random bytes. */
     void (*random)(void *context, void *to, size_t count);
-    /* Returns CLOCK_MONOTONIC in microseconds, for statistics only. If this callback is NULL, the time of the current
+    /* Returns CLOCK_MONOTONIC in microseconds, to measure durations. If this callback is NULL, the time of the current
      * turn is used. */
     uint64_t (*clock_us)(void *context);
     /* Processes one SASL token of a client. *login is NULL at the first step. Fails with ERR_ACCESS if the login is

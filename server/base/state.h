@@ -65,6 +65,29 @@ struct reconfig {
     uint64_t index; /* index of the members entry at the last check */
 };
 
+/* What a replica tells the others about its disk (wire.proto, Report). */
+struct space_report {
+    uint64_t capacity; /* 0: unknown */
+    bool is_own_disk;
+    bool wants_pause;
+};
+
+/* server/ensemble/space.c; reports.c reads `report` */
+struct space {
+    struct disk_use use;
+    struct space_report report;
+    uint64_t live;          /* estimated bytes of the rows in the store, without garbage */
+    uint64_t removed_bytes; /* the part of `live` that is kept for readers of removed files */
+    uint64_t short_ms;      /* since when this replica is short of free space; 0: it is not */
+    uint64_t capacity;      /* of the ensemble; 0 before the first turn */
+    bool must_wait;
+    bool was_full;
+    uint64_t reclaim_ms;      /* start of the newest reclaim */
+    uint64_t reclaimed_index; /* applied index at that time */
+    uint64_t reclaimed_bytes; /* expected bytes at that time */
+    uint64_t reclaim_due_ms;  /* earliest time for the next one */
+};
+
 /* server/ensemble/upkeep.c */
 struct upkeep {
     uint64_t compact_due_ms;
@@ -115,6 +138,7 @@ struct replica {
     struct reaper reaper;
     struct reconfig reconfig;
     struct reports *reports;
+    struct space space;
     struct upkeep upkeep;
 
     /* server/clients */
@@ -141,7 +165,7 @@ struct replica {
     struct replica_loop *loop; /* private to the files in server/ (replica_internal.h) */
 };
 
-/* The clock for metrics only; all decisions use now_ms. */
+/* The clock for measuring how long work takes. Timeouts use now_ms. */
 uint64_t replica_clock_us(const struct replica *replica);
 /* True if the connection to the replica `id` is up. */
 bool replica_is_connected(const struct replica *replica, uint64_t id);

@@ -20,7 +20,12 @@
 
 struct clients *clients_new(void)
 {
-    return calloc(1, sizeof(struct clients));
+    struct clients *clients = calloc(1, sizeof *clients);
+
+    if (clients != NULL) {
+        TAILQ_INIT(&clients->shares.holding);
+    }
+    return clients;
 }
 
 void clients_free(struct replica *replica)
@@ -73,6 +78,7 @@ struct client *client_opened(struct replica *replica, struct client_conn *conn,
         return NULL;
     }
     TAILQ_INIT(&client->blocked);
+    STAILQ_INIT(&client->share.held);
     client->conn = conn;
     client->origin = *origin;
     LIST_INSERT_HEAD(&replica->clients->all, client, link);
@@ -87,6 +93,7 @@ void client_closed(struct replica *replica, struct client *client)
         session->client = NULL;
     }
     member_requests_client_closed(replica, client);
+    share_client_closed(replica, client);
     proposals_drop_client(replica->proposals, client);
     if (client->protocol != NULL) {
         client->protocol->closed(replica, client);
@@ -141,8 +148,10 @@ void client_touch(struct replica *replica, struct client *client)
 /* True if the pending work of all clients has reached 1/`part` of a limit. */
 static bool is_overloaded(const struct replica *replica, size_t part)
 {
-    return proposals_count(replica->proposals) >= PROPOSALS_MAX / part ||
-           proposals_bytes(replica->proposals) >= PROPOSALS_BYTES_MAX / part ||
+    const struct shares *shares = &replica->clients->shares;
+
+    return proposals_count(replica->proposals) + shares->held_count >= PROPOSALS_MAX / part ||
+           proposals_bytes(replica->proposals) + shares->held_bytes >= PROPOSALS_BYTES_MAX / part ||
            replica->clients->kept_bytes >= ZK_WAITING_BYTES_MAX / part;
 }
 

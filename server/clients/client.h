@@ -15,6 +15,7 @@
 #include "common/client_name.h"
 #include "common/err.h"
 #include "server/base/env.h"
+#include "server/clients/share.h"
 #include "server/clients/wait.h"
 
 struct tree_result;
@@ -70,6 +71,8 @@ struct client {
     uint64_t ping;  /* number of the newest ping; 0: none yet */
     size_t waiting; /* pending requests, waits and commands */
     size_t waiting_bytes;
+    size_t deferred_bytes; /* output that the protocol holds back behind a long answer */
+    struct share share;
     LIST_HEAD(, proposal) proposals; /* its commands that are not applied yet */
     struct wait_list blocked; /* finished waits, blocked until the client reads its replies */
     TAILQ_ENTRY(client) in_blocked;
@@ -81,6 +84,7 @@ struct clients {
     size_t count;
     size_t kept_bytes;  /* size of the requests that protocols have queued */
     bool is_overloaded; /* a global limit was reached and reading from clients is paused */
+    struct shares shares;
     uint64_t last_attachment;
     uint64_t sessions_full_due_ms; /* earliest time for the next warning about too many sessions */
 };

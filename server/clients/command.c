@@ -19,7 +19,9 @@
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/clients/writer.h"
+#include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
+#include "server/tree/tree_space.h"
 
 #define FULL_AGAIN_MS 10000u /* interval between warnings about too many sessions */
 
@@ -73,32 +75,6 @@ static bool is_reserved(const Wire__Address *at)
     return false;
 }
 
-/* An upper bound on the row bytes that a write produces. A write rewrites whole chunks. */
-static uint64_t bytes_of_write(struct replica *replica, const Wire__WriteOp *op)
-{
-    static const struct tree_identity trusted = {.trusted = true};
-    const struct tree_address at = {.path = op->at->path.data,
-                                    .path_len = op->at->path.len,
-                                    .ino = op->at->ino,
-                                    .name = op->at->name.data,
-                                    .name_len = op->at->name.len};
-    struct node_attr attr;
-    enum err err = tree_lookup(replica->tree, &at, &trusted, &attr, /* parent */ NULL);
-    uint64_t old = err == ERR_OK ? attr.data_bytes : 0;
-    uint64_t bytes = op->truncate ? op->truncate_bytes : old;
-    uint64_t touched = op->append.len + DATA_CHUNK_BYTES;
-
-    for (size_t i = 0; i < op->n_ranges; i++) {
-        const Wire__Range *range = op->ranges[i];
-        uint64_t end = range->offset + range->data.len;
-        bytes = end > bytes ? end : bytes;
-        touched += range->data.len + DATA_CHUNK_BYTES;
-    }
-    touched += bytes > old ? bytes - old : 0;
-    bytes += op->append.len;
-    return bytes < touched ? bytes : touched;
-}
-
 /* True if a transaction would need too much memory. The size of the request is no guide, since 4,096 small patches can
  * rewrite 4 GiB. The check is needed only below FEATURE_POSIX. From that level on, the tree itself limits
  * transactions. */
@@ -112,12 +88,26 @@ static bool is_too_large_for_memory(struct replica *replica, const Wire__Op *op)
     for (size_t i = 0; i < op->multi->n_parts && bytes <= MULTI_BYTES_MAX; i++) {
         const Wire__Part *part = op->multi->parts[i];
         bool is_write = part->body_case == WIRE__PART__BODY_WRITE && part->write->at != NULL;
-        bytes += is_write ? bytes_of_write(replica, part->write) : 0;
+        bytes += is_write ? weight_rows_of_write(replica, part->write) : 0;
     }
     return bytes > MULTI_BYTES_MAX;
 }
 
-enum err command_check_op(struct replica *replica, const Wire__Op *op)
+/* True if the disks have no room for the operation. */
+static bool lacks_room(const struct replica *replica, const Wire__Op *op,
+                       const struct weight *weight)
+{
+    uint64_t room = space_room(replica);
+
+    if (!tree_op_grows(op)) {
+        return false;
+    }
+    return upkeep_refuses_growth(replica) ||
+           (weight->growth_bytes != 0 &&
+            weight->growth_bytes + replica->clients->shares.growth_bytes > room);
+}
+
+static enum err check(struct replica *replica, const Wire__Op *op, const struct weight *weight)
 {
     uint32_t level = tree_feature_level(replica->tree);
     if (tree_op_makes_name(op, is_reserved)) {
@@ -133,33 +123,17 @@ enum err command_check_op(struct replica *replica, const Wire__Op *op)
     if (is_too_large_for_memory(replica, op)) {
         return ERR_LIMIT;
     }
-    return tree_op_grows(op) && upkeep_refuses_growth(replica) ? ERR_DISK_LOW : ERR_OK;
+    return lacks_room(replica, op, weight) ? ERR_DISK_LOW : ERR_OK;
+}
+
+enum err command_check_op(struct replica *replica, const Wire__Op *op)
+{
+    const struct weight weight = weight_of(replica, op);
+
+    return check(replica, op, &weight);
 }
 
 /* ---- proposing ---- */
-
-/* Adds the packed proposal to the table and charges it to its client's limits. */
-static enum err add(struct replica *replica, const struct proposal *proposal)
-{
-    const struct raft_entry *entry = proposal->entry;
-
-    if (!tree_command_is_known(entry->data, entry->len, tree_feature_level(replica->tree))) {
-        return ERR_UNSUPPORTED;
-    }
-    /* A reconnected client can resend a command while its old connection is still open. The new proposal then replaces
-     * the first proposal. The first proposal must no longer count against the old connection. */
-    const struct proposal *first = proposals_find(replica->proposals, &proposal->key);
-    struct client *first_client = first != NULL ? first->client : NULL;
-    size_t first_bytes = first != NULL ? first->entry->len : 0;
-
-    enum err err = proposals_add(replica->proposals, proposal);
-    if (err != ERR_OK) {
-        return err;
-    }
-    client_add_pending(proposal->client, entry->len);
-    client_remove_pending(replica, first_client, first_bytes);
-    return ERR_OK;
-}
 
 static enum err propose(struct replica *replica, struct proposal *proposal, Wire__Command *command)
 {
@@ -171,7 +145,10 @@ static enum err propose(struct replica *replica, struct proposal *proposal, Wire
     if (err != ERR_OK) {
         return err == ERR_TOO_BIG ? ERR_FILE_TOO_BIG : err;
     }
-    err = add(replica, proposal);
+    const struct raft_entry *entry = proposal->entry;
+    err = tree_command_is_known(entry->data, entry->len, tree_feature_level(replica->tree))
+              ? share_submit(replica, proposal)
+              : ERR_UNSUPPORTED;
     raft_entry_unref(proposal->entry);
     return err;
 }
@@ -183,6 +160,7 @@ enum err command_change(struct replica *replica, struct client *client, const st
         .client = client,
         .call = change->call,
         .tell_me = change->tell_me,
+        .weight = weight_of(replica, change->op),
     };
     char writer[WRITER_BYTES_MAX];
     Wire__Identity identity = *change->identity;
@@ -192,7 +170,7 @@ enum err command_change(struct replica *replica, struct client *client, const st
         WIRE(Command, command, .session = client->session, .epoch = client->epoch,
              .sequence = change->sequence, .answered_below = change->answered_below,
              .identity = &identity, .op = change->op);
-    enum err err = change->is_checked ? ERR_OK : command_check_op(replica, change->op);
+    enum err err = change->is_checked ? ERR_OK : check(replica, change->op, &proposal.weight);
     return err == ERR_OK ? propose(replica, &proposal, command) : err;
 }
 
@@ -374,6 +352,7 @@ static void complete(struct replica *replica, const struct proposal_key *key,
         return;
     }
     record_latency(replica, proposal, result);
+    share_release(replica, proposal);
     proposals_remove(replica->proposals, proposal);
     if (key->kind == PROPOSAL_OPEN) {
         session_opened(replica, client, result);
@@ -401,7 +380,8 @@ void commands_applied(struct replica *replica, const struct tree_result *result)
     struct session *session =
         key.kind == PROPOSAL_COMMAND ? sessions_find(replica->sessions, result->session) : NULL;
     if (session != NULL) {
-        session->changes++;
+        usage_add(&session->usage, result, replica->now_ms);
+        share_applied(replica, session, result);
     }
     if (is_partial_close(replica, result)) {
         return;

@@ -14,6 +14,7 @@
 #include "common/err.h"
 #include "common/table.h"
 #include "common/wire.h"
+#include "server/clients/weight.h"
 
 struct client;
 struct peer;
@@ -44,6 +45,7 @@ struct proposal {
     uint64_t since_us;        /* arrival time (replica_clock_us) */
     uint32_t operation;       /* field number in Op */
     struct raft_entry *entry; /* the packed command (replica_pack) */
+    struct weight weight;
     LIST_ENTRY(proposal) in_client;
     UT_hash_handle hh;
 };

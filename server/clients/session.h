@@ -13,6 +13,7 @@
 #include "common/err.h"
 #include "common/table.h"
 #include "server/base/env.h"
+#include "server/clients/usage.h"
 
 /* One session of the ensemble. It exists from the log entry that opens it until the entry that closes it. */
 struct session {
@@ -26,12 +27,16 @@ struct session {
     uint64_t left_term;   /* the leader of this term has told us left_ms; 0: none has */
     uint32_t left_ms;     /* the time that the session had left when that leader stepped down */
     uint64_t close_asked_ms; /* when the leader proposed the close; 0 if it has not */
-    uint64_t changes;        /* how many of the session's commands this replica has applied */
     struct client *client;   /* the local client that is attached in this epoch, or NULL */
     /* Identifies the attachment of `client` to the session. Ping numbers restart at 1 with each attachment. */
     uint64_t attachment;
     uint64_t ping; /* newest ping of `client` */
     bool touched;  /* the client was active since the last batch */
+    struct usage usage;
+    /* share.c */
+    uint64_t worked_ms;   /* when the newest command was applied */
+    uint64_t recent_work; /* of all commands that were applied at that time */
+    uint64_t heavy_ms;    /* when the session last did heavy work; 0: never */
     UT_hash_handle hh;
 };
 

@@ -17,6 +17,7 @@
 #include "server/ensemble/lag.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
 
 /* A disk is reported as a risk if less than 1/DISK_PART of it is free. That threshold is clamped to the range from
@@ -78,8 +79,11 @@ static void check_disk(const struct replica *replica, const struct peer *peer,
                        struct health_member *out)
 {
     if (out->is_self) {
+        struct disk_use use;
+        replica->env.disk_use(replica->env.context, &use);
         out->version = version_text;
-        replica->env.disk_space(replica->env.context, &out->disk_bytes, &out->disk_free_bytes);
+        out->disk_bytes = use.total;
+        out->disk_free_bytes = use.free;
     } else if (peer != NULL && peer->version[0] != '\0') {
         out->version = peer->version;
         out->disk_bytes = peer->disk_bytes;
@@ -88,8 +92,9 @@ static void check_disk(const struct replica *replica, const struct peer *peer,
     uint64_t enough = out->disk_bytes / DISK_PART;
     enough = enough < DISK_BYTES_MIN ? DISK_BYTES_MIN : enough;
     enough = enough > DISK_BYTES_MAX ? DISK_BYTES_MAX : enough;
-    out->has[RISK_DISK] =
-        upkeep_is_low(replica, out->id) || (out->disk_bytes != 0 && out->disk_free_bytes < enough);
+    out->has[RISK_DISK] = upkeep_is_low(replica, out->id) ||
+                          space_is_nearly_used(replica, out->id) ||
+                          (out->disk_bytes != 0 && out->disk_free_bytes < enough);
 }
 
 /* True if the member has come back without its data, and cannot vote until a leader has rebuilt it. A replica that is
@@ -422,6 +427,9 @@ static void say_refusal(const struct replica *replica, struct health *health)
         SAY(text, "this replica has not caught up with the others yet");
     } else if (upkeep_refuses_growth(replica)) {
         SAY(text, "the disk of a member is nearly full");
+    } else if (space_room(replica) == 0) {
+        SAY(text,
+            "the disks have no room for a larger tree: remove files or histories, or free space");
     } else if (reports_commits_hang(replica)) {
         SAY(text, "a majority of the members cannot save changes: their disks are full or stalled, "
                   "or their links are slow");

@@ -58,8 +58,9 @@ struct peer {
     /* forming.c */
     uint64_t form_again_ms; /* if `empty`: when to send the next Form */
     /* upkeep.c */
-    /* when the peer last reported low disk space, or 0 if space is not low */
-    uint64_t low_space_ms;
+    uint64_t report_ms; /* when the peer last reported about its disk; 0: never */
+    bool low_space;
+    struct space_report space;
     bool refuses_growth; /* the peer is the leader and refuses writes that need space */
     /* reports.c */
     /* time of the peer's last sign of life; initially the time when the peer was added */

@@ -132,6 +132,7 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     Wire__Progress *pointers[MEMBERS_MAX];
     const struct entry_name applied = pasts_applied(replica);
     uint64_t contradicted[MEMBERS_MAX];
+    struct disk_use use;
     struct raft_status raft;
 
     replica_raft_status(replica, &raft);
@@ -146,7 +147,12 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
             contradicted[report.n_contradicted++] = replica->peers->peer[i].id;
         }
     }
-    replica->env.disk_space(replica->env.context, &report.disk_bytes, &report.disk_free_bytes);
+    replica->env.disk_use(replica->env.context, &use);
+    report.disk_bytes = use.total;
+    report.disk_free_bytes = use.free;
+    report.capacity = replica->space.report.capacity;
+    report.own_disk = replica->space.report.is_own_disk;
+    report.wants_pause = replica->space.report.wants_pause;
     if (replica->role == RAFT_LEADER) {
         report.refuses = upkeep_refuses_growth(replica);
         report.commits_hang = reports_commits_hang(replica);
@@ -220,7 +226,9 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     if (report->n_progress > MEMBERS_MAX) {
         return ERR_MALFORMED;
     }
-    from->low_space_ms = report->low ? replica->now_ms : 0;
+    from->report_ms = replica->now_ms;
+    from->low_space = report->low;
+    from->space = (struct space_report){report->capacity, report->own_disk, report->wants_pause};
     from->refuses_growth = report->refuses;
     text_plain(from->version, sizeof from->version, report->version.data, report->version.len);
     from->lacks_entries = report->lacks_entries;

@@ -13,6 +13,7 @@
 #include "common/plant.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/space.h"
 
 #define COMPACT_MS 1000u /* interval of the compaction check */
 /* How long a peer's report about its disk space stays valid. */
@@ -23,8 +24,8 @@
 static void compact(struct replica *replica)
 {
     struct upkeep *upkeep = &replica->upkeep;
-    uint64_t keep = upkeep->low_space ? 0 : replica->options.log_keep_bytes;
-    uint64_t index = replica->env.log_index_of_bytes(replica->env.context, keep);
+    uint64_t index = upkeep->low_space ? replica->env.log_index_of_bytes(replica->env.context, 0)
+                                       : space_log_start(replica);
     uint64_t durable =
         PLANT(COMPACT_UNFLUSHED, replica->applied_index, tree_durable_index(replica->tree));
 
@@ -36,6 +37,11 @@ static void compact(struct replica *replica)
 
 /* ---- space ---- */
 
+bool upkeep_has_report(const struct replica *replica, const struct peer *peer)
+{
+    return peer->report_ms != 0 && replica->now_ms - peer->report_ms < SPACE_REPORT_VALID_MS;
+}
+
 bool upkeep_is_low(const struct replica *replica, uint64_t id)
 {
     const struct peer *peer = peers_find(replica->peers, id);
@@ -43,8 +49,7 @@ bool upkeep_is_low(const struct replica *replica, uint64_t id)
     if (id == replica->identity.id) {
         return replica->upkeep.low_space;
     }
-    return peer != NULL && peer->low_space_ms != 0 &&
-           replica->now_ms - peer->low_space_ms < SPACE_REPORT_VALID_MS;
+    return peer != NULL && peer->low_space && upkeep_has_report(replica, peer);
 }
 
 bool upkeep_refuses_growth(const struct replica *replica)
@@ -66,7 +71,7 @@ static void react_to_low_disk(struct replica *replica)
     struct raft_event event = {.type = RAFT_EV_TRANSFER};
     bool refuses = false;
 
-    if (replica->role == RAFT_LEADER && upkeep->low_space) {
+    if (replica->role == RAFT_LEADER && upkeep->low_space && !space_must_wait(replica)) {
         event.peer = handover_successor(replica, members_now(replica), /* has_space */ true);
         refuses = event.peer == 0;
     }
@@ -118,6 +123,9 @@ void upkeep_log_saved(struct replica *replica, const struct log_saved *saved)
 void upkeep_turn(struct replica *replica)
 {
     if (replica->now_ms < replica->upkeep.compact_due_ms) {
+        if (space_is_short(replica)) {
+            compact(replica); /* writes are waiting for the space */
+        }
         return;
     }
     replica->upkeep.compact_due_ms = replica->now_ms + COMPACT_MS;

@@ -7,8 +7,12 @@
 
 #include "server/base/state.h"
 
+struct peer;
+
 /* Reacts when the log reports a compaction or low disk space. */
 void upkeep_log_saved(struct replica *replica, const struct log_saved *saved);
+/* True if the peer's report about its disk is recent. */
+bool upkeep_has_report(const struct replica *replica, const struct peer *peer);
 /* True if the disk of replica `id` is nearly full. For a peer, only a recent report is considered. */
 bool upkeep_is_low(const struct replica *replica, uint64_t id);
 /* True if the leader currently refuses every write that would grow the tree. That happens when the leader's disk is

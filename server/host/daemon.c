@@ -197,9 +197,14 @@ static void env_store_poll(void *context, uint64_t now_ms, uint64_t log_bytes)
     store_poll(((struct daemon *)context)->data.store, now_ms, log_bytes);
 }
 
-static void env_disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
+static void env_disk_use(void *context, struct disk_use *out)
 {
-    store_disk_space(((struct daemon *)context)->data.store, out_total, out_free);
+    store_disk_use(((struct daemon *)context)->data.store, out);
+}
+
+static bool env_reclaim(void *context, const struct reclaim_request *request)
+{
+    return store_reclaim(((struct daemon *)context)->data.store, request);
 }
 
 /* Exits at once after a fatal error. Any further message from this replica might be wrong. */
@@ -389,8 +394,10 @@ static void turn(uv_prepare_t *prepare)
     uint64_t store_due_ms = store_deadline_ms(daemon->data.store);
     uint64_t deadline = MIN(MIN(peers_due_ms, replica_due_ms), store_due_ms);
     snapshots_turn(daemon->snapshots, now_ms);
-    if (now_ms >= daemon->sweep_ms) {
+    if (now_ms >= daemon->sweep_ms || client_conns_need_sweep(daemon->clients)) {
         client_conns_sweep(daemon->clients, now_ms);
+    }
+    if (now_ms >= daemon->sweep_ms) {
         health_log_update(&daemon->health_log, daemon->replica);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
@@ -520,7 +527,8 @@ static enum err open_replica(struct daemon *daemon)
         .save = env_save,
         .store_is_full = env_store_is_full,
         .store_poll = env_store_poll,
-        .disk_space = env_disk_space,
+        .disk_use = env_disk_use,
+        .reclaim = env_reclaim,
         .formed = env_formed,
         .host = env_host,
         .random = env_random,

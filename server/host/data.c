@@ -100,8 +100,10 @@ enum err data_open_store(const char *folder, struct store_options options, struc
                          struct buffer *error)
 {
     const struct data_path path = data_path(folder, "store");
+    const struct data_path log = data_path(folder, "log");
 
     options.folder = path.text;
+    options.log_folder = log.text;
     return store_open(&options, out, error);
 }
 

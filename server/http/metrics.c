@@ -12,6 +12,7 @@
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/ensemble/health.h"
+#include "server/ensemble/space.h"
 #include "server/http/answer.h"
 #include "server/http/rollout_survey.h"
 #include "server/native/native.h"
@@ -84,9 +85,9 @@ static void put_replica(struct output *out, struct replica *replica, const struc
           watches_count(replica->watches));
     gauge(out, "connections", "client connections of this replica", replica->clients->count);
     gauge(out, "pending_changes", "changes from clients of this replica that are not applied yet",
-          proposals_count(replica->proposals));
+          proposals_count(replica->proposals) + replica->clients->shares.held_count);
     gauge(out, "pending_bytes", "bytes of the pending changes",
-          proposals_bytes(replica->proposals));
+          proposals_bytes(replica->proposals) + replica->clients->shares.held_bytes);
     counter(out, "reads_total", "read requests of clients", replica->stats.reads);
     counter(out, "watch_events_total", "watch events sent to ZooKeeper clients",
             replica->events_sent);
@@ -95,15 +96,17 @@ static void put_replica(struct output *out, struct replica *replica, const struc
 static void put_process(struct output *out, const struct replica *replica)
 {
     struct replica_host host = {0};
-    uint64_t disk_bytes = 0;
-    uint64_t free_bytes = 0;
+    const struct space_parts space = space_parts(replica);
+    struct disk_use use;
 
     replica->env.host(replica->env.context, &host);
-    replica->env.disk_space(replica->env.context, &disk_bytes, &free_bytes);
+    replica->env.disk_use(replica->env.context, &use);
     gauge(out, "store_bytes", "size of the tree's files on disk", host.store_bytes);
     gauge(out, "log_bytes", "size of the log's files on disk", host.log_bytes);
-    gauge(out, "disk_bytes", "size of the file system of the data folder", disk_bytes);
-    gauge(out, "disk_free_bytes", "free space in the file system of the data folder", free_bytes);
+    gauge(out, "disk_bytes", "size of the file system of the data folder", use.total);
+    gauge(out, "disk_free_bytes", "free space in the file system of the data folder", use.free);
+    gauge(out, "garbage_bytes", "part of store_bytes that is not reclaimed yet", space.garbage);
+    gauge(out, "writable_bytes", "how much clients may still add to the tree", space.writable);
     gauge(out, "open_files", "open file descriptors of the process", host.files_open);
     gauge(out, "open_files_max", "limit of open file descriptors", host.files_max);
     gauge(out, "uptime_seconds", "time since the start of the process",

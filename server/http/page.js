@@ -144,6 +144,11 @@ function showMembers(status) {
   ], status.members, 'This replica belongs to no ensemble.');
 }
 
+function showSpace(status) {
+  const column = (name) => [name, (space) => bytes(space[`${name}_bytes`]), 'number'];
+  table('space', ['tree', 'history', 'log', 'garbage', 'writable'].map(column), [status.space], '');
+}
+
 function showActivity(status) {
   const last = status.past.at(-1);
   const rate = plot('rate', status, 0, 1);
@@ -282,6 +287,7 @@ async function refresh() {
     `${bytes(status.data_bytes)}, connections: ${number(status.connections)}, version ${status.version}`;
   document.title = `${state === 'works' && !status.rollouts.some((r) => r.refused) ? '' : '! '}quorumfs ${status.replica}`;
   showMembers(status);
+  showSpace(status);
   showActivity(status);
   showLists(status);
   showRollouts(status);

@@ -18,6 +18,7 @@
 #include "server/ensemble/health.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
+#include "server/ensemble/space.h"
 #include "server/http/answer.h"
 #include "server/http/rollout_survey.h"
 #include "server/http/time_series.h"
@@ -101,6 +102,16 @@ static json_t *health_json(const struct health *health)
                      health->summary, "spare_voters", health->spare_voters, "reasons", reasons);
 }
 
+static json_t *space_json(const struct replica *replica)
+{
+    const struct space_parts space = space_parts(replica);
+
+    return json_pack("{s:I, s:I, s:I, s:I, s:I}", "tree_bytes", (json_int_t)space.tree,
+                     "history_bytes", (json_int_t)space.history, "log_bytes", (json_int_t)space.log,
+                     "garbage_bytes", (json_int_t)space.garbage, "writable_bytes",
+                     (json_int_t)space.writable);
+}
+
 /* ---- the last minutes ---- */
 
 static json_t *time_series_json(const struct time_series *series)
@@ -181,7 +192,7 @@ static json_t *session_json(struct replica *replica, const struct tree_session *
                              (json_int_t)tree_session_locks(replica->tree, from->id), "host",
                              json_of_name(name->host, strlen(name->host)), "program",
                              json_of_name(name->program, strlen(name->program)), "changes",
-                             (json_int_t)(session != NULL ? session->changes : 0));
+                             (json_int_t)(session != NULL ? session->usage.changes : 0));
 
     if (client != NULL) {
         (void)json_object_set_new(json, "address", json_string(client->origin.address));
@@ -293,6 +304,7 @@ enum err answer_status(const struct question *question, struct answer *answer)
     (void)json_object_set_new(json, "time_ms", json_integer(replica->time_ns / 1000000));
     (void)json_object_set_new(json, "health", health_json(&health));
     (void)json_object_set_new(json, "members", members_json(replica, &health));
+    (void)json_object_set_new(json, "space", space_json(replica));
     (void)json_object_set_new(json, "past", time_series_json(question->series));
     (void)json_object_set_new(json, "slow", slow_json(replica));
     (void)json_object_set_new(json, "large", large_json(replica));

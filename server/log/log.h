@@ -64,6 +64,8 @@ struct log_options {
  * is full. The freed space holds the entries that remove nodes and end sessions, until old segments can be deleted. */
 #define LOG_RESERVE_PART 4u
 #define LOG_SPACE_PART   16u
+/* On a small file system a segment is this part of it, because only whole segments can be removed. */
+#define LOG_SEGMENT_PART 32u
 
 /* The result of recovery. */
 struct log_state {

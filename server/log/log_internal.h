@@ -85,6 +85,7 @@ struct log {
     struct log_disk disk;
     char *folder;
     uint64_t segment_bytes;
+    uint64_t reserve_bytes;
     bool failed; /* a write failed: nothing more is written */
     struct log_file tail_file;
     /* Closed if the vote record was lost. The next vote then creates a new file. */

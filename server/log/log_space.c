@@ -28,13 +28,29 @@ static void note_reserve(void *arg, const char *name)
     *found = *found || strcmp(name, RESERVE_NAME) == 0;
 }
 
+static enum err fit_to_disk(struct log *log)
+{
+    uint64_t total = 0;
+    uint64_t free_bytes = 0;
+    enum err err = log_disk_space(&log->disk, &total, &free_bytes);
+
+    log->reserve_bytes = log->segment_bytes / LOG_RESERVE_PART;
+    if (total != 0) {
+        log->segment_bytes = MIN(log->segment_bytes, MAX(total / LOG_SEGMENT_PART / MIB, 1) * MIB);
+    }
+    return err;
+}
+
 enum err log_space_open(struct log *log)
 {
     bool found = false;
     uint64_t size = 0;
     struct log_file file = {0};
-    enum err err = log_disk_list(&log->disk, note_reserve, &found);
+    enum err err = fit_to_disk(log);
 
+    if (err == ERR_OK) {
+        err = log_disk_list(&log->disk, note_reserve, &found);
+    }
     if (err != ERR_OK || !found) {
         return err;
     }
@@ -71,7 +87,7 @@ enum err log_check_space(struct log *log, bool *out_low)
     if (err != ERR_OK) {
         return err;
     }
-    uint64_t reserve_bytes = MIN(log->segment_bytes / LOG_RESERVE_PART, total / LOG_SPACE_PART);
+    uint64_t reserve_bytes = MIN(log->reserve_bytes, total / LOG_SPACE_PART);
     uint64_t enough = MIN(LOG_LOW_SPACE_BYTES, total / LOG_SPACE_PART);
     if (log->low_space) {
         enough += enough / 4; /* hysteresis */

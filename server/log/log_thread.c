@@ -258,9 +258,13 @@ static void compact(struct log_thread *thread)
     if (index <= log->before.index + 1) {
         return;
     }
+    uint64_t before = log->before.index;
     enum err err = log_compact(log, index);
     if (err != ERR_OK && err != ERR_NO_SPACE) {
         give_up(thread, &no_save, "removing old segments", err);
+    }
+    if (log->before.index == before) {
+        return;
     }
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     thread->stats.compacted = true;

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "common/check.h"
+#include "server/ensemble/space.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
 #include "server/tree/tree_cached.h"
@@ -192,6 +193,7 @@ static enum err read_statfs(struct read *read)
     const struct replica_env *env = &read->replica->env;
     Wire__Answer *answer = &read->answer;
     bool has_node = read->request->statfs->at != NULL;
+    struct disk_use use;
     struct node_attr attr;
     struct buffer path = {0};
     enum err err = has_node ? tree_lookup(read->tree, &read->at, &read->who, &attr, NULL) : ERR_OK;
@@ -205,7 +207,9 @@ static enum err read_statfs(struct read *read)
     answer->total_nodes = tree_node_count(read->tree);
     answer->total_bytes = tree_data_bytes(read->tree);
     answer->name_bytes_max = (uint32_t)tree_name_bytes_max(read->tree);
-    env->disk_space(env->context, &answer->disk_bytes_total, &answer->disk_bytes_free);
+    env->disk_use(env->context, &use);
+    answer->disk_bytes_total = use.total;
+    answer->disk_bytes_free = space_parts(read->replica).writable;
     err = read_send(read, err);
     buffer_done(&path);
     return err;

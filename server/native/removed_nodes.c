@@ -121,9 +121,9 @@ enum err removed_nodes_read(const struct removed_nodes *removed, uint64_t ino, u
                            : tree_removed_read(removed->tree, &entry->attr, offset, len, out);
 }
 
-void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
+/* Drops the nodes that have expired, and the oldest nodes beyond bytes_max. */
+static void drop_oldest(struct removed_nodes *removed, size_t bytes_max)
 {
-    removed->now_ms = now_ms;
     if (tree_waits(removed->tree)) {
         /* Drop nothing while a log entry is half applied. The nodes that this log entry removes are already in our
          * table, but they still exist in the tree. So the tree cannot free their data yet. */
@@ -131,7 +131,7 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
     }
     for (unsigned i = 0; i < DROPPED_MAX && removed->entries != NULL; i++) {
         struct removed_node *oldest = removed->entries;
-        if (oldest->until_ms > now_ms && removed->bytes <= REMOVED_NODES_BYTES_MAX) {
+        if (oldest->until_ms > removed->now_ms && removed->bytes <= bytes_max) {
             return;
         }
         if (!oldest->is_small) {
@@ -139,4 +139,20 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
         }
         entry_free(removed, oldest);
     }
+}
+
+void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
+{
+    removed->now_ms = now_ms;
+    drop_oldest(removed, REMOVED_NODES_BYTES_MAX);
+}
+
+void removed_nodes_make_room(struct removed_nodes *removed)
+{
+    drop_oldest(removed, 0);
+}
+
+size_t removed_nodes_bytes(const struct removed_nodes *removed)
+{
+    return removed->bytes;
 }

@@ -32,3 +32,8 @@ enum err removed_nodes_read(const struct removed_nodes *removed, uint64_t ino, u
  * oldest nodes while the total size exceeds REMOVED_NODES_BYTES_MAX. Drops nothing while a log entry is half applied.
  * Must not be called from within tree_apply. */
 void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms);
+
+/* Drops the nodes early, because the disk is needed. */
+void removed_nodes_make_room(struct removed_nodes *removed);
+
+size_t removed_nodes_bytes(const struct removed_nodes *removed);

@@ -5,6 +5,7 @@
  */
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/logging.h"
 #include "server/clients/command.h"
@@ -13,6 +14,7 @@
 #include "server/ensemble/health.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
+#include "server/ensemble/space.h"
 #include "server/native/read.h"
 
 /* ---- status and health ---- */
@@ -74,6 +76,10 @@ void status_send_health(struct replica *replica, struct client *client)
 enum err read_status(struct read *read)
 {
     const struct replica *replica = read->replica;
+    const struct space_parts parts = space_parts(replica);
+    Wire__Space *space = WIRE(Space, space, .tree_bytes = parts.tree,
+                              .history_bytes = parts.history, .log_bytes = parts.log,
+                              .garbage_bytes = parts.garbage, .writable_bytes = parts.writable);
     struct raft_status raft;
     struct wire_health health;
 
@@ -91,7 +97,8 @@ enum err read_status(struct read *read)
         .zookeeper_zxid = tree_zookeeper_zxid(read->tree, replica->applied_index),
         .feature_level_known = replica->options.feature_level,
         .ensemble = wire_bytes(replica->identity.ensemble, ENSEMBLE_ID_BYTES),
-        .health = &health.message, .refusal = wire_text(health.health.refusal));
+        .space = read->client->origin.is_bound ? NULL : space, .health = &health.message,
+        .refusal = wire_text(health.health.refusal));
     return read_send(read, ERR_OK);
 }
 
@@ -173,6 +180,7 @@ struct page {
     Wire__Session *pointers[SESSIONS_PAGE_MAX];
     Wire__Session rows[SESSIONS_PAGE_MAX];
     struct client_name names[SESSIONS_PAGE_MAX];
+    struct buffer directories[SESSIONS_PAGE_MAX];
 };
 
 static bool page_add(void *arg, const struct tree_session *session)
@@ -198,7 +206,11 @@ static void fill_in(struct replica *replica, Wire__Session *row, const struct cl
     const struct session *session = sessions_find(replica->sessions, row->id);
     row->ephemerals = tree_session_ephemerals(replica->tree, row->id);
     row->locks = tree_session_locks(replica->tree, row->id);
-    row->changes = session != NULL ? session->changes : 0;
+    if (session != NULL) {
+        row->changes = session->usage.changes;
+        row->nodes = session->usage.nodes;
+        row->bytes = session->usage.bytes;
+    }
     if (session != NULL && session->client != NULL) {
         const struct client *client = session->client;
         row->is_here = true;
@@ -211,6 +223,23 @@ static void fill_in(struct replica *replica, Wire__Session *row, const struct cl
     row->program = wire_text(name->program);
 }
 
+/* Names the session's busiest directory if the caller could look it up. A bound key sees no absolute paths. */
+static void name_directory(const struct read *read, Wire__Session *row, struct buffer *path)
+{
+    const struct session *session = sessions_find(read->replica->sessions, row->id);
+    uint64_t ino = session != NULL ? usage_directory(&session->usage) : UINT64_MAX;
+    struct node_attr attr;
+
+    if (ino == UINT64_MAX || read->client->origin.is_bound ||
+        tree_path(read->tree, ino, path) != ERR_OK) {
+        return;
+    }
+    const struct tree_address at = {.path = path->data, .path_len = path->len};
+    if (tree_lookup(read->tree, &at, &read->who, &attr, /* parent */ NULL) == ERR_OK) {
+        row->directory = wire_bytes(path->data, MIN(path->len, SHOWN_PATH_BYTES_MAX));
+    }
+}
+
 enum err read_sessions(struct read *read)
 {
     struct page *page = calloc(1, sizeof *page);
@@ -221,11 +250,15 @@ enum err read_sessions(struct read *read)
     tree_sessions(read->tree, read->request->sessions->after, page_add, page);
     for (size_t i = 0; i < page->count; i++) {
         fill_in(read->replica, &page->rows[i], &page->names[i]);
+        name_directory(read, &page->rows[i], &page->directories[i]);
     }
     read->answer.n_sessions = page->count;
     read->answer.sessions = page->pointers;
     read->answer.end = !page->is_full;
     enum err err = read_send(read, ERR_OK);
+    for (size_t i = 0; i < page->count; i++) {
+        buffer_done(&page->directories[i]);
+    }
     free(page);
     return err;
 }

@@ -37,6 +37,12 @@
 /* A ZooKeeper packet above this size counts as a large reply (client_conn_has_room). Only replies to a client's
  * requests get this large. */
 #define LARGE_BYTES (1u * MIB)
+/* The unsent output of all clients is added up each time that this much more was queued. */
+#define COUNT_AGAIN_BYTES (SEND_QUEUES_BYTES_MAX / 16u)
+/* A client does not keep up if it has read nothing for LAGGING_MS, or if more than LAGGING_BYTES are unsent. Answers
+ * alone stay below that size, because the replica stops reading the requests of a client with a backlog. */
+#define LAGGING_MS    1000u
+#define LAGGING_BYTES (3u * MIB)
 
 enum protocol {
     PROTOCOL_UNKNOWN, /* nothing received yet */
@@ -73,6 +79,7 @@ struct client_conns {
     TAILQ_HEAD(, client_conn) silent; /* the oldest first */
     size_t count;
     size_t count_max;
+    size_t queued_bytes;                         /* output since the last sweep */
     const struct tls_certificates *certificates; /* NULL: none */
     bool plain_everywhere;
 };
@@ -324,7 +331,10 @@ void client_conn_send(struct client_conn *conn, const Wire__ToClient *message)
     struct buffer *out = stream_send_begin(conn->stream);
 
     if (out != NULL) {
-        stream_send_end(conn->stream, wire_frame(&message->base, NULL, 0, out));
+        size_t before = out->len;
+        enum err err = wire_frame(&message->base, NULL, 0, out);
+        conn->conns->queued_bytes += out->len - before;
+        stream_send_end(conn->stream, err);
     }
 }
 
@@ -333,6 +343,7 @@ void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t 
     struct buffer *out = stream_send_begin(conn->stream);
 
     if (out != NULL) {
+        conn->conns->queued_bytes += len;
         stream_send_end(conn->stream, buffer_append(out, bytes, len));
         if (len > LARGE_BYTES) {
             stream_send_large(conn->stream, len);
@@ -535,6 +546,43 @@ struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *re
     return conns;
 }
 
+/* The memory that waits for this client to read. */
+static size_t unread_bytes(const struct client_conn *conn)
+{
+    return conn->client != NULL ? stream_ordinary_bytes(conn->stream) + conn->client->deferred_bytes
+                                : 0;
+}
+
+/* Closes lagging connections until the output of all is within its limit. Clients that read nothing go first. */
+static void limit_output(struct client_conns *conns, uint64_t now_ms)
+{
+    struct client_conn *conn = NULL;
+    size_t total = 0;
+
+    LIST_FOREACH(conn, &conns->all, link)
+    {
+        total += unread_bytes(conn);
+    }
+    for (int round = 0; round < 2 && total > SEND_QUEUES_BYTES_MAX; round++) {
+        LIST_FOREACH(conn, &conns->all, link)
+        {
+            size_t bytes = unread_bytes(conn);
+            bool lags = round == 0 ? bytes != 0 && now_ms - conn->moved_ms >= LAGGING_MS
+                                   : bytes > LAGGING_BYTES;
+            if (lags && total > SEND_QUEUES_BYTES_MAX) {
+                total -= bytes;
+                refuse(conn,
+                       "the client does not read, and the memory for unsent messages is full");
+            }
+        }
+    }
+}
+
+bool client_conns_need_sweep(const struct client_conns *conns)
+{
+    return conns->queued_bytes >= COUNT_AGAIN_BYTES;
+}
+
 void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
 {
     struct client_conn *conn = NULL;
@@ -562,6 +610,8 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
                                               : "the client does not read its answers");
         }
     }
+    conns->queued_bytes = 0;
+    limit_output(conns, now_ms);
 }
 
 void client_conns_close(struct client_conns *conns)

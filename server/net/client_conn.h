@@ -32,6 +32,8 @@ void client_conns_accept(void *arg, int fd);
 
 /* Call about once a second. Closes connections that have never sent a message or do not read their replies. */
 void client_conns_sweep(struct client_conns *conns, uint64_t now_ms);
+/* True if so much output was queued that the next sweep must not wait, because of SEND_QUEUES_BYTES_MAX. */
+bool client_conns_need_sweep(const struct client_conns *conns);
 
 /* ---- struct replica_env ---- */
 

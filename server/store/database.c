@@ -175,8 +175,21 @@ enum err database_write(struct database *database, const struct omap *map)
     }
     CHECK_OP((size_t)rocksdb_writebatch_count(batch), ==, omap_count(map));
     rocksdb_write(database->db, database->write_options, batch, &error);
+    if (error == NULL) {
+        atomic_fetch_add(&database->written_bytes, omap_bytes(map));
+    }
     renew_batch(database);
     return classify_error("write_failed", error);
+}
+
+bool database_is_stalled(const struct database *database)
+{
+    uint64_t rate = 0;
+    uint64_t is_stopped = 0;
+
+    (void)rocksdb_property_int(database->db, "rocksdb.actual-delayed-write-rate", &rate);
+    (void)rocksdb_property_int(database->db, "rocksdb.is-write-stopped", &is_stopped);
+    return rate != 0 || is_stopped != 0;
 }
 
 /* True if any write is only in a memtable. */

@@ -53,6 +53,9 @@ bool database_get_persisted(const struct database *database, const void *key, si
  *                 in its memtables, so they are lost only if the database is closed now. Do not close it. */
 enum err database_write(struct database *database, const struct omap *map);
 
+/* True if RocksDB slows down or stops writes. Any thread may call this. */
+bool database_is_stalled(const struct database *database);
+
 /* Makes earlier writes durable. Without `wait`, it only starts the flush in the background. ERR_NO_SPACE means the same
  * as for database_write. Any thread may call this. */
 enum err database_flush(struct database *database, bool wait);
@@ -61,6 +64,25 @@ enum err database_flush(struct database *database, bool wait);
  * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. After ERR_EXISTS the existing folder is
  * untouched. Any thread can call this function, as long as no other thread writes. */
 enum err database_checkpoint(struct database *database, const char *folder);
+
+enum database_size {
+    DATABASE_MEMTABLES,
+    DATABASE_TABLES,
+    DATABASE_BLOBS,        /* the files of large values, with their garbage */
+    DATABASE_BLOB_GARBAGE, /* as far as compactions have found it */
+    DATABASE_WRITTEN,      /* all batches since the database was opened */
+};
+
+/* Any thread may call this. */
+uint64_t database_bytes(const struct database *database, enum database_size size);
+
+/* Flushes, and compacts all tables. That can take minutes. Unless blob_bytes is 0, also rewrites the oldest blob files
+ * without their garbage: at least one, and more up to that size. Returns their size. Any thread may call this, one at a
+ * time. */
+uint64_t database_compact(struct database *database, uint64_t blob_bytes);
+
+/* Makes the running database_compact, and all later ones, return early. */
+void database_stop_compacting(struct database *database);
 
 /* Opens a cursor. It starts at the key `from`, and ends after the last key that has the prefix `last`. `from` must stay
  * valid until the cursor is closed. */

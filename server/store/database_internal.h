@@ -5,6 +5,7 @@
 #pragma once
 
 #include <rocksdb/c.h>
+#include <stdatomic.h>
 
 #include "server/store/database.h"
 
@@ -15,6 +16,7 @@ struct database {
     rocksdb_readoptions_t *persisted_options; /* owned; for reads of single flushed rows */
     rocksdb_writeoptions_t *write_options;    /* owned */
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
+    _Atomic uint64_t written_bytes;
 };
 
 /* Maps a RocksDB error text to ERR_NO_SPACE or ERR_IO. RocksDB's C API has no error codes. */

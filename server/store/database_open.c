@@ -18,6 +18,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/check.h"
@@ -38,10 +39,11 @@
 #define BLOOM_BITS_PER_KEY    10.0
 #define BLOB_BYTES_MIN        (4u * KIB)  /* larger values go to blob files */
 #define BLOB_CACHE_BYTES      (32u * MIB) /* large values that were read lately */
-#define BLOB_FILE_BYTES       (64u * MIB)
+/* Rewriting one blob file must fit into the headroom of the disk. */
+#define BLOB_FILE_BYTES_MAX (16u * MIB)
+#define BLOB_FILE_PART      16u
 /* size of the memtable's Bloom filter, as a fraction of a write buffer */
 #define MEMTABLE_BLOOM_PART  0.02
-#define BLOB_GARBAGE_PART    0.5        /* a blob file with more garbage is rewritten */
 #define BACKGROUND_JOBS_MAX  2          /* one flush, one compaction */
 #define SYNC_STEP_BYTES      (1u * MIB) /* so that a flush does not stall other fsyncs for long */
 #define INFO_LOG_LEVEL_FATAL 4          /* InfoLogLevel of RocksDB */
@@ -112,18 +114,28 @@ static void set_blob_cache(rocksdb_options_t *options)
     rocksdb_lru_cache_options_destroy(lru);
 }
 
-static void set_file_options(rocksdb_options_t *options)
+static uint64_t blob_file_bytes(const char *folder)
+{
+    struct statvfs disk;
+
+    if (statvfs(folder, &disk) != 0 || disk.f_blocks == 0) {
+        return BLOB_FILE_BYTES_MAX;
+    }
+    return MIN(disk_headroom((uint64_t)disk.f_blocks * disk.f_frsize) / BLOB_FILE_PART,
+               BLOB_FILE_BYTES_MAX);
+}
+
+static void set_file_options(rocksdb_options_t *options, const char *folder)
 {
     rocksdb_options_set_compression(options, rocksdb_no_compression);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
     rocksdb_options_set_enable_blob_files(options, 1);
     rocksdb_options_set_min_blob_size(options, BLOB_BYTES_MIN);
     set_blob_cache(options);
-    rocksdb_options_set_blob_file_size(options, BLOB_FILE_BYTES);
+    rocksdb_options_set_blob_file_size(options, blob_file_bytes(folder));
     rocksdb_options_set_blob_compression_type(options, rocksdb_no_compression);
     rocksdb_options_set_enable_blob_gc(options, 1);
-    rocksdb_options_set_blob_gc_age_cutoff(options, BLOB_GARBAGE_PART);
-    rocksdb_options_set_blob_gc_force_threshold(options, BLOB_GARBAGE_PART);
+    rocksdb_options_set_blob_gc_age_cutoff(options, 0); /* see database_compact.c */
     rocksdb_options_set_bytes_per_sync(options, SYNC_STEP_BYTES);
     /* By default, RocksDB visits the table files twice when it opens. Skip both steps, so that the start time does not
      * depend on the number of files. */
@@ -170,7 +182,7 @@ static rocksdb_options_t *make_options(const struct store_options *from)
     rocksdb_options_set_create_if_missing(options, 1);
     set_table_options(options, cache_bytes);
     set_memory_options(options, MAX(buffer_bytes, WRITE_BUFFER_BYTES_MIN));
-    set_file_options(options);
+    set_file_options(options, from->folder);
     return with_text_options(options);
 }
 

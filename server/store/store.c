@@ -29,6 +29,7 @@
 #include "server/store/database.h"
 #include "server/store/fetch.h"
 #include "server/store/overlay.h"
+#include "server/store/reclaim.h"
 #include "server/store/row_cache.h"
 #include "server/store/store_thread.h"
 #include "server/store/warm.h"
@@ -48,6 +49,8 @@ struct store {
     struct row_cache cache;
     struct database *database;   /* owned */
     struct store_thread *thread; /* owned */
+    struct meter *meter;         /* owned */
+    struct reclaim *reclaim;     /* owned */
     struct store_warm *warm;     /* owned; may be NULL */
     struct fetch *fetch;         /* owned */
     struct buffer cached_row;    /* scratch buffer of row_is_cached */
@@ -67,6 +70,8 @@ struct store {
     enum checkpoint_state checkpoint;
     char *checkpoint_folder; /* owned; NULL when there is none */
     enum err checkpoint_err;
+    bool reclaim_waits; /* the reclaim begins when the thread has written the frozen map */
+    struct reclaim_request reclaim_request;
 };
 
 /* ---- The rows ---- */
@@ -335,6 +340,10 @@ static void advance(struct store *store)
         bool is_written = take_back(store);
         CHECK(is_written);
     }
+    if (store->reclaim_waits && !store_thread_is_busy(store->thread)) {
+        store->reclaim_waits = false;
+        reclaim_begin(store->reclaim, &store->reclaim_request);
+    }
     if (store->checkpoint == CHECKPOINT_WAITS && !store_thread_is_busy(store->thread)) {
         begin_checkpoint(store);
     }
@@ -436,15 +445,35 @@ uint64_t store_deadline_ms(const struct store *store)
     return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
 }
 
-void store_disk_space(const struct store *store, uint64_t *out_total, uint64_t *out_free)
+/* ---- Disk space ---- */
+
+void store_disk_use(const struct store *store, struct disk_use *out)
 {
-    store_thread_disk_space(store->thread, out_total, out_free);
+    *out = meter_get(store->meter);
+    out->unflushed += overlay_bytes(&store->overlay);
+    reclaim_report(store->reclaim, out);
+    out->is_reclaiming = out->is_reclaiming || store->reclaim_waits;
+}
+
+bool store_reclaim(struct store *store, const struct reclaim_request *request)
+{
+    advance(store);
+    if (store_thread_is_busy(store->thread)) {
+        return false;
+    }
+    store->reclaim_waits = true;
+    store->reclaim_request = *request;
+    freeze(store);
+    give(store, /* flush */ false, /* checkpoint */ NULL);
+    return true;
 }
 
 /* ---- Open and close ---- */
 
 static void store_free(struct store *store)
 {
+    reclaim_free(store->reclaim);
+    meter_free(store->meter);
     database_close(store->database);
     overlay_done(&store->overlay);
     row_cache_done(&store->cache);
@@ -462,7 +491,11 @@ static enum err start(struct store *store, const struct store_options *options,
     if (err != ERR_OK) {
         return err;
     }
-    err = store_thread_open(options, store->database, &store->thread);
+    store->meter = meter_new(options, store->database);
+    store->reclaim = store->meter != NULL ? reclaim_new(store->database, store->meter) : NULL;
+    err = store->reclaim != NULL
+              ? store_thread_open(options, store->database, store->meter, &store->thread)
+              : ERR_MEMORY;
     if (err != ERR_OK) {
         (void)buffer_printf(error, "cannot start the store thread: %s", err_text(err));
         return err;

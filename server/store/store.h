@@ -18,12 +18,14 @@
 
 #include "common/buffer.h"
 #include "common/err.h"
+#include "server/store/disk_use.h"
 #include "server/tree/kv.h"
 
 struct store;
 
 struct store_options {
     const char *folder;        /* made if missing */
+    const char *log_folder;    /* only measured, for store_disk_use; may be NULL */
     bool read_only;            /* the folder must exist, and writes are discarded */
     size_t block_cache_bytes;  /* 0: 16 MiB */
     size_t row_cache_bytes;    /* 0: 1 MiB */
@@ -78,6 +80,9 @@ bool store_checkpoint_poll(struct store *store, enum err *out_err);
  * UINT64_MAX if there is no such deadline. */
 uint64_t store_deadline_ms(const struct store *store);
 
-/* Returns the total and free bytes of the store's file system. The values are cached; the store thread refreshes them
- * after each write and once a second. */
-void store_disk_space(const struct store *store, uint64_t *out_total, uint64_t *out_free);
+/* Returns the newest measurement of the disk. The store measures after each write, and at least once a second. */
+void store_disk_use(const struct store *store, struct disk_use *out);
+
+/* Starts to reclaim the garbage that all changes so far have left. Call between two log entries. Returns false and does
+ * nothing while the store is writing; `wake` is called when it has finished. disk_use.is_reclaiming shows the progress. */
+bool store_reclaim(struct store *store, const struct reclaim_request *request);

@@ -25,9 +25,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdlib.h>
-#include <sys/statfs.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/check.h"
@@ -35,9 +34,10 @@
 #include "common/limits.h"
 #include "common/logging.h"
 
-/* Interval for refreshing the disk statistics. A replica refuses writes while space is low. Without the refresh, the
- * replica would never notice that space is free again. */
-#define DISK_SPACE_RENEW_S 1
+/* Interval for measuring the disk while nothing is written. The shorter one applies on a nearly full disk, where writes
+ * may be waiting for space. */
+#define MEASURE_MS       1000
+#define MEASURE_TIGHT_MS 50
 
 /* Retry interval on a full disk. RocksDB itself looks for space every 5 s. */
 #define RETRY_MS 500
@@ -45,10 +45,14 @@
 #define RETRIES_WITH_SPACE_MAX 120
 #define ENOUGH_SPACE_BYTES     (256u * MIB) /* more than a flush of all memtables needs */
 
-/* Interval between retries while RocksDB stalls a write. */
-#define STALL_RETRY_MS 10
-/* After this many retries, a write stall is logged. From then on, store_close does not wait for the stall to end. */
-#define STALL_RETRIES_LONG 1000
+/* The pause before a stalled write is retried. RocksDB slows writes down to a rate, and charges a refused write to that
+ * budget too. Early retries would therefore turn the slowdown into a stop. So the first pause is the time that the
+ * batch takes at RocksDB's initial rate. The pauses then double, because RocksDB may have lowered the rate. */
+#define STALL_BYTES_PER_MS (16u * KIB)
+#define STALL_PAUSE_MS_MIN 10u
+#define STALL_PAUSE_MS_MAX 10000u
+/* After this time, a write stall is logged. From then on, store_close does not wait for the stall to end. */
+#define STALL_LONG_MS 10000u
 
 enum job_state {
     JOB_IDLE,
@@ -60,9 +64,8 @@ struct store_thread {
     struct database *database; /* not owned */
     void (*wake)(void *arg);
     void *wake_arg;
-    int folder_fd; /* for the statistics of its file system */
-    _Atomic uint64_t disk_total;
-    _Atomic uint64_t disk_free;
+    struct meter *meter; /* not owned */
+    int folder_fd;
     bool busy;
     pthread_t thread;
     bool is_full; /* store thread only: the last attempt found no space */
@@ -108,21 +111,11 @@ static struct timespec time_after(long ms)
     return time;
 }
 
-static void renew_disk_space(struct store_thread *thread)
-{
-    struct statfs stats;
-
-    if (fstatfs(thread->folder_fd, &stats) != 0) {
-        return; /* the old statistics are better than none */
-    }
-    atomic_store(&thread->disk_total, (uint64_t)stats.f_blocks * (uint64_t)stats.f_bsize);
-    atomic_store(&thread->disk_free, (uint64_t)stats.f_bavail * (uint64_t)stats.f_bsize);
-}
-
 /* Sleeps until there is work or the disk statistics are stale. The caller holds the lock. */
 static void wait_for_work(struct store_thread *thread)
 {
-    struct timespec until = time_after(DISK_SPACE_RENEW_S * 1000);
+    const struct disk_use use = meter_get(thread->meter);
+    struct timespec until = time_after(disk_is_tight(&use) ? MEASURE_TIGHT_MS : MEASURE_MS);
 
     if (thread->state == JOB_GIVEN || thread->garbage != NULL || thread->ending) {
         return;
@@ -161,9 +154,9 @@ static bool try_again(struct store_thread *thread, enum err err)
         log_warn("store", "disk_full", "action=retry retry_ms=%d", RETRY_MS);
     }
     thread->is_full = true;
-    renew_disk_space(thread);
+    meter_renew(thread->meter, /* is_thorough */ false);
     thread->retries_with_space =
-        atomic_load(&thread->disk_free) < ENOUGH_SPACE_BYTES ? 0 : thread->retries_with_space + 1;
+        meter_get(thread->meter).free < ENOUGH_SPACE_BYTES ? 0 : thread->retries_with_space + 1;
     if (thread->retries_with_space > RETRIES_WITH_SPACE_MAX) {
         if (has_space(thread)) {
             store_die("write_failed", "RocksDB reports a full disk although there is free space");
@@ -180,26 +173,40 @@ static bool try_again(struct store_thread *thread, enum err err)
     return retries;
 }
 
+/* Sleeps for pause_ms, or until RocksDB accepts writes at full speed. Returns the time slept. */
+static uint64_t wait_out_stall(struct store_thread *thread, uint64_t waited_ms, uint64_t pause_ms)
+{
+    static const struct timespec step = {.tv_nsec = STALL_PAUSE_MS_MIN * 1000000L};
+    uint64_t slept_ms = 0;
+
+    do {
+        (void)nanosleep(&step, NULL);
+        meter_renew(thread->meter, /* is_thorough */ false);
+        slept_ms += STALL_PAUSE_MS_MIN;
+        if (waited_ms + slept_ms == STALL_LONG_MS) {
+            log_warn("store", "write_stalled",
+                     "reason=\"RocksDB is behind with flushes or compactions\" action=retry");
+        }
+    } while (slept_ms < pause_ms && database_is_stalled(thread->database));
+    return slept_ms;
+}
+
 /* Writes the map, and retries while RocksDB stalls. Can fail with ERR_NO_SPACE. Fails with ERR_BUSY only if the store
  * is closing. */
 static enum err write_map(struct store_thread *thread, const struct omap *map)
 {
-    static const struct timespec rest = {.tv_nsec = STALL_RETRY_MS * 1000000L};
+    uint64_t pause_ms = MAX(omap_bytes(map) / STALL_BYTES_PER_MS, STALL_PAUSE_MS_MIN);
     enum err err = database_write(thread->database, map);
 
-    for (uint64_t retries = 0; err == ERR_BUSY; retries++) {
-        if (retries == STALL_RETRIES_LONG) {
-            log_warn("store", "write_stalled",
-                     "reason=\"RocksDB is behind with flushes or compactions\" action=retry");
-        }
+    for (uint64_t waited_ms = 0; err == ERR_BUSY;) {
         lock(thread);
-        bool gives_up = thread->closing && retries >= STALL_RETRIES_LONG;
+        bool gives_up = thread->closing && waited_ms >= STALL_LONG_MS;
         unlock(thread);
         if (gives_up) {
             break;
         }
-        (void)nanosleep(&rest, NULL);
-        renew_disk_space(thread);
+        waited_ms += wait_out_stall(thread, waited_ms, pause_ms);
+        pause_ms = MIN(2 * pause_ms, STALL_PAUSE_MS_MAX);
         err = database_write(thread->database, map);
     }
     return err;
@@ -263,10 +270,10 @@ static void *run(void *arg)
 
         if (has_job) {
             struct store_result result = do_job(thread, &job);
-            renew_disk_space(thread);
+            meter_renew(thread->meter, /* is_thorough */ false);
             end_job(thread, result);
         } else {
-            renew_disk_space(thread);
+            meter_renew(thread->meter, /* is_thorough */ false);
         }
         omap_free(garbage);
     }
@@ -283,7 +290,7 @@ static void thread_free(struct store_thread *thread)
 }
 
 enum err store_thread_open(const struct store_options *options, struct database *database,
-                           struct store_thread **out)
+                           struct meter *meter, struct store_thread **out)
 {
     struct store_thread *thread = malloc(sizeof(*thread));
 
@@ -293,6 +300,7 @@ enum err store_thread_open(const struct store_options *options, struct database 
     }
     *thread = (struct store_thread){
         .database = database,
+        .meter = meter,
         .wake = options->wake,
         .wake_arg = options->wake_arg,
         .folder_fd = open(options->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
@@ -303,7 +311,6 @@ enum err store_thread_open(const struct store_options *options, struct database 
         thread_free(thread);
         return ERR_IO;
     }
-    renew_disk_space(thread);
     if (pthread_create(&thread->thread, NULL, run, thread) != 0) {
         thread_free(thread);
         return ERR_MEMORY;
@@ -379,11 +386,4 @@ void store_thread_dispose(struct store_thread *thread, struct omap *map)
     thread->garbage = map;
     signal_and_unlock(thread);
     omap_free(left_over);
-}
-
-void store_thread_disk_space(const struct store_thread *thread, uint64_t *out_total,
-                             uint64_t *out_free)
-{
-    *out_total = atomic_load(&thread->disk_total);
-    *out_free = atomic_load(&thread->disk_free);
 }

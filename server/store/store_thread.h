@@ -11,6 +11,7 @@
 #include "common/err.h"
 #include "common/omap.h"
 #include "server/store/database.h"
+#include "server/store/meter.h"
 #include "server/store/store.h"
 
 struct store_thread;
@@ -29,9 +30,10 @@ struct store_result {
     enum err checkpoint_err;
 };
 
-/* Starts the thread on an open database, which must outlive the thread. Can fail with ERR_MEMORY or ERR_IO. */
+/* Starts the thread on an open database. The thread also keeps the meter current. Both must outlive the thread. Can
+ * fail with ERR_MEMORY or ERR_IO. */
 enum err store_thread_open(const struct store_options *options, struct database *database,
-                           struct store_thread **out);
+                           struct meter *meter, struct store_thread **out);
 
 /* From now on the thread neither calls `wake` nor waits for disk space. */
 void store_thread_begin_close(struct store_thread *thread);
@@ -53,7 +55,3 @@ void store_thread_wait(struct store_thread *thread);
 
 /* Frees the map on the store thread: freeing many small rows takes milliseconds. */
 void store_thread_dispose(struct store_thread *thread, struct omap *map);
-
-/* Returns the last measured total and free bytes of the file system. Any thread may call this. */
-void store_thread_disk_space(const struct store_thread *thread, uint64_t *out_total,
-                             uint64_t *out_free);

@@ -198,7 +198,6 @@ struct applied_state {
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out)
 {
     struct applied_state before = {tree->index, tree->term, tree->time_ns, tree->digest};
-    uint64_t put_before = tree->put_bytes;
     uint8_t index[8];
 
     CHECK_OP(entry->index, ==, tree->index + 1);
@@ -208,7 +207,9 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
         buffer_clear(&tree->output.gone_acls);
         tree->output.over = (struct tree_quota_excess){0};
         tree->is_refused_by_mode = false;
+        tree->put_bytes = 0;
     }
+    uint64_t put_before = tree->put_bytes;
     tree->scope.id = 0; /* invalidates the cached client key */
     *out = (struct tree_result){.zxid = entry->index};
     tree->index = entry->index;
@@ -233,6 +234,8 @@ bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_r
     }
     tree_state_store(tree);
     out->written_bytes = (size_t)(tree->put_bytes - put_before);
+    out->command_bytes = entry->len;
+    out->row_bytes = tree->put_bytes;
     out->change_count = tree->output.change_count;
     out->changes = tree->output.changes;
     out->acls = tree->output.gone_acls.data;

@@ -123,6 +123,16 @@ bool tree_has_histories(const struct tree *tree)
     return tree->histories.on_count != 0;
 }
 
+uint64_t tree_histories_bytes(const struct tree *tree)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < tree->histories.count; i++) {
+        bytes += tree->histories.settings[i].state.bytes;
+    }
+    return bytes;
+}
+
 bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_history *out)
 {
     const struct histories *all = &tree->histories;

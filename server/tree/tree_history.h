@@ -21,6 +21,9 @@ struct tree_history {
 /* True if any directory keeps a history. */
 bool tree_has_histories(const struct tree *tree);
 
+/* The size of all histories together. */
+uint64_t tree_histories_bytes(const struct tree *tree);
+
 /* Gets the first history whose directory has an ino of at least `ino`. Returns false if there is none. */
 bool tree_history_next(const struct tree *tree, uint64_t ino, struct tree_history *out);
 

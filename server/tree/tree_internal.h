@@ -19,6 +19,7 @@
 #include "server/tree/tree_past.h"
 #include "server/tree/tree_patch.h"
 #include "server/tree/tree_place.h"
+#include "server/tree/tree_space.h"
 #include "server/tree/tree_zk_quota.h"
 
 /* Maps log indexes to the zxids that ZooKeeper clients see. If an index is at least `from`, its zxid is the index plus
@@ -82,8 +83,9 @@ struct tree {
 
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
     uint64_t draft_bytes; /* size of the rows in `draft` that exceed DATA_INLINE_BYTES_MAX */
-    uint64_t put_bytes;   /* bytes of all rows written so far, as a measure of work */
-    uint64_t scans;       /* number of scans so far, likewise */
+    struct tree_staged staged;
+    uint64_t put_bytes; /* bytes of the rows that this entry wrote, as a measure of work */
+    uint64_t scans;     /* number of scans so far, likewise */
     /* The state of an entry that continues in the next turn. All three are NULL if there is no such entry. */
     Wire__Command *command;
     struct patch *patch; /* the entry's write (tree_patch.c) */

@@ -3,6 +3,7 @@
  * The table of operations, and queries on it.
  */
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_space.h"
 
 /* ---- small functions for the table ---- */
 
@@ -10,6 +11,14 @@ static bool always(const void *message)
 {
     (void)message;
     return true;
+}
+
+static bool write_grows(const void *message)
+{
+    const Wire__WriteOp *op = message;
+
+    return op->n_ranges != 0 || op->append.len != 0 || op->stage != 0 || op->from != NULL ||
+           op->truncate_bytes != 0;
 }
 
 static bool stage_grows(const void *message)
@@ -68,7 +77,7 @@ static const struct operation operations[] = {
     {"create", &wire__create_op__descriptor, IN_SESSION, CHANGES_BELOW, create_is_valid,
      tree_create, always, create_name},
     {"write", &wire__write_op__descriptor, IN_SESSION, CHANGES, write_is_valid, tree_file_write,
-     always, NULL},
+     write_grows, NULL},
     {"setattr", &wire__setattr_op__descriptor, IN_SESSION, CHANGES, setattr_is_valid, tree_attr_set,
      NULL, NULL},
     {"remove", &wire__remove_op__descriptor, IN_SESSION, CHANGES_BELOW, remove_is_valid,
@@ -188,13 +197,24 @@ static const ProtobufCMessage *step_at(const Wire__Op *op, size_t i)
     return i == 0 ? message_of_op(op) : NULL;
 }
 
+static bool grows(const ProtobufCMessage *message)
+{
+    const struct operation *row = message != NULL ? operation_row(message) : NULL;
+
+    return row != NULL && row->grows != NULL && row->grows(message);
+}
+
+bool tree_part_grows(const Wire__Part *part)
+{
+    return grows(message_of_part(part));
+}
+
 bool tree_op_grows(const Wire__Op *op)
 {
     const ProtobufCMessage *message = NULL;
 
     for (size_t i = 0; (message = step_at(op, i)) != NULL; i++) {
-        const struct operation *row = operation_row(message);
-        if (row->grows != NULL && row->grows(message)) {
+        if (grows(message)) {
             return true;
         }
     }

@@ -95,6 +95,14 @@ static enum err stage_open(const struct apply *apply, uint64_t id, enum stage_ki
     return ERR_OK;
 }
 
+/* Converts a charge of this stage back to bytes. */
+static struct tree_staged staged_of(const struct stage *stage, uint64_t charge)
+{
+    return stage->kind == STAGE_CHUNKS
+               ? (struct tree_staged){.chunk_bytes = charge * STAGED_CHUNK_DIVISOR}
+               : (struct tree_staged){.part_bytes = charge};
+}
+
 /* Stores a part and the stage's new summary. `charge` counts toward STAGED_BYTES_MAX. Fails with ERR_LIMIT. */
 static enum err stage_add(struct tree *tree, struct stage *stage, uint32_t number,
                           struct node_name row, uint64_t charge)
@@ -111,6 +119,8 @@ static enum err stage_add(struct tree *tree, struct stage *stage, uint32_t numbe
     stage->part_count++;
     stage->highest = MAX(stage->highest, number);
     stage->row_bytes += charge;
+    tree->staged.part_bytes += staged_of(stage, charge).part_bytes;
+    tree->staged.chunk_bytes += staged_of(stage, charge).chunk_bytes;
     row_put(tree, key_of_part(stage, number), row.bytes, row.len);
     stage_store(tree, stage);
     row_put_count(tree, key_of(STAGE_ROW, stage->session), staged + charge);
@@ -315,11 +325,20 @@ struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint3
 
 /* ---- removal ---- */
 
+static void uncount(struct tree *tree, const struct stage *stage)
+{
+    const struct tree_staged gone = staged_of(stage, stage->row_bytes);
+
+    tree->staged.part_bytes -= MIN(tree->staged.part_bytes, gone.part_bytes);
+    tree->staged.chunk_bytes -= MIN(tree->staged.chunk_bytes, gone.chunk_bytes);
+}
+
 /* Removes the rows of one stage. */
 static void remove_stage(struct tree *tree, const struct stage *stage)
 {
     struct row_key key = key_of_pair(STAGE_ROW, stage->session, stage->id);
 
+    uncount(tree, stage);
     if (stage->highest != stage->part_count - 1 && stage->kind != STAGE_CHUNKS) {
         row_remove_prefix(tree, key);
         return;
@@ -345,6 +364,7 @@ void stage_drop_used(struct tree *tree, const struct stage *stage)
         stage_drop(tree, stage);
         return;
     }
+    uncount(tree, stage);
     row_remove(tree, key_of_pair(STAGE_ROW, stage->session, stage->id));
     row_add_count(tree, key_of(STAGE_ROW, stage->session), -(int64_t)stage->row_bytes);
 }
@@ -382,6 +402,11 @@ bool tree_stages_drop(struct tree *tree, uint64_t session)
         row_put_number(tree, key_of(STAGE_ROW, session), staged);
     }
     return staged != 0;
+}
+
+struct tree_staged tree_staged(const struct tree *tree)
+{
+    return tree->staged;
 }
 
 bool stage_is_valid(const void *message)

@@ -171,6 +171,7 @@ bool zk_list_defer(struct zk_client *client, const struct buffer *packet)
     }
     if (listing->err == ERR_OK) {
         listing->err = buffer_append(&listing->trailer, packet->data, packet->len);
+        listing->client->deferred_bytes = listing->trailer.len;
     }
     return true;
 }
@@ -230,6 +231,7 @@ static void free_listing(struct zk *zk, struct zk_listing *listing)
     buffer_done(&listing->dirs);
     buffer_done(&listing->path);
     buffer_done(&listing->packet);
+    listing->client->deferred_bytes = 0;
     buffer_done(&listing->trailer);
     free(listing);
 }

@@ -12,6 +12,7 @@
 #include "common/check.h"
 #include "common/logging.h"
 #include "tests/lib/load.h"
+#include "tests/lib/messages.h"
 
 #define CLIENTS_MAX     1024u
 #define ADDRESSES_MAX   64u
@@ -43,8 +44,10 @@ static struct {
     uint64_t outstanding;
     uint64_t nodes;
     uint64_t bytes;
-    uint64_t seconds; /* 0: until `ops` */
-    uint64_t ops;     /* 0: until `seconds` */
+    uint64_t parts;    /* creates in one transaction; 0: no transactions */
+    uint64_t pause_ms; /* before each request that is measured */
+    uint64_t seconds;  /* 0: until `ops` */
+    uint64_t ops;      /* 0: until `seconds` */
 
     uv_loop_t loop;
     struct slot *slots;
@@ -128,17 +131,53 @@ static void send_request(struct slot *slot, Wire__Request *request)
     bench.in_flight++;
 }
 
+/* Writes the path of the next node. */
+static ProtobufCBinaryData next_path(char *path, size_t size)
+{
+    uint64_t node = bench.op <= OP_GET ? bench.next++ % bench.nodes : bench.next++;
+    int len = snprintf(path, size, "%s/%06" PRIu64 "/%06" PRIu64, bench.folder,
+                       node / DIRECTORY_NODES, node % DIRECTORY_NODES);
+
+    CHECK(len > 0 && (size_t)len < size);
+    return wire_bytes(path, (size_t)len);
+}
+
+static void send_transaction(struct slot *slot)
+{
+    static struct {
+        char path[256];
+        Wire__Address at;
+        Wire__CreateOp create;
+        Wire__Part part;
+    } rows[MULTI_PARTS_MAX];
+    static Wire__Part *parts[MULTI_PARTS_MAX];
+    size_t count = 0;
+
+    for (; count < bench.parts && bench.next < bench.limit; count++) {
+        rows[count].at =
+            *WIRE(Address, address, .path = next_path(rows[count].path, sizeof rows[count].path));
+        rows[count].create = *CREATE_OP(.at = &rows[count].at, .kind = WIRE__KIND__KIND_FILE,
+                                        .mode = 0644, .data = wire_bytes(bench.data, bench.bytes));
+        rows[count].part = *PART(CREATE, create, &rows[count].create);
+        parts[count] = &rows[count].part;
+    }
+    send_request(slot, REQUEST_MULTI(parts, count));
+}
+
 static void send_next(struct slot *slot)
 {
     if (bench.next >= bench.limit || uv_hrtime() >= bench.deadline_ns) {
         return;
     }
+    if (bench.pause_ms != 0 && bench.op != OP_FILL) {
+        uv_sleep((unsigned)bench.pause_ms);
+    }
+    if (bench.parts != 0 && bench.op == OP_CREATE) {
+        send_transaction(slot);
+        return;
+    }
     char path[PATH_BYTES_MAX];
-    uint64_t node = bench.op <= OP_GET ? bench.next++ % bench.nodes : bench.next++;
-    int len = snprintf(path, sizeof path, "%s/%06" PRIu64 "/%06" PRIu64, bench.folder,
-                       node / DIRECTORY_NODES, node % DIRECTORY_NODES);
-    CHECK(len > 0 && (size_t)len < sizeof path);
-    Wire__Address *at = AT_PATH(path, (size_t)len);
+    Wire__Address *at = WIRE(Address, address, .path = next_path(path, sizeof path));
     ProtobufCBinaryData data = wire_bytes(bench.data, bench.bytes);
 
     if (bench.op == OP_SET) {
@@ -261,6 +300,8 @@ static const char help[] =
     "  --outstanding N       requests in flight of each session (default 1)\n"
     "  --nodes N             nodes (default 1000)\n"
     "  --bytes N             data of a node (default 100)\n"
+    "  --parts N             create makes N nodes in each transaction\n"
+    "  --pause N             sleep N ms before each request; for one request in flight\n"
     "  --folder PATH         where they lie (default /bench, /create or /fill)\n"
     "  --seconds N           stop after N seconds\n"
     "  --ops N               stop after N operations\n"
@@ -281,6 +322,8 @@ int main(int argc, char **argv)
         {"outstanding", .number = &bench.outstanding, 1, SESSION_WINDOW},
         {"nodes", .number = &bench.nodes, 1, 1000000000},
         {"bytes", .number = &bench.bytes, 0, FILE_BYTES_MAX},
+        {"parts", .number = &bench.parts, 1, MULTI_PARTS_MAX},
+        {"pause", .number = &bench.pause_ms, 1, 1000},
         {"seconds", .number = &bench.seconds, 1, 86400},
         {"ops", .number = &bench.ops, 1, 1000000000},
         {"server", .text = &servers},

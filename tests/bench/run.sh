@@ -50,7 +50,8 @@ echo
 
 echo
 start_over
-for script in mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh mounts.sh mirror.sh; do
+for script in mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh \
+    mounts.sh mirror.sh fair.sh; do
     tests/bench/$script
     echo
 done

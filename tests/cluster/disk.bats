@@ -121,10 +121,10 @@ make_leader()
     start_on_small_disks 2
     make_leader 1
     ctl 1 create /a x
+    mkdir "$T/disk2/"{1,2,3}
     for round in 1 2 3; do
         kill_replica 2
         rm -f "$T/disk2/data/log/reserve" # as if entries had used it up
-        mkdir "$T/disk2/$round"
         fill_folder "$T/disk2/$round"
         ctl 1 set /a "$round"
         : >"$T/2/log"
@@ -204,4 +204,35 @@ make_leader()
     [ ! -e "$T/disk2/data/saved" ]
     rm "$T"/disk2/filler*
     ctl 2 snapshot save "$T/second"
+}
+
+writable_mib() { echo $(($(stat -f -c '%a * %S' "$1") / 1048576)); }
+
+has_writable() { [ "$(writable_mib "$1")" -ge "$2" ]; }
+
+@test "a client fills the disks: it gets what df promised, then ENOSPC, and the space comes back when it removes its files" {
+    local promised count=0 i
+    write_configs 3
+    on_small_disk 64 1 2 3
+    start_replicas
+    mount_tree a 1 2 3
+    head -c 2M /dev/urandom >"$T/data"
+    mkdir "$T/a/junk"
+    promised=$(writable_mib "$T/a")
+    [ "$promised" -ge 25 ]
+    while cp "$T/data" "$T/a/junk/$count" 2>"$T/error"; do
+        count=$((count + 1))
+    done
+    grep -q "No space left on device" "$T/error"
+    [ $((2 * count)) -ge $((promised - 6)) ]
+    ctl_any --json status | is_true ".space | .tree_bytes >= $count * 2097152 and .writable_bytes < 4194304"
+    : >"$T/a/junk/0"
+    ctl_any rm -r /junk
+    wait_for 30 has_writable "$T/a" $((promised - 2))
+    for i in $(seq "$count"); do
+        cp "$T/data" "$T/a/again" # Garbage is reclaimed as fast as it is made.
+    done
+    for i in 1 2 3; do
+        not has_logged "$i" "event=disk_full|event=disk_low_hands_over"
+    done
 }

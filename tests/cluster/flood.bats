@@ -123,3 +123,14 @@ make_node()
     answers_soon
     ctl_any --timeout 40 set /node x
 }
+
+@test "watchers that never read share one limit of memory, and a watcher that reads gets all events" {
+    local before
+    make_node 1
+    before=$(memory_kib "${PIDS[1]}" VmHWM)
+    # Each watcher stays below its own limit. Together they would take 480 MiB.
+    python3 -S "$BATS_TEST_DIRNAME/turns.py" "127.0.0.1:${CLIENT_PORTS[1]}" deaf_watchers 40
+    has_logged 1 "memory for unsent messages is full"
+    [ $(($(memory_kib "${PIDS[1]}" VmHWM) - before)) -le $((4 * $(limit_mib SEND_QUEUES_BYTES_MAX) * 1024)) ]
+    answers_soon
+}

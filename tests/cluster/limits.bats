@@ -45,6 +45,8 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     ctl 1 --json top -n 1 -d 1 >"$T/top"
     is_true 'length == 2 and .[0].changes_per_second > 10 and .[1].program == "quorumctl" and
         .[1].changes_per_second < 1' "$T/top"
+    is_true '.[0].nodes_per_second > 10 and .[0].bytes_per_second > 100 and (.[0].directory | startswith("/")) and
+        .[1].directory == null' "$T/top"
     # Another replica reports the same changes, but cannot see the session's reads.
     ctl 2 --json top -n 1 -d 1 -s changes | is_true '.[0].changes_per_second > 10 and .[0].is_here == false'
     run -2 ctl 1 top -s nonsense

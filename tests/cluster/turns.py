@@ -12,6 +12,7 @@ import jute
 from jute import WORLD, Connection, encode
 
 EPHEMERAL = 1
+RECURSIVE = 1
 EVENT = struct.pack('>i', jute.XID_EVENT)
 AT_ONCE = 1000
 
@@ -129,6 +130,21 @@ def watches(address, count):
         for _ in nodes:
             header, _body = watcher.connection.receive()
             assert header['xid'] == jute.XID_EVENT
+
+
+def deaf_watchers(address, count):
+    """`count` recursive watchers never read their 12 MiB of events. One more watcher reads them all."""
+    node = '/' + 'n' * 4000
+    writer = Session(address)
+    writer.create_all([node])
+    watchers = [Session(address) for _ in range(count + 1)]
+    for watcher in watchers:
+        watcher.ask('addWatch', encode(jute.REQUESTS['addWatch'], ('/', RECURSIVE)))
+    for _ in range(30):
+        writer.ask('multi', jute.multi_request([('setData', (node, b'y', -1))] * 100))
+        for _ in range(100):
+            assert watchers[0].connection.frame()[:4] == EVENT
+    del Session.opened[-count:]  # The replica has closed most of them.
 
 
 def pings(address, count):

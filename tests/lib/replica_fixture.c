@@ -167,10 +167,15 @@ static void store_poll(UNUSED void *context, UNUSED uint64_t now_ms, UNUSED uint
 {
 }
 
-static void disk_space(UNUSED void *context, uint64_t *out_total, uint64_t *out_free)
+static void disk_use(UNUSED void *context, struct disk_use *out)
 {
-    *out_total = 0;
-    *out_free = 0;
+    *out = the_fixture->disk;
+}
+
+static bool reclaim(UNUSED void *context, UNUSED const struct reclaim_request *request)
+{
+    the_fixture->reclaims++;
+    return true;
 }
 
 static void formed(UNUSED void *context, UNUSED const struct replica_identity *identity)
@@ -325,7 +330,8 @@ int replica_fixture_begin(void **state, struct replica_settings settings)
         .snapshot_wanted = want_snapshot,
         .store_is_full = store_is_full,
         .store_poll = store_poll,
-        .disk_space = disk_space,
+        .disk_use = disk_use,
+        .reclaim = reclaim,
         .formed = formed,
         .host = describe_host,
         .random = random_bytes,

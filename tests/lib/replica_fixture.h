@@ -73,6 +73,8 @@ struct replica_fixture {
     bool is_cold;                  /* all rows are cold, on a disk that does not answer */
     size_t cold_looks;             /* how often the replica found a row cold */
     size_t room_looks;             /* how often the replica asked whether a client has room */
+    struct disk_use disk;          /* what the store reports */
+    size_t reclaims;               /* how often the replica asked the store to reclaim */
     /* If set, it is called with each message to a client. */
     void (*on_message)(const struct client_conn *conn, const Wire__ToClient *message);
 };

@@ -121,11 +121,10 @@ static bool has_room(void *context, struct client_conn *conn, bool for_large)
     return true;
 }
 
-static void disk_space(void *context, uint64_t *out_total, uint64_t *out_free)
+static void disk_use(void *context, struct disk_use *out)
 {
     (void)context;
-    *out_total = 0;
-    *out_free = 0;
+    *out = (struct disk_use){.total = 0};
 }
 
 /* Called when the members change. Breaks the connections to nodes that are not members. New members need no action,
@@ -163,7 +162,7 @@ static void node_replica_new(struct sim_node *node)
         .snapshot_wanted = sim_snapshot_wanted,
         .store_is_full = sim_store_is_full,
         .store_poll = sim_store_poll,
-        .disk_space = disk_space,
+        .disk_use = disk_use,
         .formed = node_formed,
         .random = node_random,
         .diverged = node_diverged,

@@ -7,6 +7,7 @@
 #include "common/text.h"
 #include "server/ensemble/health.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/space.h"
 #include "server/replica.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/kv_memory.h"
@@ -38,10 +39,9 @@ static bool is_connected(UNUSED void *context, uint64_t replica)
     return !world.is_unreachable[replica];
 }
 
-static void disk_space(UNUSED void *context, uint64_t *out_total, uint64_t *out_free)
+static void disk_use(UNUSED void *context, struct disk_use *out)
 {
-    *out_total = 100 * GIB;
-    *out_free = 50 * GIB;
+    *out = (struct disk_use){.total = 100 * GIB, .free = 50 * GIB, .usable = 50 * GIB};
 }
 
 static enum err report(uint64_t from, Wire__Report *body)
@@ -75,7 +75,7 @@ static void begin(bool is_formed)
     struct replica_env env = {.peer_send = send_peer,
                               .peer_is_connected = is_connected,
                               .members = dial,
-                              .disk_space = disk_space};
+                              .disk_use = disk_use};
     struct replica_options options = {.identity = {.id = 1, .formed = is_formed}};
 
     logging_set_level(LOG_LEVEL_ERROR);
@@ -118,6 +118,46 @@ TEST_F(a_member_of_an_older_release_has_no_figures_and_may_be_silent)
     assert_false(world.health.member[2].has_clock);
     assert_ok(report(3, WIRE(Report, report, .low = true)));
     assert_string_equal(summary(), "at risk: the disk of member 3 is nearly full");
+}
+
+static void report_capacity(uint64_t from, uint64_t capacity, bool is_own_disk)
+{
+    assert_ok(report(from, WIRE(Report, report, .capacity = capacity, .own_disk = is_own_disk)));
+    (void)space_turn(world.replica, 0);
+}
+
+static void assert_room(uint64_t bytes)
+{
+    assert_in_range(space_room(world.replica), bytes - MIB, bytes);
+}
+
+TEST_F(the_tree_must_fit_on_a_majority_and_on_every_disk_that_is_a_voters_own)
+{
+    report_capacity(4, 3 * GIB, false); /* member 5 is silent */
+    report_capacity(2, 2 * GIB, false);
+    report_capacity(3, GIB, false);
+    assert_room(2 * GIB);
+    report_capacity(3, GIB, true);
+    assert_room(GIB);
+    report_capacity(3, 1, false);
+    assert_string_equal(summary(), "at risk: the disk of member 3 is nearly full");
+    assert_room(2 * GIB);
+    report_capacity(2, 0, false); /* an older release */
+    assert_room(3 * GIB);
+    report_capacity(2, 1, false);
+    assert_contains(summary(), "no changes: the disks have no room for a larger tree");
+}
+
+TEST_F(a_voter_that_has_fallen_silent_neither_limits_the_tree_nor_makes_writes_wait)
+{
+    assert_ok(
+        report(3, WIRE(Report, report, .capacity = 1, .own_disk = true, .wants_pause = true)));
+    (void)space_turn(world.replica, 0);
+    assert_true(space_must_wait(world.replica) && space_room(world.replica) == 0);
+    turn_at(6);
+    (void)space_turn(world.replica, 0);
+    assert_false(space_must_wait(world.replica));
+    assert_true(space_room(world.replica) == SPACE_UNLIMITED);
 }
 
 TEST_F(a_member_that_goes_back_to_an_older_release_may_be_silent_again)

@@ -137,14 +137,15 @@ TEST_REPLICA(statfs_reports_the_quota_above_a_node, .feature_level = FEATURE_ZOO
 
 TEST_F(a_turn_applies_one_large_transaction_at_most)
 {
-    struct client_conn *conn = asker_new();
+    struct client_conn *conns[TRANSACTIONS]; /* one client may have only one in the log at a time */
 
     for (int i = 0; i < TRANSACTIONS; i++) {
-        asker_create(conn, formatted("/%d", i));
+        conns[i] = asker_new();
+        asker_create(conns[i], formatted("/%d", i));
     }
     uint64_t first = replica_applied(fixture->replica, &(uint64_t){0});
     for (int i = 0; i < TRANSACTIONS; i++) {
-        asker_send_creates(conn, formatted("/%d", i), 0, ASKER_MANY);
+        asker_send_creates(conns[i], formatted("/%d", i), 0, ASKER_MANY);
         replica_fixture_step(fixture, 1);
     }
     assert_int_equal(fixture->last, first + TRANSACTIONS);

@@ -342,11 +342,10 @@ TEST_F(closing_flushes_rows_that_were_never_frozen)
 
 TEST_F(the_store_reports_the_space_of_its_disk)
 {
-    uint64_t total = 0;
-    uint64_t available = 0;
+    struct disk_use use;
 
-    store_disk_space(local.store, &total, &available);
-    assert_true(total > 0 && available <= total);
+    store_disk_use(local.store, &use);
+    assert_true(use.total > 0 && use.free <= use.total);
 }
 
 /* Opens a folder, which must fail with `expected`. Returns the message. */

@@ -4,6 +4,7 @@
  * table of operations describes every command.
  */
 #include "server/tree/tree_operation.h"
+#include "server/tree/tree_space.h"
 #include "tests/lib/tree_steps.h"
 
 #define SAMPLES   9u
@@ -204,13 +205,14 @@ TEST(a_transaction_has_the_properties_of_its_parts)
     assert_false(tree_op_makes_name(op, is_called_x));
     rename->to = AT_NAME(ROOT_INO, "x", 1);
     assert_true(tree_op_makes_name(op, is_called_x));
-    op->multi->parts[1] = PART(WRITE, write, WRITE_OP());
+    op->multi->parts[1] = PART(WRITE, write, WRITE_OP(.append = wire_text("x")));
     assert_true(tree_op_grows(op));
     assert_false(tree_op_makes_name(op, is_called_x));
 }
 
 TEST(an_operation_that_frees_space_does_not_count_as_growing)
 {
+    assert_false(tree_op_grows(OP(WRITE, write, WRITE_OP(.truncate = true))));
     assert_true(tree_op_grows(OP(XATTR, xattr, XATTR_OP())));
     assert_false(tree_op_grows(OP(XATTR, xattr, XATTR_OP(.remove = true))));
     assert_true(tree_op_grows(OP(STAGE, stage, STAGE_OP())));

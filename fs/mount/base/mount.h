@@ -129,8 +129,7 @@ struct mount {
 
     /* ops_statfs.c */
     struct statvfs statfs; /* the last statistics received from the replica */
-    bool statfs_in_flight;
-    uint64_t statfs_asked_ms; /* time of the last request */
+    uint64_t statfs_ms;    /* when they arrived */
 
     /* The mount pauses replay workers and name invalidations, so that a program's retry after ESTALE can succeed
      * (ops_moved.c). This struct describes the current pause. */

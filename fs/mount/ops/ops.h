@@ -224,7 +224,6 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
  * content (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_statfs.c: STATFS is answered from mount->statfs, which is fetched at startup. If mount->statfs is older than a
- * second, a STATFS refreshes it in the background. */
+/* ops_statfs.c: ops_refresh_statfs fetches mount->statfs, which serves when no replica answers a STATFS in time. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);

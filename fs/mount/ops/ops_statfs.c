@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * STATFS, answered from memory: `df` never waits for a replica.
+ * STATFS. The mount asks a replica, but `df` must not hang in an outage, so the last answer serves if no new one comes.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -9,9 +9,10 @@
 
 #include "fs/mount/files/recognized.h"
 
-#define STATFS_BLOCK  4096u
-#define STATFS_AGE_MS 1000u
-#define NODES_FREE    (1u << 30) /* arbitrary: only the disk limits the number of nodes */
+#define STATFS_BLOCK   4096u
+#define STATFS_AGE_MS  100u /* an answer serves for this long */
+#define STATFS_WAIT_MS 250u
+#define NODES_FREE     (1u << 30) /* arbitrary: only the disk limits the number of nodes */
 
 static uint64_t rest(uint64_t max, uint64_t used)
 {
@@ -39,10 +40,10 @@ static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct mount *mount = arg;
     struct statvfs *out = &mount->statfs;
-    mount->statfs_in_flight = false;
     if (err != ERR_OK || answer == NULL) {
         return;
     }
+    mount->statfs_ms = uv_now(mount->loop);
     out->f_blocks = answer->disk_bytes_total / STATFS_BLOCK;
     out->f_bfree = answer->disk_bytes_free / STATFS_BLOCK;
     out->f_bavail = out->f_bfree;
@@ -61,11 +62,19 @@ void ops_refresh_statfs(struct mount *mount)
     mount->statfs.f_bsize = STATFS_BLOCK;
     mount->statfs.f_frsize = STATFS_BLOCK;
     mount->statfs.f_namemax = MAX(mount->statfs.f_namemax, NAME_BYTES_OLD);
-    if (!mount->statfs_in_flight) {
-        Wire__Request *request = REQUEST_STATFS(AT_INO(mount->root_ino));
-        mount->statfs_asked_ms = uv_now(mount->loop);
-        mount->statfs_in_flight = mount_ask(mount, request, statfs_done, mount) == ERR_OK;
+    (void)mount_ask(mount, REQUEST_STATFS(AT_INO(mount->root_ino)), statfs_done, mount);
+}
+
+static void statfs_reply(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct mount *mount = task->mount;
+    statfs_done(mount, err, answer);
+    /* On a slow link every wait would time out, so get the numbers for the next request. */
+    if (err == ERR_TIMEOUT) {
+        ops_refresh_statfs(mount);
     }
+    (void)fuse_reply_statfs(task->req, &mount->statfs);
+    task_end(task);
 }
 
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
@@ -76,8 +85,19 @@ void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
     if (dir != NULL && face == FACE_DIR) {
         recognized_note_statfs(mount, dir, fuse_req_ctx(req)->pid);
     }
-    (void)fuse_reply_statfs(req, &mount->statfs);
-    if (uv_now(mount->loop) - mount->statfs_asked_ms > STATFS_AGE_MS) {
-        ops_refresh_statfs(mount);
+    if (uv_now(mount->loop) - mount->statfs_ms < STATFS_AGE_MS ||
+        mount_status(mount).state != CLIENT_READY) {
+        (void)fuse_reply_statfs(req, &mount->statfs);
+        return;
+    }
+    struct task *task = task_new(req, /* inode */ NULL, sizeof *task);
+    if (task == NULL) {
+        return;
+    }
+    task->call_ms = STATFS_WAIT_MS;
+    task->uninterruptible = true;
+    enum err err = task_try_call(task, REQUEST_STATFS(AT_INO(mount->root_ino)), statfs_reply);
+    if (err != ERR_OK) {
+        statfs_reply(task, err, NULL);
     }
 }

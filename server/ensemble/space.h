@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps the tree from filling the disks (docs/consensus.md, "Disk space"). Decides how much clients may still write,
+ * when their writes must wait, how much log is kept, and when the store reclaims its garbage. Loop thread only.
+ */
+#pragma once
+
+#include "server/base/state.h"
+
+/* What a node takes in the store besides its data: less than most nodes, because a reclaim measures the rest. */
+#define SPACE_NODE_BYTES 128u
+
+#define SPACE_UNLIMITED UINT64_MAX
+
+/* What takes the space on this replica's disk, in bytes. */
+struct space_parts {
+    uint64_t tree;
+    uint64_t history;
+    uint64_t log;
+    uint64_t garbage;
+    uint64_t writable; /* space_room, but at most the size of this disk */
+};
+
+/* Takes the newest measurement, and starts a reclaim if one is due. `removed_bytes` is the data of removed files that
+ * the store still keeps for their readers. Returns the time of the next call, or UINT64_MAX. */
+uint64_t space_turn(struct replica *replica, uint64_t removed_bytes);
+
+/* Returns how many bytes clients may still add to the tree, or SPACE_UNLIMITED if the disks are not known. */
+uint64_t space_room(const struct replica *replica);
+
+/* True if the tree has nearly reached the size that the disk of replica `id` allows. */
+bool space_is_nearly_used(const struct replica *replica, uint64_t id);
+
+/* True while writes that take space must wait, because a voter is freeing space on its disk. */
+bool space_must_wait(const struct replica *replica);
+
+/* True if this replica needs all the space that it can free now. */
+bool space_is_short(const struct replica *replica);
+
+/* Returns the index of the oldest log entry that the disk has room for. */
+uint64_t space_log_start(const struct replica *replica);
+
+struct space_parts space_parts(const struct replica *replica);

@@ -1,0 +1,135 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Measures the file system and the folders of the store and the log.
+ *
+ * Invariant: `lock` guards the fields below it, and is never held during I/O.
+ */
+#include "server/store/meter.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "common/check.h"
+#include "common/clock.h"
+#include "common/disk.h"
+
+#define SCAN_MS 1000u
+#define SCAN_TIGHT_MS \
+    50u /* on a nearly full disk, the replica must know soon whose files fill it */
+
+struct meter {
+    struct database *database; /* not owned */
+    char *store_folder;
+    char *log_folder; /* NULL: none */
+
+    pthread_mutex_t lock;
+    struct disk_use use;
+    uint64_t scanned_ms;
+    uint64_t scanned_usable; /* disk_use.usable of the newest scan alone */
+};
+
+/* Counts the length of a file, or its blocks if they are preallocated. A reserve is space that the tree cannot have. */
+static int add_file(void *arg, int folder_fd, const char *name)
+{
+    uint64_t *bytes = arg;
+    struct stat file;
+
+    if (strcmp(name, "reserve") != 0 && fstatat(folder_fd, name, &file, 0) == 0) {
+        *bytes += (uint64_t)MAX(file.st_size, file.st_blocks * S_BLKSIZE);
+    }
+    return 0;
+}
+
+static uint64_t folder_bytes(const char *folder)
+{
+    uint64_t bytes = 0;
+
+    if (folder != NULL) {
+        (void)disk_for_each(folder, add_file, &bytes);
+    }
+    return bytes;
+}
+
+void meter_renew(struct meter *meter, bool is_thorough)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct statvfs disk;
+
+    CHECK_OP(pthread_mutex_lock(&meter->lock), ==, 0);
+    uint64_t interval_ms = disk_is_tight(&meter->use) ? SCAN_TIGHT_MS : SCAN_MS;
+    bool scans = is_thorough || now_ms >= meter->scanned_ms + interval_ms;
+    CHECK_OP(pthread_mutex_unlock(&meter->lock), ==, 0);
+
+    /* A flush that ends between these steps is counted twice, which is the safe side. */
+    uint64_t unflushed = database_bytes(meter->database, DATABASE_MEMTABLES);
+    uint64_t tables = database_bytes(meter->database, DATABASE_TABLES);
+    uint64_t blobs = database_bytes(meter->database, DATABASE_BLOBS);
+    uint64_t store = scans ? folder_bytes(meter->store_folder) : 0;
+    uint64_t log = scans ? folder_bytes(meter->log_folder) : 0;
+    if (statvfs(meter->store_folder, &disk) != 0) {
+        return; /* the old measurement is better than none */
+    }
+
+    CHECK_OP(pthread_mutex_lock(&meter->lock), ==, 0);
+    struct disk_use *use = &meter->use;
+    use->total = (uint64_t)disk.f_blocks * disk.f_frsize;
+    use->free = (uint64_t)disk.f_bavail * disk.f_frsize;
+    use->unflushed = unflushed;
+    use->tables = tables;
+    use->blobs = blobs;
+    if (scans) {
+        /* A file that is being created or deleted can be missing both from the scan and from the free space. So the
+         * usable space shrinks only when two scans agree. */
+        uint64_t usable = use->free + store + log;
+        use->usable = MAX(usable, meter->scanned_usable);
+        use->store = store;
+        use->log = log;
+        meter->scanned_usable = usable;
+        meter->scanned_ms = now_ms;
+    }
+    CHECK_OP(pthread_mutex_unlock(&meter->lock), ==, 0);
+}
+
+struct meter *meter_new(const struct store_options *options, struct database *database)
+{
+    struct meter *meter = malloc(sizeof(*meter));
+
+    if (meter == NULL) {
+        return NULL;
+    }
+    *meter = (struct meter){
+        .database = database,
+        .store_folder = strdup(options->folder),
+        .log_folder = options->log_folder != NULL ? strdup(options->log_folder) : NULL,
+        .lock = PTHREAD_MUTEX_INITIALIZER,
+    };
+    if (meter->store_folder == NULL || (options->log_folder != NULL && meter->log_folder == NULL)) {
+        meter_free(meter);
+        return NULL;
+    }
+    meter_renew(meter, /* is_thorough */ true);
+    return meter;
+}
+
+void meter_free(struct meter *meter)
+{
+    if (meter != NULL) {
+        (void)pthread_mutex_destroy(&meter->lock);
+        free(meter->store_folder);
+        free(meter->log_folder);
+        free(meter);
+    }
+}
+
+struct disk_use meter_get(struct meter *meter)
+{
+    CHECK_OP(pthread_mutex_lock(&meter->lock), ==, 0);
+    struct disk_use use = meter->use;
+    CHECK_OP(pthread_mutex_unlock(&meter->lock), ==, 0);
+    return use;
+}
