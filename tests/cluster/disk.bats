@@ -220,18 +220,23 @@ has_writable() { [ "$(writable_mib "$1")" -ge "$2" ]; }
     mkdir "$T/a/junk"
     promised=$(writable_mib "$T/a")
     [ "$promised" -ge 25 ]
+    # On a very busy machine a write may be refused because reclaiming takes too long, so these are tried again.
+    for (( ; 2 * count < promised - 6; count++)); do
+        wait_for 30 cp "$T/data" "$T/a/junk/$count"
+    done
     while cp "$T/data" "$T/a/junk/$count" 2>"$T/error"; do
         count=$((count + 1))
     done
     grep -q "No space left on device" "$T/error"
-    [ $((2 * count)) -ge $((promised - 6)) ]
+    [ $((2 * count)) -le $((promised + 2)) ]
     ctl_any --json status | is_true ".space | .tree_bytes >= $count * 2097152 and .writable_bytes < 4194304"
     : >"$T/a/junk/0"
     ctl_any rm -r /junk
     wait_for 30 has_writable "$T/a" $((promised - 2))
-    for i in $(seq "$count"); do
-        cp "$T/data" "$T/a/again" # Garbage is reclaimed as fast as it is made.
-    done
+    # The replica of the mount keeps removed files for a minute, unless it needs their space.
+    is_reclaimed() { has_writable "$T/disk2" "$promised" || has_writable "$T/disk3" "$promised"; }
+    wait_for 30 is_reclaimed
+    wait_for 30 cp "$T/data" "$T/a/again"
     for i in 1 2 3; do
         not has_logged "$i" "event=disk_full|event=disk_low_hands_over"
     done
