@@ -307,6 +307,7 @@ void client_status(const struct client *client, struct client_status *out)
         client->phase >= PHASE_WELCOMED ? client->servers.list[client->server].address : "";
     out->root = client->root != NULL ? client->root : "/";
     out->ensemble = client->ensemble;
+    out->failed_rounds = client->failures / client->servers.count;
     out->is_reached = client->link != NULL && stream_is_reached(client->link->stream);
 }
 

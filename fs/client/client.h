@@ -184,6 +184,7 @@ struct client_status {
     bool is_key_refused;     /* the replicas keep refusing the key, so it was removed or replaced */
     const uint8_t *ensemble; /* its id; zeros until a replica has answered */
     bool is_reached;         /* a server has accepted the connection, but need not have answered */
+    size_t failed_rounds;    /* how often all servers have failed in turn, recently */
     bool trusted;
     bool read_only;   /* the key may only read */
     bool no_root;     /* the key may not act as root: requests must set Request.identity */

@@ -35,9 +35,10 @@
 #include "fs/mount/mirror/fill.h"
 #include "fs/mount/mirror/saver.h"
 
-#define REACH_MS \
-    250u /* the start mounts the saved copy if no server has accepted a connection by then */
-#define START_MS 2000u /* the start waits this long for the mirror to catch up */
+/* The start mounts the saved copy if no server has accepted a connection within this time, or these attempts. */
+#define REACH_MS     250u
+#define REACH_ROUNDS 2u
+#define START_MS     2000u /* the start waits this long for the mirror to catch up */
 /* Once all names are right, the mirror waits this long for missing data before it shows the new state. */
 #define DATA_MS 2000u
 #define OFF_MS  10000u /* between attempts of a mirror that is off */
@@ -405,7 +406,11 @@ static bool is_start_over(const struct mirror *mirror)
     if (mirror->mount->copy == NULL) {
         return mirror->attached_ms != 0 && now_ms - mirror->attached_ms >= START_MS;
     }
-    return now_ms - mirror->opened_ms >= (mirror->was_reached ? START_MS : REACH_MS);
+    if (mirror->was_reached) {
+        return now_ms - mirror->opened_ms >= START_MS;
+    }
+    return now_ms - mirror->opened_ms >= REACH_MS ||
+           mount_status(mirror->mount).failed_rounds >= REACH_ROUNDS;
 }
 
 static void on_timer(uv_timer_t *timer)
