@@ -50,10 +50,10 @@
 #define DIFFERENCES_MAX 20u
 
 enum state {
-    AWAY,
-    BEHIND,
-    CURRENT,
-    OFF
+    AWAY,    /* the session is not attached */
+    BEHIND,  /* catching up */
+    CURRENT, /* events keep the shown copy current */
+    OFF,     /* the mount works without the mirror */
 };
 
 struct mirror {
@@ -61,7 +61,7 @@ struct mirror {
     struct mirroring_start start;
     uint64_t opened_ms;
     uint64_t attached_ms; /* the first attach, or 0 */
-    bool was_reached;
+    bool was_reached;     /* a server has accepted a connection */
     bool is_stopped;
     uv_timer_t timer;
 
@@ -73,15 +73,15 @@ struct mirror {
 
     struct call *comparison; /* the MirrorRead in flight, or NULL */
     bool is_canceled;        /* the answer to `comparison` is of no use */
-    uint64_t compare_ms;     /* no comparison starts before this time */
+    uint64_t off_until_ms;
     bool has_promise; /* this connection has the subtree promise, so `copy` gets all events */
     bool is_verified; /* the digests were equal, and the copy has needed no listing since */
     uint64_t verified_ms;
-    unsigned differences;
-    enum err refusal;    /* the last error that was logged */
-    uint64_t open_zxid;  /* the log entry of which more events might follow, or 0 */
-    uint64_t restores;   /* client_status.restores when the copy was last shown */
-    bool lacks_promises; /* inodes have left the copy, and need promises of their own */
+    unsigned differences; /* comparisons in a row that found one */
+    enum err refusal;     /* the last error that was logged */
+    uint64_t open_zxid;   /* the log entry of which more events might follow, or 0 */
+    uint64_t restores;    /* client_status.restores when the copy was last shown */
+    bool lacks_promises;  /* inodes have left the copy, and need promises of their own */
 };
 
 static void turn(struct mirror *mirror);
@@ -118,7 +118,6 @@ static void lose_promise(struct mirror *mirror, enum state state)
     mirror->state = state;
     mirror->has_promise = false;
     mirror->differences = 0;
-    mirror->compare_ms = 0;
     mirror->mount->own_zxid = 0;
 }
 
@@ -199,7 +198,7 @@ static void turn_off(struct mirror *mirror, enum err err)
     }
     lose_promise(mirror, OFF);
     drop_copy(mirror);
-    mirror->compare_ms = uv_now(mount->loop) + OFF_MS;
+    mirror->off_until_ms = uv_now(mount->loop) + OFF_MS;
     if (shown == NULL || stays) {
         return;
     }
@@ -355,7 +354,7 @@ static void catch_up(struct mirror *mirror)
                 copy->bytes > mount->options->cache_bytes)) {
         turn_off(mirror, ERR_TOO_BIG);
     }
-    if (mirror->state == OFF && uv_now(mount->loop) >= mirror->compare_ms) {
+    if (mirror->state == OFF && uv_now(mount->loop) >= mirror->off_until_ms) {
         fall_behind(mirror);
     }
     if (mirror->state != BEHIND && mirror->state != CURRENT) {

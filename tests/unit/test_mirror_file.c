@@ -222,14 +222,22 @@ TEST_F(the_file_is_replaced_before_it_grows_far_beyond_its_live_records)
     }
 }
 
-TEST_F(a_copy_that_lacks_the_data_of_a_public_file_is_not_saved)
+static void expect_no_save(struct saves *saves)
 {
     struct buffer bytes = {0};
     bool is_whole = false;
-    give_name(fixture->copy, ROOT, "file", put_file(fixture->copy, 2, 10, false));
-    copy_set_content(fixture->copy, copy_find(fixture->copy, 2), NULL);
-    assert_int_equal(copy_file_encode(&fixture->file, fixture->copy,
-                                      WIRE(MirrorHead, mirror_head, ), 7, &bytes, &is_whole),
+    assert_int_equal(copy_file_encode(&saves->file, saves->copy, WIRE(MirrorHead, mirror_head, ), 7,
+                                      &bytes, &is_whole),
                      ERR_BUSY);
     assert_int_equal(bytes.len, 0);
+}
+
+TEST_F(a_copy_is_not_saved_while_a_public_file_lacks_its_data_or_its_acl)
+{
+    struct copy *copy = fixture->copy;
+    give_name(copy, ROOT, "file", put_file(copy, 2, 10, false));
+    copy_set_content(copy, copy_find(copy, 2), NULL);
+    expect_no_save(fixture);
+    copy_set_xattrs(copy, put_file(copy, 2, 10, true), NULL, 0);
+    expect_no_save(fixture);
 }

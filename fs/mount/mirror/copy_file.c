@@ -79,7 +79,11 @@ static enum err plan_save(const struct copy_file *file, struct copy *copy, bool 
     size_t secrets = 0;
     bool reveals = false;
     for (struct copy_node *node = copy->nodes; node != NULL; node = node->hh.next) {
-        if (is_saved_whole(file, node) && (copy_lacks_data(node) || copy_lacks_xattrs(node))) {
+        /* Without its ACL a node counts as private. That guess must not remove a whole directory's data from the
+         * file. */
+        bool may_be_public = (node->attr.mode & (MAY_READ | MAY_SEARCH)) != 0;
+        if (is_saved_whole(file, node) ? copy_lacks_data(node) || copy_lacks_xattrs(node)
+                                       : may_be_public && copy_lacks_xattrs(node)) {
             return ERR_BUSY;
         }
         live_bytes += node->saved_bytes;
