@@ -162,7 +162,8 @@ try:
         os.symlink(f'{T}/victim', f'{B}/d')
         time.sleep(0.01)
         os.unlink(f'{B}/d')
-        os.rename(f'{B}/others/d', f'{B}/d')
+        # The kernel can give ESTALE while a replay has the directory locked (docs/filesystem.md).
+        wait_until(lambda: error_of(os.rename, f'{B}/others/d', f'{B}/d') != ESTALE)
     for _ in range(20):
         libc('mount', f'{T}/victim', f'{B}/d', None, MS_BIND, None)
         time.sleep(0.02)
