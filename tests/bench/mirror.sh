@@ -51,7 +51,7 @@ kill_replica 1
 wait_for 60 is mirror mirror behind
 start_replica 1
 wait_for 60 is mirror mirror current
-echo "reconnect of the mirror without changes: $(($(status mirror calls) - calls)) requests, sent together"
+echo "reconnect of the mirror without changes: $(($(status mirror calls) - calls)) requests"
 
 umount "$T/plain" "$T/mirror"
 flock "$T/copy" true # The last save has ended.
