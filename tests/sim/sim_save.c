@@ -95,6 +95,10 @@ static enum err save_write(struct sim_node *node, const struct log_save *work)
     if (err == ERR_OK && work->entry_count > 0) {
         err = log_append(node->log, work->entries, work->entry_count);
     }
+    if (err == ERR_OK && node->replica != NULL) { /* NULL: a crash tears this save */
+        uint64_t term = 0;
+        err = log_save_commit(node->log, replica_applied(node->replica, &term));
+    }
     return err;
 }
 
