@@ -96,6 +96,8 @@ struct wanted {
     Wire__MembersChange message;
     uint64_t replica; /* the replica that the client is connected to */
     uint64_t leader_before;
+    uint64_t leader;   /* for a transfer: the leader at the last check; 0 during an election */
+    bool was_accepted; /* a leader has accepted the request before */
     uint64_t until_ms;
 };
 
@@ -129,7 +131,11 @@ static enum err request_change(struct ctl *ctl, struct wanted *wanted)
         uint64_t now_ms = clock_monotonic_ms();
         bool may_retry = is_transient(err) || (err == ERR_MEMBER_AWAY && now_ms < offline_until_ms);
 
+        if (wanted->was_accepted && err == ERR_NO_LEADER) {
+            return ERR_OK; /* The election has begun. Its winner must not be asked to hand over again. */
+        }
         if (!may_retry || now_ms >= wanted->until_ms) {
+            wanted->was_accepted = err == ERR_OK;
             return err;
         }
         ctl_pause(ctl);
@@ -168,16 +174,15 @@ static bool removes_connected_replica(const struct wanted *wanted)
            wanted->replica == wanted->message.id;
 }
 
-static bool is_complete(struct ctl *ctl, const struct wanted *wanted)
+static bool is_complete(struct ctl *ctl, struct wanted *wanted)
 {
     Wire__Answer *answer = NULL;
     uint64_t replica = 0;
-    uint64_t leader = 0;
 
     if (wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
-        return ask_leader(ctl, &replica, &leader) == ERR_OK && leader != 0 &&
-               (wanted->message.id != 0 ? leader == wanted->message.id
-                                        : leader != wanted->leader_before);
+        return ask_leader(ctl, &replica, &wanted->leader) == ERR_OK && wanted->leader != 0 &&
+               (wanted->message.id != 0 ? wanted->leader == wanted->message.id
+                                        : wanted->leader != wanted->leader_before);
     }
     if (ctl_ask(ctl, REQUEST_MEMBERS(), &answer) != ERR_OK) {
         return removes_connected_replica(wanted);
@@ -204,12 +209,13 @@ static enum err explain(struct ctl *ctl, const struct wanted *wanted, enum err e
     return err;
 }
 
-/* Waits until the change is complete. Returns false if `until_ms` or the deadline of --wait comes first. */
-static bool await_completion(struct ctl *ctl, const struct wanted *wanted, uint64_t until_ms)
+/* Waits until the change is complete. Returns false if `until_ms` or the deadline of --wait comes first. An election
+ * may outlast `until_ms`, because it takes seconds on slow disks. */
+static bool await_completion(struct ctl *ctl, struct wanted *wanted, uint64_t until_ms)
 {
     while (!is_complete(ctl, wanted)) {
         uint64_t now_ms = clock_monotonic_ms();
-        if (now_ms >= until_ms || now_ms >= wanted->until_ms) {
+        if ((now_ms >= until_ms && wanted->leader != 0) || now_ms >= wanted->until_ms) {
             return false;
         }
         ctl_pause(ctl);
