@@ -405,7 +405,8 @@ void replica_follow_role(struct replica *replica)
 static void follow_serving_stale(struct replica *replica)
 {
     uint64_t index = replica->loop->old_commit_index;
-    bool is_alone = replica_is_alone_for(replica, ALONE_MS) && !members_has_left(replica);
+    bool is_alone = replica_is_alone_for(replica, ALONE_MS) && !members_has_left(replica) &&
+                    !lag_is_behind(replica);
     bool was_serving_stale = replica->serves_stale;
 
     if (is_alone && replica->loop->apply_index < index) {

@@ -162,6 +162,7 @@ static void link_drop(struct client *client)
     client->link = NULL;
     phase_set(client, PHASE_IDLE);
     client->leader = 0;
+    client->status.is_behind = false;
     client->replica = 0;
     client->leaderless_ms = 0;
     client->last_ping = 0;
@@ -284,6 +285,11 @@ static void do_without_leader(struct client *client, uint64_t now_ms)
     }
 }
 
+static const char *why_no_leader(const struct client *client)
+{
+    return client->status.is_behind ? "the replica is behind" : "the replica has no leader";
+}
+
 static void set_leader(struct client *client, uint64_t leader)
 {
     uint64_t now_ms = uv_now(client->loop);
@@ -304,7 +310,7 @@ static void set_leader(struct client *client, uint64_t leader)
         }
         return;
     }
-    server_note(client_server(client), "the replica has no leader");
+    server_note(client_server(client), why_no_leader(client));
     note_stale(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
@@ -533,6 +539,7 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
         client->failures = 0;
     }
     client->status.replica_zxid = pong->applied_zxid;
+    client->status.is_behind = pong->is_behind;
     if (client->phase == PHASE_OPENED || (client->options.promises && client->timeout_ms == 0)) {
         /* Record the replica's mark (the hash of a log entry) only if the session is attached. The attach verifies that
          * the replica's log agrees with what this client has seen. Before the attach, the mark could come from a log
@@ -554,8 +561,7 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
 void attach_adopt(struct client *client, struct link *link, size_t server,
                   const Wire__Welcome *welcome)
 {
-    note_left(client,
-              client->is_pong_overdue ? "no answer to a ping" : "the replica has no leader");
+    note_left(client, client->is_pong_overdue ? "no answer to a ping" : why_no_leader(client));
     link_drop(client);
     client->link = link;
     client->server = server;

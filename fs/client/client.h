@@ -158,7 +158,8 @@ struct client_status {
     bool is_attached; /* the session is attached to the connected replica */
     uint64_t epoch;
     uint64_t replica;
-    uint64_t leader;       /* 0 if the replica knows no leader */
+    uint64_t leader;       /* 0 if the replica knows no leader, or is behind */
+    bool is_behind;        /* the replica has fallen behind the others, and takes no changes */
     uint64_t zxid_seen;    /* newest zxid seen in any answer or event */
     uint64_t replica_zxid; /* the replica's applied index, from its last Pong */
     uint64_t answer_zxid;  /* zxid of the newest answer */

@@ -131,12 +131,13 @@ static void send_pong(struct replica *replica, struct client *client)
 {
     struct native_client *native = native_of(client);
     uint64_t confirmed_ping = PLANT(LEASE_ALONE, client->ping, native->confirmed_ping);
-    Wire__Pong *pong =
-        WIRE(Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
-             .applied_zxid = replica->applied_index, .leader = replica_shown_leader(replica),
-             .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
-             .reaches_leader = reaches_leader(replica), .time_ns = replica->time_ns,
-             .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
+    Wire__Pong *pong = WIRE(
+        Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
+        .applied_zxid = replica->applied_index, .leader = replica_shown_leader(replica),
+        .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
+        .reaches_leader = reaches_leader(replica),
+        .is_behind = replica->leader != replica_shown_leader(replica), .time_ns = replica->time_ns,
+        .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
 
     native->is_leaderless = replica_shown_leader(replica) == 0;
     native->pong_ms = replica->now_ms;

@@ -75,10 +75,25 @@ term() { field term ctl "$1" --json status; }
     not grep "timed out while opening" "$T/a.log"
 }
 
+# bats test_tags=timed
+@test "members transfer hands over only once, although the election takes more than three seconds" {
+    start_on_slow_disks
+    elections() { cat "$T"/[123]/log | grep -c "event=leader_change .*role=leader"; }
+    before=$(elections)
+    sync_takes 1700 1 2 3
+    ctl "$LEADER" members transfer
+    sync_takes 0 1 2 3
+    ctl "$LEADER" create /after # This write would wait for a second handover.
+    [ "$(elections)" = $((before + 1)) ]
+}
+
 @test "a replica whose disk hangs sends its clients away, says so, and serves again afterwards" {
     SETTINGS='zk_words = mntr' start_on_slow_disks
     ctl "$FOLLOWER" create /a old
     mount_tree both "$FOLLOWER"
+    mkdir "$T/only"
+    "$QUORUMFS_BIN/quorumfs" -f "unix:$T/$FOLLOWER/sock" "$T/only" >>"$T/only.log" 2>&1 </dev/null 3>&- 8>&- &
+    mount_comes only $!
     in_background quorumctl --server "$(servers "$FOLLOWER")" watch /a >"$T/watch"
     has_text "$T/both/a" old
     sync_takes -1 "$FOLLOWER"
@@ -86,6 +101,12 @@ term() { field term ctl "$1" --json status; }
     wait_for 30 has_text "$T/both/a" new
     mkdir "$T/both/more"
     logs "$FOLLOWER" "event=behind "
+    wait_for 10 grep -qx "state replica behind" "$T/only/.quorumfs/status"
+    # During an election the replica has no leader, but it must not offer its old state to new mounts.
+    sync_takes 200 "$LEADER" "$OTHER"
+    ctl "$OTHER" members transfer "$OTHER"
+    sync_takes 0 "$LEADER" "$OTHER"
+    not has_logged "$FOLLOWER" "event=serving_stale "
     fails 1 '*has not caught up*check its disk*' ctl "$FOLLOWER" --timeout 3 status
     ctl "$OTHER" set /a newer
     wait_for 20 grep -q /a "$T/watch"
@@ -93,6 +114,7 @@ term() { field term ctl "$1" --json status; }
     sync_takes 0 "$FOLLOWER"
     wait_for 20 serves "$FOLLOWER"
     wait_for 20 synced_followers_are 2
+    wait_for 30 grep -qx "state ok" "$T/only/.quorumfs/status"
 }
 
 @test "a leader hands over to the voter with the highest priority" {

@@ -27,7 +27,7 @@ static const char *state_of(const struct mount *mount, const struct client_statu
         return "no replica";
     }
     if (status->leader == 0) {
-        return "no leader";
+        return status->is_behind ? "replica behind" : "no leader";
     }
     return mount->events_missing || !status->is_attached ? "catching up" : "ok";
 }
