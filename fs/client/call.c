@@ -305,6 +305,7 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     call->made_ns = write ? clock_monotonic_ns() : 0;
     call->done = options->done;
     call->arg = options->arg;
+    call->timeout_ms = options->timeout_ms;
     call->deadline_ms =
         options->timeout_ms == 0 ? UINT64_MAX : uv_now(client->loop) + options->timeout_ms;
     return call;
@@ -414,6 +415,10 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     } else if (call->target != NULL) {
         giveup_canceled(client, call, err, answer);
     } else if (giveup_may_end(client, call, err)) {
+        if (call->write && err == ERR_OK) {
+            client->written_call = call->id;
+            client->written_ms = uv_now(client->loop);
+        }
         call_finish(client, call, err, answer);
     }
 }

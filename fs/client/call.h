@@ -22,6 +22,7 @@ struct call {
     struct call *bucket_next;
     uint64_t id;
     uint64_t sequence;    /* writes only: assigned at the first send */
+    uint32_t timeout_ms;  /* 0: none */
     uint64_t deadline_ms; /* by the loop's clock; UINT64_MAX means no deadline */
     uint64_t made_ns;     /* writes only: CLOCK_MONOTONIC */
     enum call_state state;

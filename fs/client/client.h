@@ -101,7 +101,8 @@ void client_close(struct client *client, void (*done)(void *arg), void *arg);
 typedef void client_answer_fn(void *arg, enum err err, const Wire__Answer *answer);
 
 struct call_options {
-    uint32_t timeout_ms; /* 0 means no time limit */
+    /* 0 means no time limit. For a write it starts again whenever an earlier write succeeds. */
+    uint32_t timeout_ms;
     client_answer_fn *done;
     void *arg;
     bool

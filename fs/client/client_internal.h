@@ -166,6 +166,8 @@ struct client {
     uint64_t last_call;
     uint64_t next_sequence;
     uint64_t calls_wake_ms; /* time of the next deadline check; no call has an earlier deadline */
+    uint64_t written_call;  /* id of the last write that succeeded */
+    uint64_t written_ms;    /* when its answer arrived */
     size_t call_count;
     size_t call_bytes;
     /* A write timed out for lack of a leader. Cleared when a leader is known again. */

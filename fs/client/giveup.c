@@ -13,6 +13,7 @@
  * ERR_TIMEOUT. The cancel is then still sent, because otherwise the caller might hold a lock without knowing it.
  */
 #include <stdlib.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "common/check.h"
@@ -144,6 +145,15 @@ static void deadline_passed(struct client *client, struct call *call)
     }
 }
 
+/* A write that waits behind earlier writes is not stuck while those succeed, as on a slow link. So its timeout starts
+ * again with each of their answers. */
+static void postpone_if_queued(const struct client *client, struct call *call)
+{
+    if (call->write && call->give_up == ERR_OK && client->written_call < call->id) {
+        call->deadline_ms = MAX(call->deadline_ms, client->written_ms + call->timeout_ms);
+    }
+}
+
 void calls_expire(struct client *client, uint64_t now_ms)
 {
     struct call *lists[] = {client->waiting_reads, client->waiting_writes, client->sent_reads,
@@ -157,6 +167,7 @@ void calls_expire(struct client *client, uint64_t now_ms)
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         DL_FOREACH_SAFE(lists[i], call, after)
         {
+            postpone_if_queued(client, call);
             if (call->deadline_ms <= now_ms) {
                 deadline_passed(client, call);
             } else {

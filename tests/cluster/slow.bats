@@ -92,7 +92,7 @@ term() { field term ctl "$1" --json status; }
     ctl "$FOLLOWER" create /a old
     mount_tree both "$FOLLOWER"
     mkdir "$T/only"
-    "$QUORUMFS_BIN/quorumfs" -f "unix:$T/$FOLLOWER/sock" "$T/only" >>"$T/only.log" 2>&1 </dev/null 3>&- 8>&- &
+    "${QUORUMFS_BIN:?}/quorumfs" -f "unix:$T/$FOLLOWER/sock" "$T/only" >>"$T/only.log" 2>&1 </dev/null 3>&- 8>&- &
     mount_comes only $!
     in_background quorumctl --server "$(servers "$FOLLOWER")" watch /a >"$T/watch"
     has_text "$T/both/a" old

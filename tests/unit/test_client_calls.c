@@ -168,6 +168,26 @@ TEST_F(a_sent_write_is_given_up_by_a_cancel_with_a_new_number)
     expect_next_number(3);
 }
 
+TEST_F(the_timeout_of_a_write_starts_again_when_an_earlier_write_succeeds)
+{
+    const uint32_t timeout_ms = 600000;
+    bench_attach_without_answers(1);
+    struct bench_call *earlier = bench_write(0);
+    bench_write(timeout_ms);
+    uint64_t made_ms = uv_now(bench.client->loop);
+    expect_requests(first, "write 1; write 2");
+    RUN_UNTIL(uv_now(bench.client->loop) > made_ms);
+    fake_answer(first, 0, ERR_OK);
+    expect_end(earlier, ERR_OK);
+
+    calls_expire(bench.client, made_ms + timeout_ms);
+    bench_write(0);
+    expect_requests(first, "write 3");
+    calls_expire(bench.client, uv_now(bench.client->loop) + timeout_ms);
+    bench_write(0);
+    expect_requests(first, "cancel 4 of 2; write 5");
+}
+
 TEST_F(a_given_up_write_that_was_applied_ends_with_its_own_answer)
 {
     bench_attach_without_answers(1);
