@@ -251,9 +251,9 @@ static bool has_certain_copy(const struct mount *mount, const struct handle *han
     const struct descriptor_filter copies = {.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE),
                                              .access_modes = ACCESS_MODE(handle->flags),
                                              .position = handle->write_end};
-    /* A script that has locked its output keeps it open, and others must see what it says: `echo $$ >&9`. */
-    if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || handle->write_end == 0 ||
-        handle->locks != NULL) {
+    /* A script keeps a lock file or a registration open, and others must see what it says: `echo $$ >&9`. */
+    bool is_held = handle->locks != NULL || inode->attr.owner != 0;
+    if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || handle->write_end == 0 || is_held) {
         return false;
     }
     for (const struct handle *other = inode->handles; other != NULL; other = other->next) {

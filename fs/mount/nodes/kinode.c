@@ -26,6 +26,9 @@
  * machine. */
 #define RESERVED_MS 1000u
 
+/* An invalidation that runs for this long might be waiting for a page that the writer has locked. */
+#define BLOCKED_MS 200u
+
 /* The fields of handover_node.nlookup in the record of an additional kinode. */
 enum {
     RECORD_NLOOKUP,
@@ -413,6 +416,18 @@ bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode
         kinode = kinode->next;
     }
     return kinode != NULL;
+}
+
+bool kinodes_will_show_write(const struct mount *mount, const struct inode *inode)
+{
+    for (const struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (kinode->nodeid != inode->written_nodeid && kinode->opens > 0 &&
+            order_inode_waits(mount, kinode->nodeid)) {
+            uint64_t running = 0;
+            return inval_running_ms(mount->inval, &running) < BLOCKED_MS;
+        }
+    }
+    return false;
 }
 
 /* ---- the life of an inode ---- */

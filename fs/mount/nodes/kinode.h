@@ -150,6 +150,9 @@ bool kinodes_have_readers(const struct inode *inode);
 /* True if an invalidation of any kinode of the file is pending. */
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode);
 
+/* True if programs on other kinodes do not see this host's last write yet, but probably will in a moment. */
+bool kinodes_will_show_write(const struct mount *mount, const struct inode *inode);
+
 /* ---- the life of an inode ---- */
 
 /* Frees the additional kinodes. */

@@ -77,6 +77,22 @@ void ops_finish(struct task *task, enum err err, void (*reply)(struct task *task
     }
 }
 
+static void await_shown(struct task *task)
+{
+    if (kinodes_will_show_write(task->mount, task->inode)) {
+        task_pause(task, await_shown);
+    } else {
+        task->reply(task);
+    }
+}
+
+void ops_reply_when_shown(struct task *task, void (*reply)(struct task *task))
+{
+    task->uninterruptible = true; /* The change is made. */
+    task->reply = reply;
+    await_shown(task);
+}
+
 void ops_take_level(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct mount *mount = arg;

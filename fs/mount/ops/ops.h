@@ -57,6 +57,10 @@ struct inode *ops_take_answer(const struct task *task, const Wire__Answer *answe
  * that must precede it (order.h). */
 void ops_finish(struct task *task, enum err err, void (*reply)(struct task *task));
 
+/* Calls `reply` once a change of the data shows through the file's other kernel inodes. Unlike task_reply, this wait
+ * gives up, so it suits requests that hold pages. */
+void ops_reply_when_shown(struct task *task, void (*reply)(struct task *task));
+
 /* True if the ensemble is known to have this feature level. Otherwise returns false and requests the level again, at
  * most once a second, because the replicas may have been upgraded. */
 bool ops_has_level(struct mount *mount, uint32_t level);

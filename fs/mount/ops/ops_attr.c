@@ -189,9 +189,14 @@ static enum err error_by_path(const struct task *task, enum err err)
     return task->handle == NULL && err == ERR_BAD_VERSION ? ERR_BUSY : err;
 }
 
+static void setattr_reply_when_shown(struct task *task)
+{
+    ops_reply_when_shown(task, setattr_reply);
+}
+
 static void setattr_published(struct task *task, enum err err)
 {
-    ops_finish(task, error_by_path(task, err), setattr_reply);
+    ops_finish(task, error_by_path(task, err), setattr_reply_when_shown);
 }
 
 /* True if the request changes the file by path, and the calling program has lost a lock on the file. Such a change is
@@ -250,7 +255,7 @@ static void setattr_size(struct task *task)
     }
     if (task->handle != NULL) {
         ops_note_change(task->req, task->handle, task->kills_privilege);
-        setattr_reply(task);
+        ops_reply_when_shown(task, setattr_reply);
         return;
     }
     if (task->kills_privilege) {

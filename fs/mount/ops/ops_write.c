@@ -89,8 +89,10 @@ static void write_done(struct task *task, enum err err)
         task_fail(task, err);
     } else if (forget_pages(task->mount, &task->fi)) {
         task_reply(task, write_reply);
+    } else if (task->fi.writepage) {
+        write_reply(task); /* An invalidation may be waiting for this page. */
     } else {
-        write_reply(task);
+        ops_reply_when_shown(task, write_reply);
     }
 }
 
@@ -159,14 +161,9 @@ static bool may_exceed_quota(struct mount *mount, const struct inode *inode, siz
     return !fi->writepage && !is_synchronous(mount, fi) && quota_may_be_full(mount, inode, end);
 }
 
-/* Finishes a write that had to wait. */
-static void write_end(struct task *task, enum err err)
+/* Replies to a write that is in the patch. */
+static void write_finish(struct task *task)
 {
-    if (err != ERR_OK) {
-        task_fail(task, err);
-        return;
-    }
-    note_write(task->req, task->handle, task->fi.writepage, task->kills_privilege);
     if (is_synchronous(task->mount, &task->fi)) {
         /* Drop the cached pages once more, because a reader may have filled them while the write waited. */
         (void)forget_pages(task->mount, &task->fi);
@@ -175,6 +172,17 @@ static void write_end(struct task *task, enum err err)
     } else {
         write_done(task, ERR_OK);
     }
+}
+
+/* Finishes a write that had to wait. */
+static void write_end(struct task *task, enum err err)
+{
+    if (err != ERR_OK) {
+        task_fail(task, err);
+        return;
+    }
+    note_write(task->req, task->handle, task->fi.writepage, task->kills_privilege);
+    write_finish(task);
 }
 
 static enum err write_of_task(const struct write_task *io)
@@ -288,16 +296,6 @@ static void wait_for_base(struct task *task)
     task_fetch(task, write_again);
 }
 
-/* True if the write has invalidations or reads to wait for. A write to a file with several kernel inodes can cause
- * invalidations itself. */
-static bool must_wait(struct mount *mount, const struct fuse_file_info *fi)
-{
-    const struct handle *handle = task_handle(fi);
-    bool is_shared = handle->inode->kinode.next != NULL && handle->inode->handles->next != NULL;
-    return forget_pages(mount, fi) || yields_to_read(mount, fi) ||
-           (is_shared && handle->direct && !fi->writepage);
-}
-
 void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size, off_t offset,
                struct fuse_file_info *fi)
 {
@@ -308,7 +306,7 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
         return;
     }
     enum err err = mount_is_without_leader(mount) ? ERR_NO_LEADER : handle->lost;
-    if (err == ERR_OK && must_wait(mount, fi)) {
+    if (err == ERR_OK && (forget_pages(mount, fi) || yields_to_read(mount, fi))) {
         write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_pages);
         return;
     }
@@ -329,14 +327,13 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
         return;
     }
     note_write(req, handle, fi->writepage, device_kills_privilege(mount->device));
-    if (!is_synchronous(mount, fi)) {
+    if (!is_synchronous(mount, fi) && !kinodes_will_show_write(mount, handle->inode)) {
         (void)fuse_reply_write(req, size);
         return;
     }
     struct write_task *io = write_task_new(req, fi, size, (uint64_t)offset);
     if (io != NULL) {
-        publish_mark_complete(handle);
-        task_publish(&io->task, write_done);
+        write_finish(&io->task);
     }
 }
 
@@ -413,7 +410,7 @@ static void allocate_now(struct task *task)
     } else if (err != ERR_OK) {
         task_fail(task, err);
     } else {
-        task_reply_ok(task);
+        ops_reply_when_shown(task, task_reply_ok);
     }
 }
 
