@@ -136,6 +136,14 @@ void refill_note_event(struct mount *mount, const Wire__Event *event)
     }
 }
 
+void refill_forget(struct mount *mount, uint64_t dir, const char *name, size_t len)
+{
+    struct refill *refill = refill_of(mount, dir, wire_bytes(name, len), false /* make */);
+    if (refill != NULL) {
+        release_file(refill);
+    }
+}
+
 /* ---- fetching ---- */
 
 static void on_fetched(struct fetch_waiter *waiter, enum err err)

@@ -10,6 +10,7 @@
 #include "common/limits.h"
 #include "fs/mount/files/shown.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
@@ -115,6 +116,7 @@ bool ops_has_level(struct mount *mount, uint32_t level)
 void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len)
 {
     stale_name(mount, parent, name, len);
+    refill_forget(mount, parent->ino, name, len);
     replay_touch(mount, parent->ino, name, len);
 }
 
