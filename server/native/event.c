@@ -246,6 +246,9 @@ static void add_event_at_name(void *arg, uint64_t parent, struct node_name name,
                               .name = wire_bytes(name.bytes, name.len));
 
     wire_attr.parent = parent;
+    if (native_of(naming->client)->subtree != 0) {
+        event->cookie = tree_cookie(name); /* A mirror finds a name by its cookie. */
+    }
     if (moved > naming->known_zxid) {
         event->kind = WIRE__EVENT_KIND__EVENT_CREATED;
     } else if (attr->mzxid > naming->known_zxid) {
