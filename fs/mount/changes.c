@@ -14,6 +14,7 @@
 
 #include "common/check.h"
 #include "common/logging.h"
+#include "fs/mount/base/handover.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
@@ -376,6 +377,7 @@ void changes_new_root(struct mount *mount, const Wire__Attr *attr)
     inode_ref(old);
     old->nlookup[FACE_DIR] = 0;
     mount->root_ino = root->ino;
+    mount->handover->head->root_ino = root->ino;
     inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
     inode_unref(mount, old);
     forget_zxids(mount, root); /* All its names are new to watchers. */

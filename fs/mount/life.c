@@ -72,6 +72,7 @@ struct life {
     int exit_code;
     uint64_t previous_session; /* session of the previous process if that was killed, else 0 */
     uint64_t restores;         /* number of ensemble restores that the mount has handled */
+    bool seeks_former_root;    /* the subtree's path is gone, so the takeover asks for the ino */
     bool is_adopting;          /* adopt_nodes is running */
     uv_timer_t timer;          /* shared by three phases: start, reload and shutdown */
     uint64_t drain_until_ms;
@@ -348,6 +349,17 @@ static void on_adopted(void *arg, enum err err)
     }
 }
 
+static void on_root(void *arg, enum err err, const Wire__Answer *answer);
+
+static void ask_for_root(struct life *life, Wire__Request *request)
+{
+    const struct call_options options = {.done = on_root, .arg = life};
+    enum err err = ERR_OK;
+    if (client_call(life->mount.client, request, &options, &err) == NULL) {
+        fail_start(life);
+    }
+}
+
 static void on_root(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct life *life = arg;
@@ -364,6 +376,13 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
         life->phase = LIFE_CONNECT;
         return;
     }
+    /* A mount follows its directory if that is renamed. So a takeover can find nothing at the path. */
+    uint64_t former_ino = life->seeks_former_root ? 0 : mount->handover->head->root_ino;
+    if ((err == ERR_NO_NODE || err == ERR_NOT_DIR) && former_ino != 0) {
+        life->seeks_former_root = true;
+        ask_for_root(life, REQUEST_LOOKUP(AT_INO(former_ino)));
+        return;
+    }
     if (err != ERR_OK) {
         (void)buffer_printf(&life->error, "cannot mount '%s' of the tree: %s",
                             life->options->subtree, err_text(err));
@@ -371,6 +390,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
         return;
     }
     mount->root_ino = answer->attr->ino;
+    mount->handover->head->root_ino = mount->root_ino;
     struct inode *root = inode_take(mount, answer->attr, answer->grant, true /* make */);
     if (root == NULL) {
         fail_start(life);
@@ -405,13 +425,10 @@ static void find_root(struct life *life)
 {
     apply_key_limits(life);
     const char *path = life->options->subtree;
-    struct call_options options = {.done = on_root, .arg = life};
-    enum err err = ERR_OK;
     life->phase = LIFE_ROOT;
-    if (!mirror_answer_root(&life->mount, on_root, life) &&
-        client_call(life->mount.client, REQUEST_LOOKUP(AT_PATH(path, strlen(path))), &options,
-                    &err) == NULL) {
-        fail_start(life);
+    life->seeks_former_root = false;
+    if (!mirror_answer_root(&life->mount, on_root, life)) {
+        ask_for_root(life, REQUEST_LOOKUP(AT_PATH(path, strlen(path))));
     }
 }
 
@@ -540,6 +557,8 @@ static void on_signal(uv_signal_t *signal, int number)
     } else if (life->phase == LIFE_CONNECT || life->phase == LIFE_ROOT) {
         (void)buffer_printf(&life->error, "%s", "interrupted");
         fail_start(life);
+        /* systemd stops a unit with SIGTERM, and takes any other status for a failure. A waiting mount(8) still fails. */
+        life->exit_code = number == SIGTERM ? 0 : 1;
     } else if (life->phase == LIFE_MOUNT || life->phase == LIFE_SERVING) {
         life->phase = LIFE_DETACHING;
         (void)publish_all(&life->mount);

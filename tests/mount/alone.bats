@@ -89,3 +89,29 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     umount "$T/disk/q"
     fails_with "not permitted" touch "$T/disk/q/late"
 }
+
+@test "SIGTERM ends a start that waits for the ensemble: a service has then stopped well, but mount(8) has failed" {
+    local pid status=0
+    # Succeeds when the serving process of this holder has its event loop and its handler for SIGTERM.
+    is_waiting()
+    {
+        local server
+        server=$(pgrep -x -P "$1" quorumfs) &&
+            (("0x$(awk '/^SigCgt/ { print $2 }' "/proc/$server/status")" & 1 << 14))
+    }
+    mkdir "$A"
+    in_background "$QUORUMFS_BIN/quorumfs" -f -o hard "unix:$T/sock" "$A"
+    pid=$!
+    wait_for 20 is_waiting "$pid"
+    kill "$pid"
+    wait "$pid"
+
+    in_background "$QUORUMFS_BIN/quorumfs" -o hard "unix:$T/sock" "$A"
+    pid=$!
+    wait_for 20 pgrep -x -P "$pid" quorumfs-holder
+    OTHERS+=("$(pgrep -P "$pid")")
+    wait_for 20 is_waiting "${OTHERS[-1]}"
+    kill "${OTHERS[-1]}"
+    wait "$pid" || status=$?
+    [ "$status" = 1 ]
+}

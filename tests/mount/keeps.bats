@@ -77,6 +77,20 @@ start()
     echo more >>"$A/conf"
 }
 
+@test "the successor of a killed program finds a subtree that was renamed" {
+    start
+    ctl 1 create -p /etc/file text
+    mount_with a "unix:$T/1/sock,/etc"
+    exec 7<"$A/file"
+    ctl 1 mv /etc /moved
+    kill -9 "${MOUNT_PIDS[a]}"
+    wait_for 20 logs event=mounted 2
+    [ "$(cat <&7)" = text ]
+    exec 7<&-
+    echo new >"$A/new"
+    prints new ctl 1 get /moved/new
+}
+
 @test "no process of a mount waits for files of /etc that are links into the mount" {
     local name
     start

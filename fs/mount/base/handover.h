@@ -70,6 +70,7 @@ struct handover_head {
     int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0 in unused slots */
     enum remounted remounted;
     uint32_t has_layers; /* at least one directory is an overlay layer (recognized.h) */
+    uint64_t root_ino;   /* the mounted directory; 0 if that is the tree's root, or unknown */
 };
 
 /* What a new process needs to reach the replicas if the key file or the name server fails it. */
