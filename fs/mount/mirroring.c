@@ -357,7 +357,9 @@ static void catch_up(struct mirror *mirror)
     if (mirror->state == OFF && uv_now(mount->loop) >= mirror->off_until_ms) {
         fall_behind(mirror);
     }
-    if (mirror->state != BEHIND && mirror->state != CURRENT) {
+    /* A takeover must find its root first, because that directory might have been renamed. */
+    if ((mirror->state != BEHIND && mirror->state != CURRENT) ||
+        (mirror->start.takes_over && !is_mounted(mirror))) {
         return;
     }
     bool is_listing = fill_is_listing(&mirror->fill);
@@ -507,6 +509,7 @@ static void apply_event(struct mirror *mirror, const Wire__Event *event)
         (void)copy_switch_hand_over(mount, copy_find(mount->copy, event->ino));
     }
     copy_apply_event(mirror->copy, event, is_current);
+    fill_note_event(&mirror->fill, event);
     note_change(mirror, event);
     mirror->is_verified = mirror->is_verified && mirror->copy->unlisted == 0;
     mirror->open_zxid = event->more ? event->zxid : 0;

@@ -57,6 +57,17 @@ boot_alone()
     mount_mirror "$@"
 }
 
+# Replaces the program, while the kernel knows all files.
+reload_mirror()
+{
+    local old=${MOUNT_PIDS[b]}
+    wait_for 20 is_same
+    kill -HUP "${HOLDERS[b]}"
+    wait_for 20 has_ended "$old"
+    wait_for 20 is_current
+    is_served b
+}
+
 replica_returns()
 {
     start_replica 1
@@ -268,6 +279,48 @@ follows_random_changes()
     in_background "$QUORUMFS_BIN/quorumfs" -f -o "mirror=$T/copy,offline_max=0" "unix:$T/1/sock,/etc" "$B" 2>"$T/old.log"
     wait_for 20 contains "$T/old.log" event=too_old
     run -1 is_mounted b
+}
+
+@test "a reload keeps the names of hard links, and a folder that is gone only stops the saving" {
+    mkdir "$T/var"
+    echo one >"$A/etc/file"
+    ln "$A/etc/file" "$A/etc/link"
+    mount_mirror "mirror=$T/var/copy"
+    reload_mirror
+    wait_for 20 is_same
+    is_figure "$B" mirror_nodes 2
+
+    rm -r "$T/var"
+    reload_mirror
+    wait_for 20 is_figure "$B" mirror_error 'No such file or directory'
+    wait_for 20 is_same
+    mkdir "$T/var"
+    wait_for 30 test -s "$T/var/copy/tree"
+    boot_alone "mirror=$T/var/copy"
+    lists "$B" file link
+    run -1 grep -E 'event=(differs|off)' "$T/b.log"
+}
+
+@test "a large log that never rests reaches the mirror's file" {
+    local writer
+    head -c 6000000 /dev/urandom >"$A/etc/log"
+    start_python <<'PYTHON'
+log = os.open(f'{A}/etc/log', os.O_WRONLY | os.O_APPEND)
+while True:
+    os.write(log, os.urandom(50))
+    os.fsync(log)
+PYTHON
+    writer=$!
+    mount_mirror
+    wait_for 30 test -s "$T/copy/tree"
+    end_process "$writer"
+    kill_mount b
+    umount -l "$B"
+    cp "$A/etc/log" "$T/log"
+    kill_replica 1
+    mount_mirror
+    [ "$(stat -c %s "$B/log")" -ge 6000000 ]
+    cmp -n "$(stat -c %s "$B/log")" "$T/log" "$B/log"
 }
 
 @test "without a mirror, a file that was read stays readable in an outage, however it was edited since" {

@@ -161,6 +161,28 @@ static void expect_state_before(const struct saves *saves, size_t len, size_t go
     }
 }
 
+TEST_F(a_file_that_never_rests_delays_a_save_and_is_then_left_out)
+{
+    struct saves *saves = *state;
+    struct copy_node *node = put_file(saves->copy, 2, 20, false);
+    struct buffer bytes = {0};
+    bool is_whole = false;
+    give_name(saves->copy, ROOT, "busy", node);
+    copy_set_content(saves->copy, node, NULL);
+    node->missed_fetches = 1;
+    assert_int_equal(copy_file_encode(&saves->file, saves->copy, WIRE(MirrorHead, mirror_head, ), 7,
+                                      &bytes, &is_whole),
+                     ERR_BUSY);
+    node->missed_fetches = 100;
+    assert_true(save(saves));
+
+    struct copy_loaded loaded;
+    assert_int_equal(copy_file_decode(saves->bytes.data, saves->bytes.len, &loaded), ERR_OK);
+    assert_true(copy_lacks_data(copy_find(loaded.copy, 2)));
+    copy_free(loaded.copy);
+    wire_free(&loaded.head->base);
+}
+
 TEST_F(a_file_that_is_cut_at_any_byte_gives_the_last_complete_save)
 {
     save_five_states(fixture);

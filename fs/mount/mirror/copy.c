@@ -222,6 +222,7 @@ void copy_set_content(struct copy *copy, struct copy_node *node, struct content 
 {
     content_unref(node->content);
     node->content = content;
+    node->missed_fetches = content != NULL ? 0 : node->missed_fetches;
     node->is_saved = false;
     update_wanted(copy, node);
 }

@@ -32,8 +32,9 @@ struct copy_node {
     uint8_t acl_perms;       /* the permission bits that every entry of the access ACL has */
     bool has_only_acls;      /* the node has no other extended attributes */
 
-    bool needs_listing; /* the names in this directory might be wrong or incomplete */
-    bool is_fetched;    /* fill.c is working on the node, so it is not in copy->wanted */
+    bool needs_listing;      /* the names in this directory might be wrong or incomplete */
+    bool is_fetched;         /* fill.c is working on the node, so it is not in copy->wanted */
+    unsigned missed_fetches; /* in a row; the data has changed between two parts of each */
     struct copy_node *wanted_previous;
     struct copy_node *wanted_next;
     struct copy_node *next_orphan;

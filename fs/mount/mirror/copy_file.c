@@ -19,6 +19,9 @@
 #define RECORD_DATA_MAX  (1u * MIB)
 /* The file is replaced at twice the size of its live records plus this. */
 #define SLACK_BYTES (64u * KIB)
+/* After so many attempts a save leaves out the data of a file that never rests. Otherwise that file would keep all
+ * other changes from the disk. */
+#define MISSED_FETCHES_MAX 8u
 
 #define MAY_READ   04u
 #define MAY_SEARCH 01u
@@ -82,8 +85,9 @@ static enum err plan_save(const struct copy_file *file, struct copy *copy, bool 
         /* Without its ACL a node counts as private. That guess must not remove a whole directory's data from the
          * file. */
         bool may_be_public = (node->attr.mode & (MAY_READ | MAY_SEARCH)) != 0;
-        if (is_saved_whole(file, node) ? copy_lacks_data(node) || copy_lacks_xattrs(node)
-                                       : may_be_public && copy_lacks_xattrs(node)) {
+        bool lacks = is_saved_whole(file, node) ? copy_lacks_data(node) || copy_lacks_xattrs(node)
+                                                : may_be_public && copy_lacks_xattrs(node);
+        if (lacks && node->missed_fetches < MISSED_FETCHES_MAX) {
             return ERR_BUSY;
         }
         live_bytes += node->saved_bytes;

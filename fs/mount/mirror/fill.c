@@ -72,9 +72,11 @@ static enum err take_data(struct fill_call *slot, struct copy_node *node,
     if (!copy_lacks_data(node)) {
         return ERR_OK; /* An event has brought the data meanwhile. */
     }
-    if (attr->mzxid != node->attr.mzxid || attr->data_bytes != node->attr.data_bytes ||
-        (slot->content != NULL &&
-         (slot->content->mzxid != attr->mzxid || slot->content->len != attr->data_bytes))) {
+    bool fits = slot->content != NULL
+                    ? slot->content->mzxid == attr->mzxid && slot->content->len == attr->data_bytes
+                    : slot->position == 0;
+    if (!fits || attr->mzxid != node->attr.mzxid || attr->data_bytes != node->attr.data_bytes) {
+        node->missed_fetches++;
         return ERR_BAD_VERSION;
     }
     if (answer->data.len == 0 || answer->data.len > attr->data_bytes - slot->position) {
@@ -125,6 +127,19 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
         end_fetch(slot, node, err);
     }
     fill->progress(fill->arg);
+}
+
+void fill_note_event(struct fill *fill, const Wire__Event *event)
+{
+    if (event->appended_to == 0 || event->attr == NULL) {
+        return;
+    }
+    for (struct fill_call *slot = fill->calls; slot < fill->calls + FILL_CALLS_MAX; slot++) {
+        if (slot->content != NULL && slot->ino == event->ino &&
+            slot->content->mzxid == event->appended_to) {
+            slot->content = content_after_event(slot->content, event);
+        }
+    }
 }
 
 /* ---- the turn ---- */

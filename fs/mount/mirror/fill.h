@@ -38,6 +38,9 @@ void fill_start(struct fill *fill, struct copy *copy);
 /* Cancels all calls. The copy may then be freed. `fill` must stay valid until the client is closed. */
 void fill_stop(struct fill *fill);
 
+/* Call for each event. The fetch of a large file then survives the appends that the events carry. */
+void fill_note_event(struct fill *fill, const Wire__Event *event);
+
 /* Sends as many requests as there is room for. */
 void fill_turn(struct fill *fill);
 

@@ -28,11 +28,13 @@
 #define LOCK_STEP_MS 10u
 
 struct folder {
-    int fd;
+    const char *path;
+    const char *mountpoint;
     bool is_writing;
     bool has_thread;
     pthread_t thread;
     /* The thread owns these fields while it runs. */
+    int fd; /* -1 while the folder cannot be used */
     struct buffer bytes;
     bool is_whole;
     int write_errno;
@@ -60,51 +62,62 @@ static bool wait_for_lock(int fd)
     return true;
 }
 
-/* Returns NULL, or the reason why the open folder cannot be used. */
-static const char *check_folder(int fd, bool needs_lock)
+/* Returns NULL, or the reason why the open folder cannot be used; errno is then set too. */
+static const char *check_folder(const struct folder *folder, int fd)
 {
     struct stat status;
+    if (is_below(folder->path, folder->mountpoint)) {
+        errno = EDEADLK;
+        return "it lies below the mount point; name a folder on a local disk";
+    }
     if (fstat(fd, &status) != 0) {
         return strerror(errno);
     }
     /* Another user who can write the file could give the host any content with any owner. */
     if (status.st_uid != geteuid() || (status.st_mode & S_ISVTX) != 0) {
+        errno = EPERM;
         return "other users own or share it; name a folder that is only for this mirror";
     }
-    if ((status.st_mode & 077) != 0 && fchmod(fd, 0700) != 0) {
-        return strerror(errno);
-    }
-    return !needs_lock || wait_for_lock(fd)
-               ? NULL
-               : "another mount is using it; give each mount its own folder";
+    return (status.st_mode & 077) != 0 && fchmod(fd, 0700) != 0 ? strerror(errno) : NULL;
 }
 
-enum err folder_open(const char *path, const char *mountpoint, bool needs_lock, struct folder **out,
-                     struct buffer *error)
+/* Sets folder->fd. Returns NULL, or the reason why the folder cannot be used; errno is then set too. */
+static const char *open_path(struct folder *folder)
 {
+    const char *path = folder->path;
     bool is_new = mkdir(path, 0700) == 0;
     int fd = is_new || errno == EEXIST ? open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
-    const char *reason = fd < 0 ? strerror(errno) : NULL;
-    if (reason == NULL && is_below(path, mountpoint)) {
-        reason = "it lies below the mount point; name a folder on a local disk";
-    }
-    if (reason == NULL) {
-        reason = check_folder(fd, needs_lock);
-    }
+    const char *reason = fd < 0 ? strerror(errno) : check_folder(folder, fd);
     if (reason == NULL && is_new && disk_sync_parent(path) != 0) {
         reason = strerror(errno);
     }
-    struct folder *folder = reason == NULL ? calloc(1, sizeof *folder) : NULL;
+    int open_errno = errno;
+    if (reason != NULL && is_new) {
+        (void)rmdir(path);
+    }
+    (void)disk_close(folder->fd, 0);
+    folder->fd = reason == NULL ? fd : disk_close(fd, -1);
+    errno = open_errno;
+    return reason;
+}
+
+enum err folder_open(const char *path, const char *mountpoint, bool is_required,
+                     struct folder **out, struct buffer *error)
+{
+    struct folder *folder = malloc(sizeof *folder);
     if (folder == NULL) {
-        (void)buffer_printf(error, "cannot keep the mirror in '%s': %s", path,
-                            reason != NULL ? reason : err_text(ERR_MEMORY));
-        (void)disk_close(fd, 0);
-        if (is_new) {
-            (void)rmdir(path);
-        }
+        return ERR_MEMORY;
+    }
+    *folder = (struct folder){.path = path, .mountpoint = mountpoint, .fd = -1};
+    const char *reason = open_path(folder);
+    if (is_required && reason == NULL && !wait_for_lock(folder->fd)) {
+        reason = "another mount is using it; give each mount its own folder";
+    }
+    if (is_required && reason != NULL) {
+        (void)buffer_printf(error, "cannot keep the mirror in '%s': %s", path, reason);
+        folder_close(folder);
         return ERR_CONFIG;
     }
-    folder->fd = fd;
     *out = folder;
     return ERR_OK;
 }
@@ -114,7 +127,7 @@ void folder_close(struct folder *folder)
     int write_errno = 0;
     if (folder != NULL) {
         (void)folder_write_ended(folder, true /* waits */, &write_errno);
-        (void)close(folder->fd);
+        (void)disk_close(folder->fd, 0);
         free(folder);
     }
 }
@@ -124,6 +137,9 @@ void folder_close(struct folder *folder)
 int folder_read(const struct folder *folder, struct buffer *out)
 {
     struct stat status;
+    if (folder->fd < 0) {
+        return ENOENT;
+    }
     int fd = openat(folder->fd, FILE_NAME, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &status) != 0) {
         return disk_close(fd, errno);
@@ -171,10 +187,18 @@ static int replace(const struct folder *folder)
     return fsync(folder->fd);
 }
 
+/* Opens the folder again if it was unusable, or if somebody has removed it. */
+static bool keep_open(struct folder *folder)
+{
+    struct stat status;
+    bool is_there = folder->fd >= 0 && fstat(folder->fd, &status) == 0 && status.st_nlink > 0;
+    return is_there || open_path(folder) == NULL;
+}
+
 static void *run_write(void *arg)
 {
     struct folder *folder = arg;
-    bool is_written = flock(folder->fd, LOCK_EX | LOCK_NB) == 0 &&
+    bool is_written = keep_open(folder) && flock(folder->fd, LOCK_EX | LOCK_NB) == 0 &&
                       (folder->is_whole ? replace(folder) : append(folder)) == 0;
     folder->write_errno = is_written ? 0 : errno;
     return NULL;

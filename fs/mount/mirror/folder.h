@@ -12,10 +12,10 @@
 struct folder;
 
 /* Opens the folder, creates it if it is missing, and gives it the mode 700. It must not lie below `mountpoint`. If
- * `needs_lock` is set, fails if another mount keeps the folder locked. Otherwise only the writes fail while that is so.
- * On an error, writes a message to `error`. */
-enum err folder_open(const char *path, const char *mountpoint, bool needs_lock, struct folder **out,
-                     struct buffer *error);
+ * `is_required` is set, fails with a message in `error` if the folder cannot be used, or another mount keeps it locked.
+ * Otherwise only the writes fail while that is so. Both strings must outlive the folder. */
+enum err folder_open(const char *path, const char *mountpoint, bool is_required,
+                     struct folder **out, struct buffer *error);
 
 /* Waits for the running write, and frees the folder. `folder` may be NULL. */
 void folder_close(struct folder *folder);

@@ -20,7 +20,7 @@
 /* An unchanged copy gets a new commit this often, because its age counts from the last one. */
 #define REFRESH_NS (60 * INT64_C(1000000000))
 
-enum err saver_init(struct saver *saver, struct mount *mount, const char *key, bool needs_lock,
+enum err saver_init(struct saver *saver, struct mount *mount, const char *key, bool is_required,
                     struct buffer *error)
 {
     const struct mount_options *options = mount->options;
@@ -33,7 +33,7 @@ enum err saver_init(struct saver *saver, struct mount *mount, const char *key, b
     if (saver->subtree == NULL) {
         return ERR_MEMORY;
     }
-    return folder_open(options->mirror, options->mountpoint, needs_lock, &saver->folder, error);
+    return folder_open(options->mirror, options->mountpoint, is_required, &saver->folder, error);
 }
 
 /* ---- loading ---- */

@@ -33,9 +33,9 @@ struct saver {
     uint64_t writing_zxid;
 };
 
-/* Opens the folder that the mount's options name. `key` is the name of the host's key, or "". For `needs_lock` and
+/* Opens the folder that the mount's options name. `key` is the name of the host's key, or "". For `is_required` and
  * `error`, see folder_open. Always call saver_done. */
-enum err saver_init(struct saver *saver, struct mount *mount, const char *key, bool needs_lock,
+enum err saver_init(struct saver *saver, struct mount *mount, const char *key, bool is_required,
                     struct buffer *error);
 
 /* Saves `copy` a last time unless it is NULL, and waits for that. */
