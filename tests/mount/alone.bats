@@ -91,7 +91,7 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
 }
 
 @test "SIGTERM ends a start that waits for the ensemble: a service has then stopped well, but mount(8) has failed" {
-    local pid status=0
+    local pid holder status=0
     # Succeeds when the serving process of this holder has its event loop and its handler for SIGTERM.
     is_waiting()
     {
@@ -109,9 +109,10 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     in_background "$QUORUMFS_BIN/quorumfs" -o hard "unix:$T/sock" "$A"
     pid=$!
     wait_for 20 pgrep -x -P "$pid" quorumfs-holder
-    OTHERS+=("$(pgrep -P "$pid")")
-    wait_for 20 is_waiting "${OTHERS[-1]}"
-    kill "${OTHERS[-1]}"
+    holder=$(pgrep -P "$pid")
+    wait_for 20 is_waiting "$holder" || status=2 # The holder must end also after a failure.
+    kill "$holder"
+    [ "$status" = 0 ]
     wait "$pid" || status=$?
     [ "$status" = 1 ]
 }

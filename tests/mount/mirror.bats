@@ -290,7 +290,7 @@ follows_random_changes()
     wait_for 20 is_same
     is_figure "$B" mirror_nodes 2
 
-    rm -r "$T/var"
+    rm -r "${T:?}/var"
     reload_mirror
     wait_for 20 is_figure "$B" mirror_error 'No such file or directory'
     wait_for 20 is_same

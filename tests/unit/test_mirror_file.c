@@ -163,7 +163,7 @@ static void expect_state_before(const struct saves *saves, size_t len, size_t go
 
 TEST_F(a_file_that_never_rests_delays_a_save_and_is_then_left_out)
 {
-    struct saves *saves = *state;
+    struct saves *saves = fixture;
     struct copy_node *node = put_file(saves->copy, 2, 20, false);
     struct buffer bytes = {0};
     bool is_whole = false;
