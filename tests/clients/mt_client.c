@@ -357,6 +357,10 @@ static void watch_many(zhandle_t *zh)
 
     for (int i = 0; i < WATCH_COUNT; i++) {
         EXPECT(ZOK, zoo_awexists(zh, missing(i), on_event, NULL, on_stat, NULL));
+        /* The library sends no ping while it awaits answers, so a long backlog would let the session expire. */
+        if (i % 500 == 499) {
+            WAIT_FOR(seen.answers, answers + i + 1);
+        }
     }
     WAIT_FOR(seen.answers, answers + WATCH_COUNT);
 }

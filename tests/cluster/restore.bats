@@ -64,6 +64,8 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     # An open file in the directory does not prevent the replacement.
     exec 5<"$T/a/d/more"
     ctl 1 restore --replace "$T/snapshot" /d
+    sync "$T/a"
+    wait_for 10 grep -qx 'replay_waiting 0' "$T/a/.quorumfs/status" # The replay of the move can cause ESTALE.
     [ "$(ls "$T/a/d")" = file ]
     kept d/file
     exec 5<&-

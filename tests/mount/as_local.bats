@@ -45,7 +45,7 @@ for mount in A, f'{T}/behind', f'{T}/ahead':
         seen = os.fstat(fd)
         os.close(fd)
         sync(B)
-        assert times(seen) == times(os.stat(f'{mount}/{name}')) == times(os.stat(f'{B}/{name}')), name
+        assert times(seen) == times(os.stat(f'{mount}/{name}')) == times(os.stat(f'{B}/{name}')), (name, times(seen), [times(os.stat(f'{each}/{name}')) for each in (mount, B)])
         assert before.st_ctime_ns < seen.st_ctime_ns and began - 60 < seen.st_ctime < time.time() + 60, name
 PYTHON
 }

@@ -242,7 +242,7 @@ END
     mkdir "$C/d"
     echo text >"$C/d/f"
     past=$AT/$(applied 1)
-    server_of() { xargs <"/proc/${HOLDERS[a]}/task/${HOLDERS[a]}/children"; }
+    server_of() { cut -d ' ' -f 1 "/proc/${HOLDERS[a]}/task/${HOLDERS[a]}/children"; }
     is_replaced() { [ "$(server_of)" != "$server" ] && cat "$A/.quorumfs/status"; }
     for signal in KILL HUP; do
         exec 6<"$past/d" 7<"$past/d/f"

@@ -6,8 +6,8 @@ load ../lib/mounts
 
 : "${REPLICAS:=1}"
 
-# Prints the pid of the process that now serves $T/NAME; it changes with each restart.
-server_of() { xargs <"/proc/${HOLDERS[$1]}/task/${HOLDERS[$1]}/children"; }
+# Prints the pid of the process that now serves $T/NAME; it changes with each restart. A later child is a trial run.
+server_of() { cut -d ' ' -f 1 "/proc/${HOLDERS[$1]}/task/${HOLDERS[$1]}/children"; }
 
 # kill_server NAME: kills the process that serves the mount, but not its parent, which keeps the mount open.
 kill_server() { kill -9 "$(server_of "$1")"; }

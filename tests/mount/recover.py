@@ -17,7 +17,7 @@ def restart():
     old = server
     while server == old:
         os.listdir(A)  # waits for the next one
-        server = int(read(f'/proc/{holder}/task/{holder}/children') or old)
+        server = int((read(f'/proc/{holder}/task/{holder}/children').split() or [old])[0])
 
 
 def holds_file(pid, path):
