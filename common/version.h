@@ -37,15 +37,15 @@ extern const char version_text[];
 #define FEATURE_NEW_FILES 11u /* unfinished files, CreateOp.posix_acl, Rights.none_set */
 #define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
 #define FEATURE_SUBTREES  12u /* one entry removes many nodes */
+#define FEATURE_IN_PLACE  13u /* a file records whether its last change was in place */
 #define FEATURE_PASSING   13u /* lock requests pass the queue to break a cycle; programs of locks */
-#define FEATURE_AS_LOCAL \
-    13u /* a write keeps the times that were seen, and a member's set-group-ID */
-#define FEATURE_MIRRORS  13u /* subtree promises and digests of directories */
-#define FEATURE_IN_PLACE 13u /* a file records whether its last change was in place */
-#define FEATURE_ALONE    13u /* a replica without a leader answers a Reclaim */
+#define FEATURE_MIRRORS   13u /* subtree promises and digests of directories */
+#define FEATURE_ALONE     13u /* a replica without a leader answers a Reclaim */
+#define FEATURE_EXPIRIES  13u /* a former leader tells the others when sessions expire */
+/* A write keeps the times that programs have seen, and set-group-ID if the writer is a member of the group. */
+#define FEATURE_AS_LOCAL 13u
 /* The tree knows the newest change of each watched path, and when a host left. A pin guards history settings. */
 #define FEATURE_ROLLOUTS 13u
-#define FEATURE_EXPIRIES 13u /* a former leader tells the others when sessions expire */
 /* Native clients stage chunks and transactions, a node can succeed a past node, and its data can have its own id. */
 #define FEATURE_RESTORES  13u
 #define FEATURE_LEVEL_MAX FEATURE_IN_PLACE

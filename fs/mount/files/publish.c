@@ -122,7 +122,6 @@ void publish_note_write(struct publish *publish)
 {
     publish_note_change(publish);
     publish->pending.mtime_ns = publish->pending.ctime_ns;
-    publish->pending.are_times_seen = false;
 }
 
 /* Shows a change of the pending patch to the programs on this host. `length` is the file's length before the change. */

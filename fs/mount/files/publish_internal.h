@@ -29,7 +29,8 @@ struct change {
     uint64_t refills_ns; /* the time of the first write after that, or 0 */
     int64_t mtime_ns;    /* time of the last write, by mount_time_ns */
     int64_t ctime_ns;    /* time of the last change of any kind */
-    /* True if a program may have seen these times. The file then gets them instead of the time of the log entry. */
+    /* True if a program may have seen these times, or earlier ones of this change. The file then gets these times,
+     * because the time of the log entry can be earlier. */
     bool are_times_seen;
     struct precondition precondition;
     struct rights rights;
