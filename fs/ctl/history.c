@@ -203,7 +203,7 @@ static const Wire__History *fetch_shrunk(struct ctl *ctl)
     return history;
 }
 
-/* What a new setting has cost. */
+/* The part of the past that a new setting has dropped. */
 struct loss {
     const Wire__History
         *before;      /* the history that applied before, or NULL if it has lost nothing */

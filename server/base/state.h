@@ -65,7 +65,7 @@ struct reconfig {
     uint64_t index; /* index of the members entry at the last check */
 };
 
-/* What a replica tells the others about its disk (wire.proto, Report). */
+/* A replica's report to the others about its disk (wire.proto, Report). */
 struct space_report {
     uint64_t capacity; /* 0: unknown */
     bool is_own_disk;

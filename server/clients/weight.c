@@ -30,7 +30,7 @@ static uint64_t size_at(struct replica *replica, const Wire__Address *address)
     return err == ERR_OK ? attr.data_bytes : 0;
 }
 
-/* What a write does to a file. */
+/* The effect of a write on a file. */
 struct effect {
     uint64_t size;    /* of the file afterwards */
     uint64_t written; /* upper bound on the rows */

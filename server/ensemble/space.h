@@ -7,12 +7,12 @@
 
 #include "server/base/state.h"
 
-/* What a node takes in the store besides its data: less than most nodes, because a reclaim measures the rest. */
+/* A node's size in the store, without its data. Most nodes take more, and a reclaim measures the rest. */
 #define SPACE_NODE_BYTES 128u
 
 #define SPACE_UNLIMITED UINT64_MAX
 
-/* What takes the space on this replica's disk, in bytes. */
+/* The uses of the space on this replica's disk, in bytes. */
 struct space_parts {
     uint64_t tree;
     uint64_t history;

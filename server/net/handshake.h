@@ -38,7 +38,7 @@ struct handshake_self {
     size_t key_count;
 };
 
-/* What the dialer uses a connection for. */
+/* The purpose for which the dialer opens a connection. */
 enum handshake_use {
     USE_CONTROL, /* LANE_CONTROL */
     USE_ENTRIES, /* LANE_ENTRIES */

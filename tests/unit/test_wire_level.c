@@ -44,7 +44,7 @@ static void count_message(struct census *census, const ProtobufCMessageDescripto
             protobuf_c_message_descriptor_get_field(type, number);
         uint32_t level = wire_field_level(type, number);
         count(census, level, type->name, number, field != NULL);
-        /* What a new field contains must not change the counts of the released levels. */
+        /* The contents of a new field must not change the counts of the released levels. */
         struct census ignored = {0};
         struct census *inner = level > FEATURE_SUBTREES ? &ignored : census;
         if (field != NULL && field->type == PROTOBUF_C_TYPE_MESSAGE) {

@@ -73,7 +73,7 @@ struct handover_head {
     uint64_t root_ino;   /* the mounted directory; 0 if that is the tree's root, or unknown */
 };
 
-/* What a new process needs to reach the replicas if the key file or the name server fails it. */
+/* A new process reaches the replicas with this data if the key file or the name server fails. */
 struct handover_access {
     struct tls_psk key; /* the name is "" if there is none */
     struct lookup_record addresses[LOOKUPS_MAX];

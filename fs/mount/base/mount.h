@@ -25,7 +25,7 @@
 /* The grant number of an answer from the mirror. The subtree promise covers its nodes, so nothing must be released. */
 #define MIRROR_GRANT UINT64_MAX
 
-/* What `.quorumfs/status` says about the mirror. */
+/* The state of the mirror, for `.quorumfs/status`. */
 struct mirror_status {
     const char *state;  /* NULL without a mirror */
     const char *reason; /* why the mirror is off, or NULL */

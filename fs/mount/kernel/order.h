@@ -35,6 +35,9 @@
  *   FALLOCATE                        the node's lock                       nothing
  *   COPY_FILE_RANGE                  the lock of the target node           replica
  *
+ * Changes of the data also wait for the invalidations of the file's other kernel inodes. That wait gives up if an
+ * invalidation is blocked, so it cannot deadlock (ops_reply_when_shown).
+ *
  * No thread waits for the lock of a node or directory while it has a page locked. A thread that needs both kinds of
  * lock takes the page lock last. tests/mount/mapped.py has calls for each row.
  */

@@ -15,7 +15,7 @@
 
 #define COPY_FILE_FORMAT 1u
 
-/* What the writer must remember of a file. */
+/* The writer's state of a file. */
 struct copy_file {
     bool with_private; /* save the data of private nodes too */
     bool is_private;   /* the mount's options make every node private */

@@ -9,7 +9,7 @@
 #include "fs/mount/mirror/copy_file.h"
 #include "fs/mount/mirror/folder.h"
 
-/* Whose tree a copy shows, as a replica has reported it. */
+/* The origin of the tree that a copy shows, as a replica has reported it. */
 struct copy_origin {
     uint8_t ensemble[CLIENT_ENSEMBLE_BYTES];
     char key_root[PATH_BYTES_MAX + 1];

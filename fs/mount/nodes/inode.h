@@ -40,8 +40,8 @@ struct inode {
     bool promised;    /* the replica has promised to report changes of this node */
     bool gone;        /* removed from the tree */
     bool awaits_copy; /* removed.c: the file is in mount->removed */
-    /* True if the kernel may have cached pages of the file. Pages of an old version (version.h) do not
-     * count, because a change of the file leaves those pages valid. */
+    /* True if the kernel may have cached pages of the file. Pages of an old version (version.h) do not count, because
+     * a change of the file leaves those pages valid. */
     bool pages;
     bool has_range_locks; /* lock.c: programs of this host have requested range locks */
     /* Loop time at which another host last removed a name of the node, or 0 (moved.c). */
