@@ -114,7 +114,7 @@ class File:
 
     def changed_in_place(self):
         for descriptor in self.descriptors():
-            descriptor.shows = {CURRENT}
+            descriptor.shows, descriptor.is_unread = {CURRENT}, False
 
     def emptied(self):
         """Readers keep the content, unless they share a kernel inode with a writer or their host has nothing to keep."""
