@@ -114,6 +114,7 @@ static void data_changed(struct mount *mount, const Wire__Event *event)
         inode->last_byte = event->last_byte.data[0];
         inode->last_byte_mzxid = attr.mzxid;
     }
+    inode->data_event_ms = uv_now(mount->loop);
     const struct growth growth = publish_growth(inode, old_bytes);
     stale_data(mount, inode, &growth);
 }

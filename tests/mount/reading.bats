@@ -190,6 +190,22 @@ assert seen == synced(A, 'log')
 PYTHON
 }
 
+@test "a follower that only calls sendfile gets each line that one host appends" {
+    python <<'PYTHON'
+for host, name in (A, 'near'), (B, 'far'):
+    write(f'{host}/{name}', b'first\n')
+    sync(A)
+    follower, log = os.open(f'{A}/{name}', O_RDONLY), os.open(f'{host}/{name}', O_WRONLY | O_APPEND)
+    sink = os.memfd_create('sink')
+    assert os.sendfile(sink, follower, None, 99) == 6
+    for _ in range(5):
+        os.write(log, b'line\n')
+        os.fsync(log)
+        sync(A)
+        assert os.sendfile(sink, follower, None, 99) == 5
+PYTHON
+}
+
 # bats test_tags=uml,uml_long
 @test "readers and writers share one kernel inode: no copies, no deleted names, and working leases" {
     python <<'PYTHON'

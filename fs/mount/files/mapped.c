@@ -104,7 +104,7 @@ void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode 
     if (kinode->told_bytes < length && kinode->opens > 0 && kinode_is_current(kinode) &&
         inode->mapped == NULL) {
         const struct growth growth = publish_growth(inode, kinode->told_bytes);
-        if (growth.bytes > 0) {
+        if (growth.bytes > growth.from) {
             kinode_invalidate_pages(mount, inode, kinode, &growth);
         }
     }

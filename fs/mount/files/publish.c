@@ -52,7 +52,7 @@ uint64_t publish_progress_ms(const struct inode *inode)
 
 uint64_t publish_appended_ms(const struct inode *inode)
 {
-    return inode->publish != NULL ? inode->publish->appended_ms : 0;
+    return inode->publish != NULL ? inode->appended_ms : 0;
 }
 
 uint64_t publish_bytes_freed(const struct mount *mount, const struct inode *inode)
@@ -241,7 +241,7 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
     enum err err = patch_append(&publish->pending.patch, place_in_file(mount, inode), bytes, len);
     if (err == ERR_OK) {
         refused_note_write(&publish->pending.refused, length, len);
-        publish->appended_ms = uv_now(mount->loop);
+        inode->appended_ms = uv_now(mount->loop);
     }
     if (err == ERR_OK && publish->append_due_ms == 0 &&
         patch_is_append_only(&publish->pending.patch)) {

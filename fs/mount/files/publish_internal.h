@@ -74,7 +74,6 @@ struct publish {
     uint64_t sent_bytes;    /* this inode's share of publishes->sent_bytes */
     uint64_t staged_bytes;  /* its share of publishes->staged_bytes */
     uint64_t progress_ms;   /* loop time at which the last part reached the log */
-    uint64_t appended_ms;   /* loop time of the last append */
     uint64_t append_due_ms; /* when pending appends must be published; 0 if there are none */
     struct content *view;   /* cache of publish_content, or NULL */
     uint32_t view_of;       /* inode->content_number that `view` was built on */

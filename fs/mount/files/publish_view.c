@@ -17,6 +17,11 @@
 /* A program that replaces the content of a file is assumed to finish within this time. */
 #define REPLACING_NS 500000000u
 
+/* Two hosts contend for the end of a file if one appends within this time of a change by the other. */
+#define CONTENDED_MS 1000u
+
+#define PAGE_BYTES_MIN 4096u
+
 static const struct patch empty_patch;
 
 /* The patches that one viewer sees on top of the committed data. */
@@ -154,12 +159,25 @@ bool publish_is_readable(struct inode *inode, const struct handle *viewer)
     return !publish_needs_base(inode, viewer) || content_current(inode) != NULL;
 }
 
+static bool is_contended(const struct inode *inode)
+{
+    uint64_t earlier_ms = MIN(inode->appended_ms, inode->data_event_ms);
+    return earlier_ms > 0 &&
+           MAX(inode->appended_ms, inode->data_event_ms) - earlier_ms < CONTENDED_MS;
+}
+
 struct growth publish_growth(struct inode *inode, uint64_t from)
 {
     struct layers layers = layers_of(inode, NULL);
     uint64_t committed = inode->attr.data_bytes;
     uint64_t sent = patch_length(layers.in_flight, committed);
     struct growth growth = {.from = from, .bytes = length_of(layers, committed)};
+    /* While two hosts append, a stored last byte can land in the other host's line, and a reader that waits for its page
+     * can get the padding. Only a mapping cannot ask for the length, and it needs none until a new page begins. */
+    if (is_contended(inode) && from > 0 &&
+        (from - 1) / PAGE_BYTES_MIN == (growth.bytes - 1) / PAGE_BYTES_MIN) {
+        growth.from = growth.bytes;
+    }
     if (growth.bytes == 0 || patch_last_byte(layers.pending, sent, &growth.last_byte) ||
         (growth.bytes == sent && patch_last_byte(layers.in_flight, committed, &growth.last_byte))) {
         return growth;

@@ -65,6 +65,8 @@ struct inode {
     /* The last byte of the data that has this mzxid. It is known even if the content is not (inval_extend). */
     uint8_t last_byte;
     uint64_t last_byte_mzxid;
+    uint64_t appended_ms;   /* loop time of this host's last append (publish.c) */
+    uint64_t data_event_ms; /* loop time of the last news that another host changed the data */
     struct inode *content_previous;
     struct inode *content_next;
     struct fetch *fetch;       /* the fetch of the data in progress, or NULL (content.c) */
