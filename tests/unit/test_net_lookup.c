@@ -76,6 +76,8 @@ static void on_connected(void *arg)
     struct attempt *attempt = arg;
 
     attempt->is_connected = true;
+    /* Tests dial until a lookup thread has run. On a busy machine they would fill the backlog. */
+    (void)close(accept(listener, NULL, NULL));
     stream_note_worked(attempt->stream);
     stream_close(attempt->stream);
 }
