@@ -129,7 +129,7 @@ def keep_reading(paths, reads, chance):
         reads -= 1
 
 
-def case_crowd(reads):
+def case_crowd(reads, bind_mounts=0):
     from random import Random
     seed = int(os.environ.get('SEED', Random().randrange(1 << 30)))
     print(f'SEED={seed}', flush=True)
@@ -138,7 +138,7 @@ def case_crowd(reads):
     for name in names:
         write(f'{A}/{name}', version(1))
     sync(B)
-    paths = [f'{B}/{name}' for name in names] + [bind(f'{B}/remote1')]
+    paths = [f'{B}/{name}' for name in names] + [bind(f'{B}/{name}') for name in names[:bind_mounts]]
     stop = mmap.mmap(-1, 1)
     writers = [fork(keep_writing, files, stop, Random(seed))
                for files in ([f'{A}/remote1', f'{A}/remote2'], [f'{B}/local'])]

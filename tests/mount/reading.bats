@@ -31,6 +31,12 @@ one_version() { timeout 900 python3 -S "$BATS_TEST_DIRNAME/one_version.py" "$@";
     one_version crowd "${CROWD_READS:-4000}"
 }
 
+# An open through a bind mount waits only 0.2 s for the readers of the old content.
+# bats test_tags=timed
+@test "one version: no read is mixed while some readers come through a bind mount" {
+    one_version crowd 1000 1
+}
+
 # bats test_tags=uml,uml_long
 @test "a reader sees appended bytes at once" {
     python <<'PYTHON'
@@ -167,6 +173,12 @@ other = os.open(f'{A}/g', O_WRONLY | O_CREAT)
 os.write(other, b'old'), os.dup(other), os.fsync(other)
 sync(B)
 join(fork(replaces))
+# Neither is a descriptor on another filesystem that has the same inode number and offset.
+os.setxattr(f'{B}/g', 'user.znode.if-version', os.getxattr(f'{B}/g', 'user.znode.version'))
+fd = os.open(f'{B}/g', O_WRONLY | O_TRUNC)
+os.write(fd, b'new')
+write(f'{A}/g', b'longer')
+fails(ESTALE, os.close, fd)
 PYTHON
 }
 

@@ -214,6 +214,16 @@ bool process_will_continue(pid_t tid)
     return fatal == 0;
 }
 
+/* Asks for no attribute, so the kernel sends no request to the filesystem. */
+static bool is_on_device(pid_t tgid, const char *descriptor, dev_t device)
+{
+    char path[64];
+    struct statx file;
+    (void)snprintf(path, sizeof path, "/proc/%d/fd/%.20s", (int)tgid, descriptor);
+    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &file) == 0 &&
+           makedev(file.stx_dev_major, file.stx_dev_minor) == device;
+}
+
 /* True if the descriptor matches the filter. According to proc(5), fdinfo shows the open(2) flags in octal and, since
  * Linux 5.14, the inode number. If the inode number is missing, any file is taken as a match. */
 static bool matches(pid_t tgid, const char *descriptor, const struct descriptor_filter *filter)
@@ -226,7 +236,8 @@ static bool matches(pid_t tgid, const char *descriptor, const struct descriptor_
     }
     return (ACCESS_MODE(number_after(text, "flags:", 8)) & filter->access_modes) != 0 &&
            (filter->position == 0 || number_after(text, "pos:", 10) == filter->position) &&
-           (strstr(text, "\nino:") == NULL || number_after(text, "\nino:", 10) == filter->st_ino);
+           (strstr(text, "\nino:") == NULL || number_after(text, "\nino:", 10) == filter->st_ino) &&
+           (filter->device == 0 || is_on_device(tgid, descriptor, filter->device));
 }
 
 /* Like process_descriptors. Subtracts the number of descriptors examined from *left. */

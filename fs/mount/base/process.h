@@ -75,6 +75,7 @@ struct descriptor_filter {
     uint64_t st_ino;
     unsigned access_modes; /* a set of ACCESS_MODE bits */
     uint64_t position;     /* 0 for any */
+    dev_t device;          /* 0 for any */
 };
 
 #define ACCESS_MODE(flags) (1u << ((unsigned)(flags)&O_ACCMODE))

@@ -12,6 +12,7 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
+#include "fs/mount/kernel/device.h"
 
 /* A program that only reads or replaces a file is assumed to close it within this time. */
 #define SHORT_USE_MS 200u
@@ -250,7 +251,8 @@ static bool has_certain_copy(const struct mount *mount, const struct handle *han
     const struct inode *inode = handle->inode;
     const struct descriptor_filter copies = {.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE),
                                              .access_modes = ACCESS_MODE(handle->flags),
-                                             .position = handle->write_end};
+                                             .position = handle->write_end,
+                                             .device = device_number(mount->device)};
     /* A script keeps a lock file or a registration open, and others must see what it says: `echo $$ >&9`. */
     bool is_held = handle->locks != NULL || inode->attr.owner != 0;
     if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || handle->write_end == 0 || is_held) {
