@@ -83,6 +83,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     rm "$T/db3"
     host db3
     wait_for 10 has_counts 2 0 0 1 0
+    wait_for 10 test -s "$T/db3" # A host counts as pinned while its command still runs.
     runs good1 db3
 
     [ -z "$(ctl 1 rollout all /config)" ]
