@@ -305,7 +305,9 @@ is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
         echo old >"$B/f"
         : >"$B/new" # It is empty, because the mount caches the file that replaces a cached one.
         sync "$A"
-        mount --bind "$A/f" "$T/bound"
+        # The kernel may still be told that the name is new. That would undo the bind mount, or make it fail.
+        wait_for 10 grep -qx 'replay_waiting 0' "$A/.quorumfs/status"
+        wait_for 10 mount --bind "$A/f" "$T/bound"
         $how
         sync "$A"
         [ "$(cat "$T/bound")" = old ]
