@@ -114,18 +114,18 @@ in_folders = $(wildcard $(addsuffix /*.c,$(1)))
 objects = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
 
 SOURCES_common := $(call in_folders,common)
-SOURCES_net := $(call in_folders,net)
-SOURCES_server := $(filter-out server/host/main.c,$(call in_folders,server server/*))
+SOURCES_net := $(call in_folders,common/net)
+SOURCES_server := $(filter-out server/host/main.c,$(call in_folders,server server/* server/*/*))
 SOURCES_fsclient := $(call in_folders,fs/client)
 SOURCES_mount := $(filter-out fs/mount/main.c,$(call in_folders,fs/mount fs/mount/*))
-SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/migrate fs/zookeeper))
+SOURCES_ctl := $(filter-out fs/ctl/main.c,$(call in_folders,fs/ctl fs/ctl/* fs/migrate fs/zookeeper))
 # Stand-ins replace functions of the programs, so they are linked only into the tests that need them.
 SOURCES_standin := tests/lib/mount_fixture.c tests/lib/locks.c
 SOURCES_testlib := $(filter-out $(SOURCES_standin),$(call in_folders,tests/lib))
 SOURCES_sim := $(filter-out tests/sim/test_% tests/sim/sim_main.c tests/sim/sim_teeth.c,\
 	$(call in_folders,tests/sim tests/model))
 # Each of these files is a program.
-SOURCES_tests := $(wildcard tests/unit/test_*.c tests/raft/test_*.c)
+SOURCES_tests := $(sort $(shell find tests/unit tests/raft -name 'test_*.c'))
 SOURCES_simtests := $(wildcard tests/sim/test_*.c)
 SOURCES_tools := $(call in_folders,tests/cluster tests/mount tests/bench)
 # Programs that use third-party clients link only those libraries, none of ours.
@@ -287,7 +287,7 @@ bench: ## run the benchmarks; results go to stdout
 	@tests/bench/run.sh
 
 format: ## clang-format all our C
-	clang-format -i $(shell find common fs net server tests -name '*.[ch]')
+	clang-format -i $(shell find common fs server tests -name '*.[ch]')
 
 # ---- Install ----
 
@@ -410,7 +410,7 @@ $(BUILD)/tests/sim/sim_teeth: $(BUILD)/obj/tests/sim/sim_teeth.o $(LIB_sim) \
 	$(call link,$(LIBS_server) $(LIBS_common))
 
 $(SIMTESTS): $(LIB_sim)
-$(filter $(BUILD)/tests/unit/test_mount_%,$(TESTS)): $(call objects,$(SOURCES_standin))
+$(filter $(BUILD)/tests/unit/fs/mount/test_mount_%,$(TESTS)): $(call objects,$(SOURCES_standin))
 $(TESTS) $(SIMTESTS) $(TOOLS): $(BUILD)/%: $(BUILD)/obj/%.o $(LIBS_all)
 	$(call link,$(LIBS_test),$(more_flags))
 

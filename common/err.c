@@ -2,7 +2,7 @@
  *
  * The error table of err.h as functions.
  *
- * Invariant: each number stands in one row only (tests/unit/test_common_err.c).
+ * Invariant: each number stands in one row only (tests/unit/common/test_common_err.c).
  */
 #include "common/err.h"
 

@@ -2,7 +2,7 @@
  *
  * The table of feature levels, and the conversion of requests for older replicas.
  *
- * Each new operation, read, field or enum value needs a row; tests/unit/test_wire_level.c fails without it. The rows of
+ * Each new operation, read, field or enum value needs a row; tests/unit/common/test_wire_level.c fails without it. The rows of
  * a released level never change, because they decide which log entries a tree at that level accepts.
  */
 #include "common/wire_level.h"

@@ -21,9 +21,9 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 #include "server/native/feed.h"
+#include "server/native/promises.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
-#include "server/native/watch.h"
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 

@@ -197,7 +197,7 @@ files_of()
 {
     case $1 in
     unit | raft)
-        for source in tests/"$1"/test_*.c; do
+        find tests/"$1" -name 'test_*.c' | sort | while read -r source; do
             # qemu-user needs gigabytes to keep track of the addresses that this one reserves.
             [ "${QUORUMFS_EMULATOR:+emulated-}${source##*/}" = emulated-test_zookeeper_files.c ] || echo "$BUILD/${source%.c}"
         done

@@ -27,7 +27,7 @@ NESTING_MAX=4 # blocks within a function body
 # Lists the C sources, without generated files.
 sources()
 {
-    find common fs net server tests -name '*.[ch]' | sort
+    find common fs server tests -name '*.[ch]' | sort
 }
 
 # Prints all C sources without comments, as `file:line: text`. The result is cached in $work/code.
@@ -111,6 +111,9 @@ check_layers()
     function allows(word, header) {
         if (word ~ /\/>$/) {
             return index(header, substr(word, 1, length(word) - 1)) == 1
+        }
+        if (word ~ /\/$/) {
+            return index(header, word) == 1
         }
         return word == header || (header !~ /^</ && word !~ /^</ && folder_of(header) == word)
     }
@@ -259,7 +262,7 @@ check_symbols()
     allowed=$(sed -n 's/^symbols *: *//p' tests/layers.txt | tr -s ' \n' '|')
     for folder in raft tree; do
         # Start from the sources, because the build folder may still hold the object of a removed file.
-        objects=$(printf "$BUILD/obj/%s\n" "server/$folder"/*.c | sed 's/c$/o/' | xargs ls 2>/dev/null)
+        objects=$(find "server/$folder" -name '*.c' | sed "s|^|$BUILD/obj/|; s/c\$/o/" | xargs ls 2>/dev/null)
         if [ -z "$objects" ]; then
             echo "no objects of server/$folder in $BUILD"
             continue
@@ -343,7 +346,7 @@ check_scripts()
 # "SECTION". Also checks the targets of the links in the pages.
 check_docs()
 {
-    find common fs net server tests packaging docs Makefile ./*.md -type f >"$files"
+    find common fs server tests packaging docs Makefile ./*.md -type f >"$files"
     python3 - "$files" <<'PYTHON'
 import glob, os, re, sys
 

@@ -21,10 +21,10 @@
 
 #include "common/err.h"
 #include "common/limits.h"
+#include "common/net/lookup.h"
+#include "common/net/tls.h"
 #include "common/wire.h"
 #include "fs/client/request.h"
-#include "net/lookup.h"
-#include "net/tls.h"
 
 #define CLIENT_ENSEMBLE_BYTES 16u /* length of an ensemble's id */
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends and receives the messages of one connection. Each frame of net/stream.c carries one message.
+ * Sends and receives the messages of one connection. Each frame of common/net/stream.c carries one message.
  */
 #include "fs/client/link.h"
 

@@ -6,8 +6,8 @@
  */
 #pragma once
 
+#include "common/net/stream.h"
 #include "fs/client/client.h"
-#include "net/stream.h"
 
 /* Builds a ToReplica message as an expression, like the macros of request.h. */
 #define TO_REPLICA(kind, field_, message) \

@@ -2,7 +2,7 @@
  *
  * The entry point of quorumctl, the command-line tool for an ensemble. Tests can link everything except this function.
  */
-#include "fs/ctl/ctl.h"
+#include "fs/ctl/core/ctl.h"
 
 int main(int argc, char **argv)
 {

@@ -19,7 +19,7 @@
 
 #include <sys/queue.h>
 
-#include "fs/ctl/ctl.h"
+#include "fs/ctl/core/ctl.h"
 #include "fs/migrate/migrate_place.h"
 #include "fs/migrate/migrate_seen.h"
 

@@ -8,7 +8,7 @@
 
 #include "common/acl.h"
 #include "common/check.h"
-#include "fs/ctl/saved.h"
+#include "fs/ctl/restore/snapshot_rows.h"
 #include "fs/migrate/migrate.h"
 #include "fs/zookeeper/files.h"
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "fs/ctl/node.h"
+#include "fs/ctl/core/node.h"
 #include "fs/migrate/migrate.h"
 
 #define PAUSE_MS   1000u

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "fs/ctl/ctl.h"
+#include "fs/ctl/core/ctl.h"
 
 #define MIGRATE_HOSTS_MAX 32u /* maximum number of servers that are monitored for restarts */
 

@@ -22,6 +22,7 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/changes.h"
+#include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
@@ -36,7 +37,6 @@
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
-#include "fs/mount/own/own.h"
 #include "fs/mount/reload.h"
 #include "fs/mount/replay/replay.h"
 

@@ -19,10 +19,10 @@
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/removed.h"
+#include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/task.h"
-#include "fs/mount/view/view_node.h"
 
 enum err modules_new(struct mount *mount)
 {

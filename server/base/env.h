@@ -236,7 +236,7 @@ struct client_origin {
     uint32_t uid; /* SO_PEERCRED; 65534 over TCP without a certificate */
     uint32_t gid;
     uint64_t key; /* id of the client's key; 0: none */
-    /* the key confines the client to a directory (tree_client_key.h) */
+    /* the key confines the client to a directory (nodes/client_key.h) */
     bool is_bound;
     bool read_only; /* the key is read-only */
     bool no_root;   /* the client is not allowed to act as root */

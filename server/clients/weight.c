@@ -9,7 +9,7 @@
 
 #include "server/base/state.h"
 #include "server/ensemble/space.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 #include "server/tree/tree_space.h"
 
 /* Returns the size of a file, or 0 if there is none. */

@@ -8,7 +8,7 @@
 
 #include "common/check.h"
 #include "common/version.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 
 #define HOST_COLUMNS    80u
 #define PROGRAM_COLUMNS 59u

@@ -6,7 +6,7 @@
 #include "server/ensemble/reap.h"
 
 #include "common/version.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 
 #define REAP_PAUSE_MS 20u /* pause between two parts of one search */
 #define FOLLOW_MS \

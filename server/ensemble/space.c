@@ -21,7 +21,7 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 #include "server/ensemble/upkeep.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 #include "server/tree/tree_space.h"
 
 /* Parts of the headroom. */

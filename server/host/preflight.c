@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "common/logging.h"
-#include "net/tls.h"
+#include "common/net/tls.h"
 #include "server/host/config_keys.h"
 #include "server/host/data.h"
 #include "server/host/ports.h"

@@ -10,7 +10,7 @@
 #include "common/prometheus.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 
 #define CHANGES_SHOWN    8u  /* changes shown per history */
 #define CHANGES_EXAMINED 16u /* changes examined per history, including hidden ones */

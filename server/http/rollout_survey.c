@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the rollout state (tree_rollout.h) page by page with the rights of an anonymous client, and adds it up. Hosts
+ * Reads the rollout state (rollout/rollout.h) page by page with the rights of an anonymous client, and adds it up. Hosts
  * can report any number of paths and any output, so every list has a limit.
  */
 #include "server/http/rollout_survey.h"
@@ -10,7 +10,7 @@
 #include "common/prometheus.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
-#include "server/tree/tree_rollout.h"
+#include "server/tree/rollout/rollout.h"
 
 #define PAGE_PAUSE_MS   5u
 #define SURVEY_PAUSE_MS 1000u

@@ -10,7 +10,7 @@
 
 #include "server/base/state.h"
 #include "server/native/native.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 
 Wire__Attr *attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The output filter for clients whose key is bound to a directory (server/tree/tree_client_key.h).
+ * The output filter for clients whose key is bound to a directory (server/tree/nodes/client_key.h).
  *
  * "Inside" and "outside" refer to that directory. Requests for nodes outside are refused earlier (read.c,
- * server/tree/tree_scope.c). But an event or an answer can still mention an outside node. Examples are a node that has
+ * server/tree/nodes/scope.c). But an event or an answer can still mention an outside node. Examples are a node that has
  * moved out, the directory's own parent, and an ancestor with a quota. This module hides those nodes. A move out of the
  * directory is reported as a removal, and a move into it as a creation. A promise on an outside node is revoked at the
  * node's next change.

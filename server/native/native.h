@@ -9,7 +9,7 @@
 
 #include "server/clients/client.h"
 #include "server/native/known_errors.h"
-#include "server/native/watch.h"
+#include "server/native/promises.h"
 
 struct node_attr;
 struct tree_change;

@@ -12,7 +12,7 @@
 #include "server/ensemble/space.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
-#include "server/tree/tree_cached.h"
+#include "server/tree/nodes/cached.h"
 
 /* The cost of a read for a mirror is counted in rows (subtrees.h). A KiB of data counts as one row. */
 #define ANSWER_ROWS 10u  /* the cost of any answer */

@@ -25,7 +25,7 @@ struct read {
 
 /* Executes a read against the current state of the tree. Sends the Answer, which can grant promises. */
 void answer_read(struct replica *replica, struct client *client, const Wire__Request *request);
-/* True if the read would not block on the disk (tree_cached.h). */
+/* True if the read would not block on the disk (nodes/cached.h). */
 bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 
 /* Like answer_is_cached, for a read with Request.for_mirror. Returns false if the read must wait for another turn. */

@@ -10,7 +10,7 @@
 #include "common/check.h"
 #include "server/clients/writer.h"
 #include "server/native/read.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 
 #define obstack_chunk_alloc malloc
 #define obstack_chunk_free  free

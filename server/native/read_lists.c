@@ -9,7 +9,7 @@
 #include "server/clients/writer.h"
 #include "server/native/read.h"
 #include "server/native/subtrees.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
 #define ENTRY_OVERHEAD         160u /* approximate size of an Entry without its name */

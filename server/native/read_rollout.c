@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Answers a RolloutRead with one page of the rollout state (tree_rollout.h). The answer grants no cache promises.
+ * Answers a RolloutRead with one page of the rollout state (rollout/rollout.h). The answer grants no cache promises.
  */
 #include "server/native/read.h"
-#include "server/tree/tree_rollout.h"
+#include "server/tree/rollout/rollout.h"
 
 enum err read_rollout(struct read *read)
 {

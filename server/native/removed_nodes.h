@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "server/native/watch.h"
+#include "server/native/promises.h"
 #include "server/tree/tree.h"
 
 struct removed_nodes;

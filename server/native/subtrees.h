@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "common/buffer.h"
-#include "server/native/watch.h"
+#include "server/native/promises.h"
 #include "server/tree/tree.h"
 
 struct subtrees;

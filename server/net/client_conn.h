@@ -9,8 +9,8 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "common/net/stream.h"
 #include "common/wire.h"
-#include "net/stream.h"
 #include "server/replica.h"
 
 struct client_conns;

@@ -21,7 +21,7 @@
 #include "common/buffer.h"
 #include "common/err.h"
 #include "common/frame.h"
-#include "net/tls.h"
+#include "common/net/tls.h"
 #include "server/replica.h"
 
 #define HANDSHAKE_KEYS_MAX 2u

@@ -10,8 +10,8 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "common/net/stream.h"
 #include "common/wire.h"
-#include "net/stream.h"
 #include "server/net/handshake.h"
 #include "server/raft/raft.h"
 #include "server/replica.h"

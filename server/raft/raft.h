@@ -106,7 +106,7 @@ enum raft_message_type {
  *   HEARTBEAT          commit, at most the follower's match; context = round, or 0 if no answer is wanted;
  *                      log_index = the leader's durable index; it is capped at the leader's commit index unless
  *                      leader and receiver form a majority;
- *                      hint_index, hint_term = the last entry that the receiver has stored (raft_loss.c), or 0
+ *                      hint_index, hint_term = the last entry that the receiver has stored (raft_rollback.c), or 0
  *   HEARTBEAT_ANSWER   context = round, or 0 for a mere sign of life */
 struct raft_message {
     enum raft_message_type type;

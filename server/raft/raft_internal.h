@@ -116,7 +116,7 @@ void raft_progress_sent(struct raft *raft, struct raft_progress *peer, uint64_t 
 /* Raises match to at least `index`. True if it moved. */
 bool raft_progress_matched(struct raft *raft, struct raft_progress *peer, uint64_t index);
 
-/* ---- raft_loss.c ---- */
+/* ---- raft_rollback.c ---- */
 
 /* Records that the peer has durably stored the entry `index` of the current leader's log. The caller passes the entry's
  * `term` from the peer's report, or 0. Our own log cannot always supply this term, because the entry might be older

@@ -177,7 +177,7 @@ static void send_heartbeat(struct raft *raft, struct raft_progress *peer, uint64
         /* Announce only committed entries as durable. The two replicas are not a majority in our configuration, but
          * they might be one in the peer's older configuration. The peer would then commit all announced entries by
          * itself, and our reads would not wait for those entries. Still announce an index, because the peer needs it to
-         * detect a later loss on our disk (raft_loss.c). */
+         * detect a later loss on our disk (raft_rollback.c). */
         peer->durable_sent = MIN(raft->log.durable_index, raft->log.commit_index);
     }
     raft_send(raft, (struct raft_message){

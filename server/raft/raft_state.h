@@ -84,7 +84,8 @@ struct raft_progress {
     enum raft_progress_state state;
     /* The last entry that is durable on the peer and matches our log. It is reset to 0 when the connection closes. */
     uint64_t match;
-    uint64_t stored_index; /* the last entry that the peer's disk must still have (raft_loss.c) */
+    uint64_t
+        stored_index; /* the last entry that the peer's disk must still have (raft_rollback.c) */
     /* The term of the entry stored_index. If that term is unknown, this is the term of an earlier entry. */
     uint64_t stored_term;
     uint64_t next;      /* the next entry to send; > match */

@@ -6,9 +6,9 @@
  */
 #include "server/tree/tree.h"
 
-#include "server/tree/tree_lock.h"
-#include "server/tree/tree_posix_acl.h"
-#include "server/tree/tree_watched.h"
+#include "server/tree/locks/lock.h"
+#include "server/tree/nodes/posix_acl.h"
+#include "server/tree/rollout/watched.h"
 
 #define ROOT_MODE 0755u
 

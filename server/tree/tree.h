@@ -18,10 +18,10 @@
 #include "common/limits.h"
 #include "common/wire.h"
 #include "server/tree/kv.h"
-#include "server/tree/tree_acl.h"
-#include "server/tree/tree_client_key.h"
+#include "server/tree/nodes/acl.h"
+#include "server/tree/nodes/client_key.h"
+#include "server/tree/ops/zookeeper.h"
 #include "server/tree/tree_types.h"
-#include "server/tree/tree_zookeeper.h"
 
 struct tree_entry {
     uint64_t index; /* the zxid; must be the applied index + 1 */
@@ -101,10 +101,10 @@ struct tree_address {
     uint64_t ino;
     const uint8_t *name; /* if name_len is 0, the address means the node `ino` itself */
     size_t name_len;
-    uint64_t zxid; /* if not 0, resolve the path as of this entry (tree_history.h) */
+    uint64_t zxid; /* if not 0, resolve the path as of this entry (nodes/history.h) */
 };
 
-/* The caller's identity. A caller is `trusted`, or is a ZooKeeper client (tree_acl.h), or must obey the mode bits. */
+/* The caller's identity. A caller is `trusted`, or is a ZooKeeper client (nodes/acl.h), or must obey the mode bits. */
 struct tree_identity {
     bool trusted;
     /* the ids of a ZooKeeper client, as an ACL; empty for other clients */

@@ -13,14 +13,14 @@
 
 #include "common/check.h"
 #include "common/version.h"
-#include "server/tree/tree_access.h"
-#include "server/tree/tree_link.h"
+#include "server/tree/nodes/access.h"
+#include "server/tree/nodes/history_rows.h"
+#include "server/tree/nodes/link.h"
+#include "server/tree/nodes/place.h"
 #include "server/tree/tree_memory.h"
-#include "server/tree/tree_past.h"
-#include "server/tree/tree_patch.h"
-#include "server/tree/tree_place.h"
 #include "server/tree/tree_space.h"
-#include "server/tree/tree_zk_quota.h"
+#include "server/tree/update/patch.h"
+#include "server/tree/update/zk_quota.h"
 
 /* Maps log indexes to the zxids that ZooKeeper clients see. If an index is at least `from`, its zxid is the index plus
  * `added`. */
@@ -30,7 +30,7 @@ struct zxid_base {
 };
 
 /* Caches the start position for scanning one lock set, so that a scan need not skip tombstones. No row of the set sorts
- * before `from` (tree_lock_row.c). */
+ * before `from` (locks/lock_row.c). */
 struct lock_front {
     struct row_key from;
     size_t prefix_len; /* length of the set's key prefix, or 0 if nothing is cached */
@@ -61,11 +61,11 @@ struct tree {
     uint64_t ending_session;          /* one of the sessions that are ending, or 0 */
     struct ending_cursor ending_cursor;
     uint32_t feature_level;
-    bool has_vacated;            /* false only if no 'B' row exists (tree_inherit.c) */
+    bool has_vacated;            /* false only if no 'B' row exists (update/inherit.c) */
     uint64_t quotas[QUOTAS_MAX]; /* inos of the directories with a quota, ascending */
     size_t quota_count;
     struct histories histories;
-    struct omap *watched; /* copy of the 'Y' 'w' rows (tree_watched.c); owned */
+    struct omap *watched; /* copy of the 'Y' 'w' rows (rollout/watched.c); owned */
     struct tree_zk_quota zk_quota;
     struct lock_front locks_held; /* start position for scanning the lock set that was used last */
     struct lock_front locks_waiting;
@@ -88,8 +88,8 @@ struct tree {
     uint64_t scans;     /* number of scans so far, likewise */
     /* The state of an entry that continues in the next turn. All three are NULL if there is no such entry. */
     Wire__Command *command;
-    struct patch *patch; /* the entry's write (tree_patch.c) */
-    struct multi *multi; /* the entry's transaction (tree_multi.c) */
+    struct patch *patch; /* the entry's write (update/patch.c) */
+    struct multi *multi; /* the entry's transaction (ops/multi.c) */
 };
 
 /* The command that is being applied. */
@@ -101,10 +101,10 @@ struct apply {
     struct tree_identity who;
     bool enforces_limits; /* hard limits of ZooKeeper's quotas are enforced */
     struct tree_result *out;
-    struct node_name note; /* extra bytes to save with the answer (tree_subtree.c) */
+    struct node_name note; /* extra bytes to save with the answer (ops/subtree.c) */
 };
 
-/* ---- tree_event.c: the changes and the result that an entry reports ---- */
+/* ---- update/event.c: the changes and the result that an entry reports ---- */
 
 /* Discards the changes and names of the previous entry. */
 void tree_event_clear(struct tree *tree);
@@ -126,7 +126,7 @@ void tree_event_amend(struct tree *tree, const struct node *node, const struct n
 /* Makes a node the result of the command, and returns ERR_OK. */
 enum err result_set_node(const struct apply *apply, const struct node_attr *attr);
 
-/* ---- tree_absent.c ---- */
+/* ---- rows/absent.c ---- */
 
 /* Creates the negative lookup cache, or returns NULL if out of memory. Release it with free(). */
 struct absent *absent_new(void);
@@ -137,13 +137,13 @@ void absent_missed(struct tree *tree, const struct row_key *key);
 /* Records that the row of this child is being written. */
 void absent_note_created(struct tree *tree, const struct row_key *key);
 
-/* ---- tree_zookeeper.c ---- */
+/* ---- ops/zookeeper.c ---- */
 
 void zxid_bases_load(struct tree *tree);
 /* Creates /zookeeper and the children that clients expect, where they are missing. */
 void zookeeper_nodes_make(const struct apply *apply);
 
-/* ---- tree_dir.c ---- */
+/* ---- update/dir.c ---- */
 
 enum dir_step {
     DIR_ADDED,
@@ -167,7 +167,7 @@ void tree_dir_drop_child(struct apply *apply, const struct child *child);
 /* Removes the node `ino` and its subtree, children first. Does nothing if the node does not exist. */
 void tree_dir_drop_all(struct apply *apply, uint64_t ino);
 
-/* ---- tree_ephemeral.c ---- */
+/* ---- update/ephemeral.c ---- */
 
 /* Returns the session that owns `dir` or an ephemeral ancestor of `dir`. A new node in `dir` ends with that session.
  * Returns 0 if there is no such session, or if `dir` is a staging directory. */
@@ -200,7 +200,7 @@ enum err ephemeral_remove(struct apply *apply, uint64_t ino);
  * inside ephemeral directories. */
 void ephemerals_count(struct tree *tree);
 
-/* ---- tree_quota.c ---- */
+/* ---- update/quota.c ---- */
 
 void quotas_load(struct tree *tree);
 /* True if this node has a quota of its own. */
@@ -222,7 +222,7 @@ void quota_remove(struct tree *tree, uint64_t ino);
  * not. */
 enum err quota_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_dir);
 
-/* ---- tree_reap.c ---- */
+/* ---- update/reap.c ---- */
 
 /* Raises the recorded age of the ensemble to at least `age_ms`, and returns the recorded age. */
 uint64_t age_raise(struct tree *tree, uint64_t age_ms);
@@ -234,7 +234,7 @@ void reapable_removed(struct tree *tree, const struct node_attr *attr);
 /* Restarts the node's time to live, if any, after its data was written or its mtime set. */
 void reapable_renew(struct tree *tree, const struct node_attr *attr);
 
-/* ---- tree_file.c, tree_attr.c ---- */
+/* ---- ops/file.c, update/attr.c ---- */
 
 /* True if the node can hold file data. */
 bool file_may_be_written(const struct node *node);
@@ -249,7 +249,7 @@ enum err attr_commit(struct apply *apply, struct node *node);
  * written, also adds `rights` to attr->rights_set. `rights` is a sum of RIGHTS_SET_* bits. */
 void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
 
-/* ---- tree_multi.c ---- */
+/* ---- ops/multi.c ---- */
 
 /* Discards a transaction that is suspended until the next turn. */
 void multi_drop(struct tree *tree);
@@ -260,7 +260,7 @@ enum err multi_as_one(struct apply *apply,
 /* Returns memory for the results of `count` parts. The tree owns it; it is valid until the next call. */
 struct tree_part *tree_parts_reserve(struct tree *tree, size_t count);
 
-/* ---- tree_session.c, tree_subtree.c, tree.c ---- */
+/* ---- ops/session.c, ops/subtree.c, tree.c ---- */
 
 /* Counts the ZooKeeper sessions and finds a session that is ending. */
 void sessions_load(struct tree *tree);

@@ -8,8 +8,8 @@
 #include <obstack.h>
 
 #include "common/buffer.h"
-#include "server/tree/tree_node.h"
-#include "server/tree/tree_place.h"
+#include "server/tree/nodes/node.h"
+#include "server/tree/nodes/place.h"
 
 /* Working memory that all source files in server/tree share. A function call can overwrite any field that the called
  * function uses. The caller must not rely on that field afterwards. */
@@ -42,20 +42,20 @@ struct tree_output {
     struct tree_quota_excess over;
 };
 
-/* The names of one hard-linked file (tree_link.c). Valid until the next call that lists or searches names. */
+/* The names of one hard-linked file (nodes/link.c). Valid until the next call that lists or searches names. */
 struct link_memory {
     struct buffer names; /* array of struct link_name */
     struct buffer bytes; /* the bytes of these names */
     struct buffer row;   /* row of a hard-linked file that a scan has found */
 };
 
-/* Buffers whose content is used only during one call into tree_zk_quota.c. */
+/* Buffers whose content is used only during one call into update/zk_quota.c. */
 struct zk_quota_memory {
     struct buffer names;   /* the components of a path */
     struct buffer charges; /* the quota charges of one change */
 };
 
-/* Caches the most recently used client key and its directory (tree_scope.c). Each log entry invalidates the cache. */
+/* Caches the most recently used client key and its directory (nodes/scope.c). Each log entry invalidates the cache. */
 struct key_scope {
     uint64_t id; /* id of the key; 0: the cache is empty */
     bool exists;

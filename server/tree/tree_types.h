@@ -79,16 +79,16 @@ struct node_attr {
     uint64_t owner;
     uint64_t within; /* session that owns an ephemeral ancestor; 0 if none or if `owner` is set */
     enum node_lifetime lifetime;
-    /* True for a directory in which a session builds a subtree before moving it into place (tree_subtree.c). */
+    /* True for a directory in which a session builds a subtree before moving it into place (ops/subtree.c). */
     bool staging;
     bool container;
     uint64_t ttl_ms; /* at most one of owner, container and ttl_ms is set */
     bool has_xattrs;
-    /* A zookeeper_stats node (tree_zk_quota.c). Its data changes without updating mzxid. */
+    /* A zookeeper_stats node (update/zk_quota.c). Its data changes without updating mzxid. */
     bool counts;
     bool has_acl; /* has an ACL for ZooKeeper clients */
     /* Used for the root only. True if a ZooKeeper client set the root's ACL. Such an ACL does not replace the mode:
-     * both must allow an access (rule 6 in tree_acl.h). */
+     * both must allow an access (rule 6 in nodes/acl.h). */
     bool mode_binds_too;
     bool null_data; /* a ZooKeeper client set the data to null, which differs from empty */
     /* Created by a mount or quorumctl. If such a node has no ACL, its mode restricts ZooKeeper clients. */
@@ -158,14 +158,14 @@ struct tree_change {
     struct node_attr replaced_attr;
     size_t acl_at;  /* offset in tree_result.acls of the removed or replaced node's ACL */
     size_t acl_len; /* length of that ACL, or 0 if there was none */
-    /* True if a history records this change. Only then are `history`, `path` and `to_path` set (tree_journal.c). */
+    /* True if a history records this change. Only then are `history`, `path` and `to_path` set (update/history_journal.c). */
     bool is_logged;
     uint64_t history;      /* ino of the directory with the history */
     struct node_name path; /* path relative to the directory `history` */
     struct node_name to_path;
 };
 
-/* True if the change is an automatic update of a zookeeper_stats node (tree_zk_quota.c), not a client's write. */
+/* True if the change is an automatic update of a zookeeper_stats node (update/zk_quota.c), not a client's write. */
 static inline bool tree_change_is_count(const struct tree_change *change)
 {
     return change->kind == CHANGE_DATA && change->attr.mzxid != change->zxid;

@@ -16,7 +16,7 @@
 #include <string.h>
 
 #include "common/check.h"
-#include "server/tree/tree_cached.h"
+#include "server/tree/nodes/cached.h"
 #include "server/zk/zk_internal.h"
 
 #define KEEP_BYTES (64u * KIB) /* buffer capacity kept for the next answer */

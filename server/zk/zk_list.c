@@ -237,7 +237,7 @@ static void free_listing(struct zk *zk, struct zk_listing *listing)
 }
 
 /* Sends the bytes of the answer that follow the names. Then sends the deferred packets. Each packet is sent separately,
- * because ZooKeeper's C client overlooks a second packet in the same TLS record (net/stream_write.c). */
+ * because ZooKeeper's C client overlooks a second packet in the same TLS record (common/net/stream_write.c). */
 static void send_trailer(struct replica *replica, struct zk_listing *listing)
 {
     const struct buffer *trailer = &listing->trailer;

@@ -9,7 +9,7 @@
 #include "common/buffer.h"
 #include "common/check.h"
 #include "server/store/store.h"
-#include "server/tree/tree_node.h"
+#include "server/tree/nodes/node.h"
 
 #define DIGEST_OFFSET 25u /* offset of the digest in the state row; see tree.c */
 

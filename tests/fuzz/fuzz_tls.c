@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/check.h"
-#include "net/tls.h"
+#include "common/net/tls.h"
 
 #define ROUNDS_MAX 20
 

@@ -3,7 +3,7 @@
  * Fuzzes moments and durations: a text is refused, or gives a zxid or a time. Formatting a time and parsing it again
  * gives the same second. The time zone has daylight saving time.
  */
-#include "fs/ctl/when.h"
+#include "fs/ctl/core/when.h"
 
 #include <stdlib.h>
 #include <string.h>

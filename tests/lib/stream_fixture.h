@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "net/stream.h"
+#include "common/net/stream.h"
 #include "server/net/listener.h"
 #include "tests/lib/asserts.h"
 

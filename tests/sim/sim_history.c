@@ -15,7 +15,7 @@
 
 #include "common/check.h"
 #include "server/base/state.h"
-#include "server/tree/tree_history.h"
+#include "server/tree/nodes/history.h"
 #include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 

@@ -12,7 +12,7 @@
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/session.h"
-#include "server/tree/tree_lock.h"
+#include "server/tree/locks/lock.h"
 #include "tests/sim/sim.h"
 
 struct model_lock {

@@ -72,7 +72,7 @@ void publish_unguard(struct inode *inode, uint64_t session);
 /* Records that a write or a change of length through this handle was refused with `err`. For an append, `offset` is the
  * end of the file. The effect on the handle's earlier unpublished changes depends on their kind:
  * - If they replace the content, their publish fails with `err` too, unless the program later writes the missing part
- *   (refused.h).
+ *   (failed_writes.h).
  * - If they only append, a refused write drops them, and the program later gets `err` for them too. They are kept if
  *   other handles have appended as well.
  * - If they change the file in place, they are kept, because programs that make such changes have their own

@@ -5,8 +5,8 @@
 #pragma once
 
 #include "fs/mount/base/process.h"
+#include "fs/mount/files/failed_writes.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/refused.h"
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/unnamed.h"
 

@@ -19,12 +19,12 @@
 
 #include "common/limits.h"
 #include "common/logging.h"
+#include "fs/mount/control/own.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/ops/ops.h"
-#include "fs/mount/own/own.h"
+#include "fs/mount/past/view.h"
 #include "fs/mount/replay/replay.h"
-#include "fs/mount/view/view.h"
 
 /* Background requests (RELEASE, read-ahead) that the kernel keeps in flight. */
 #define BACKGROUND_MAX 64u

@@ -8,13 +8,13 @@
 #include <string.h>
 
 #include "common/limits.h"
-#include "fs/mount/files/shown.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
-#include "fs/mount/view/view_node.h"
 
 /* Interval between queries of the feature level. The query is repeated because replicas may be upgraded while the mount
  * runs. */

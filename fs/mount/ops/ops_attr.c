@@ -10,7 +10,7 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/rights.h"
-#include "fs/mount/files/shown.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"

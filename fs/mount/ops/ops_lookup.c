@@ -13,14 +13,14 @@
 
 #include "common/check.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/shown.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
+#include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
-#include "fs/mount/view/view_node.h"
 
 /* The size of one page of a listing, as requested from the replica. */
 #define PAGE_BYTES (64u * KIB)

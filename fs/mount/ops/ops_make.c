@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "common/version.h"
-#include "fs/mount/files/shown.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"

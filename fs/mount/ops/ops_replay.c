@@ -10,8 +10,8 @@
 #include <fcntl.h>
 #include <string.h>
 
-#include "fs/mount/files/shown.h"
-#include "fs/mount/own/own.h"
+#include "fs/mount/control/own.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/replay/replay.h"
 
 static bool is_place(const struct replay_place *place, fuse_ino_t nodeid, const char *name)

@@ -10,7 +10,7 @@
 #include <sys/xattr.h>
 
 #include "common/version.h"
-#include "fs/mount/files/shown.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/virtual.h"

@@ -17,9 +17,9 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/quota.h"
-#include "fs/mount/view/view_node.h"
 
 /* A WRITE request that has to wait. */
 struct write_task {

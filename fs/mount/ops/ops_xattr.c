@@ -21,7 +21,7 @@
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/rights.h"
-#include "fs/mount/files/shown.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"

@@ -11,7 +11,7 @@
 #include <utlist.h>
 
 #include "common/clock.h"
-#include "fs/mount/files/shown.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/kernel/inval.h"
 
 struct replay_subject replay_subject(uint64_t parent, const char *name, struct inode *node,

@@ -1,0 +1,446 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * TLS with OpenSSL, through a BIO that reads and writes the buffers of the current call.
+ *
+ * Invariants:
+ *   1. OpenSSL consumes all bytes of a call before the call returns. It buffers a partial record itself.
+ *   2. The client side authenticates the server only by the pre-shared key, and accepts no certificate.
+ */
+#include <openssl/err.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/check.h"
+#include "common/net/tls_internal.h"
+#include "common/parse.h"
+
+#define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
+
+struct tls {
+    SSL *ssl;
+    const struct tls_server *server; /* NULL on the client side */
+    struct tls_psk psk;              /* after the handshake only the key's name is kept */
+    enum tls_state state;
+    bool is_unknown; /* the other side named an unknown key */
+    bool is_key_refused;
+    const uint8_t *from;
+    size_t from_len;
+    struct buffer *to;
+    char reason[KEY_NAME_BYTES_MAX + 96u];
+};
+
+/* ---- bytes ---- */
+
+static int on_read(BIO *bio, char *to, int len)
+{
+    struct tls *tls = BIO_get_data(bio);
+    size_t count = (size_t)len < tls->from_len ? (size_t)len : tls->from_len;
+
+    BIO_clear_retry_flags(bio);
+    if (count == 0) {
+        BIO_set_retry_read(bio);
+        return -1;
+    }
+    memcpy(to, tls->from, count);
+    tls->from += count;
+    tls->from_len -= count;
+    return (int)count;
+}
+
+static int on_write(BIO *bio, const char *bytes, int len)
+{
+    struct tls *tls = BIO_get_data(bio);
+
+    BIO_clear_retry_flags(bio);
+    if (tls->is_unknown) {
+        return len; /* Discard OpenSSL's alert, because refuse_unknown sends a better one. */
+    }
+    return buffer_append(tls->to, bytes, (size_t)len) == ERR_OK ? len : -1;
+}
+
+static long on_control(BIO *bio, int command, long number, void *pointer)
+{
+    (void)bio;
+    (void)number;
+    (void)pointer;
+    return command == BIO_CTRL_FLUSH ? 1 : 0;
+}
+
+/* ---- keys ---- */
+
+/* Wraps a key in the session object that OpenSSL expects. Returns NULL if there is no memory. */
+static SSL_SESSION *session_of(SSL *ssl, const struct tls_psk *psk)
+{
+    static const unsigned char aes_128_gcm_sha256[] = {0x13, 0x01};
+    const SSL_CIPHER *cipher = SSL_CIPHER_find(ssl, aes_128_gcm_sha256);
+    SSL_SESSION *session = SSL_SESSION_new();
+
+    if (cipher == NULL || session == NULL || SSL_SESSION_set_cipher(session, cipher) != 1 ||
+        SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) != 1 ||
+        SSL_SESSION_set1_master_key(session, psk->secret, sizeof(psk->secret)) != 1) {
+        SSL_SESSION_free(session);
+        return NULL;
+    }
+    return session;
+}
+
+/* OpenSSL callback on the client side: supplies the pre-shared key and its name. */
+static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_name,
+                      size_t *out_len, SSL_SESSION **out)
+{
+    const struct tls *tls = SSL_get_app_data(ssl);
+
+    *out = NULL;
+    if (digest != NULL && !EVP_MD_is_a(digest, "SHA256")) {
+        return 1; /* offer no key, so that the handshake fails */
+    }
+    *out = session_of(ssl, &tls->psk);
+    *out_name = (const unsigned char *)tls->psk.name;
+    *out_len = strlen(tls->psk.name);
+    return *out != NULL;
+}
+
+/* OpenSSL callback on the server side: looks up the pre-shared key that the client names. */
+static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **out)
+{
+    struct tls *tls = SSL_get_app_data(ssl);
+    /* Let `find` write to a separate struct. It cannot write to tls->psk, because it reads the name from there. */
+    struct tls_psk found = {.name = ""};
+
+    *out = NULL;
+    tls->psk = (struct tls_psk){.name = ""};
+    if (parse_is_key_name(name, len)) { /* the name is untrusted input and goes into the log */
+        memcpy(tls->psk.name, name, len);
+        if (tls->server->find(tls->server->arg, tls->psk.name, &found)) {
+            *out = session_of(ssl, &found);
+            OPENSSL_cleanse(&found, sizeof(found));
+            return *out != NULL;
+        }
+    } else if (tls->server->certificates != NULL) {
+        /* This is a session ticket from another server. Ignore it, so that the client uses its certificate. */
+        return 1;
+    }
+    tls->is_unknown = true;
+    return 0;
+}
+
+/* ---- state shared by all connections ---- */
+
+static struct {
+    pthread_once_t once;
+    SSL_CTX *client; /* NULL if it could not be allocated */
+    SSL_CTX *server;
+    BIO_METHOD *method;
+} shared = {.once = PTHREAD_ONCE_INIT};
+
+static SSL_CTX *make_context(const SSL_METHOD *method)
+{
+    SSL_CTX *context = SSL_CTX_new(method);
+
+    if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
+        SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
+        /* Allow only the cipher suites with SHA-256, which is the digest of our pre-shared keys. */
+        SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") !=
+            1 ||
+        SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384") != 1 ||
+        SSL_CTX_set_num_tickets(context, 0) != 1) {
+        SSL_CTX_free(context);
+        return NULL;
+    }
+    SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION);
+    (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+    (void)SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+    /* The client trusts no authority, so it rejects every certificate. */
+    SSL_CTX_set_verify(context, method == TLS_client_method() ? SSL_VERIFY_PEER : SSL_VERIFY_NONE,
+                       NULL);
+    SSL_CTX_set_psk_use_session_callback(context, on_use_key);
+    SSL_CTX_set_psk_find_session_callback(context, on_find_key);
+    return context;
+}
+
+SSL_CTX *tls_make_server_context(void)
+{
+    return make_context(TLS_server_method());
+}
+
+static void make_shared(void)
+{
+    BIO_METHOD *method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "buffers");
+
+    if (method != NULL && BIO_meth_set_read(method, on_read) == 1 &&
+        BIO_meth_set_write(method, on_write) == 1 && BIO_meth_set_ctrl(method, on_control) == 1) {
+        shared.method = method;
+        shared.client = make_context(TLS_client_method());
+        shared.server = tls_make_server_context();
+    }
+}
+
+void tls_prepare(void)
+{
+    (void)pthread_once(&shared.once, make_shared);
+}
+
+/* ---- new and free ---- */
+
+static struct tls *tls_new(const struct tls_server *server)
+{
+    struct tls *tls = calloc(1, sizeof(*tls));
+
+    tls_prepare();
+    if (tls == NULL || shared.client == NULL || shared.server == NULL) {
+        free(tls);
+        return NULL;
+    }
+    if (server == NULL) {
+        tls->ssl = SSL_new(shared.client);
+    } else {
+        tls->ssl =
+            SSL_new(server->certificates != NULL ? server->certificates->context : shared.server);
+    }
+    BIO *bio = BIO_new(shared.method);
+    if (tls->ssl == NULL || bio == NULL || SSL_set_app_data(tls->ssl, tls) != 1) {
+        (void)BIO_free(bio);
+        SSL_free(tls->ssl);
+        free(tls);
+        return NULL;
+    }
+    BIO_set_data(bio, tls);
+    BIO_set_init(bio, 1);
+    SSL_set_bio(tls->ssl, bio, bio); /* tls->ssl now owns the BIO */
+    return tls;
+}
+
+struct tls *tls_new_client(const struct tls_psk *psk)
+{
+    struct tls *tls = tls_new(NULL);
+
+    if (tls != NULL) {
+        tls->psk = *psk;
+        SSL_set_connect_state(tls->ssl);
+    }
+    return tls;
+}
+
+struct tls *tls_new_server(const struct tls_server *server)
+{
+    struct tls *tls = tls_new(server);
+
+    if (tls != NULL) {
+        tls->server = server;
+        SSL_set_accept_state(tls->ssl);
+    }
+    return tls;
+}
+
+void tls_free(struct tls *tls)
+{
+    if (tls != NULL) {
+        SSL_free(tls->ssl);
+        OPENSSL_cleanse(&tls->psk, sizeof(tls->psk));
+        free(tls);
+    }
+}
+
+/* ---- failures ---- */
+
+/* Handshake failures caused by the peer. The texts are worded to suit the log of either side. */
+static const struct cause {
+    int code;
+    const char *text;
+    bool with_name; /* append the name of the key to the text */
+} causes[] = {
+    {SSL_R_TLSV1_ALERT_UNKNOWN_PSK_IDENTITY, "it does not know the key", true},
+    {SSL_R_CERTIFICATE_VERIFY_FAILED, "it does not know the key", true},
+    {SSL_R_BINDER_DOES_NOT_VERIFY, "it has a different secret for the key", true},
+    {SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER, "it has a different secret for the key", true},
+    /* OpenSSL 3.5 sends this alert in place of the one above. */
+    {SSL_R_TLSV1_ALERT_DECRYPT_ERROR, "it has a different secret for the key", true},
+    {SSL_R_NO_SUITABLE_SIGNATURE_ALGORITHM, "it offers no key", false},
+    {SSL_R_NO_SHARED_CIPHER, "it offers no key", false},
+    {SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE, "it presented neither a key nor a certificate",
+     false},
+    {SSL_R_UNSUPPORTED_PROTOCOL, "it does not speak TLS 1.3", false},
+    {SSL_R_TLSV1_ALERT_PROTOCOL_VERSION, "it does not speak TLS 1.3", false},
+    {SSL_R_WRONG_VERSION_NUMBER, "it does not speak TLS", false},
+};
+
+static void fail(struct tls *tls, const char *text, bool with_name)
+{
+    tls->state = TLS_FAILED;
+    tls->is_key_refused = with_name;
+    if (with_name) {
+        (void)snprintf(tls->reason, sizeof(tls->reason), "%s '%s'", text, tls->psk.name);
+    } else {
+        (void)snprintf(tls->reason, sizeof(tls->reason), "%s", text);
+    }
+}
+
+/* Sends the alert unknown_psk_identity by hand, because OpenSSL would send "internal error". */
+static void refuse_unknown(struct tls *tls)
+{
+    static const uint8_t unknown_psk_identity[] = {0x15, 3, 3, 0, 2, 2, 115};
+
+    (void)buffer_append(tls->to, unknown_psk_identity, sizeof(unknown_psk_identity));
+    if (tls->psk.name[0] != '\0') {
+        fail(tls, "unknown key", true);
+    } else {
+        fail(tls, "its key has an invalid name", false);
+    }
+}
+
+static void explain(struct tls *tls)
+{
+    unsigned long error = ERR_peek_error();
+    long verified = SSL_get_verify_result(tls->ssl);
+    int code = ERR_GET_LIB(error) == ERR_LIB_SSL ? ERR_GET_REASON(error) : 0;
+    const char *text = ERR_reason_error_string(error);
+
+    /* Use the error code to detect a bad certificate. `verified` is not suitable: it differs from X509_V_OK on every
+     * connection with a pre-shared key too. */
+    if (tls->server != NULL && code == SSL_R_CERTIFICATE_VERIFY_FAILED) {
+        (void)snprintf(tls->reason, sizeof(tls->reason), "its certificate: %s",
+                       X509_verify_cert_error_string(verified));
+        tls->state = TLS_FAILED;
+        return;
+    }
+    for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++) {
+        if (causes[i].code == code) {
+            fail(tls, causes[i].text, causes[i].with_name);
+            return;
+        }
+    }
+    fail(tls, text != NULL ? text : "out of memory", false);
+}
+
+/* Handles an unsuccessful OpenSSL call. */
+static void handle_result(struct tls *tls, int result)
+{
+    int error = SSL_get_error(tls->ssl, result);
+
+    if (error == SSL_ERROR_WANT_READ) {
+        return;
+    }
+    if (error == SSL_ERROR_ZERO_RETURN) {
+        tls->state = TLS_ENDED;
+    } else if (tls->is_unknown) {
+        refuse_unknown(tls);
+    } else {
+        explain(tls);
+    }
+}
+
+/* ---- bytes in and out ---- */
+
+static void run_handshake(struct tls *tls)
+{
+    size_t len_before = tls->to->len;
+    int result = SSL_do_handshake(tls->ssl);
+
+    if (result != 1) {
+        handle_result(tls, result);
+        if (tls->is_key_refused && tls->server != NULL && tls->server->is_unsure) {
+            tls->to->len = len_before;
+        }
+    } else if (tls->server == NULL && SSL_session_reused(tls->ssl) != 1) {
+        fail(tls, "it does not know the key", true); /* the server did not use the pre-shared key */
+    } else {
+        tls->state = TLS_SECURED;
+        OPENSSL_cleanse(tls->psk.secret, sizeof(tls->psk.secret));
+    }
+}
+
+static void take_records(struct tls *tls, struct buffer *plain)
+{
+    while (tls->state == TLS_SECURED) {
+        uint8_t *room = buffer_reserve(plain, RECORD_BYTES);
+        if (room == NULL) {
+            fail(tls, "out of memory", false);
+            return;
+        }
+        int count = SSL_read(tls->ssl, room, RECORD_BYTES);
+        if (count > 0) {
+            plain->len += (size_t)count;
+        } else {
+            handle_result(tls, count);
+            break;
+        }
+    }
+}
+
+enum tls_state tls_take(struct tls *tls, const void *bytes, size_t len, struct buffer *plain,
+                        struct buffer *out)
+{
+    ERR_clear_error(); /* otherwise SSL_get_error would see older errors */
+    tls->from = bytes;
+    tls->from_len = len;
+    tls->to = out;
+    if (tls->state == TLS_HANDSHAKE) {
+        run_handshake(tls);
+    }
+    take_records(tls, plain);
+    CHECK(tls->from_len == 0 || tls->state == TLS_ENDED || tls->state == TLS_FAILED);
+    tls->from = NULL;
+    tls->to = NULL;
+    return tls->state;
+}
+
+enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer *out)
+{
+    size_t written = 0;
+
+    CHECK(tls->state != TLS_HANDSHAKE);
+    if (tls->state == TLS_FAILED) {
+        return ERR_CLOSED;
+    }
+    if (len == 0) {
+        return ERR_OK;
+    }
+    ERR_clear_error();
+    tls->to = out;
+    if (SSL_write_ex(tls->ssl, bytes, len, &written) != 1) {
+        fail(tls, "out of memory", false);
+    }
+    tls->to = NULL;
+    return tls->state != TLS_FAILED ? ERR_OK : ERR_MEMORY;
+}
+
+static bool is_established(const struct tls *tls)
+{
+    return tls->state == TLS_SECURED || tls->state == TLS_ENDED;
+}
+
+void tls_end(struct tls *tls, struct buffer *out)
+{
+    if (is_established(tls)) {
+        ERR_clear_error();
+        tls->to = out;
+        (void)SSL_shutdown(tls->ssl);
+        tls->to = NULL;
+    }
+}
+
+const char *tls_key_name(const struct tls *tls)
+{
+    return is_established(tls) ? tls->psk.name : "";
+}
+
+enum err tls_subject(const struct tls *tls, struct buffer *out)
+{
+    X509 *certificate = SSL_get0_peer_certificate(tls->ssl);
+
+    return certificate != NULL && is_established(tls)
+               ? tls_append_name(X509_get_subject_name(certificate), out)
+               : ERR_OK;
+}
+
+bool tls_is_key_refused(const struct tls *tls)
+{
+    return tls->is_key_refused;
+}
+
+const char *tls_reason(const struct tls *tls)
+{
+    return tls->reason;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Declarations shared by tls.c and tls_certificates.c. Private to these files.
+ */
+#pragma once
+
+#include <openssl/ssl.h>
+
+#include "common/net/tls.h"
+
+struct tls_certificates {
+    SSL_CTX *context;
+};
+
+/* Returns a server context for pre-shared keys, or NULL if there is no memory. Free it with SSL_CTX_free. */
+SSL_CTX *tls_make_server_context(void);
+
+/* Appends a name in the format of Java's X500Principal.getName. Can fail with ERR_MEMORY. */
+enum err tls_append_name(const X509_NAME *name, struct buffer *out);

@@ -1,0 +1,244 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl key: manages the keys for hosts that run no replica. This command generates the secret, sends it to the
+ * ensemble and prints it once. No command shows the secret again.
+ */
+#include <errno.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/key_file.h"
+#include "common/parse.h"
+#include "common/version.h"
+#include "fs/ctl/core/ctl.h"
+
+enum {
+    PATH = 1, /* ids of the options that have no short form */
+    READ_ONLY,
+    NO_ROOT,
+    ADMIN,
+    GIVEN_FILE,
+};
+
+/* ---- add ---- */
+
+/* Makes an empty output file private to its owner, for `quorumctl key add web > web.key`. */
+static void make_private(int fd)
+{
+    struct stat stat;
+
+    if (fstat(fd, &stat) == 0 && S_ISREG(stat.st_mode) && stat.st_size == 0) {
+        (void)fchmod(fd, S_IRUSR | S_IWUSR);
+    }
+}
+
+/* Prints the key file, or with --json an object that contains it. */
+static enum err print_key(const struct ctl *ctl, const char *name, const uint8_t *secret)
+{
+    struct buffer text = {0};
+    enum err err = key_file_write(name, secret, &text);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    make_private(STDOUT_FILENO);
+    if (ctl->json) {
+        ctl_json_print(OBJECT(FIELD("name", name), FIELD("file", text)));
+    } else {
+        (void)fwrite(text.data, 1, text.len, stdout);
+    }
+    explicit_bzero(text.data, text.len);
+    buffer_done(&text);
+    return fflush(stdout) == 0 ? ERR_OK : ERR_IO;
+}
+
+static enum err remove_key(struct ctl *ctl, const char *name)
+{
+    return ctl_ask(
+        ctl,
+        REQUEST_OP(KEY, key,
+                   WIRE(KeyOp, key_op, .name = wire_bytes(name, strlen(name)), .remove = true)),
+        NULL);
+}
+
+/* Generates a secret, or with --file reads it from a host's existing key file. */
+static enum ctl_exit choose_secret(const struct ctl *ctl, const char *name, uint8_t *secret)
+{
+    char found[KEY_NAME_BYTES_MAX + 1];
+    struct buffer error = {0};
+    enum ctl_exit code = CTL_OK;
+
+    if (!ctl->given[GIVEN_FILE]) {
+        return getrandom(secret, KEY_SECRET_BYTES, 0) == (ssize_t)KEY_SECRET_BYTES
+                   ? CTL_OK
+                   : ctl_fail(ctl, NULL, err_from_errno(errno));
+    }
+    if (key_file_read(ctl->value[GIVEN_FILE], found, secret, &error) != ERR_OK) {
+        code = ctl_usage(ctl, "%s", (const char *)error.data);
+    } else if (strcmp(found, name) != 0) {
+        code = ctl_usage(ctl, "the key in %s is named '%s': add it under that name",
+                         ctl->value[GIVEN_FILE], found);
+    }
+    buffer_done(&error);
+    return code;
+}
+
+static enum ctl_exit add_key(struct ctl *ctl, const char *name)
+{
+    const char *path = ctl->given[PATH] ? ctl->value[PATH] : "/";
+    uint8_t secret[KEY_SECRET_BYTES];
+    Wire__KeyOp *key =
+        WIRE(KeyOp, key_op, .name = wire_bytes(name, strlen(name)),
+             .path = wire_bytes(ctl->path.data, ctl->path.len), .read_only = ctl->given[READ_ONLY],
+             .no_root = ctl->given[NO_ROOT], .admin = ctl->given[ADMIN],
+             .secret = wire_bytes(secret, sizeof secret));
+
+    enum ctl_exit code = choose_secret(ctl, name, secret);
+    if (code != CTL_OK) {
+        return code;
+    }
+    enum err err = ctl_ask(ctl, REQUEST_OP(KEY, key, key), NULL);
+    if (err == ERR_OK && !ctl->given[GIVEN_FILE]) {
+        err = print_key(ctl, name, secret);
+        if (err != ERR_OK) {
+            /* Remove the key again, because nobody has received its secret. */
+            (void)remove_key(ctl, name);
+        }
+    }
+    explicit_bzero(secret, sizeof secret);
+    bool is_about_path = err == ERR_NO_NODE || err == ERR_NOT_DIR || err == ERR_BAD_NAME;
+    return ctl_end(ctl, is_about_path ? path : name, err);
+}
+
+/* ---- ls ---- */
+
+static void print_row(const Wire__Key *key)
+{
+    (void)printf("%-24.*s %.19s %8" PRIu64 "  %s%s%s%s\n", (int)key->name.len,
+                 (const char *)key->name.data, ctl_time_text(key->added_ns).text, key->sessions,
+                 ESCAPED(key->path), key->read_only ? " read-only" : "",
+                 key->no_root ? " no-root" : "", key->admin ? " admin" : "");
+}
+
+static json_t *key_json(const Wire__Key *key)
+{
+    return OBJECT(FIELD("name", key->name), FIELD("id", key->id), FIELD("path", key->path),
+                  FLAG("read_only", key->read_only), FLAG("no_root", key->no_root),
+                  FLAG("admin", key->admin), FIELD("added_ns", (uint64_t)key->added_ns),
+                  FIELD("sessions", key->sessions));
+}
+
+static enum ctl_exit list_keys(struct ctl *ctl)
+{
+    json_t *all = ctl->json ? json_array() : NULL;
+    uint64_t after = 0;
+    bool end = false;
+
+    while (!end) {
+        Wire__Answer *page = NULL;
+        enum err err =
+            ctl_ask(ctl, REQUEST(KEYS, keys, WIRE(KeysRead, keys_read, .after = after)), &page);
+        if (err != ERR_OK) {
+            json_decref(all);
+            return ctl_fail(ctl, NULL, err);
+        }
+        if (!ctl->json && after == 0) {
+            (void)printf("%-24s %-19s %8s  %s\n", "KEY", "ADDED (UTC)", "SESSIONS",
+                         "DIRECTORY, LIMITS");
+        }
+        for (size_t i = 0; i < page->n_keys; i++) {
+            after = page->keys[i]->id;
+            if (ctl->json) {
+                (void)json_array_append_new(all, key_json(page->keys[i]));
+            } else {
+                print_row(page->keys[i]);
+            }
+        }
+        end = page->end || page->n_keys == 0;
+        ctl_free(page);
+    }
+    if (ctl->json) {
+        ctl_json_print(all);
+    }
+    return CTL_OK;
+}
+
+/* ---- the command ---- */
+
+static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
+{
+    bool adds = strcmp(argv[0], "add") == 0;
+    bool lists = strcmp(argv[0], "ls") == 0;
+    bool has_limit = ctl->given[PATH] || ctl->given[READ_ONLY] || ctl->given[NO_ROOT];
+
+    if (!adds && !lists && strcmp(argv[0], "rm") != 0) {
+        return ctl_usage(ctl, "expected add, ls or rm, not '%s'", argv[0]);
+    }
+    if (argc != (lists ? 1 : 2)) {
+        return ctl_usage(ctl, lists ? "too many arguments" : "%s needs the name of a key", argv[0]);
+    }
+    if (!adds && (has_limit || ctl->given[ADMIN] || ctl->given[GIVEN_FILE])) {
+        return ctl_usage(ctl, "%s takes no options", argv[0]);
+    }
+    if (ctl->given[ADMIN] && has_limit) {
+        return ctl_usage(ctl, "--admin cannot be used with --path, --read-only or --no-root");
+    }
+    if (!lists && !parse_is_key_name(argv[1], strlen(argv[1]))) {
+        return ctl_usage(ctl, "'%s' is not a name of up to %u letters, digits and .-_@", argv[1],
+                         KEY_NAME_BYTES_MAX);
+    }
+    return CTL_OK;
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    enum ctl_exit code = check_usage(ctl, ctl->argc, ctl->argv);
+    bool lists = strcmp(ctl->argv[0], "ls") == 0;
+
+    if (code != CTL_OK) {
+        return code;
+    }
+    if (!ctl_open(ctl, ctl->given[PATH] ? ctl->value[PATH] : "/", /* session */ !lists)) {
+        return CTL_FAILED;
+    }
+    /* Check the feature level first, because an older replica closes the connection when it is asked for keys. */
+    enum err err = ctl_require_level(ctl, FEATURE_KEYS);
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, NULL, err);
+    }
+    if (lists) {
+        return list_keys(ctl);
+    }
+    return strcmp(ctl->argv[0], "add") == 0
+               ? add_key(ctl, ctl->argv[1])
+               : ctl_end(ctl, ctl->argv[1], remove_key(ctl, ctl->argv[1]));
+}
+
+const struct command command_key = {
+    .name = "key",
+    .arguments = "add NAME | ls | rm NAME",
+    .summary = "manage the keys of hosts without a replica",
+    .help = "add: make a key and print its file. A host needs it to mount the tree or to use\n"
+            "quorumctl. The secret is shown only once.\n"
+            "ls: print a line for each key: name, time it was added, number of sessions,\n"
+            "directory and limits.\n"
+            "rm: remove a key. Its connections and sessions end.\n"
+            "Needs root on the host of a replica, or a key with --admin.\n"
+            "\n"
+            "      --path PATH        confine the key to this directory\n"
+            "      --read-only        allow the key only to read\n"
+            "      --no-root          treat root on the host as the user nobody\n"
+            "      --admin            allow the key to manage members, sessions and keys\n"
+            "      --file FILE        add the existing key in FILE, for example after a\n"
+            "                         restore from a snapshot without keys\n",
+    .options = {{PATH, "path", true},
+                {READ_ONLY, "read-only", false},
+                {NO_ROOT, "no-root", false},
+                {ADMIN, "admin", false},
+                {GIVEN_FILE, "file", true}},
+    .arguments_min = 1,
+    .arguments_max = 2,
+    .run = run,
+};

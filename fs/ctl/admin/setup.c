@@ -1,0 +1,386 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl setup: makes this host a replica of a new ensemble. The same command runs on each host. It writes the
+ * configuration and the key (docs/operations.md, "A first ensemble"). It never replaces a file. setup_key.c distributes
+ * the first host's key to the others.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <spawn.h>
+#include <stdarg.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/disk.h"
+#include "common/ini.h"
+#include "common/parse.h"
+#include "fs/ctl/admin/setup.h"
+
+#define FOLDER        "/etc/quorumfs"
+#define CONFIGURATION "/etc/quorumfs/quorumd.conf"
+#define KEY_FILE      "/etc/quorumfs/peer.key"
+#define PEER_PORT     2888u
+
+bool setup_complain(const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)fprintf(stderr, "quorumctl: setup: ");
+    (void)vfprintf(stderr, format, arguments);
+    (void)fputc('\n', stderr);
+    va_end(arguments);
+    return false;
+}
+
+/* ---- which host this is ---- */
+
+enum location {
+    HOST_ELSEWHERE,
+    HOST_HERE,
+    HOST_LOOPBACK, /* this host, by an address that others cannot reach */
+    HOST_UNKNOWN,  /* the name has no address */
+};
+
+static bool is_loopback(const struct sockaddr *address)
+{
+    if (address->sa_family == AF_INET) {
+        const struct sockaddr_in *in = (const void *)address;
+        return ntohl(in->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+    }
+    return IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)(const void *)address)->sin6_addr);
+}
+
+/* True if the address belongs to this host. The test is a bind(), which succeeds only for local addresses. */
+static bool is_own(const struct addrinfo *address)
+{
+    int fd = socket(address->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    bool is_bound = fd >= 0 && bind(fd, address->ai_addr, address->ai_addrlen) == 0;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return is_bound;
+}
+
+static enum location locate(const char *host)
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_DGRAM};
+    struct addrinfo *found = NULL;
+    enum location location = HOST_ELSEWHERE;
+
+    if (getaddrinfo(host, NULL, &hints, &found) != 0) {
+        return HOST_UNKNOWN;
+    }
+    for (const struct addrinfo *at = found; at != NULL && location != HOST_HERE; at = at->ai_next) {
+        if (is_own(at)) {
+            location = is_loopback(at->ai_addr) ? HOST_LOOPBACK : HOST_HERE;
+        }
+    }
+    freeaddrinfo(found);
+    return location;
+}
+
+/* Finds this host in the list of hosts, and sets setup->own. Sets *out_loopback_only if this host's name resolves only
+ * to loopback addresses here, as it does with Debian's default /etc/hosts. On failure, prints an error and returns
+ * false. */
+static bool find_own(struct setup *setup, bool *out_loopback_only)
+{
+    setup->own = setup->count;
+    for (size_t i = 0; i < setup->count; i++) {
+        const struct setup_host *host = &setup->hosts[i];
+        enum location location = locate(host->host);
+        if (location == HOST_UNKNOWN) {
+            return setup_complain(
+                "cannot resolve the name %s: add it to /etc/hosts, or give an address", host->host);
+        }
+        if (location == HOST_ELSEWHERE) {
+            continue;
+        }
+        if (setup->own != setup->count) {
+            return setup_complain("%s and %s are both this host", setup->hosts[setup->own].argument,
+                                  host->argument);
+        }
+        setup->own = i;
+        *out_loopback_only = location == HOST_LOOPBACK;
+    }
+    return setup->own != setup->count ||
+           setup_complain("this host is not in the list: name it by one of its own addresses");
+}
+
+/* ---- files ---- */
+
+/* Creates a file; removes it again if the write fails. */
+static bool write_file(const char *path, mode_t mode, const char *text)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+
+    if (fd < 0) {
+        return setup_complain("%s: %s%s", path, strerror(errno),
+                              errno == EACCES ? ": run it as root" : "");
+    }
+    if (disk_write_and_close(fd, text, strlen(text)) != 0) {
+        int error = errno;
+        (void)unlink(path);
+        return setup_complain("%s: %s", path, strerror(error));
+    }
+    (void)printf("Wrote %s.\n", path);
+    return true;
+}
+
+bool setup_write_key(struct setup *setup)
+{
+    char text[SETUP_KEY_BYTES + 1];
+
+    (void)snprintf(text, sizeof text, "%s\n", setup->key);
+    return write_file(KEY_FILE, 0600, text);
+}
+
+static bool make_key(struct setup *setup)
+{
+    uint8_t bytes[KEY_SECRET_BYTES];
+
+    if (getrandom(bytes, sizeof bytes, 0) != (ssize_t)sizeof bytes) {
+        return setup_complain("cannot get random bytes: %s", strerror(errno));
+    }
+    for (size_t i = 0; i < sizeof bytes; i++) {
+        (void)snprintf(&setup->key[2 * i], 3, "%02x", bytes[i]);
+    }
+    explicit_bzero(bytes, sizeof bytes);
+    return setup_write_key(setup);
+}
+
+/* Reads the key file that an earlier run has written. The file must be a single line that ends with a newline, which is
+ * the form that setup_write_key writes on the other hosts. The files must be identical on all hosts, because every byte
+ * is part of the key. */
+static bool read_key(struct setup *setup)
+{
+    FILE *file = fopen(KEY_FILE, "re");
+
+    if (file == NULL) {
+        return setup_complain("%s: %s", KEY_FILE, strerror(errno));
+    }
+    size_t len = fread(setup->key, 1, sizeof setup->key - 1, file);
+    (void)fclose(file);
+    setup->key[len] = '\0';
+    char *end = strchr(setup->key, '\n');
+    if (end == NULL || end == setup->key || end + 1 != setup->key + len) {
+        return setup_complain(
+            "%s is not a single line of up to %u characters: copy it to the other hosts by hand",
+            KEY_FILE, SETUP_KEY_BYTES - 2);
+    }
+    *end = '\0';
+    return true;
+}
+
+/* Appends one line of the section [members]. */
+static enum err put_member(struct buffer *to, const char *id, const char *host, uint16_t port)
+{
+    return buffer_printf(to, strchr(host, ':') != NULL ? "%s = [%s]:%u\n" : "%s = %s:%u\n", id,
+                         host, (unsigned)port);
+}
+
+/* Parses the line as quorumd does: an address without a port has the default port. */
+static enum err read_member(const struct ini_line *line, struct buffer *to)
+{
+    char host[sizeof((struct setup_host *)0)->host];
+    uint16_t port = 0;
+
+    return parse_address(line->value, PEER_PORT, host, sizeof host, &port) == ERR_OK
+               ? put_member(to, line->key, host, port)
+               : ERR_CONFIG;
+}
+
+/* True if the existing configuration has the same id and the same members. */
+static bool check_configuration(const struct setup *setup)
+{
+    struct ini text = {.line = 0};
+    struct ini_line line;
+    struct buffer members = {0};
+    struct buffer error = {0};
+    uint64_t id = 0;
+    bool in_members = false;
+    enum err err = ini_read(CONFIGURATION, /* is_secret */ false, &text, &error);
+
+    while (err == ERR_OK && ini_next(&text, &line, &error)) {
+        if (line.section != NULL) {
+            in_members = strcasecmp(line.section, "members") == 0;
+        } else if (in_members) {
+            err = read_member(&line, &members);
+        } else if (strcasecmp(line.key, "id") == 0) {
+            (void)parse_u64(line.value, 1, UINT64_MAX, &id);
+        }
+    }
+    bool is_same = err == ERR_OK && id == setup->own + 1 && members.data != NULL &&
+                   setup->members.data != NULL &&
+                   strcmp((const char *)members.data, (const char *)setup->members.data) == 0;
+    buffer_done(&members);
+    buffer_done(&error);
+    ini_done(&text);
+    return is_same || setup_complain(CONFIGURATION " exists and names another id or other members. "
+                                                   "It is not replaced: remove it to start over");
+}
+
+static bool write_configuration(const struct setup *setup, bool is_loopback_only)
+{
+    struct buffer text = {0};
+    enum err err = buffer_printf(&text,
+                                 "# Made by `quorumctl setup`. See quorumd(8) for all settings.\n"
+                                 "id = %zu\n"
+                                 "data = /var/lib/quorumfs\n"
+                                 "listen = 127.0.0.1:2181\n"
+                                 "socket = /run/quorumfs/quorumd.sock\n"
+                                 "key_file = " KEY_FILE "\n",
+                                 setup->own + 1);
+
+    if (err == ERR_OK && is_loopback_only) {
+        err = buffer_printf(&text,
+                            "# This host's name resolves to a loopback address here.\n"
+                            "peer_listen = 0.0.0.0:%u\n",
+                            (unsigned)setup->hosts[setup->own].port);
+    }
+    if (err == ERR_OK) {
+        err = buffer_printf(&text, "\n[members]\n%s", (const char *)setup->members.data);
+    }
+    bool is_written = err == ERR_OK ? write_file(CONFIGURATION, 0644, (const char *)text.data)
+                                    : setup_complain("out of memory");
+    buffer_done(&text);
+    return is_written;
+}
+
+/* ---- the replica ---- */
+
+/* Returns the exit status, or -1 with errno if the program cannot be run. */
+static int run_program(const char *const *arguments)
+{
+    pid_t pid = 0;
+    int status = 0;
+
+    (void)fflush(stdout);
+    errno =
+        posix_spawnp(&pid, arguments[0], NULL, NULL, (char *const *)(uintptr_t)arguments, environ);
+    if (errno != 0 || waitpid(pid, &status, 0) != pid) {
+        return -1;
+    }
+    return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+}
+
+static bool check_replica(void)
+{
+    const char *const check[] = {"quorumd", "--config", CONFIGURATION, "--check", NULL};
+    int status = run_program(check);
+
+    if (status < 0) {
+        return setup_complain("quorumd cannot be run: %s. It is in the package quorumfs-server",
+                              strerror(errno));
+    }
+    return status == 0 ||
+           setup_complain(
+               "quorumd would not start: fix the error above, then run this command again");
+}
+
+static bool start_replica(void)
+{
+    /* Use --no-block, because the service finishes starting only when a majority of the replicas is running. */
+    const char *const start[] = {"systemctl", "--no-block", "enable", "--now", "quorumd", NULL};
+
+    if (access("/run/systemd/system", F_OK) != 0) {
+        (void)printf("Now start the replica: quorumd --config " CONFIGURATION "\n");
+        return true;
+    }
+    if (run_program(start) != 0) {
+        return setup_complain("systemctl could not start quorumd");
+    }
+    (void)printf("Started quorumd. It serves clients once all hosts are set up; check with "
+                 "`quorumctl status`\n");
+    return true;
+}
+
+/* ---- the command ---- */
+
+static enum ctl_exit take_hosts(struct setup *setup, int argc, char **argv)
+{
+    for (int i = 0; i < argc; i++) {
+        struct setup_host *host = &setup->hosts[i];
+        host->argument = argv[i];
+        if (parse_address(argv[i], PEER_PORT, host->host, sizeof host->host, &host->port) !=
+                ERR_OK ||
+            host->port == 0) {
+            return ctl_usage(setup->ctl, "'%s' is not HOST or HOST:PORT", argv[i]);
+        }
+        for (int j = 0; j < i; j++) {
+            if (strcmp(setup->hosts[j].host, host->host) == 0) {
+                return ctl_usage(setup->ctl, "%s is named twice", host->host);
+            }
+        }
+        char id[16];
+        (void)snprintf(id, sizeof id, "%d", i + 1);
+        if (put_member(&setup->members, id, host->host, host->port) != ERR_OK) {
+            return ctl_fail(setup->ctl, NULL, ERR_MEMORY);
+        }
+    }
+    setup->count = (size_t)argc;
+    return CTL_OK;
+}
+
+/* Sets up this host, skipping the steps that an earlier run has completed. */
+static bool set_up(struct setup *setup)
+{
+    bool is_loopback_only = false;
+    bool has_key = access(KEY_FILE, F_OK) == 0;
+    bool is_configured = access(CONFIGURATION, F_OK) == 0;
+
+    if (!find_own(setup, &is_loopback_only) || (is_configured && !check_configuration(setup))) {
+        return false;
+    }
+    if (mkdir(FOLDER, 0755) != 0 && errno != EEXIST) {
+        return setup_complain(FOLDER ": %s%s", strerror(errno),
+                              errno == EACCES ? ": run it as root" : "");
+    }
+    bool is_first = setup->own == 0;
+    if (is_first && !(has_key ? read_key(setup) : make_key(setup))) {
+        return false;
+    }
+    if (!is_first && !has_key && !setup_take_key(setup)) {
+        return false;
+    }
+    return (is_configured || write_configuration(setup, is_loopback_only)) && check_replica() &&
+           (!is_first || setup->count == 1 || setup_give_key(setup)) && start_replica();
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    struct setup setup = {.ctl = ctl};
+    enum ctl_exit code = take_hosts(&setup, ctl->argc, ctl->argv);
+
+    if (code == CTL_OK && !set_up(&setup)) {
+        code = ctl_failed(ctl);
+    }
+    buffer_done(&setup.members);
+    explicit_bzero(setup.key, sizeof setup.key);
+    return code;
+}
+
+const struct command command_setup = {
+    .name = "setup",
+    .arguments = "HOST[:PORT]...",
+    .summary = "set up a new ensemble on several hosts",
+    .help = "Make this host a replica of a new ensemble. Run the same command as root on each\n"
+            "of the hosts, starting with the first in the list. The first host shows a code,\n"
+            "which you enter on the other hosts. They use it to fetch the ensemble's key over\n"
+            "an encrypted connection. PORT (2888) must be open between the hosts.\n"
+            "\n"
+            "The command writes /etc/quorumfs/quorumd.conf and /etc/quorumfs/peer.key, checks\n"
+            "them and starts quorumd. It never overwrites a file, so it is safe to run again\n"
+            "after a failure.\n",
+    .arguments_min = 1,
+    .arguments_max = MEMBERS_MAX,
+    .run = run,
+};

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Declarations shared by setup.c, which writes a new host's files, and setup_key.c, which
+ * distributes the ensemble's key.
+ */
+#pragma once
+
+#include "common/limits.h"
+#include "fs/ctl/core/ctl.h"
+
+#define SETUP_KEY_BYTES 128u /* size of the key as text, with its NUL */
+
+struct setup_host {
+    const char *argument;
+    char host[ADDRESS_BYTES_MAX + 1];
+    uint16_t port; /* port of the host's replica */
+    bool is_done;  /* the host has the key */
+};
+
+struct setup {
+    const struct ctl *ctl;
+    struct setup_host hosts[MEMBERS_MAX]; /* index + 1 is the replica's id */
+    size_t count;
+    size_t own;            /* index of this host */
+    struct buffer members; /* the lines of the section [members], as a C string */
+    char key[SETUP_KEY_BYTES];
+};
+
+/* Prints "quorumctl: setup: ..." on stderr. Returns false. */
+bool setup_complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Writes setup->key to the key file. On failure, prints an error and returns false. */
+bool setup_write_key(struct setup *setup);
+
+/* ---- setup_key.c ---- */
+
+/* Shows a code, and sends the key to each host that proves that it knows the code. Returns when all hosts have the key.
+ * On failure, prints an error and returns false. */
+bool setup_give_key(struct setup *setup);
+
+/* Prompts for the code, fetches the key from the first host, stores the key and confirms its receipt. On failure,
+ * prints an error and returns false. */
+bool setup_take_key(struct setup *setup);

@@ -1,0 +1,249 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl status: shows the state that the answering replica reports. The replica also evaluates the health of the
+ * ensemble. If the replica is too old to do that, the `health` parameters in this file are NULL.
+ */
+#include <string.h>
+
+#include "common/text.h"
+#include "fs/ctl/core/ctl.h"
+
+#define ROW "%-6s %-8s %-5s %9s %8s %7s  %-*s  %s\n"
+
+static struct ctl_text ensemble_text(const Wire__Status *status)
+{
+    struct ctl_text out = {""};
+
+    for (size_t i = 0; i < status->ensemble.len && i < 16; i++) {
+        (void)snprintf(&out.text[2 * i], 3, "%02x", status->ensemble.data[i]);
+    }
+    return out;
+}
+
+/* ---- text ---- */
+
+static void print_summary(const Wire__Health *health)
+{
+    if (health == NULL) {
+        ctl_row("health", "not reported: this replica runs an older release");
+    } else {
+        ctl_row("health", "%s",
+                health->summary.len != 0 ? ESCAPED(health->summary) : ESCAPED(health->state));
+    }
+}
+
+static void print_member(const Wire__MemberHealth *member, int version_width)
+{
+    bool reports = member->version.len != 0;
+    char id[24];
+    char role[16];
+    char version[64];
+    char clock[40] = "-";
+    char lag[24] = "-";
+
+    (void)snprintf(id, sizeof id, "%" PRIu64, member->id);
+    text_plain(role, sizeof role, member->role.data, member->role.len);
+    text_plain(version, sizeof version, member->version.data, member->version.len);
+    if (!reports) {
+        (void)snprintf(version, sizeof version, "%s", member->unreachable ? "-" : "not reported");
+    }
+    if (member->clock_known) {
+        int64_t ms = member->clock_ahead_ms;
+        (void)snprintf(clock, sizeof clock, "%c%s", ms < 0 ? '-' : '+',
+                       text_of_ms(ms < 0 ? -(uint64_t)ms : (uint64_t)ms).text);
+    }
+    if (member->lag_known) {
+        (void)snprintf(lag, sizeof lag, "%" PRIu64, member->lag_entries);
+    }
+    (void)printf(ROW, id, role, member->unreachable ? "down" : "up",
+                 reports ? text_of_bytes(member->disk_free_bytes).text : "-", clock, lag,
+                 version_width, version, ESCAPED(member->address));
+}
+
+/* Prints an empty line and a table of the members, if the report lists any. */
+static void print_members(const Wire__Health *health)
+{
+    size_t width = strlen("not reported");
+
+    if (health == NULL || health->n_members == 0) {
+        return;
+    }
+    for (size_t i = 0; i < health->n_members; i++) {
+        size_t len = health->members[i]->version.len;
+        width = len > width && len < 64 ? len : width;
+    }
+    (void)printf("\n" ROW, "MEMBER", "ROLE", "STATE", "DISK FREE", "CLOCK", "LAG", (int)width,
+                 "VERSION", "ADDRESS");
+    for (size_t i = 0; i < health->n_members; i++) {
+        print_member(health->members[i], (int)width);
+    }
+}
+
+static void print_space(const Wire__Space *space)
+{
+    if (space != NULL) {
+        ctl_row("disk use", "tree %s, history %s, log %s, garbage %s",
+                text_of_bytes(space->tree_bytes).text, text_of_bytes(space->history_bytes).text,
+                text_of_bytes(space->log_bytes).text, text_of_bytes(space->garbage_bytes).text);
+        ctl_row("writable", "%s", text_of_bytes(space->writable_bytes).text);
+    }
+}
+
+static void print_text(const Wire__Status *status)
+{
+    print_summary(status->health);
+    ctl_row_number("replica", status->replica);
+    ctl_row("role", "%s", ESCAPED(status->role));
+    if (status->leader != 0) {
+        ctl_row_number("leader", status->leader);
+    } else {
+        ctl_row("leader", "none known");
+    }
+    if (status->refusal.len != 0) {
+        ctl_row("changes", "none: %s", ESCAPED(status->refusal));
+    }
+    ctl_row_number("term", status->term);
+    ctl_row_number("commit index", status->commit_index);
+    ctl_row_number("applied index", status->applied_index);
+    ctl_row_number("durable index", status->durable_index);
+    ctl_row_number("sessions", status->sessions);
+    ctl_row_number("connections", status->connections);
+    ctl_row_number("nodes", status->nodes);
+    ctl_row_number("data bytes", status->data_bytes);
+    print_space(status->space);
+    ctl_row_number("promises", status->promises);
+    ctl_row("uptime", "%" PRIu64 ".%03" PRIu64 " s", status->uptime_ms / 1000,
+            status->uptime_ms % 1000);
+    ctl_row("feature level", "%u (this replica knows %u)", status->feature_level,
+            status->feature_level_known);
+    ctl_row("ensemble", "%s", ensemble_text(status).text);
+    print_members(status->health);
+}
+
+/* ---- JSON ---- */
+
+static json_t *member_json(const Wire__MemberHealth *member)
+{
+    bool reports = member->version.len != 0;
+
+    return OBJECT(FIELD("id", member->id), FIELD("address", member->address),
+                  FIELD("role", member->role), FLAG("is_up", !member->unreachable),
+                  FIELD_OR_NULL(member->unreachable, "unreachable_since_s",
+                                (int64_t)member->unreachable_since_s),
+                  FIELD_OR_NULL(reports, "version", member->version),
+                  FIELD_OR_NULL(reports, "disk_bytes", (int64_t)member->disk_bytes),
+                  FIELD_OR_NULL(reports, "disk_free_bytes", (int64_t)member->disk_free_bytes),
+                  FIELD_OR_NULL(member->clock_known, "clock_ahead_ms", member->clock_ahead_ms),
+                  FIELD_OR_NULL(member->lag_known, "lag", (int64_t)member->lag_entries));
+}
+
+static json_t *verdict_json(const Wire__Health *health)
+{
+    json_t *reasons = json_array();
+
+    for (size_t i = 0; i < health->n_reasons; i++) {
+        const Wire__HealthReason *reason = health->reasons[i];
+        (void)json_array_append_new(reasons, OBJECT(FIELD("kind", reason->kind),
+                                                    FIELD("member", reason->member),
+                                                    FIELD("text", reason->text)));
+    }
+    return OBJECT(FIELD("state", health->state), FIELD("summary", health->summary),
+                  FIELD("spare_voters", (int64_t)health->spare_voters), FIELD("reasons", reasons));
+}
+
+static json_t *add_health(json_t *object, const Wire__Health *health)
+{
+    json_t *members = json_array();
+
+    for (size_t i = 0; health != NULL && i < health->n_members; i++) {
+        (void)json_array_append_new(members, member_json(health->members[i]));
+    }
+    return OBJECT_ADD(object, FIELD_OR_NULL(health != NULL, "health", verdict_json(health)),
+                      FIELD("members", members));
+}
+
+static json_t *space_json(const Wire__Space *space)
+{
+    return OBJECT(
+        FIELD("tree_bytes", space->tree_bytes), FIELD("history_bytes", space->history_bytes),
+        FIELD("log_bytes", space->log_bytes), FIELD("garbage_bytes", space->garbage_bytes),
+        FIELD("writable_bytes", space->writable_bytes));
+}
+
+static json_t *status_json(const Wire__Status *status)
+{
+    return OBJECT(
+        FIELD("role", status->role), FIELD("replica", status->replica),
+        FIELD("leader", status->leader), FIELD("term", status->term),
+        FIELD("commit_index", status->commit_index), FIELD("applied_index", status->applied_index),
+        FIELD("durable_index", status->durable_index), FIELD("sessions", status->sessions),
+        FIELD("connections", status->connections), FIELD("nodes", status->nodes),
+        FIELD("data_bytes", status->data_bytes), FIELD("promises", status->promises),
+        FIELD("uptime_ms", status->uptime_ms), FIELD("feature_level", status->feature_level),
+        FIELD("feature_level_known", status->feature_level_known),
+        FIELD_OR_NULL(status->space != NULL, "space", space_json(status->space)),
+        FIELD("refusal", status->refusal), field_string("ensemble", ensemble_text(status).text));
+}
+
+/* ---- the command ---- */
+
+static void keep_health(void *arg, const Wire__Health *health)
+{
+    Wire__Answer **out_answer = arg;
+    Wire__Health copy = *health; /* copied because protobuf-c needs a non-const pointer */
+
+    ctl_free(*out_answer);
+    (void)ctl_copy(WIRE(Answer, answer, .status = WIRE(Status, status, .health = &copy)),
+                   out_answer);
+}
+
+/* Reports that no replica is serving. The message includes the reason from one replica's health report. */
+static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
+                                      const Wire__Health *health)
+{
+    if (!ctl->json) {
+        print_summary(health);
+        print_members(health);
+    }
+    return ctl_fail_with(ctl, NULL, err, ctl->json ? add_health(json_object(), health) : NULL);
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    const struct client_options options = {.health = keep_health, .arg = &ctl->last_health};
+    Wire__Answer *answer = NULL;
+
+    if (!ctl_connect_as(ctl, &options)) {
+        return CTL_FAILED;
+    }
+    enum err err = ctl_fetch(ctl, REQUEST_STATUS(), &answer);
+    if (err != ERR_OK) {
+        return ctl->last_health != NULL
+                   ? fail_with_health(ctl, err, ctl->last_health->status->health)
+                   : ctl_fail(ctl, NULL, err);
+    }
+    const Wire__Status *status = answer->status;
+    if (status == NULL) {
+        return ctl_fail(ctl, NULL, ERR_MALFORMED);
+    }
+    if (ctl->json) {
+        ctl_json_print(add_health(status_json(status), status->health));
+    } else {
+        print_text(status);
+    }
+    /* `refusal` is the reason why the replica refuses changes. Older replicas do not send this field, so also check
+     * that there is a leader. */
+    return status->refusal.len == 0 && status->leader != 0 ? CTL_OK : CTL_FAILED;
+}
+
+const struct command command_status = {
+    .name = "status",
+    .arguments = "",
+    .summary = "show the health of the ensemble and the state of a replica",
+    .help = "Show the health of the ensemble as the replica that answers sees it: works, at\n"
+            "risk, or no changes, with the reasons. Also show that replica's role, leader and\n"
+            "log positions, what takes its disk, and each member's version, disk, clock and\n"
+            "lag. The exit status is 1 if the replica currently accepts no changes. Otherwise\n"
+            "it is 0, even if the ensemble is at risk.\n",
+    .run = run,
+};

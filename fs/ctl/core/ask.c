@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Connects quorumctl to the ensemble and makes blocking requests on its own event loop.
+ */
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/check.h"
+#include "common/key_file.h"
+#include "common/limits.h"
+#include "common/omap.h"
+#include "fs/ctl/core/ctl.h"
+
+#define READ_BYTES         65536u
+#define PAUSE_MS           100u
+#define PIPELINE_MAX       1024u /* requests in flight */
+#define PIPELINE_BYTES_MAX (4u * MIB)
+
+bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct client **out)
+{
+    struct client_options options = *given;
+    struct buffer error = {0};
+    struct tls_psk key;
+
+    if (ctl->key_file != NULL &&
+        key_file_read(ctl->key_file, key.name, key.secret, &error) != ERR_OK) {
+        (void)fprintf(stderr, "quorumctl: %s\n",
+                      error.data != NULL ? (const char *)error.data : err_text(ERR_MEMORY));
+        buffer_done(&error);
+        return false;
+    }
+    options.key = ctl->key_file != NULL ? &key : NULL;
+    options.servers = ctl->servers;
+    options.program = "quorumctl";
+    enum err err = client_new(&ctl->loop, &options, out, &error);
+    /* The list of servers can be invalid here only if it came from a mount. All other lists were checked earlier. */
+    if (err == ERR_INVALID) {
+        (void)fprintf(stderr,
+                      "quorumctl: the mount's list of servers is invalid: %s; use --server\n",
+                      error.data != NULL ? (const char *)error.data : err_text(err));
+    } else if (err != ERR_OK) {
+        (void)ctl_fail(ctl, NULL, err);
+    }
+    buffer_done(&error);
+    return err == ERR_OK;
+}
+
+bool ctl_connect_as(struct ctl *ctl, const struct client_options *options)
+{
+    if (uv_loop_init(&ctl->loop) != 0) {
+        (void)ctl_fail(ctl, NULL, ERR_MEMORY);
+        return false;
+    }
+    ctl->loop_open = true;
+    (void)uv_timer_init(&ctl->loop, &ctl->timer);
+    return ctl_client_new(ctl, options, &ctl->client);
+}
+
+bool ctl_connect(struct ctl *ctl, bool session)
+{
+    return ctl_connect_as(ctl, &(struct client_options){.session = session});
+}
+
+bool ctl_open(struct ctl *ctl, const char *argument, bool session)
+{
+    enum err err = ctl_path(ctl, argument, &ctl->path);
+
+    if (err != ERR_OK) {
+        (void)ctl_fail(ctl, argument, err);
+        return false;
+    }
+    return ctl_connect(ctl, session);
+}
+
+static void on_signal(uv_signal_t *handle, int number)
+{
+    struct ctl *ctl = handle->data;
+    (void)number;
+
+    ctl->interrupted = true;
+}
+
+void ctl_catch_signal(struct ctl *ctl, int number)
+{
+    CHECK(ctl->signal_count < CTL_SIGNALS);
+    uv_signal_t *handle = &ctl->signals[ctl->signal_count++];
+
+    (void)uv_signal_init(&ctl->loop, handle);
+    handle->data = ctl;
+    (void)uv_signal_start(handle, on_signal, number);
+    uv_unref((uv_handle_t *)handle);
+}
+
+void ctl_catch_signals(struct ctl *ctl)
+{
+    ctl_catch_signal(ctl, SIGINT);
+    ctl_catch_signal(ctl, SIGTERM);
+    ctl_catch_signal(ctl, SIGHUP);
+}
+
+static void on_timer(uv_timer_t *timer)
+{
+    uv_stop(timer->loop);
+}
+
+void ctl_wait(struct ctl *ctl, uint64_t until_ms)
+{
+    uint64_t now_ms = uv_now(&ctl->loop);
+
+    if (until_ms != UINT64_MAX) {
+        (void)uv_timer_start(&ctl->timer, on_timer, until_ms > now_ms ? until_ms - now_ms : 0,
+                             /* repeat */ 0);
+    }
+    (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    (void)uv_timer_stop(&ctl->timer);
+}
+
+void ctl_pause(struct ctl *ctl)
+{
+    uint64_t until_ms = uv_now(&ctl->loop) + PAUSE_MS;
+
+    while (uv_now(&ctl->loop) < until_ms) {
+        ctl_wait(ctl, until_ms);
+    }
+}
+
+/* ---- requests ---- */
+
+/* A request that ctl_ask waits for. */
+struct pending {
+    bool done;
+    enum err err;
+    Wire__Answer **out; /* NULL if the caller does not want the answer */
+};
+
+/* The copy is needed because fs/client keeps an answer valid only during the callback. */
+enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out)
+{
+    struct buffer bytes = {0};
+    ProtobufCMessage *copy = NULL;
+    enum err err = wire_pack(&answer->base, &bytes);
+
+    if (err == ERR_OK) {
+        err = wire_unpack(&wire__answer__descriptor, bytes.data, bytes.len, &copy);
+    }
+    buffer_done(&bytes);
+    *out = (Wire__Answer *)copy;
+    return err;
+}
+
+static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct pending *pending = arg;
+
+    pending->done = true;
+    pending->err = err;
+    if (answer != NULL && pending->out != NULL && ctl_copy(answer, pending->out) != ERR_OK) {
+        pending->err = ERR_MEMORY;
+    }
+}
+
+enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
+{
+    struct pending pending = {.out = out};
+    struct call_options options = {
+        .timeout_ms = ctl->timeout_ms, .done = on_answer, .arg = &pending};
+    enum err err = ERR_OK;
+
+    if (out != NULL) {
+        *out = NULL;
+    }
+    struct call *call = client_call(ctl->client, request, &options, &err);
+    if (call == NULL) {
+        return err;
+    }
+    while (!pending.done) {
+        if (ctl->interrupted && call != NULL) {
+            client_cancel(ctl->client, call);
+            call = NULL; /* Cancel only once. */
+        }
+        (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    }
+    return pending.err;
+}
+
+enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
+{
+    enum err err = ctl_ask_details(ctl, request, out);
+
+    if (err != ERR_OK && out != NULL) {
+        ctl_free(*out);
+        *out = NULL;
+    }
+    return err;
+}
+
+enum err answers_fetch(struct answers *answers, struct ctl *ctl, Wire__Request *request,
+                       Wire__Answer **out)
+{
+    Wire__Answer **items = reallocarray(answers->items, answers->count + 1, sizeof(Wire__Answer *));
+
+    *out = NULL;
+    if (items == NULL) {
+        return ERR_MEMORY;
+    }
+    answers->items = items;
+    enum err err = ctl_ask_details(ctl, request, out);
+    items[answers->count++] = *out;
+    return err;
+}
+
+void answers_done(struct answers *answers)
+{
+    for (size_t i = 0; i < answers->count; i++) {
+        ctl_free(answers->items[i]);
+    }
+    free((void *)answers->items);
+    *answers = (struct answers){0};
+}
+
+enum err ctl_fetch(struct ctl *ctl, Wire__Request *request, Wire__Answer **out)
+{
+    return answers_fetch(&ctl->answers, ctl, request, out);
+}
+
+enum err ctl_require_level(struct ctl *ctl, uint32_t level)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
+
+    if (err == ERR_OK && answer->status != NULL && answer->status->feature_level < level) {
+        err = ERR_OLD_REPLICAS;
+    }
+    ctl_free(answer);
+    return err;
+}
+
+void ctl_free(Wire__Answer *answer)
+{
+    wire_free(answer != NULL ? &answer->base : NULL);
+}
+
+int ctl_compare(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+    return omap_compare(a.data, a.len, b.data, b.len);
+}
+
+bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+    return a.len == b.len && ctl_compare(a, b) == 0;
+}
+
+enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out)
+{
+    bool is_stdin = strcmp(text, "-") == 0;
+    uint8_t bytes[READ_BYTES];
+    ssize_t count = 0;
+
+    out->max = bytes_max;
+    enum err err = is_stdin ? ERR_OK : buffer_append(out, text, strlen(text));
+    while (is_stdin && err == ERR_OK && (count = read(STDIN_FILENO, bytes, sizeof bytes)) != 0) {
+        err = count < 0 ? ERR_IO : buffer_append(out, bytes, (size_t)count);
+    }
+    return err == ERR_TOO_BIG ? ERR_FILE_TOO_BIG : err;
+}
+
+static void on_closed(void *arg)
+{
+    struct ctl *ctl = arg;
+    ctl->client = NULL;
+}
+
+void ctl_close(struct ctl *ctl)
+{
+    if (!ctl->loop_open) {
+        return;
+    }
+    if (ctl->client != NULL) {
+        client_close(ctl->client, on_closed, ctl);
+    }
+    while (ctl->signal_count > 0) {
+        uv_close((uv_handle_t *)&ctl->signals[--ctl->signal_count], NULL);
+    }
+    uv_close((uv_handle_t *)&ctl->timer, NULL);
+    (void)uv_run(&ctl->loop, UV_RUN_DEFAULT);
+    (void)uv_loop_close(&ctl->loop);
+    ctl->loop_open = false;
+    answers_done(&ctl->answers);
+    ctl_free(ctl->last_health);
+    ctl->last_health = NULL;
+}
+
+/* ---- pipelines ---- */
+
+struct pipelined {
+    struct pipeline *pipeline;
+    size_t item;
+    size_t bytes;
+};
+
+static void on_pipelined(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct pipelined *request = arg;
+    struct pipeline *pipeline = request->pipeline;
+
+    pipeline->count--;
+    pipeline->bytes -= request->bytes;
+    if (pipeline->take != NULL) {
+        err = pipeline->take(pipeline->arg, request->item, err, answer);
+    }
+    if (err == ERR_OK) {
+        pipeline->done++;
+    } else if (err == ERR_TIMEOUT || (err != pipeline->harmless && pipeline->err == ERR_OK)) {
+        pipeline->err = err;
+    }
+    free(request);
+}
+
+static enum err send_item(struct pipeline *pipeline, Wire__Request *request, size_t item,
+                          size_t bytes)
+{
+    struct ctl *ctl = pipeline->ctl;
+    struct pipelined *sent = malloc(sizeof *sent);
+    struct call_options options = {
+        .timeout_ms = ctl->timeout_ms, .done = on_pipelined, .arg = sent};
+    enum err err = ERR_OK;
+
+    if (sent == NULL) {
+        return ERR_MEMORY;
+    }
+    *sent = (struct pipelined){pipeline, item, bytes};
+    while (pipeline->count >= PIPELINE_MAX || pipeline->bytes >= PIPELINE_BYTES_MAX) {
+        (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    }
+    if (client_call(ctl->client, request, &options, &err) == NULL) {
+        free(sent);
+        return err;
+    }
+    pipeline->count++;
+    pipeline->bytes += bytes;
+    return ERR_OK;
+}
+
+enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request)
+{
+    return send_item(pipeline, request, /* item */ 0, /* bytes */ 0);
+}
+
+void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item, size_t bytes)
+{
+    if (pipeline->err == ERR_OK) {
+        enum err err =
+            pipeline->ctl->interrupted ? ERR_CANCELED : send_item(pipeline, request, item, bytes);
+        pipeline->err = pipeline->err == ERR_OK ? err : pipeline->err;
+    }
+}
+
+enum err pipeline_wait(struct pipeline *pipeline)
+{
+    while (pipeline->count != 0) {
+        (void)uv_run(&pipeline->ctl->loop, UV_RUN_ONCE);
+    }
+    return pipeline->err;
+}

@@ -1,0 +1,281 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * State and helpers that the commands of quorumctl share. One process runs one command, once.
+ */
+#pragma once
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+
+#include <uv.h>
+
+#include "fs/client/client.h"
+#include "fs/ctl/core/print.h"
+
+/* Exit codes. */
+enum ctl_exit {
+    CTL_OK = 0,
+    CTL_FAILED = 1, /* the error was printed on stderr */
+    CTL_USAGE = 2,
+    CTL_REFUSED = 3,    /* rollout: a host has refused the change */
+    CTL_INCOMPLETE = 4, /* rollout: too few hosts have the change */
+    /* Exit codes of the commands that run a program. These commands otherwise exit with the program's own exit code. */
+    CTL_NOT_ACQUIRED = 122, /* the lock was not acquired in time */
+    CTL_LOST = 123,         /* the lock was lost, and the program was terminated */
+    CTL_BROKEN = 125,       /* quorumctl failed before the program ran, or while supervising it */
+    CTL_NOT_RUN = 126,      /* the program exists but cannot be run */
+    CTL_NOT_FOUND = 127,    /* there is no such program */
+    /* If a signal ended the program or the wait, the exit code is this value plus the signal's number. */
+    CTL_SIGNAL = 128,
+};
+
+#define CTL_OPTIONS_MAX   12u
+#define CTL_ARGUMENTS_MAX INT_MAX /* arguments of a program; the kernel's limit is lower */
+#define CTL_LIST_MAX      64u     /* limit on the values of a repeatable option */
+#define CTL_SIGNALS       3u
+
+/* An option of one command. */
+struct ctl_option {
+    /* The short option, which is also the index into ctl->given and ctl->value. An option that has only a long name
+     * uses a number below ' '. 0 ends the list. */
+    char letter;
+    const char *long_name; /* NULL: none */
+    bool has_value;
+};
+
+/* Answers that are freed together. Starts zeroed. */
+struct answers {
+    Wire__Answer **items;
+    size_t count;
+};
+
+struct ctl {
+    const struct command *command;
+    int argc; /* the arguments of the command, without its name and options */
+    char **argv;
+    const char *servers;  /* the replicas to try, separated by commas */
+    const char *key_file; /* path of this host's key file, or NULL */
+    bool key_given;       /* --key was given; it overrides a mount's key */
+    bool json;
+    uint32_t timeout_ms;
+    bool given[128];        /* whether each option was given, indexed by its letter */
+    const char *value[128]; /* the last value of each option */
+    /* all values of the repeatable option (command->many), NULL-terminated */
+    const char *list[CTL_LIST_MAX + 1];
+    size_t list_count;
+    bool dashes;       /* the remaining arguments came after "--" */
+    const char *mount; /* the value of --mount */
+    /* Set when the command must stop, for example after a signal. ctl_ask then cancels its request and returns
+     * ERR_CANCELED, unless the request has already succeeded or failed. */
+    bool interrupted;
+    struct buffer servers_found; /* servers of the mount that the user named */
+    struct buffer key_found;     /* key file of that mount */
+    struct buffer mountpoint; /* local paths below this mountpoint map to the tree; may be empty */
+    struct buffer subtree;    /* the directory of the tree that is mounted there */
+    struct buffer path;       /* the path in the tree that the command works on */
+    bool is_ensemble_chosen;  /* --server or --mount has chosen the ensemble */
+    uv_loop_t loop;
+    bool loop_open;
+    uv_timer_t timer; /* ends a ctl_wait */
+    uv_signal_t signals[CTL_SIGNALS];
+    size_t signal_count;
+    struct client *client;
+    struct answers answers; /* the answers that ctl_fetch has returned */
+    uint64_t last_stage;    /* the highest number that the session has given to a stage */
+    /* For `status`: the health report of a replica that is not serving, or NULL. */
+    Wire__Answer *last_health;
+};
+
+/* The address of the node that the command works on. */
+#define AT_TARGET(ctl) AT_PATH((ctl)->path.data, (ctl)->path.len)
+
+/* A quorumctl command. Each command defines this struct at the end of its source file. */
+struct command {
+    const char *name;
+    const char *arguments; /* for the usage line */
+    const char *summary;   /* one line for the list of commands */
+    const char *help;      /* a description, then the options; 80 columns */
+    struct ctl_option options[CTL_OPTIONS_MAX];
+    char many; /* the option that may be given more than once: all its values are in `list` */
+    int arguments_min;
+    int arguments_max;
+    enum ctl_exit failed; /* exit code on failure; 0 means CTL_FAILED */
+    enum ctl_exit (*run)(struct ctl *ctl);
+};
+
+extern const struct command command_status;
+extern const struct command command_members;
+extern const struct command command_ls;
+extern const struct command command_stat;
+extern const struct command command_get;
+extern const struct command command_set;
+extern const struct command command_put;
+extern const struct command command_create;
+extern const struct command command_rm;
+extern const struct command command_mv;
+extern const struct command command_sync;
+extern const struct command command_watch;
+extern const struct command command_rollout;
+extern const struct command command_lock;
+extern const struct command command_run;
+extern const struct command command_elect;
+extern const struct command command_session;
+extern const struct command command_snapshot;
+extern const struct command command_restore;
+extern const struct command command_history;
+extern const struct command command_log;
+extern const struct command command_diff;
+extern const struct command command_quota;
+extern const struct command command_acl;
+extern const struct command command_key;
+extern const struct command command_ca;
+extern const struct command command_import;
+extern const struct command command_export;
+extern const struct command command_setup;
+extern const struct command command_locks;
+extern const struct command command_top;
+extern const struct command command_slow;
+
+/* All commands, in the order of the help. */
+extern const struct command *const ctl_commands[];
+extern const size_t ctl_command_count;
+
+/* ---- ctl.c ---- */
+
+/* The main function of quorumctl. */
+int ctl_main(int argc, char **argv);
+
+/* Prints one line on stderr, followed by "Try ... --help". Returns CTL_USAGE. */
+enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Prints an error such as "quorumctl: create /a: the node exists (EXISTS)" on stderr. With --json, also prints an
+ * object on stdout. `path` may be NULL. Returns ctl_failed(ctl). */
+enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
+
+/* Like ctl_fail, but with --json the error is added to `object`, or to a new object if `object` is NULL. Frees
+ * `object`. */
+enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object);
+
+/* Like ctl_fail, but with a more specific message than the error's standard text. */
+enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,
+                               const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* The command's exit code for a failure. */
+enum ctl_exit ctl_failed(const struct ctl *ctl);
+
+/* Returns CTL_OK if `err` is ERR_OK. Otherwise calls ctl_fail and returns its result. */
+enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err);
+
+/* Parses the value of an option as a number from `min` to `max`. If the option was not given, leaves *out unchanged.
+ * For a bad value, prints "'VALUE' is not " followed by the printf format `what`, and returns false. The caller then
+ * exits with CTL_USAGE. */
+bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, uint64_t *out,
+                const char *what, ...) __attribute__((format(printf, 6, 7)));
+
+/* Parses -v VERSION into the fields of an operation. On failure, prints an error and returns false; the caller then
+ * exits with CTL_USAGE. */
+bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t *out_version);
+
+/* ---- ask.c ---- */
+
+/* Creates the event loop and ctl->client, which connects to the ensemble once the loop runs. A command that writes must
+ * ask for a session. Call this only once. On failure, prints an error and returns false. */
+bool ctl_connect(struct ctl *ctl, bool session);
+
+/* Like ctl_connect, but takes all client options. The fields `servers`, `key` and `program` are filled in here. */
+bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
+
+/* Creates an additional client with options as for ctl_connect_as. Call this after ctl_connect. The caller closes the
+ * new client. */
+bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struct client **out);
+
+/* Starts a command that works on a node: resolves `argument` into ctl->path and connects. On failure, prints an error
+ * and returns false. */
+bool ctl_open(struct ctl *ctl, const char *argument, bool session);
+
+/* From now on the signal sets ctl->interrupted instead of ending the program. Call after ctl_connect. */
+void ctl_catch_signal(struct ctl *ctl, int number);
+void ctl_catch_signals(struct ctl *ctl); /* INT, TERM and HUP */
+
+/* Runs the loop until something happens, or until the loop's clock reaches `until_ms`. UINT64_MAX means no time
+ * limit. */
+void ctl_wait(struct ctl *ctl, uint64_t until_ms);
+
+/* Runs the loop for a short time. Used as the pause between two polls. */
+void ctl_pause(struct ctl *ctl);
+
+/* Sends a request and waits for the answer. On success, *out is a copy of the answer, which the caller frees with
+ * ctl_free. On failure, *out is NULL. `out` itself may be NULL. */
+enum err ctl_ask(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
+
+/* Like ctl_ask, but *out also gets the answer that came with an error, if any. */
+enum err ctl_ask_details(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
+
+/* Like ctl_ask_details, but the answer is valid until the command ends, and the caller does not free it. Do not use
+ * this in a polling loop, because the answers would pile up. */
+enum err ctl_fetch(struct ctl *ctl, Wire__Request *request, Wire__Answer **out);
+
+/* Like ctl_fetch, but the answer lives until answers_done. */
+enum err answers_fetch(struct answers *answers, struct ctl *ctl, Wire__Request *request,
+                       Wire__Answer **out);
+void answers_done(struct answers *answers);
+
+/* Fails with ERR_OLD_REPLICAS if the ensemble is below this feature level. Errors of ctl_ask are returned unchanged. */
+enum err ctl_require_level(struct ctl *ctl, uint32_t level);
+
+/* Copies an answer into *out, which the caller frees with ctl_free. On ERR_MEMORY, *out is NULL. */
+enum err ctl_copy(const Wire__Answer *answer, Wire__Answer **out);
+void ctl_free(Wire__Answer *answer); /* accepts NULL */
+
+/* These two functions compare byte strings, such as the fields of answers. */
+int ctl_compare(ProtobufCBinaryData a, ProtobufCBinaryData b);
+bool ctl_is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b);
+
+/* Sets `out` to the content of standard input if `text` is "-", and to `text` itself otherwise. Fails with
+ * ERR_FILE_TOO_BIG if the data is longer than bytes_max. */
+enum err ctl_data(const char *text, size_t bytes_max, struct buffer *out);
+
+/* Ends the session and the loop. */
+void ctl_close(struct ctl *ctl);
+
+/* Requests that are in flight together, so that they share a round trip, and changes also a disk flush. The ensemble
+ * normally applies the changes in the order of sending. But a resent change might be applied after changes that were
+ * sent later. */
+struct pipeline {
+    struct ctl *ctl;
+    enum err harmless; /* error to ignore: another client has already made the change */
+    /* If not NULL, gets the outcome of each request, and returns the error that counts. `answer` is not NULL if `err` is
+     * ERR_OK. The function must not run the loop. */
+    enum err (*take)(void *arg, size_t item, enum err err, const Wire__Answer *answer);
+    void *arg;
+    size_t count;  /* requests not answered yet */
+    size_t bytes;  /* the data that these requests move */
+    uint64_t done; /* requests that have succeeded */
+    enum err err;  /* the first error; ERR_TIMEOUT (unknown outcome) overrides any other */
+};
+
+/* Sends a request, waiting first if too many are in flight. If this returns an error, the request was not sent. */
+enum err pipeline_send(struct pipeline *pipeline, Wire__Request *request);
+
+/* Like pipeline_send, for a request that moves about `bytes` of data. pipeline->take gets `item` with the answer. An
+ * error is stored in pipeline->err, and after an error nothing more is sent. */
+void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item, size_t bytes);
+
+/* Waits for all answers. Returns pipeline->err. */
+enum err pipeline_wait(struct pipeline *pipeline);
+
+/* ---- place.c ---- */
+
+/* Handles --mount PATH by selecting the ensemble that is mounted there. On failure, prints an error and returns
+ * false. */
+bool ctl_use_mount(struct ctl *ctl, const char *path);
+
+/* Converts an argument to a path in the tree, and stores the path in `out` as a C string. Call this before ctl_connect.
+ * Without --server and --mount, a path inside a quorumfs mount also selects the ensemble of that mount. Fails with
+ * ERR_BAD_NAME or ERR_NAME_TOO_LONG. Fails with ERR_INVALID if an earlier argument was in a different mount. */
+enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
+
+/* Returns $TMPDIR, or `fallback` if that is unset or empty. */
+const char *ctl_temporary_folder(const char *fallback);

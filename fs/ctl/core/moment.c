@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Asks a replica for the zxid of a moment. If that moment cannot be read, tells the user why. See moment.h.
+ */
+#include "fs/ctl/core/moment.h"
+
+#include "common/clock.h"
+
+#define NS_PER_S 1000000000
+
+bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
+{
+    const char *text = ctl->value[(size_t)option];
+
+    *out = (struct moment){0};
+    if (text != NULL && when_parse(text, clock_realtime_ns(), &out->when) != ERR_OK) {
+        (void)ctl_usage(ctl,
+                        "'%s' is not a moment: give a zxid, now, 18:00, '2026-12-20 18:00', "
+                        "@SECONDS, yesterday, 5m, 1h30m or '3 days ago'",
+                        text);
+        return false;
+    }
+    if (out->when.again_ns != 0) {
+        (void)ctl_usage(
+            ctl, "'%s' is ambiguous, because the clocks were turned back: give '%s' or '%s'", text,
+            when_format(out->when.time_ns).text, when_format(out->when.again_ns).text);
+        return false;
+    }
+    return true;
+}
+
+/* Sends the request for the moment. If the replica has answered, sets *out to the answer, even after an error. */
+static enum err ask(struct ctl *ctl, const struct buffer *path, struct moment *moment,
+                    Wire__Answer **out)
+{
+    const struct when *when = &moment->when;
+    enum err err = ctl_fetch(
+        ctl, REQUEST_HISTORY_READ(AT_PATH(path->data, path->len), .time_ns = when->time_ns), out);
+    const Wire__History *history = *out != NULL ? (*out)->history : NULL;
+
+    /* Our messages print the beginning of a history without its fraction of a second. */
+    if (err == ERR_HISTORY_EXPIRED && history != NULL &&
+        when->time_ns / NS_PER_S == history->since_ns / NS_PER_S) {
+        moment->zxid = history->since_zxid;
+        return ERR_OK;
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (history == NULL) {
+        return ERR_MALFORMED;
+    }
+    moment->zxid = when->time_ns != 0 ? history->found_zxid : when->zxid;
+    moment->zxid = moment->zxid != 0 ? moment->zxid : (*out)->zxid;
+    if (moment->zxid < history->since_zxid) {
+        return ERR_HISTORY_EXPIRED;
+    }
+    return moment->zxid > (*out)->zxid ? ERR_HISTORY_FUTURE : ERR_OK;
+}
+
+static void explain(const struct ctl *ctl, const char *argument, enum err err,
+                    const Wire__Answer *answer)
+{
+    const Wire__History *history = answer != NULL ? answer->history : NULL;
+
+    if (err == ERR_HISTORY_EXPIRED && history != NULL) {
+        (void)ctl_fail_because(
+            ctl, argument, err,
+            "the history of %s begins later, at %s; --at %" PRIu64 " names its oldest state",
+            ESCAPED(history->path), moment_format(history->since_ns, history->since_zxid).text,
+            history->since_zxid);
+    } else if (err == ERR_NO_HISTORY && history != NULL && history->none) {
+        (void)ctl_fail_because(ctl, argument, err, "%s is set to keep no history",
+                               ESCAPED(history->path));
+    } else if (err == ERR_HISTORY_FUTURE && answer != NULL) {
+        (void)ctl_fail_because(ctl, argument, err, "that moment is in the future: it is now %s",
+                               moment_format(clock_realtime_ns(), answer->zxid).text);
+    } else {
+        (void)ctl_fail(ctl, argument, err);
+    }
+}
+
+bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
+                 struct moment *moment)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ask(ctl, path, moment, &answer);
+
+    /* This replica might lag behind the replica from which the user got the moment. Sync and ask again. */
+    if (err == ERR_HISTORY_FUTURE && ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK) {
+        err = ask(ctl, path, moment, &answer);
+    }
+    if (err != ERR_OK) {
+        explain(ctl, argument, err, answer);
+    }
+    return err == ERR_OK;
+}
+
+enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment)
+{
+    Wire__Request *request =
+        REQUEST_LOG(AT_PATH(path->data, path->len), .zxid = moment->zxid, .count_max = 1);
+
+    for (bool is_found = false; !is_found;) {
+        Wire__Answer *page = NULL;
+        enum err err = ctl_ask(ctl, request, &page);
+        if (err != ERR_OK) {
+            return err;
+        }
+        is_found = page->n_changes != 0 || page->end || page->history == NULL;
+        if (page->history != NULL) {
+            moment->time_ns =
+                page->n_changes != 0 ? page->changes[0]->time_ns : page->history->since_ns;
+        }
+        request->log->zxid = page->next_zxid;
+        request->log->skip = page->next_skip;
+        ctl_free(page);
+    }
+    return ERR_OK;
+}
+
+enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid)
+{
+    struct moment moment;
+
+    if (!moment_parse(ctl, MOMENT_AT, &moment)) {
+        return CTL_USAGE;
+    }
+    if (!ctl_open(ctl, argument, /* session */ false) ||
+        (ctl->given[MOMENT_AT] && !moment_find(ctl, &ctl->path, argument, &moment))) {
+        return ctl_failed(ctl);
+    }
+    *out_zxid = moment.zxid;
+    return CTL_OK;
+}
+
+enum ctl_exit moment_end(const struct ctl *ctl, const char *argument, uint64_t zxid, enum err err)
+{
+    if (err == ERR_NO_NODE && zxid != 0) {
+        return ctl_fail_because(ctl, argument, err,
+                                "there was no such node at zxid %" PRIu64 ": see quorumctl log",
+                                zxid);
+    }
+    return ctl_end(ctl, argument, err);
+}
+
+struct moment_text moment_format(int64_t time_ns, uint64_t zxid)
+{
+    struct moment_text out;
+
+    if (time_ns == 0) {
+        (void)snprintf(out.text, sizeof out.text, "zxid %" PRIu64, zxid);
+    } else {
+        (void)snprintf(out.text, sizeof out.text, "%s (zxid %" PRIu64 ")",
+                       when_format(time_ns).text, zxid);
+    }
+    return out;
+}

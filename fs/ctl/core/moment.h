@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Converts the WHEN of an option to a zxid, and checks that the path's history still covers that moment.
+ */
+#pragma once
+
+#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/core/when.h"
+
+#define MOMENT_AT 2 /* id of --at, which has no short option */
+#define MOMENT_OPTION         \
+    {                         \
+        MOMENT_AT, "at", true \
+    }
+#define MOMENT_HELP                                                                     \
+    "      --at WHEN          use the state at WHEN; PATH needs a history. WHEN is a\n" \
+    "                         zxid, now, 18:00, '2026-12-20 18:00', @SECONDS,\n"        \
+    "                         yesterday, or an age: 5m, 1h30m, '3 days ago'. Times\n"   \
+    "                         are local, unless UTC or an offset like +01:00 follows\n"
+
+struct moment {
+    struct when when; /* all zero if the option was not given */
+    uint64_t zxid;    /* set by moment_find */
+    int64_t time_ns;  /* set by moment_date */
+};
+
+/* Parses the value of an option, if it was given. On failure, prints an error and returns false; the caller then exits
+ * with CTL_USAGE. */
+bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
+
+/* Finds the moment in the history of `path`. If the user gave no WHEN, the moment is the newest state. On failure,
+ * prints an error and returns false. `argument` is the path as the user typed it, for that message. */
+bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
+                 struct moment *moment);
+
+/* Sets moment->time_ns to the time at which `path` got the state that moment_find has found: that of its last change up to
+ * then, or the beginning of the history. */
+enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment);
+
+/* Starts a command that reads one node: calls ctl_open and handles the option --at. Without that option, *out_zxid is
+ * 0. Returns CTL_OK, or prints an error and returns the exit code. */
+enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid);
+
+/* Like ctl_end, for a read at this zxid. If the node is missing, the message says that it did not exist at that
+ * zxid. */
+enum ctl_exit moment_end(const struct ctl *ctl, const char *argument, uint64_t zxid, enum err err);
+
+struct moment_text {
+    char text[80];
+};
+
+/* Formats a moment as "2026-12-20 18:00:00 UTC (zxid 8101)", or as "zxid 8101" if time_ns is 0. */
+struct moment_text moment_format(int64_t time_ns, uint64_t zxid);

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Converts a local path inside a mount, or the value of --mount, to an ensemble and a path in its tree. No file inside
+ * a quorumfs mount is accessed, because the access would hang if the mount's ensemble is gone.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/limits.h"
+#include "common/mounted.h"
+#include "common/parse.h"
+#include "common/path.h"
+#include "fs/ctl/core/ctl.h"
+
+#define LINKS_MAX 40 /* as in the kernel */
+
+/* True if the path is in a quorumfs mount, and no other filesystem covers the path. Overwrites *out. The caller frees
+ * *out with mounted_done. */
+static bool find_mount(const struct buffer *path, struct mounted *out)
+{
+    mounted_done(out);
+    return mounted_find((const char *)path->data, out) && out->is_ours;
+}
+
+/* Appends `path` in normalized form, without empty names, "." and "..". The root becomes "". A ".." in the root has no
+ * effect. */
+static enum err append_clean(const char *path, struct buffer *out)
+{
+    while (*path != '\0') {
+        size_t len = strcspn(path, "/");
+        enum err err = ERR_OK;
+
+        if (len == 2 && strncmp(path, "..", 2) == 0) {
+            while (out->len > 0 && out->data[out->len - 1] != '/') {
+                out->len--;
+            }
+            out->len -= out->len > 0 ? 1 : 0;
+        } else if (len > 0 && !(len == 1 && path[0] == '.')) {
+            err = buffer_printf(out, "/%.*s", (int)len, path);
+        }
+        if (err != ERR_OK) {
+            return err;
+        }
+        path += len + (path[len] == '/' ? 1 : 0);
+    }
+    return ERR_OK;
+}
+
+/* Appends a path as append_clean does, and terminates `out` as a C string. The root becomes "/". */
+static enum err append_last(const char *path, struct buffer *out)
+{
+    enum err err = append_clean(path, out);
+
+    return err == ERR_OK ? buffer_printf(out, "%s", out->len == 0 ? "/" : "") : err;
+}
+
+/* Resolves one name by moving it from the start of `rest` to the end of `real`. `real` never contains symbolic links.
+ * So if the name is a symbolic link, the link's target is prepended to `rest` instead. */
+static enum err enter(struct buffer *real, struct buffer *rest, int *links)
+{
+    char target[PATH_BYTES_MAX + 1];
+    char *text = (char *)rest->data;
+    size_t len = strspn(text, "/");
+    struct buffer left = {0};
+    ssize_t target_len = -1;
+
+    len += strcspn(text + len, "/");
+    char behind = text[len];
+    text[len] = '\0';
+    enum err err = append_clean(text, real);
+    text[len] = behind;
+    if (err == ERR_OK) {
+        err = buffer_printf(real, "%s", ""); /* This terminates `real` as a C string. */
+    }
+    if (err == ERR_OK) {
+        target_len = readlink((const char *)real->data, target, sizeof target - 1);
+    }
+    if (target_len >= 0) {
+        target[target_len] = '\0';
+        err = ++*links > LINKS_MAX ? err_from_errno(ELOOP) : append_clean("..", real);
+        real->len = target[0] == '/' ? 0 : real->len;
+        if (err == ERR_OK) {
+            err = buffer_printf(&left, "%s/", target);
+        }
+    }
+    if (err == ERR_OK) {
+        err = buffer_printf(&left, "%s", text + len);
+    }
+    buffer_done(rest);
+    *rest = left;
+    return err;
+}
+
+/* Resolves the symbolic links and ".." in an absolute path, up to the first directory that is inside a quorumfs mount.
+ * The rest of the path is not accessed. */
+static enum err find_real(struct buffer *path, struct mounted *out, bool *out_found)
+{
+    struct buffer real = {0};
+    int links = 0;
+    enum err err = ERR_OK;
+
+    *out_found = false;
+    while (err == ERR_OK && !*out_found && path->len != 0) {
+        err = enter(&real, path, &links);
+        *out_found = err == ERR_OK && find_mount(&real, out);
+    }
+    if (err == ERR_OK) {
+        err = append_last((const char *)path->data, &real);
+    }
+    /* Check the full path again, because a different filesystem might be mounted inside the quorumfs mount. */
+    *out_found = err == ERR_OK && *out_found && find_mount(&real, out);
+    buffer_done(path);
+    *path = real;
+    return err;
+}
+
+static enum err take_source(struct ctl *ctl, const struct mounted *found)
+{
+    struct source source;
+
+    parse_source(found->source, &source);
+    if (buffer_printf(&ctl->servers_found, "%.*s", (int)source.servers_len, found->source) !=
+            ERR_OK ||
+        buffer_printf(&ctl->mountpoint, "%s", found->path) != ERR_OK ||
+        (source.subtree != NULL && append_clean(source.subtree, &ctl->subtree) != ERR_OK) ||
+        append_clean(found->root, &ctl->subtree) != ERR_OK ||
+        (source.key != NULL &&
+         buffer_printf(&ctl->key_found, "%.*s", (int)source.key_len, source.key) != ERR_OK)) {
+        return ERR_MEMORY;
+    }
+    ctl->servers = (const char *)ctl->servers_found.data;
+    ctl->key_file = ctl->key_given ? ctl->key_file : (const char *)ctl->key_found.data;
+    return ERR_OK;
+}
+
+/* Resolves the local path into `real`. If the path is inside a quorumfs mount, selects that mount. Fails with
+ * ERR_INVALID if a different mount is already selected. */
+static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *real,
+                             bool *out_found)
+{
+    char folder[PATH_BYTES_MAX] = "";
+    struct mounted found = {0};
+
+    if (path[0] != '/' && getcwd(folder, sizeof folder) == NULL) {
+        return err_from_errno(errno);
+    }
+    enum err err = buffer_printf(real, "%s/%s", folder, path);
+    if (err == ERR_OK) {
+        err = find_real(real, &found, out_found);
+    }
+    if (*out_found && ctl->mountpoint.len == 0) {
+        err = take_source(ctl, &found);
+    } else if (*out_found && strcmp(found.path, (const char *)ctl->mountpoint.data) != 0) {
+        err = ERR_INVALID;
+    }
+    mounted_done(&found);
+    return err;
+}
+
+bool ctl_use_mount(struct ctl *ctl, const char *path)
+{
+    struct buffer real = {0};
+    bool found = false;
+    enum err err = use_mount_of(ctl, path, &real, &found);
+
+    buffer_done(&real);
+    buffer_done(&ctl->mountpoint); /* With --mount, arguments are paths in the tree. */
+    buffer_done(&ctl->subtree);
+    if (err == ERR_OK && found) {
+        ctl->is_ensemble_chosen = true;
+        return true;
+    }
+    (void)fprintf(stderr, "quorumctl: no quorumfs is mounted at %s\n", path);
+    return false;
+}
+
+enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
+{
+    struct buffer real = {0};
+    const char *rest = argument;
+    bool found = false;
+    enum err err = ctl->is_ensemble_chosen ? ERR_OK : use_mount_of(ctl, argument, &real, &found);
+
+    buffer_clear(out);
+    if (err == ERR_OK && found) {
+        rest = (const char *)real.data + ctl->mountpoint.len;
+        err = buffer_append(out, ctl->subtree.data, ctl->subtree.len);
+    } else if (err == ERR_OK && argument[0] != '/') {
+        err = ERR_BAD_NAME;
+    }
+    if (err == ERR_OK) {
+        err = append_last(rest, out);
+    }
+    buffer_done(&real);
+    return err == ERR_OK ? path_check((const char *)out->data, out->len, NAME_BYTES_MAX) : err;
+}
+
+const char *ctl_temporary_folder(const char *fallback)
+{
+    const char *folder = getenv("TMPDIR");
+
+    return folder != NULL && folder[0] != '\0' ? folder : fallback;
+}

@@ -1,0 +1,435 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads a subtree, then sorts it. See subtree.h. The requests are sent in rounds: the answers of one round name the
+ * steps of the next. So the number of round trips depends on the depth of the subtree, not on its size.
+ *
+ * Invariant: all names are valid and all paths are distinct, even if a replica sends a malformed answer. So it is safe
+ * to use the paths for files below a local folder.
+ */
+#include "fs/ctl/core/subtree.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/limits.h"
+#include "common/path.h"
+#include "fs/ctl/core/node.h"
+
+/* The address of the node at subtree->path. Call subtree_join first to set that path. */
+#define AT_JOINED(subtree) AT_PAST((subtree)->path.data, (subtree)->path.len, (subtree)->zxid)
+
+#define ENTRY_BYTES 200u /* rough size of one child in a listing */
+
+static size_t room_of(const struct subtree *subtree)
+{
+    return (subtree->nodes_max != 0 ? subtree->nodes_max : SUBTREE_NODES_MAX) - subtree->count;
+}
+
+enum err subtree_add(struct subtree *subtree, char *path, const Wire__Attr *attr)
+{
+    if (path == NULL || room_of(subtree) == 0) {
+        enum err err = path == NULL ? ERR_MEMORY : ERR_TOO_BIG;
+        free(path);
+        return err;
+    }
+    if (subtree->count == subtree->capacity) {
+        size_t capacity = 2 * subtree->capacity + 16;
+        struct subtree_node *nodes = reallocarray(subtree->nodes, capacity, sizeof *nodes);
+        if (nodes == NULL) {
+            free(path);
+            return ERR_MEMORY;
+        }
+        subtree->nodes = nodes;
+        subtree->capacity = capacity;
+    }
+    subtree->nodes[subtree->count++] =
+        (struct subtree_node){.path = path, .parent = SUBTREE_NONE, .attr = node_copy_attr(attr)};
+    return ERR_OK;
+}
+
+static enum err add_child(struct subtree *subtree, const char *dir, const Wire__Entry *entry)
+{
+    char *path = NULL;
+
+    if (entry->attr == NULL ||
+        path_name_check(entry->name.data, entry->name.len, NAME_BYTES_MAX) != ERR_OK) {
+        return ERR_MALFORMED;
+    }
+    if (asprintf(&path, "%s/%.*s", dir, (int)entry->name.len, (const char *)entry->name.data) < 0) {
+        return ERR_MEMORY;
+    }
+    return subtree_add(subtree, path, entry->attr);
+}
+
+/* True if the node's children must be listed. A directory is listed even if attr.children is 0, because that number
+ * might have been read at a different moment. */
+static bool has_children(const struct subtree_node *node)
+{
+    return subtree_is_dir(node) ||
+           (node->attr.kind == WIRE__KIND__KIND_PLAIN && node->attr.children != 0);
+}
+
+/* ---- reading in rounds ---- */
+
+/* One request. */
+struct step {
+    enum {
+        STEP_SETTING,
+        STEP_TARGET,
+        STEP_CHILDREN
+    } kind;
+    size_t index;
+    uint64_t cookie;
+};
+
+struct reader {
+    struct subtree *subtree;
+    struct buffer steps; /* array of struct step: those of this round */
+    struct buffer next;  /* those of the next round */
+    size_t failed;       /* the node of the first error */
+};
+
+static const struct step *step_at(const struct reader *reader, size_t i)
+{
+    return (const struct step *)(const void *)reader->steps.data + i;
+}
+
+static enum err add_step(struct reader *reader, struct step step)
+{
+    return buffer_append(&reader->next, &step, sizeof step);
+}
+
+/* Marks a new node as unrecorded if that needs no request. Returns true if a replica must be asked. */
+static bool mark(const struct subtree *subtree, struct subtree_node *node)
+{
+    const struct subtree *local = subtree->local;
+    size_t namesake = local != NULL ? subtree_find(local, node->path) : SUBTREE_NONE;
+    bool is_local = namesake != SUBTREE_NONE &&
+                    (subtree_is_dir(&local->nodes[namesake]) || !has_children(node));
+    /* Changes of /zookeeper are not recorded, because the ensemble itself writes there. */
+    bool is_zookeeper = strcmp(subtree->top, "/") == 0 ? strcmp(node->path, "/zookeeper") == 0
+                                                       : strcmp(subtree->top, "/zookeeper") == 0;
+
+    node->is_unrecorded =
+        node->attr.owner != 0 || is_zookeeper || (subtree->keeps_others && !is_local);
+    return !node->is_unrecorded && !is_local && node->path[0] != '\0' && subtree_is_dir(node);
+}
+
+/* Adds the first step for a new node, if it needs one. */
+static enum err visit(struct reader *reader, size_t index)
+{
+    struct subtree *subtree = reader->subtree;
+    struct subtree_node *node = &subtree->nodes[index];
+
+    if (subtree->marks_unrecorded && mark(subtree, node)) {
+        return add_step(reader, (struct step){.kind = STEP_SETTING, .index = index});
+    }
+    if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        return add_step(reader, (struct step){.kind = STEP_TARGET, .index = index});
+    }
+    return has_children(node) && !node->is_unrecorded
+               ? add_step(reader, (struct step){.kind = STEP_CHILDREN, .index = index})
+               : ERR_OK;
+}
+
+static enum err take_setting(struct reader *reader, size_t index, const Wire__Answer *answer)
+{
+    struct subtree_node *node = &reader->subtree->nodes[index];
+
+    node->is_unrecorded =
+        answer != NULL && answer->history != NULL && answer->history->ino == node->attr.ino;
+    return node->is_unrecorded
+               ? ERR_OK
+               : add_step(reader, (struct step){.kind = STEP_CHILDREN, .index = index});
+}
+
+static enum err take_target(struct subtree_node *node, const Wire__Answer *answer)
+{
+    if (answer->attr == NULL) {
+        return ERR_MALFORMED;
+    }
+    if (answer->attr->ino != node->attr.ino) {
+        return ERR_BAD_VERSION;
+    }
+    node->target =
+        strndup(answer->data.len != 0 ? (const char *)answer->data.data : "", answer->data.len);
+    return node->target != NULL ? ERR_OK : ERR_MEMORY;
+}
+
+static enum err take_children(struct reader *reader, struct step step, const Wire__Answer *page)
+{
+    struct subtree *subtree = reader->subtree;
+    const char *dir = subtree->nodes[step.index].path;
+    enum err err = ERR_OK;
+
+    if (subtree->zxid == 0 && step.cookie == 0 &&
+        subtree->nodes[step.index].attr.children > room_of(subtree)) {
+        return ERR_TOO_BIG;
+    }
+    for (size_t i = 0; err == ERR_OK && i < page->n_entries; i++) {
+        err = add_child(subtree, dir, page->entries[i]);
+        if (err == ERR_OK) {
+            err = visit(reader, subtree->count - 1);
+        }
+    }
+    if (err != ERR_OK || page->end) {
+        return err;
+    }
+    if (list_next_cookie(page) <= step.cookie) {
+        return ERR_MALFORMED; /* Without progress the rounds would never end. */
+    }
+    step.cookie = list_next_cookie(page);
+    return add_step(reader, step);
+}
+
+static enum err take_answer(void *arg, size_t item, enum err err, const Wire__Answer *answer)
+{
+    struct reader *reader = arg;
+    const struct step *step = step_at(reader, item);
+
+    if (step->kind == STEP_SETTING && (err == ERR_OK || err == ERR_NO_HISTORY)) {
+        err = take_setting(reader, step->index, answer);
+    } else if (step->kind == STEP_TARGET && err == ERR_OK) {
+        err = take_target(&reader->subtree->nodes[step->index], answer);
+    } else if (err == ERR_OK) {
+        err = take_children(reader, *step, answer);
+    }
+    if (err != ERR_OK && reader->failed == SUBTREE_NONE) {
+        reader->failed = step->index;
+    }
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
+}
+
+static void send_step(const struct reader *reader, struct pipeline *pipeline, size_t item)
+{
+    struct subtree *subtree = reader->subtree;
+    const struct step *step = step_at(reader, item);
+    const struct subtree_node *node = &subtree->nodes[step->index];
+    size_t page_bytes = MIN(node->attr.children * ENTRY_BYTES, READDIR_BYTES_MAX);
+
+    if (subtree_join(subtree->top, node->path, &subtree->path) != ERR_OK) {
+        pipeline->err = ERR_MEMORY;
+        return;
+    }
+    Wire__Address *at = AT_JOINED(subtree);
+    switch (step->kind) {
+    case STEP_SETTING:
+        pipeline_add(pipeline, REQUEST_HISTORY_READ(at), item, 0);
+        break;
+    case STEP_TARGET:
+        pipeline_add(pipeline, REQUEST_LOOKUP(at), item, 0);
+        break;
+    case STEP_CHILDREN:
+        pipeline_add(pipeline,
+                     REQUEST_CHILDREN(at, .cookie = step->cookie, .bytes_max = READDIR_BYTES_MAX),
+                     item, page_bytes);
+        break;
+    }
+}
+
+/* Completes the top node, and reads everything below it. */
+static enum err read_below(struct subtree *subtree)
+{
+    struct reader reader = {.subtree = subtree, .failed = SUBTREE_NONE};
+    struct pipeline pipeline = {.ctl = subtree->ctl, .take = take_answer, .arg = &reader};
+    enum err err = visit(&reader, 0);
+
+    while (err == ERR_OK && reader.next.len != 0) {
+        buffer_done(&reader.steps);
+        reader.steps = reader.next;
+        reader.next = (struct buffer){0};
+        for (size_t i = 0; i < reader.steps.len / sizeof(struct step); i++) {
+            send_step(&reader, &pipeline, i);
+        }
+        err = pipeline_wait(&pipeline);
+    }
+    if (reader.failed != SUBTREE_NONE) {
+        (void)subtree_join(subtree->top, subtree->nodes[reader.failed].path, &subtree->path);
+    }
+    buffer_done(&reader.steps);
+    buffer_done(&reader.next);
+    return err;
+}
+
+/* ---- the order ---- */
+
+static int compare_nodes(const void *a, const void *b)
+{
+    return subtree_order(((const struct subtree_node *)a)->path,
+                         ((const struct subtree_node *)b)->path);
+}
+
+enum err subtree_arrange(struct subtree *subtree)
+{
+    struct subtree_node *nodes = subtree->nodes;
+
+    qsort(nodes, subtree->count, sizeof *nodes, compare_nodes);
+    for (size_t i = 1; i < subtree->count; i++) {
+        size_t dir_len = (size_t)(strrchr(nodes[i].path, '/') - nodes[i].path);
+        size_t parent = i - 1;
+
+        if (strcmp(nodes[i].path, nodes[parent].path) == 0) {
+            return ERR_MALFORMED;
+        }
+        while (strlen(nodes[parent].path) > dir_len) {
+            parent = nodes[parent].parent;
+        }
+        nodes[i].parent = parent;
+    }
+    return ERR_OK;
+}
+
+enum err subtree_read(struct subtree *subtree)
+{
+    Wire__Attr attr;
+    enum err err = subtree_join(subtree->top, "", &subtree->path);
+
+    if (err == ERR_OK) {
+        err = node_stat(subtree->ctl, AT_JOINED(subtree), &attr);
+    }
+    if (err != ERR_OK) {
+        return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+    }
+    err = subtree_add(subtree, strdup(""), &attr);
+    if (err == ERR_OK) {
+        err = read_below(subtree);
+    }
+    return err == ERR_OK ? subtree_arrange(subtree) : err;
+}
+
+enum ctl_exit subtree_fail(const struct subtree *subtree, enum err err)
+{
+    if (err == ERR_TOO_BIG) {
+        return ctl_fail_because(subtree->ctl, subtree->top, err,
+                                "contains more than %u nodes: name a subdirectory",
+                                SUBTREE_NODES_MAX);
+    }
+    return ctl_fail(subtree->ctl, (const char *)subtree->path.data, err);
+}
+
+void subtree_done(struct subtree *subtree)
+{
+    for (size_t i = 0; i < subtree->count; i++) {
+        free(subtree->nodes[i].path);
+        free(subtree->nodes[i].target);
+    }
+    free(subtree->nodes);
+    subtree->nodes = NULL;
+    subtree->count = 0;
+    subtree->capacity = 0;
+    buffer_done(&subtree->path);
+}
+
+/* The end of a path sorts first, then a slash, then all other bytes. */
+static int rank(char letter)
+{
+    if (letter == '\0' || letter == '/') {
+        return letter == '/';
+    }
+    return (unsigned char)letter + 1;
+}
+
+int subtree_order(const char *a, const char *b)
+{
+    for (; *a != '\0' && *a == *b; a++) {
+        b++;
+    }
+    return rank(*a) - rank(*b);
+}
+
+static int compare_with_node(const void *path, const void *node)
+{
+    return subtree_order(path, ((const struct subtree_node *)node)->path);
+}
+
+size_t subtree_find(const struct subtree *subtree, const char *path)
+{
+    const struct subtree_node *node = NULL;
+
+    if (subtree->count != 0) {
+        node = bsearch(path, subtree->nodes, subtree->count, sizeof *node, compare_with_node);
+    }
+    return node != NULL ? (size_t)(node - subtree->nodes) : SUBTREE_NONE;
+}
+
+enum err subtree_join(const char *top, const char *path, struct buffer *out)
+{
+    buffer_clear(out);
+    return buffer_printf(out, "%s%s", strcmp(top, "/") == 0 && path[0] != '\0' ? "" : top, path);
+}
+
+enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, struct buffer *out)
+{
+    struct node_version version;
+    enum err err = subtree_join(subtree->top, node->path, &subtree->path);
+
+    buffer_clear(out);
+    if (err != ERR_OK || node->attr.data_bytes == 0) {
+        return err;
+    }
+    if (node->target != NULL) {
+        return buffer_append(out, node->target, strlen(node->target));
+    }
+    return node_read(subtree->ctl, AT_JOINED(subtree), out, &version);
+}
+
+enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node,
+                        Wire__Answer **out)
+{
+    enum err err = subtree_join(subtree->top, node->path, &subtree->path);
+
+    *out = NULL;
+    return err == ERR_OK ? ctl_ask(subtree->ctl, REQUEST_XATTRS(AT_JOINED(subtree)), out) : err;
+}
+
+bool subtree_is_dir(const struct subtree_node *node)
+{
+    const Wire__Attr *attr = &node->attr;
+
+    if (attr->kind == WIRE__KIND__KIND_PLAIN && attr->face == WIRE__FACE__FACE_BY_CONTENT) {
+        return attr->children != 0 || attr->data_bytes == 0;
+    }
+    return attr->kind == WIRE__KIND__KIND_DIR || attr->face == WIRE__FACE__FACE_DIR;
+}
+
+uint32_t subtree_shown_mode(const struct subtree_node *node)
+{
+    uint32_t mode = node->attr.mode;
+
+    return node->attr.kind == WIRE__KIND__KIND_PLAIN && subtree_is_dir(node)
+               ? mode | (mode & 0444u) >> 2
+               : mode;
+}
+
+bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b)
+{
+    return a->attr.ino == b->attr.ino && a->attr.mzxid == b->attr.mzxid;
+}
+
+bool subtree_is_unchanged(const struct subtree_node *a, const struct subtree_node *b)
+{
+    return subtree_is_same_version(a, b) && a->attr.azxid == b->attr.azxid;
+}
+
+const Wire__Xattr *subtree_find_xattr(const Wire__Answer *answer, ProtobufCBinaryData name)
+{
+    for (size_t i = 0; i < answer->n_xattrs; i++) {
+        if (ctl_is_equal(answer->xattrs[i]->name, name)) {
+            return answer->xattrs[i];
+        }
+    }
+    return NULL;
+}
+
+bool subtree_has_xattr(const Wire__Answer *answer, const Wire__Xattr *xattr)
+{
+    const Wire__Xattr *found = subtree_find_xattr(answer, xattr->name);
+
+    return found != NULL && ctl_is_equal(found->value, xattr->value);
+}
+
+bool subtree_has_same_acl(const Wire__Answer *a, const Wire__Answer *b)
+{
+    return a->acl_of_mode == b->acl_of_mode && ctl_is_equal(a->acl, b->acl);
+}

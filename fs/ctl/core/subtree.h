@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Holds the names and metadata of a subtree in memory. The subtree is either the current one ("today") or that of a
+ * past moment, or a local directory (folder.h). Its root is called the top.
+ */
+#pragma once
+
+#include "fs/ctl/core/ctl.h"
+
+#define SUBTREE_NONE      SIZE_MAX      /* no index */
+#define SUBTREE_DATA_NAME ".znode-data" /* mounts show the data of a directory under this name */
+
+struct subtree_node {
+    char *path;    /* path below the top, owned, with a slash before each name; "" for the top */
+    size_t parent; /* index of the parent; SUBTREE_NONE for the top node */
+    Wire__Attr attr;
+    char *target; /* target of a symbolic link (owned); NULL for other nodes */
+    /* True for a node that the history does not record: an ephemeral node, or a directory with its own history setting.
+     * This flag is set only if subtree.marks_unrecorded is set. subtree_read skips the children of such a node. */
+    bool is_unrecorded;
+    /* A plan (restore_plan.h) can put the node's data into a stage of the session, where later plans find it. */
+    uint64_t stage; /* the number of that stage, or 0 */
+    bool is_staged;
+};
+
+/* The caller sets the fields before `nodes` and zeroes the rest. */
+struct subtree {
+    struct ctl *ctl;
+    const char *top; /* a path of the tree; must outlive the subtree */
+    /* zxid to read at; 0 reads the current state, which might change during the read */
+    uint64_t zxid;
+    bool marks_unrecorded;
+    /* For `put`: the local directory that is to replace this subtree. A directory that it has too is read even if it has
+     * its own history setting. With keeps_others, the nodes that it lacks are marked as unrecorded. */
+    const struct subtree *local;
+    bool keeps_others;
+    size_t nodes_max;           /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
+    struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
+    size_t count;
+    size_t capacity;
+    struct buffer path; /* absolute path of the last read, as a C string, for error messages */
+};
+
+/* Reads all nodes of the subtree. If its root does not exist, `count` is 0. Fails with ERR_BAD_VERSION if a directory
+ * disappears during the read, with ERR_TOO_BIG if there are more than nodes_max nodes, and with ERR_MALFORMED if a name
+ * is invalid or repeated. Errors of read requests are returned unchanged. */
+enum err subtree_read(struct subtree *subtree);
+
+/* Appends a node. Takes ownership of `path`, which is NULL if there was no memory for it. Fails with ERR_MEMORY or
+ * ERR_TOO_BIG. */
+enum err subtree_add(struct subtree *subtree, char *path, const Wire__Attr *attr);
+
+/* Sorts the nodes and sets their parents. Fails with ERR_MALFORMED if a path is repeated. */
+enum err subtree_arrange(struct subtree *subtree);
+
+/* Reports an error of subtree_read, with the path that caused it. Returns the command's exit code. */
+enum ctl_exit subtree_fail(const struct subtree *subtree, enum err err);
+
+/* Frees the nodes; the subtree can be read again. */
+void subtree_done(struct subtree *subtree);
+
+/* Compares two node paths. In this order, each directory is directly followed by everything that it contains. */
+int subtree_order(const char *a, const char *b);
+
+/* Returns the index of the node with this path, or SUBTREE_NONE. */
+size_t subtree_find(const struct subtree *subtree, const char *path);
+
+/* Joins `top` and `path`, which is relative to `top`. Stores the resulting absolute path in `out` as a C string. */
+enum err subtree_join(const char *top, const char *path, struct buffer *out);
+
+/* Sets `out` to the node's data, or to the target of a symbolic link. */
+enum err subtree_data(struct subtree *subtree, const struct subtree_node *node, struct buffer *out);
+
+/* Reads the node's extended attributes and its ACL. Sets *out as ctl_ask does. */
+enum err subtree_xattrs(struct subtree *subtree, const struct subtree_node *node,
+                        Wire__Answer **out);
+
+/* True if mounts show the node as a directory. */
+bool subtree_is_dir(const struct subtree_node *node);
+
+/* The mode that mounts show. They let users search a KIND_PLAIN directory that they may read. */
+uint32_t subtree_shown_mode(const struct subtree_node *node);
+
+/* True if `a` and `b` are the same node with the same data version. A result of false does not prove that the data
+ * differs. */
+bool subtree_is_same_version(const struct subtree_node *a, const struct subtree_node *b);
+
+/* True if `a` and `b` are the same node, and the node has not changed at all. A result of false does not prove that
+ * data or metadata differ. */
+bool subtree_is_unchanged(const struct subtree_node *a, const struct subtree_node *b);
+
+/* ---- answers of subtree_xattrs ---- */
+
+/* Returns the attribute with this name, or NULL. */
+const Wire__Xattr *subtree_find_xattr(const Wire__Answer *answer, ProtobufCBinaryData name);
+
+/* True if the answer has an attribute with the same name and value. */
+bool subtree_has_xattr(const Wire__Answer *answer, const Wire__Xattr *xattr);
+
+/* True if the ZooKeeper ACLs are equal. */
+bool subtree_has_same_acl(const Wire__Answer *a, const Wire__Answer *b);

@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl acl: shows or sets the ZooKeeper ACL of a node.
+ */
+#include <string.h>
+#include <unistd.h>
+
+#include "common/acl.h"
+#include "fs/ctl/core/ctl.h"
+
+static enum err show(struct ctl *ctl)
+{
+    Wire__Answer *answer = NULL;
+    struct buffer text = {0};
+    enum err err = ctl_fetch(ctl, REQUEST_XATTRS(AT_TARGET(ctl)), &answer);
+
+    if (err != ERR_OK || answer->attr == NULL) {
+        return err != ERR_OK ? err : ERR_MALFORMED;
+    }
+    (void)acl_print(answer->acl.data, answer->acl.len, &text);
+    if (ctl->json) {
+        ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("acl", text),
+                              FIELD("aversion", answer->attr->aversion),
+                              FLAG("of_mode", answer->acl_of_mode)));
+    } else {
+        (void)puts(ESCAPED(text));
+    }
+    if (answer->acl_of_mode && !ctl->json && isatty(STDOUT_FILENO) == 1) {
+        (void)printf("No ACL is set: the mode of the node, %03o, applies to ZooKeeper clients.\n",
+                     answer->attr->mode & 0777u);
+    }
+    buffer_done(&text);
+    return ERR_OK;
+}
+
+static enum err change(struct ctl *ctl, const struct buffer *acl)
+{
+    return ctl_ask(
+        ctl,
+        REQUEST_SETATTR(AT_TARGET(ctl), .set_acl = true, .acl = wire_bytes(acl->data, acl->len)),
+        NULL);
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    const char *text = ctl->value['s'];
+    struct buffer acl = {0};
+    bool changes = ctl->given['s'] || ctl->given['d'];
+    enum ctl_exit code = CTL_FAILED;
+
+    if (ctl->given['s'] && ctl->given['d']) {
+        return ctl_usage(ctl, "--set and --default cannot be used together");
+    }
+    if (ctl->given['s'] && acl_parse(text, strlen(text), &acl) != ERR_OK) {
+        code = ctl_usage(ctl,
+                         "'%s' is not an ACL: use SCHEME:ID:PERMISSIONS, separated by commas; "
+                         "SCHEME is world, digest, ip, sasl or x509",
+                         text);
+    } else if (ctl_open(ctl, ctl->argv[0], /* session */ changes)) {
+        code = ctl_end(ctl, ctl->argv[0], changes ? change(ctl, &acl) : show(ctl));
+    }
+    buffer_done(&acl);
+    return code;
+}
+
+const struct command command_acl = {
+    .name = "acl",
+    .arguments = "PATH",
+    .summary = "show or set what ZooKeeper clients may do with a node",
+    .help = "Show the ACL of a node as SCHEME:ID:PERMISSIONS, separated by commas. Schemes\n"
+            "are world, digest, ip, sasl and x509; permissions are some of cdrwa (create,\n"
+            "delete, read, write, admin). An ACL applies to ZooKeeper clients. The mode of\n"
+            "the node applies to all other clients.\n"
+            "\n"
+            "  -s, --set ACL          set the ACL; only the node's owner and root may do so\n"
+            "  -d, --default          reset the ACL to that of a new node\n",
+    .options = {{'s', "set", true}, {'d', "default", false}},
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .run = run,
+};

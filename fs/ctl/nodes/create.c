@@ -1,0 +1,180 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl create: creates a node together with its data, atomically.
+ */
+#include <string.h>
+
+#include "common/limits.h"
+#include "common/parse.h"
+#include "common/path.h"
+#include "fs/ctl/core/node.h"
+
+/* Creates the missing ancestors of ctl->path. */
+static enum err create_parents(struct ctl *ctl)
+{
+    const struct node parent = {.kind = WIRE__KIND__KIND_DIR, .mode = 0777 & ~node_mask()};
+    struct pipeline pipeline = {.ctl = ctl, .harmless = ERR_EXISTS};
+    const char *text = (const char *)ctl->path.data;
+    const char *name = NULL;
+    size_t name_len = 0;
+    enum err err = ERR_OK;
+
+    for (size_t offset = 0; err == ERR_OK && pipeline.err == ERR_OK &&
+                            path_next(text, ctl->path.len, &offset, &name, &name_len);) {
+        size_t len = (size_t)(name - text) + name_len;
+        err = len < ctl->path.len ? node_start(&pipeline, AT_PATH(text, len), &parent) : ERR_OK;
+    }
+    enum err failed = pipeline_wait(&pipeline);
+    return failed != ERR_OK ? failed : err;
+}
+
+/* Prints the path of the new node. With -s, the path ends in the sequence number. */
+static void print_made(const struct ctl *ctl, const Wire__Answer *answer)
+{
+    const char *path = (const char *)ctl->path.data;
+    size_t kept = answer->name.len > 0 ? (size_t)(strrchr(path, '/') + 1 - path) : ctl->path.len;
+    struct buffer made = {0};
+
+    (void)buffer_append(&made, path, kept);
+    (void)buffer_append(&made, answer->name.data, answer->name.len);
+    if (ctl->json) {
+        ctl_json_print(OBJECT(FIELD("path", made), FIELD("zxid", answer->zxid),
+                              FIELD_IF(answer->attr != NULL, "stat", ctl_json_attr(answer->attr))));
+    } else {
+        (void)puts(ESCAPED(made));
+    }
+    (void)fflush(stdout);
+    buffer_done(&made);
+}
+
+/* Keeps the session open until a signal arrives, so that the ephemeral node continues to exist. */
+static enum ctl_exit keep_until_signal(struct ctl *ctl, const char *argument)
+{
+    struct client_status status;
+
+    client_status(ctl->client, &status);
+    uint64_t session = status.session;
+    while (!ctl->interrupted && status.session == session) {
+        (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+        client_status(ctl->client, &status);
+    }
+    return ctl->interrupted ? CTL_OK : ctl_fail(ctl, argument, ERR_SESSION_EXPIRED);
+}
+
+/* Returns the kind of the new node. A container is a directory. A node with a time to live is a plain node, which can
+ * have both data and children. */
+static Wire__Kind kind_of(const struct ctl *ctl)
+{
+    if (ctl->given['l']) {
+        return WIRE__KIND__KIND_PLAIN;
+    }
+    if (ctl->given['d'] || ctl->given['c']) {
+        return WIRE__KIND__KIND_DIR;
+    }
+    return ctl->given['t'] ? WIRE__KIND__KIND_PLAIN : WIRE__KIND__KIND_FILE;
+}
+
+/* Fills in the node from the options and the data argument. */
+static enum ctl_exit take_node(struct ctl *ctl, struct node *node)
+{
+    bool has_data = ctl->argc > 1;
+
+    if (ctl->given['d'] && ctl->given['l']) {
+        return ctl_usage(ctl, "--dir and --plain cannot be used together");
+    }
+    if (ctl->given['e'] + ctl->given['c'] + ctl->given['t'] > 1) {
+        return ctl_usage(ctl, "only one of --ephemeral, --container and --ttl can be used");
+    }
+    if (has_data && node->kind == WIRE__KIND__KIND_DIR) {
+        return ctl_usage(
+            ctl, "a directory cannot have data; use --plain for a node with data and children");
+    }
+    node->mode = (node->kind == WIRE__KIND__KIND_DIR ? 0777u : 0666u) & ~node_mask();
+    if (ctl->given['m'] && parse_mode(ctl->value['m'], &node->mode) != ERR_OK) {
+        return ctl_usage(ctl, "'%s' is not an octal mode", ctl->value['m']);
+    }
+    if (!ctl_number(ctl, 't', 1, TTL_MS_MAX, &node->ttl_ms, "a number of milliseconds")) {
+        return CTL_USAGE;
+    }
+    enum err err = has_data ? ctl_data(ctl->argv[1], FILE_BYTES_MAX, &node->data) : ERR_OK;
+    return ctl_end(ctl, ctl->argv[0], err);
+}
+
+/* Connects and creates the node. */
+static enum ctl_exit make(struct ctl *ctl, const struct node *node)
+{
+    Wire__Answer *answer = NULL;
+
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ true)) {
+        return CTL_FAILED;
+    }
+    if (node->ephemeral) {
+        /* Catch signals before the path is printed, because a signal might arrive immediately afterwards. */
+        ctl_catch_signals(ctl);
+    }
+    enum err err = ctl->path.len == 1 ? ERR_EXISTS /* the root */ : ERR_OK;
+    if (err == ERR_OK && ctl->given['p']) {
+        err = create_parents(ctl);
+    }
+    if (err == ERR_OK) {
+        err = node_create(ctl, AT_TARGET(ctl), node, &answer);
+    }
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[0], err);
+    }
+    print_made(ctl, answer);
+    ctl_free(answer);
+    return node->ephemeral ? keep_until_signal(ctl, ctl->argv[0]) : CTL_OK;
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    struct node node = {.kind = kind_of(ctl),
+                        .ephemeral = ctl->given['e'],
+                        .sequential = ctl->given['s'],
+                        .container = ctl->given['c']};
+    enum ctl_exit code = take_node(ctl, &node);
+
+    if (code == CTL_OK) {
+        code = make(ctl, &node);
+    }
+    buffer_done(&node.data);
+    return code;
+}
+
+const struct command command_create = {
+    .name = "create",
+    .arguments = "PATH [DATA|-]",
+    .summary = "create a node",
+    .help = "Create a node with this data; '-' reads it from standard input. For more than\n"
+            "1 MiB use 'quorumctl set'. Prints the path. Fails if the node exists (EXISTS).\n"
+            "\n"
+            "  -e, --ephemeral        keep running until a signal (INT, TERM, HUP); the node\n"
+            "                         exists only while this command runs. To tie a node to\n"
+            "                         another program, see 'quorumctl run'\n"
+            "  -s, --sequential       append the parent's next sequence number to the name\n"
+            "  -c, --container        create a directory that is removed once its last child\n"
+            "                         has been removed\n"
+            "  -t, --ttl MS           remove the node when it has no children and its data\n"
+            "                         has not changed for this many milliseconds;\n"
+            "                         implies --plain unless --dir is given\n"
+            "  -p, --parents          also create missing directories above it\n"
+            "  -m, --mode MODE        the mode, in octal (default 666, or 777 for a\n"
+            "                         directory, minus the umask)\n"
+            "      --dir              create a directory\n"
+            "      --plain            create a node as ZooKeeper clients do: it can have both\n"
+            "                         data and children. A mount shows it as a file if it has\n"
+            "                         data, otherwise as a directory. Once it has had\n"
+            "                         children, it stays a directory\n",
+    .options = {{'e', "ephemeral", false},
+                {'s', "sequential", false},
+                {'c', "container", false},
+                {'t', "ttl", true},
+                {'p', "parents", false},
+                {'m', "mode", true},
+                {'d', "dir", false},
+                {'l', "plain", false}},
+    .arguments_min = 1,
+    .arguments_max = 2,
+    .run = run,
+};

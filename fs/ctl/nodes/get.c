@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl get: prints the data of a node, byte for byte.
+ */
+#include "fs/ctl/core/moment.h"
+#include "fs/ctl/core/node.h"
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    struct buffer data = {0};
+    struct node_version version;
+    uint64_t zxid = 0;
+    enum ctl_exit code = moment_open(ctl, ctl->argv[0], &zxid);
+
+    if (code != CTL_OK) {
+        return code;
+    }
+    enum err err = node_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &data, &version);
+    if (err == ERR_OK && ctl->json) {
+        ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("data", data),
+                              FIELD("stat", ctl_json_attr(&version.attr))));
+    } else if (err == ERR_OK && data.len > 0) {
+        (void)fwrite(data.data, 1, data.len, stdout);
+    }
+    buffer_done(&data);
+    return moment_end(ctl, ctl->argv[0], zxid, err);
+}
+
+const struct command command_get = {
+    .name = "get",
+    .arguments = "PATH",
+    .summary = "print the data of a node",
+    .help = "Write the data of a node to standard output, unchanged.\n"
+            "With --json: the data as text if it is UTF-8, else in hexadecimal as data_hex.\n"
+            "\n" MOMENT_HELP,
+    .options = {MOMENT_OPTION},
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .run = run,
+};

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl ls: lists the children of a node, sorted bytewise.
+ */
+#include <stdlib.h>
+
+#include "common/word.h"
+#include "fs/ctl/core/moment.h"
+#include "fs/ctl/core/node.h"
+
+static int compare_names(const void *a, const void *b)
+{
+    return ctl_compare((*(Wire__Entry *const *)a)->name, (*(Wire__Entry *const *)b)->name);
+}
+
+static void print_entries(const struct ctl *ctl, Wire__Entry *const *entries, size_t count)
+{
+    json_t *array = ctl->json ? json_array() : NULL;
+
+    for (size_t i = 0; i < count; i++) {
+        const Wire__Attr *attr = entries[i]->attr;
+        ProtobufCBinaryData name = entries[i]->name;
+        if (ctl->json && ctl->given['l']) {
+            (void)json_array_append_new(array,
+                                        OBJECT_ADD(ctl_json_attr(attr), FIELD("name", name)));
+        } else if (ctl->json) {
+            (void)json_array_append_new(
+                array, OBJECT(FIELD("name", name), FIELD("kind", word_of_kind(attr->kind))));
+        } else if (ctl->given['l']) {
+            (void)printf("%s %6u %6u %9" PRIu64 " %.19s %6u %s\n", ctl_mode_text(attr).text,
+                         attr->uid, attr->gid, attr->data_bytes, ctl_time_text(attr->mtime_ns).text,
+                         attr->version, ESCAPED(name));
+        } else {
+            (void)puts(ESCAPED(name));
+        }
+    }
+    if (ctl->json) {
+        ctl_json_print(array);
+    }
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    struct list list = {0};
+    const char *argument = ctl->argc > 0 ? ctl->argv[0] : "/";
+    uint64_t zxid = 0;
+    enum ctl_exit code = moment_open(ctl, argument, &zxid);
+
+    if (code != CTL_OK) {
+        return code;
+    }
+    Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
+    enum err err = list_read(ctl, at, &list);
+    if (err == ERR_OK) {
+        qsort((void *)list.entries, list.count, sizeof(Wire__Entry *), compare_names);
+        print_entries(ctl, list.entries, list.count);
+    } else if (err == ERR_NOT_DIR) {
+        Wire__Attr attr;
+        Wire__Entry *self = WIRE(Entry, entry, .name = at->path, .attr = &attr);
+        err = node_stat(ctl, at, &attr);
+        if (err == ERR_OK) {
+            print_entries(ctl, &self, 1);
+        }
+    }
+    list_done(&list);
+    return moment_end(ctl, argument, zxid, err);
+}
+
+const struct command command_ls = {
+    .name = "ls",
+    .arguments = "[PATH]",
+    .summary = "list the names below a node",
+    .help =
+        "List the names below a node (default /), one per line; for a node without\n"
+        "children, its path. Unprintable bytes are shown as \\xNN.\n"
+        "\n"
+        "  -l, --long             also show kind and mode, user, group, bytes of data,\n"
+        "                         time of the last change of the data (UTC), version\n" MOMENT_HELP,
+    .options = {{'l', "long", false}, MOMENT_OPTION},
+    .arguments_max = 1,
+    .run = run,
+};

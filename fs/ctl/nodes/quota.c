@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl quota: shows or sets the limits of a directory's subtree.
+ */
+#include "common/parse.h"
+#include "fs/ctl/core/node.h"
+
+#define NONE 1 /* id of --none, which has no short option */
+
+static void print_limit(const char *key, uint64_t used, uint64_t max)
+{
+    if (max != 0) {
+        (void)printf("%-6s %" PRIu64 " of %" PRIu64 "\n", key, used, max);
+    } else {
+        (void)printf("%-6s %" PRIu64 " of any number\n", key, used);
+    }
+}
+
+static enum err show(struct ctl *ctl)
+{
+    Wire__Attr attr;
+    Wire__Answer *answer = NULL;
+    enum err err = node_stat(ctl, AT_TARGET(ctl), &attr);
+
+    if (err == ERR_OK) {
+        err = ctl_fetch(ctl, REQUEST_STATFS(AT_TARGET(ctl)), &answer);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    const Wire__Quota *quota = answer->quota;
+    if (ctl->json && quota == NULL) {
+        ctl_json_print(OBJECT(FLAG("set_here", false)));
+    } else if (ctl->json) {
+        ctl_json_print(OBJECT(FLAG("set_here", quota->ino == attr.ino), FIELD("ino", quota->ino),
+                              FIELD("nodes", quota->nodes), FIELD("nodes_max", quota->nodes_max),
+                              FIELD("bytes", quota->bytes), FIELD("bytes_max", quota->bytes_max)));
+    } else if (quota == NULL) {
+        (void)puts("no quota");
+    } else {
+        (void)printf("%-6s %s\n", "set", quota->ino == attr.ino ? "here" : "at a directory above");
+        print_limit("nodes", quota->nodes, quota->nodes_max);
+        print_limit("bytes", quota->bytes, quota->bytes_max);
+    }
+    return ERR_OK;
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    Wire__Request *request = REQUEST_QUOTA(NULL, .set_nodes = ctl->given['n'] || ctl->given[NONE],
+                                           .set_bytes = ctl->given['b'] || ctl->given[NONE]);
+    Wire__QuotaOp *quota = request->op->quota;
+    bool sets = quota->set_nodes || quota->set_bytes;
+
+    if (ctl->given[NONE] && (ctl->given['n'] || ctl->given['b'])) {
+        return ctl_usage(ctl, "--none cannot be used with --nodes or --bytes");
+    }
+    if (!ctl_number(ctl, 'n', 0, UINT64_MAX, &quota->nodes_max, "a number of nodes")) {
+        return CTL_USAGE;
+    }
+    if (ctl->given['b'] &&
+        parse_bytes(ctl->value['b'], 0, UINT64_MAX, &quota->bytes_max) != ERR_OK) {
+        return ctl_usage(ctl, "'%s' is not a number of bytes", ctl->value['b']);
+    }
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ sets)) {
+        return CTL_FAILED;
+    }
+    quota->at = AT_TARGET(ctl);
+    return ctl_end(ctl, ctl->argv[0], sets ? ctl_ask(ctl, request, NULL) : show(ctl));
+}
+
+const struct command command_quota = {
+    .name = "quota",
+    .arguments = "PATH",
+    .summary = "show or set the limits of a directory",
+    .help = "Show the usage and limits of a directory. If it has no quota, show those of the\n"
+            "nearest ancestor that has one. With an option, set the limits. Existing data\n"
+            "stays, but a change that would grow beyond a limit fails with QUOTA.\n"
+            "\n"
+            "  -n, --nodes N          up to N nodes below it; 0: no limit\n"
+            "  -b, --bytes N          up to N bytes of data; N may end in K, M or G\n"
+            "      --none             remove the directory's own limits\n",
+    .options = {{'n', "nodes", true}, {'b', "bytes", true}, {NONE, "none", false}},
+    .arguments_min = 1,
+    .arguments_max = 1,
+    .run = run,
+};

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads a local directory or file as a subtree, so that a plan (restore_plan.h) can take it for a past state.
+ */
+#pragma once
+
+#include "fs/ctl/core/subtree.h"
+
+/* The caller sets subtree.top to the local path, and zeroes the rest. */
+struct folder {
+    /* Each name is a node of its own, with an ino that no node of the tree has. A file SUBTREE_DATA_NAME is the data of
+     * its directory. */
+    struct subtree subtree;
+    const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */
+};
+
+/* Reads the names and metadata. Follows a symbolic link only at the top. Fails with ERR_IO, ERR_MEMORY, or ERR_TOO_BIG
+ * if there are more than SUBTREE_NODES_MAX nodes. Free the result with subtree_done. */
+enum err folder_read(struct folder *folder);
+
+/* Sets `out` to the chunk with this number of a node's data. Fails with ERR_MEMORY, or with ERR_IO if the file cannot be
+ * read or has changed since folder_read. */
+enum err folder_chunk(struct folder *folder, const struct subtree_node *node, uint32_t number,
+                      struct buffer *out);

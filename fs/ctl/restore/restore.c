@@ -1,0 +1,374 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl restore: atomically restores one directory or file of a snapshot into the running ensemble. For --at, see
+ * restore_past.h.
+ *
+ * The copy is built in a staging directory (server/tree/ops/subtree.c) and then renamed into place. If the copy
+ * replaces a node, the old node moves into the staging directory. The ensemble removes the staging directory when our
+ * session ends, so nothing is left behind even if this command is killed.
+ */
+#include <string.h>
+#include <sys/random.h>
+
+#include "common/limits.h"
+#include "common/version.h"
+#include "fs/ctl/core/moment.h"
+#include "fs/ctl/core/node.h"
+#include "fs/ctl/core/subtree.h"
+#include "fs/ctl/restore/restore_copy.h"
+#include "fs/ctl/restore/restore_past.h"
+
+#define READ_TRIES_MAX 20u
+#define NEW_NAME       "new" /* name of the copy in the staging directory */
+
+struct restore {
+    struct ctl *ctl;
+    struct buffer from; /* path in the snapshot */
+    const char *to;     /* the target as the user gave it; ctl->path is its path in the ensemble */
+    uint64_t parent;    /* inode number of the target's directory */
+    uint64_t staging;   /* inode number of the staging directory */
+};
+
+static enum ctl_exit complain(const char *path, const char *why)
+{
+    (void)fprintf(stderr, "quorumctl: restore: %s: %s\n", path, why);
+    return CTL_FAILED;
+}
+
+/* Shows the progress and runs the loop, which keeps the session alive. */
+static void on_read(void *arg)
+{
+    static uint64_t mib;
+    struct ctl *ctl = arg;
+
+    mib++;
+    (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
+    ctl_progress("reading the snapshot: %" PRIu64 " MiB", mib);
+}
+
+/* ---- the target ---- */
+
+/* The length of the path of the target's directory. */
+static size_t parent_len(const struct ctl *ctl)
+{
+    const char *path = (const char *)ctl->path.data;
+    const char *slash = strrchr(path, '/');
+
+    return slash != path ? (size_t)(slash - path) : 1;
+}
+
+/* Finds the nearest directory that has a history setting. The search goes upwards from the path in the first `len`
+ * bytes of ctl->path. Sets *out to the directory's inode number, or to 0 if there is no such directory. */
+static enum err find_setting(struct ctl *ctl, size_t len, uint64_t *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_fetch(ctl, REQUEST_HISTORY_READ(AT_PATH(ctl->path.data, len)), &answer);
+
+    *out = answer != NULL && answer->history != NULL ? answer->history->ino : 0;
+    return err == ERR_NO_HISTORY || err == ERR_OLD_REPLICAS ? ERR_OK : err;
+}
+
+/* Checks everything about the target that can be checked before the copy, and sets restore->parent. */
+static enum ctl_exit check_target(struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    Wire__Attr attr;
+    uint64_t setting = 0;
+    enum err err = node_stat(ctl, AT_PATH(ctl->path.data, parent_len(ctl)), &attr);
+
+    if (err != ERR_OK) {
+        return complain(restore->to, err == ERR_NO_NODE
+                                         ? "the parent directory does not exist; create it first"
+                                         : err_text(err));
+    }
+    restore->parent = attr.ino;
+    err = node_stat(ctl, AT_TARGET(ctl), &attr);
+    if (err == ERR_OK && !ctl->given['r']) {
+        return complain(restore->to, "already exists; restore to another path, or use --replace");
+    }
+    if (err == ERR_OK) {
+        err = find_setting(ctl, ctl->path.len, &setting);
+    }
+    if (err == ERR_OK && setting == attr.ino) {
+        return complain(
+            restore->to,
+            "cannot be replaced, because its history would be lost; restore its contents "
+            "separately, or remove the setting with quorumctl history --inherit");
+    }
+    return err == ERR_NO_NODE ? CTL_OK : ctl_end(ctl, restore->to, err);
+}
+
+/* Finds the nearest directory with a quota, starting at `directory` and going upwards. Sets *out to its inode number.
+ * If there is no such directory, sets *out to 0, which is the inode number of the root. */
+static enum err find_quota(struct ctl *ctl, uint64_t directory, uint64_t *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_fetch(ctl, REQUEST_STATFS(AT_INO(directory)), &answer);
+
+    *out = err == ERR_OK && answer->quota != NULL ? answer->quota->ino : 0;
+    return err;
+}
+
+/* Chooses where to create the staging directory. The finished copy is renamed from there to the target. But a rename
+ * cannot enter or leave a directory that has a quota or a history setting. So we choose the nearest such directory
+ * above the target, or the root if there is none. If any ZooKeeper quota exists, we choose the target's parent instead,
+ * because ZooKeeper quotas count nodes by path. */
+static enum err choose_directory(const struct restore *restore, uint64_t *out)
+{
+    static const char limits[] = "/zookeeper/quota";
+    struct ctl *ctl = restore->ctl;
+    Wire__Attr attr;
+    uint64_t setting = 0;
+    uint64_t quota_of_setting = 0;
+    enum err err = find_quota(ctl, restore->parent, out);
+
+    if (err == ERR_OK) {
+        err = find_setting(ctl, parent_len(ctl), &setting);
+    }
+    if (err == ERR_OK && setting != 0) {
+        err = find_quota(ctl, setting, &quota_of_setting);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (setting != 0 && quota_of_setting == *out) {
+        /* The target falls under the same quota as the directory `setting`. So no directory between the two has a quota
+         * of its own, and `setting` is the nearest ancestor that qualifies. */
+        *out = setting;
+    }
+    if (node_stat(ctl, AT_PATH(limits, strlen(limits)), &attr) == ERR_OK && attr.children != 0) {
+        *out = restore->parent;
+    }
+    return ERR_OK;
+}
+
+static enum err make_staging(struct restore *restore)
+{
+    Wire__Answer *answer = NULL;
+    uint64_t directory = 0;
+    uint64_t random = 0;
+    char name[64];
+    enum err err = choose_directory(restore, &directory);
+
+    if (err == ERR_OK && getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random) {
+        err = ERR_IO;
+    }
+    (void)snprintf(name, sizeof name, ".quorumctl-restore-%016" PRIx64, random);
+    if (err == ERR_OK) {
+        err = ctl_fetch(restore->ctl,
+                        REQUEST_CREATE(AT_NAME(directory, name, strlen(name)),
+                                       .kind = WIRE__KIND__KIND_DIR, .mode = 0700,
+                                       .ephemeral = true, .staging = true),
+                        &answer);
+    }
+    if (err == ERR_OK) {
+        restore->staging = answer->attr != NULL ? answer->attr->ino : 0;
+        err = restore->staging != 0 ? ERR_OK : ERR_MALFORMED;
+    }
+    return err == ERR_PERM || err == ERR_ACCESS ? ERR_NOT_ADMIN : err;
+}
+
+/* ---- the atomic step ---- */
+
+/* A directory of the target might be missing in the copy, or be a file there. */
+static enum err take_counted(void *arg, size_t item, enum err err, const Wire__Answer *answer)
+{
+    (void)arg, (void)item, (void)answer;
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_OK : err;
+}
+
+/* Reads the target. Repeats that if one of its directories disappears meanwhile. */
+static enum err read_target(struct subtree *today)
+{
+    enum err err = ERR_BAD_VERSION;
+
+    for (unsigned tries = 0; err == ERR_BAD_VERSION && tries < READ_TRIES_MAX; tries++) {
+        subtree_done(today);
+        err = subtree_read(today);
+    }
+    return err;
+}
+
+/* Lets each directory of the copy continue the sequence numbers of the directory that it replaces. A target that is too
+ * large to read, or that keeps changing, is still replaced, with a warning. */
+static enum err continue_counters(const struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    struct subtree today = {.ctl = ctl, .top = (const char *)ctl->path.data};
+    struct pipeline pipeline = {.ctl = ctl, .take = take_counted};
+    struct buffer path = {0};
+    Wire__Answer *staging = NULL;
+    enum err err = read_target(&today);
+
+    if (err == ERR_TOO_BIG || err == ERR_BAD_VERSION) {
+        (void)complain(restore->to,
+                       "warning: its sequence numbers go back to those of the snapshot");
+        subtree_done(&today);
+        return ERR_OK;
+    }
+    if (err == ERR_OK) {
+        err = ctl_fetch(ctl, REQUEST_STATFS(AT_INO(restore->staging)), &staging);
+    }
+    for (size_t i = 0; err == ERR_OK && i < today.count; i++) {
+        uint32_t creates = node_creates(&today.nodes[i].attr);
+        buffer_clear(&path);
+        err = buffer_printf(&path, "%.*s/" NEW_NAME "%s", (int)staging->name.len,
+                            (const char *)staging->name.data, today.nodes[i].path);
+        if (err == ERR_OK && creates != 0 && path.len <= PATH_BYTES_MAX) {
+            pipeline_add(&pipeline,
+                         REQUEST_SETATTR(AT_PATH(path.data, path.len), .creates_min = creates), i,
+                         0);
+        }
+    }
+    enum err failed = pipeline_wait(&pipeline);
+    buffer_done(&path);
+    subtree_done(&today);
+    return err != ERR_OK ? err : failed;
+}
+
+static enum err put_in_place(const struct restore *restore)
+{
+    struct ctl *ctl = restore->ctl;
+    Wire__Address *from = AT_NAME(restore->staging, NEW_NAME, strlen(NEW_NAME));
+    Wire__Address *to = AT_TARGET(ctl);
+    enum err err = ERR_NO_NODE;
+
+    if (ctl->given['r']) {
+        err = ctl_ask(ctl, REQUEST_RENAME(from, .to = to, .exchange = true), NULL);
+    }
+    return err == ERR_NO_NODE
+               ? ctl_ask(ctl, REQUEST_RENAME(from, .to = to, .no_replace = true), NULL)
+               : err;
+}
+
+static void print_counts(const struct ctl *ctl, const struct restore_copy_counts *counts)
+{
+    if (ctl->json) {
+        ctl_json_print(OBJECT(FIELD("nodes", counts->nodes), FIELD("bytes", counts->bytes),
+                              FIELD("ephemeral_nodes_left_out", counts->ephemerals),
+                              FIELD("locked_nodes_without_locks", counts->locked)));
+        return;
+    }
+    (void)printf("%" PRIu64 " nodes with %" PRIu64 " bytes restored\n", counts->nodes,
+                 counts->bytes);
+    if (counts->ephemerals != 0) {
+        (void)printf("left out: %" PRIu64 " ephemeral nodes\n", counts->ephemerals);
+    }
+    if (counts->locked != 0) {
+        (void)printf("left out: the locks on %" PRIu64 " nodes\n", counts->locked);
+    }
+}
+
+static enum ctl_exit copy_subtree(const struct restore *restore, struct tree *tree)
+{
+    const struct tree_identity everything = {.trusted = true};
+    const struct tree_address from = {.path = restore->from.data, .path_len = restore->from.len};
+    struct restore_copy copy = {.ctl = restore->ctl, .tree = tree};
+    const char *path = (const char *)restore->from.data;
+    struct node_attr attr;
+    enum err err = tree_lookup(tree, &from, &everything, &attr, /* parent */ NULL);
+
+    if (err != ERR_OK) {
+        return complain(path, err == ERR_NO_NODE ? "is not in the snapshot" : err_text(err));
+    }
+    if (attr.owner != 0 || attr.within != 0) {
+        return complain(path, "is ephemeral and cannot be restored without its session");
+    }
+    err = restore_copy_run(&copy, &attr, restore->staging, NEW_NAME);
+    if (err == ERR_OK && restore->ctl->given['r']) {
+        err = continue_counters(restore);
+    }
+    if (err == ERR_OK) {
+        err = put_in_place(restore);
+    }
+    ctl_progress_end();
+    if (err == ERR_OK) {
+        print_counts(restore->ctl, &copy.counts);
+    }
+    if (err == ERR_HAS_HISTORY) {
+        return complain(restore->to,
+                        "cannot be replaced, because a directory in it would lose its history; "
+                        "restore its contents separately, or remove that history");
+    }
+    return ctl_end(restore->ctl, restore->to, err);
+}
+
+static enum ctl_exit run_to(struct restore *restore, const char *file)
+{
+    struct ctl *ctl = restore->ctl;
+    struct buffer error = {0};
+    struct saved *saved = NULL;
+    enum ctl_exit code = CTL_FAILED;
+
+    if (!ctl_open(ctl, restore->to, /* session */ true)) {
+        return CTL_FAILED;
+    }
+    if (ctl->path.len == 1) {
+        return complain(restore->to, "the root cannot be replaced: restore to another path");
+    }
+    ctl_catch_signals(ctl);
+    if (ctl_end(ctl, restore->to, ctl_require_level(ctl, FEATURE_WRITERS)) != CTL_OK ||
+        check_target(restore) != CTL_OK ||
+        ctl_end(ctl, restore->to, make_staging(restore)) != CTL_OK) {
+        return CTL_FAILED;
+    }
+    if (saved_open(file, on_read, ctl, &saved, &error) == ERR_OK) {
+        code = copy_subtree(restore, saved_tree(saved));
+    } else {
+        ctl_progress_end();
+        (void)fprintf(stderr, "quorumctl: restore: %s\n", (const char *)error.data);
+    }
+    saved_close(saved);
+    buffer_done(&error);
+    return code;
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    if (ctl->given[MOMENT_AT]) {
+        return ctl->argc <= 2 ? restore_past(ctl)
+                              : ctl_usage(ctl, "--at restores from the history: give only PATH "
+                                               "[TO], and no snapshot FILE");
+    }
+    if (ctl->argc < 2) {
+        return ctl_usage(
+            ctl, "missing argument: give either --at WHEN PATH, or a snapshot FILE and PATH");
+    }
+    if (ctl->given['n'] || ctl->given['f']) {
+        return ctl_usage(ctl, "%s needs --at", ctl->given['n'] ? "--dry-run" : "--force");
+    }
+    struct restore restore = {.ctl = ctl, .to = ctl->argv[ctl->argc - 1]};
+    enum err err = ctl_path(ctl, ctl->argv[1], &restore.from);
+    enum ctl_exit code =
+        err == ERR_OK ? run_to(&restore, ctl->argv[0]) : ctl_fail(ctl, ctl->argv[1], err);
+    buffer_done(&restore.from);
+    return code;
+}
+
+const struct command command_restore = {
+    .name = "restore",
+    .arguments = "{--at WHEN | FILE} PATH [TO]",
+    .summary = "restore a file or directory from its history or from a snapshot",
+    .help = "Restore PATH, a directory or a file, to the same path or to TO. Others see\n"
+            "nothing of it until it is complete.\n"
+            "\n"
+            "With --at, PATH is restored from its history, as a new change. Only what differs\n"
+            "is changed, and names created since then are removed. Ephemeral nodes stay, and\n"
+            "so do directories with their own history setting. Users can restore files that\n"
+            "they may write.\n"
+            "\n"
+            "Otherwise PATH is restored from the snapshot FILE. Ephemeral nodes and locks are\n"
+            "left out and counted. This needs root on the host of a replica, or a key with\n"
+            "--admin.\n"
+            "\n" MOMENT_HELP "  -n, --dry-run          with --at: only show what would change\n"
+            "  -f, --force            with --at: restore even if the history has no room for\n"
+            "                         what is removed or overwritten; it then loses its past\n"
+            "  -r, --replace          if TO exists, replace it atomically\n",
+    .options = {MOMENT_OPTION,
+                {'n', "dry-run", false},
+                {'f', "force", false},
+                {'r', "replace", false}},
+    .arguments_min = 1,
+    .arguments_max = 3,
+    .run = run,
+};

@@ -1,0 +1,570 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Copies a subtree of a snapshot into the ensemble; see restore_copy.h. Nodes are batched into transactions, directory
+ * by directory, parents first. A directory's metadata is restored only after all nodes exist, for two reasons. First,
+ * creating a child would change that metadata again. Second, the child would inherit the directory's default ACL and
+ * lifetime.
+ *
+ * Several transactions are in flight at once. They might be applied in any order, because they are resent after a
+ * change of leader. If a step depends on an earlier transaction, the step first calls drain, which waits for all
+ * transactions.
+ *
+ * Memory holds all directories, one page of children, the hard-linked files and the transactions.
+ */
+#include "fs/ctl/restore/restore_copy.h"
+
+#include <string.h>
+
+#include "common/limits.h"
+#include "common/omap.h"
+#include "fs/ctl/core/node.h"
+
+#define BATCH_PARTS 400u /* operations in one transaction; a full one takes about 10 ms */
+#define BATCH_BYTES (512u * KIB)
+/* longer data is written by separate requests, not in a batch */
+#define SHORT_BYTES      (64u * KIB)
+#define TRANSACTIONS_MAX 4u    /* transactions in flight */
+#define PAGE_MAX         1000u /* children that are read at once */
+#define STAGE            1u /* id of the upload buffer for long data; files are uploaded one at a time */
+
+static const struct tree_identity everything = {.trusted = true};
+
+/* A directory whose children are still to be made. */
+struct dir {
+    uint64_t saved; /* inode number in the snapshot */
+    uint64_t made;  /* inode number in the ensemble; set when the create is answered */
+    uint64_t parent;
+    size_t name; /* offset in `names` */
+    size_t name_len;
+};
+
+/* A new node whose inode number is needed later. */
+struct wanted_inode {
+    size_t part; /* index of the node's create operation in the transaction */
+    /* If is_dir is true, `what` is an index into work->dirs. Otherwise the node is a hard-linked file, and `what` is
+     * its inode number in the snapshot. */
+    bool is_dir;
+    uint64_t what;
+};
+
+/* A transaction in flight. */
+struct transaction {
+    struct work *work;
+    struct call *call;    /* NULL once the call has ended */
+    struct buffer wanted; /* array of struct wanted_inode */
+};
+
+struct work {
+    struct restore_copy *copy;
+    struct transaction transactions[TRANSACTIONS_MAX];
+    size_t in_flight;
+    enum err failed;      /* the first error of a transaction */
+    struct buffer packed; /* the operations of the next transaction */
+    size_t parts;
+    struct buffer wanted; /* array of struct wanted_inode */
+    struct buffer dirs;   /* array of struct dir */
+    struct buffer names;
+    struct omap *linked; /* maps a file's ino in the snapshot to be64(its ino in the ensemble) */
+    struct buffer data;
+    struct buffer acl;
+    struct buffer holder;
+    bool has_locks;
+    enum err err; /* error that occurred in a callback */
+};
+
+/* ---- transactions ---- */
+
+static struct dir *dir_at(const struct work *work, size_t i)
+{
+    return (struct dir *)(void *)work->dirs.data + i;
+}
+
+static enum err record_inode(struct work *work, const struct wanted_inode *node,
+                             const Wire__Answer *answer)
+{
+    const Wire__Attr *attr = node->part < answer->n_parts ? answer->parts[node->part]->attr : NULL;
+    uint8_t made[8];
+
+    if (attr == NULL) {
+        return ERR_MALFORMED;
+    }
+    if (node->is_dir) {
+        dir_at(work, node->what)->made = attr->ino;
+        return ERR_OK;
+    }
+    put_be64(made, attr->ino);
+    return omap_put(work->linked, &node->what, sizeof node->what, made, sizeof made);
+}
+
+static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct transaction *transaction = arg;
+    struct work *work = transaction->work;
+    const struct wanted_inode *wanted = (const void *)transaction->wanted.data;
+
+    for (size_t i = 0; err == ERR_OK && i < transaction->wanted.len / sizeof *wanted; i++) {
+        err = answer != NULL ? record_inode(work, &wanted[i], answer) : ERR_MALFORMED;
+    }
+    work->failed = work->failed == ERR_OK ? err : work->failed;
+    transaction->call = NULL;
+    work->in_flight--;
+}
+
+/* Waits until at most `max` transactions are in flight. */
+static enum err wait_for_transactions(struct work *work, size_t max)
+{
+    struct ctl *ctl = work->copy->ctl;
+    bool is_canceled = false;
+
+    while (work->in_flight > max) {
+        for (size_t i = 0; ctl->interrupted && !is_canceled && i < TRANSACTIONS_MAX; i++) {
+            if (work->transactions[i].call != NULL) {
+                client_cancel(ctl->client, work->transactions[i].call);
+            }
+        }
+        is_canceled = ctl->interrupted;
+        (void)uv_run(&ctl->loop, UV_RUN_ONCE);
+    }
+    return work->failed;
+}
+
+static struct transaction *free_transaction(struct work *work)
+{
+    size_t i = 0;
+
+    while (work->transactions[i].call != NULL) {
+        i++;
+    }
+    return &work->transactions[i];
+}
+
+/* Sends the current batch. */
+static enum err flush(struct work *work)
+{
+    struct ctl *ctl = work->copy->ctl;
+    ProtobufCMessage *message = NULL;
+    enum err err =
+        work->parts != 0 ? wait_for_transactions(work, TRANSACTIONS_MAX - 1) : work->failed;
+
+    if (err != ERR_OK || work->parts == 0) {
+        return err;
+    }
+    err = wire_unpack(&wire__multi_op__descriptor, work->packed.data, work->packed.len, &message);
+    if (err == ERR_OK) {
+        const Wire__MultiOp *multi = (const Wire__MultiOp *)message;
+        struct transaction *transaction = free_transaction(work);
+        const struct buffer wanted = transaction->wanted;
+        const struct call_options options = {
+            .timeout_ms = ctl->timeout_ms, .done = on_answer, .arg = transaction};
+        transaction->work = work;
+        transaction->wanted = work->wanted;
+        work->wanted = wanted;
+        transaction->call =
+            client_call(ctl->client, REQUEST_MULTI(multi->parts, multi->n_parts), &options, &err);
+        work->in_flight += transaction->call != NULL ? 1 : 0;
+    }
+    wire_free(message);
+    buffer_clear(&work->packed);
+    buffer_clear(&work->wanted);
+    work->parts = 0;
+    ctl_progress("restoring: %" PRIu64 " nodes, %" PRIu64 " MiB", work->copy->counts.nodes,
+                 work->copy->counts.bytes / MIB);
+    return err;
+}
+
+/* Sends the current batch and waits for all transactions. */
+static enum err drain(struct work *work)
+{
+    enum err err = flush(work);
+
+    return err == ERR_OK ? wait_for_transactions(work, 0) : err;
+}
+
+/* Appends a part to the batch. */
+static enum err add(struct work *work, Wire__Part *part)
+{
+    if (node_pack_part(part, &work->packed) != ERR_OK) {
+        return ERR_MEMORY;
+    }
+    work->parts++;
+    return ERR_OK;
+}
+
+/* Sends the batch if it is full. Do not call this between two operations on the same node. */
+static enum err flush_if_full(struct work *work)
+{
+    return work->parts >= BATCH_PARTS || work->packed.len >= BATCH_BYTES ? flush(work) : ERR_OK;
+}
+
+/* ---- metadata ---- */
+
+struct attributes {
+    struct work *work;
+    Wire__Address *at;
+};
+
+static void add_attribute(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
+                          size_t value_len)
+{
+    const struct attributes *to = arg;
+    enum err err =
+        add(to->work, PART(XATTR, Xattr, xattr, .at = to->at, .name = wire_bytes(name, name_len),
+                           .value = wire_bytes(value, value_len), .beyond_user = true));
+
+    to->work->err = to->work->err == ERR_OK ? err : to->work->err;
+}
+
+/* Restores the extended attributes of the node `saved`, then its other metadata. */
+static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Address *at)
+{
+    struct tree *tree = work->copy->tree;
+    const struct tree_address from = {.ino = saved};
+    struct attributes to = {.work = work, .at = at};
+    struct buffer writer = {0};
+    int64_t written_ns = 0;
+    struct node_attr attr;
+
+    work->err = ERR_OK;
+    enum err err = tree_xattrs(tree, &from, &everything, add_attribute, &to, &attr, &work->data);
+    if (err == ERR_OK) {
+        err = work->err;
+    }
+    if (err == ERR_OK) {
+        err = tree_writer(tree, &from, &everything, &writer, &written_ns);
+    }
+    if (err == ERR_OK) {
+        err =
+            add(work, PART(STAMP, Stamp, stamp, .at = at, .version = attr.version,
+                           .aversion = attr.aversion, .birth_ns = attr.birth_ns,
+                           .mtime_ns = attr.mtime_ns, .whole = true, .mode = attr.mode,
+                           .uid = attr.uid, .gid = attr.gid, .atime_ns = attr.atime_ns,
+                           .children_mtime_ns = attr.children_mtime_ns, .creates = attr.creates,
+                           .lifetime = (Wire__Lifetime)attr.lifetime, .face = (Wire__Face)attr.face,
+                           .open = !attr.native, .writer = wire_bytes(writer.data, writer.len),
+                           .written_ns = written_ns));
+    }
+    buffer_done(&writer);
+    return err;
+}
+
+/* ---- data ---- */
+
+/* Writes data that is too long for a batch. If the data does not even fit in one request, it is uploaded in parts and
+ * then made visible atomically. */
+static enum err write_long(struct work *work, const struct node_attr *attr, Wire__Address *at)
+{
+    struct ctl *ctl = work->copy->ctl;
+    const struct tree_address from = {.ino = attr->ino};
+    Wire__Request *request = REQUEST_WRITE(at, .truncate = true);
+    Wire__WriteOp *write = request->op->write;
+    struct node_attr now;
+    enum err err = drain(work);
+
+    for (uint64_t done = 0; err == ERR_OK && done < attr->data_bytes; done += FILE_BYTES_MAX) {
+        buffer_clear(&work->data);
+        err = tree_read(work->copy->tree, &from, &everything, done, FILE_BYTES_MAX, &now,
+                        &work->data);
+        ProtobufCBinaryData data = wire_bytes(work->data.data, work->data.len);
+        if (attr->data_bytes <= FILE_BYTES_MAX) {
+            write->append = data;
+        } else if (err == ERR_OK) {
+            write->stage = STAGE;
+            err = ctl_ask(ctl, REQUEST_STAGE(STAGE, .part = write->stage_parts++, .append = data),
+                          NULL);
+        }
+    }
+    return err == ERR_OK ? ctl_ask(ctl, request, NULL) : err;
+}
+
+/* ---- nodes ---- */
+
+/* Sets work->acl to the node's ZooKeeper ACL. Even the open ACL is copied, because the replica would otherwise apply
+ * its default ACL. If the node has no ACL, work->acl stays empty. The copy is then protected by its mode, like the
+ * original. */
+static enum err read_acl(struct work *work, const struct tree_address *from)
+{
+    struct node_attr attr;
+    bool is_of_mode = false;
+    enum err err = tree_acl(work->copy->tree, from, &everything, &attr, &work->acl, &is_of_mode);
+
+    if (err == ERR_OK && is_of_mode) {
+        buffer_clear(&work->acl);
+    }
+    return err;
+}
+
+static void take_no_attribute(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
+                              size_t value_len)
+{
+    (void)arg;
+    (void)name;
+    (void)name_len;
+    (void)value;
+    (void)value_len;
+}
+
+static enum err add_create(struct work *work, const struct node_attr *attr, Wire__Address *at)
+{
+    const struct tree_address from = {.ino = attr->ino};
+    bool is_long = attr->data_bytes > SHORT_BYTES;
+    struct node_attr now;
+    enum err err = read_acl(work, &from);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = tree_xattrs(work->copy->tree, &from, &everything, take_no_attribute, NULL, &now,
+                      &work->holder);
+    buffer_clear(&work->data);
+    if (err == ERR_OK && attr->data_bytes != 0 && !is_long) {
+        err = tree_read(work->copy->tree, &from, &everything, 0, SHORT_BYTES, &now, &work->data);
+    }
+    if (err == ERR_OK) {
+        err = add(work, PART(CREATE, Create, create, .at = at, .kind = (Wire__Kind)attr->kind,
+                             .mode = attr->mode, .uid = attr->uid, .gid = attr->gid,
+                             .rdev = attr->rdev, .container = attr->container,
+                             .ttl_ms = attr->ttl_ms, .null_data = attr->null_data,
+                             .data = wire_bytes(work->data.data, work->data.len),
+                             .holder = wire_bytes(work->holder.data, work->holder.len),
+                             .acl = wire_bytes(work->acl.data, work->acl.len)));
+    }
+    return err == ERR_OK && is_long ? write_long(work, attr, at) : err;
+}
+
+/* Call this before adding a create operation to the batch. The new node's inode number will then be recorded. */
+static enum err want_inode(struct work *work, bool is_dir, uint64_t what)
+{
+    const struct wanted_inode node = {.part = work->parts, .is_dir = is_dir, .what = what};
+
+    return buffer_append(&work->wanted, &node, sizeof node);
+}
+
+/* Queues a directory; its children are created later. */
+static enum err add_dir(struct work *work, const struct node_attr *attr, const Wire__Address *at)
+{
+    const struct dir dir = {
+        .saved = attr->ino, .parent = at->ino, .name = work->names.len, .name_len = at->name.len};
+    enum err err = want_inode(work, /* is_dir */ true, work->dirs.len / sizeof dir);
+
+    if (err == ERR_OK) {
+        err = buffer_append(&work->dirs, &dir, sizeof dir);
+    }
+    return err == ERR_OK ? buffer_append(&work->names, at->name.data, at->name.len) : err;
+}
+
+static bool has_own_quota(const struct work *work, uint64_t ino, struct tree_quota *out)
+{
+    return tree_has_quotas(work->copy->tree) && tree_quota_get(work->copy->tree, ino, out) &&
+           out->ino == ino;
+}
+
+static enum err make_node(struct work *work, const struct node_attr *attr, Wire__Address *at)
+{
+    struct restore_copy_counts *counts = &work->copy->counts;
+    struct tree_quota quota;
+    bool is_dir = attr->children != 0 || has_own_quota(work, attr->ino, &quota);
+    enum err err = flush_if_full(work);
+
+    if (attr->owner != 0 || attr->within != 0) {
+        counts->ephemerals++;
+        return err;
+    }
+    /* Create a hard-linked file at the first of its names. Create its other names as links. */
+    if (err == ERR_OK && attr->links > 1) {
+        err = drain(work); /* The file's create operation might still be in flight. */
+        const struct omap_entry *made = omap_get(work->linked, &attr->ino, sizeof attr->ino);
+        if (err == ERR_OK && made != NULL) {
+            return add(work, PART(LINK, Link, link, .at = AT_INO(get_be64(made->value)), .to = at));
+        }
+        if (err == ERR_OK) {
+            err = want_inode(work, /* is_dir */ false, attr->ino);
+        }
+    }
+    if (err == ERR_OK && is_dir) {
+        err = add_dir(work, attr, at);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    counts->nodes++;
+    counts->bytes += attr->data_bytes;
+    counts->locked += work->has_locks && tree_lock_fence(work->copy->tree, attr->ino) != 0;
+    err = add_create(work, attr, at);
+    return err == ERR_OK && !is_dir ? restore_metadata(work, attr->ino, at) : err;
+}
+
+/* ---- directories ---- */
+
+struct child {
+    struct node_attr attr;
+    size_t name; /* offset in the `names` of its page */
+    size_t name_len;
+};
+
+struct page {
+    struct buffer children; /* array of struct child */
+    uint64_t cookie;        /* listing cookie of the last child */
+    struct buffer names;
+    enum err err;
+};
+
+/* Adds a child to the page. Returns false if the page is full. Even a full page accepts a child with the `same` cookie
+ * as the previous child, because the next page starts after that cookie and would miss the child. */
+static bool take_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
+                       const struct node_attr *attr)
+{
+    struct page *page = arg;
+    const struct child child = {.attr = *attr, .name = page->names.len, .name_len = name_len};
+
+    if (page->children.len >= PAGE_MAX * sizeof child && !same) {
+        return false;
+    }
+    page->cookie = cookie;
+    page->err = buffer_append(&page->children, &child, sizeof child);
+    if (page->err == ERR_OK) {
+        page->err = buffer_append(&page->names, name, name_len);
+    }
+    return page->err == ERR_OK;
+}
+
+/* True for /zookeeper, which is skipped: every ensemble has its own. */
+static bool is_zookeepers(const struct dir *dir, const uint8_t *name, size_t len)
+{
+    static const char own[] = "zookeeper";
+
+    return dir->saved == ROOT_INO && len == strlen(own) && memcmp(name, own, len) == 0;
+}
+
+static enum err make_children(struct work *work, const struct dir *dir)
+{
+    const struct tree_address from = {.ino = dir->saved};
+    struct page page = {.cookie = 0};
+    struct node_attr attr;
+    bool is_end = false;
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && !is_end) {
+        buffer_clear(&page.children);
+        buffer_clear(&page.names);
+        err = tree_children(work->copy->tree, &from, &everything, page.cookie, take_child, &page,
+                            &attr, &is_end);
+        if (err == ERR_OK) {
+            err = page.err;
+        }
+        for (size_t i = 0; err == ERR_OK && i < page.children.len / sizeof(struct child); i++) {
+            const struct child *child = (const struct child *)(void *)page.children.data + i;
+            const uint8_t *name = page.names.data + child->name;
+            if (!is_zookeepers(dir, name, child->name_len)) {
+                err = make_node(work, &child->attr, AT_NAME(dir->made, name, child->name_len));
+            }
+        }
+    }
+    buffer_done(&page.children);
+    buffer_done(&page.names);
+    return err;
+}
+
+/* Sets a directory's quota. This function is called twice for each quota. The first call comes before the children are
+ * created, and sets no limits. The replicas then count the usage node by node and refuse no node. This avoids a slow
+ * count of the whole subtree. The second call sets the real limits at the end. */
+static enum err set_quota(struct work *work, uint64_t made, const struct tree_quota *quota)
+{
+    enum err err = drain(work);
+
+    return err == ERR_OK ? ctl_ask(work->copy->ctl,
+                                   REQUEST_QUOTA(AT_INO(made), .set_nodes = true, .set_bytes = true,
+                                                 .nodes_max = quota->nodes_max,
+                                                 .bytes_max = quota->bytes_max),
+                                   NULL)
+                         : err;
+}
+
+static enum err fill_dir(struct work *work, size_t i)
+{
+    static const struct tree_quota open = {.nodes_max = UINT64_MAX, .bytes_max = UINT64_MAX};
+    struct tree_quota quota;
+    enum err err = dir_at(work, i)->made == 0 ? drain(work) : ERR_OK;
+    /* Copy the struct, because adding subdirectories can reallocate work->dirs. */
+    const struct dir dir = *dir_at(work, i);
+
+    if (err == ERR_OK && has_own_quota(work, dir.saved, &quota)) {
+        err = set_quota(work, dir.made, &open);
+    }
+    return err == ERR_OK ? make_children(work, &dir) : err;
+}
+
+/* Restores a directory's metadata and quota. Call after all nodes exist. */
+static enum err finish_dir(struct work *work, size_t i)
+{
+    const struct dir *dir = dir_at(work, i);
+    struct tree_quota quota;
+    enum err err = flush_if_full(work);
+
+    if (err == ERR_OK) {
+        err = restore_metadata(work, dir->saved,
+                               AT_NAME(dir->parent, work->names.data + dir->name, dir->name_len));
+    }
+    return err == ERR_OK && has_own_quota(work, dir->saved, &quota)
+               ? set_quota(work, dir->made, &quota)
+               : err;
+}
+
+/* ---- the whole copy ---- */
+
+static bool add_session_id(void *arg, const struct tree_session *session)
+{
+    struct work *work = arg;
+
+    return buffer_append_be64(&work->data, session->id) == ERR_OK;
+}
+
+/* True if any session in the snapshot holds locks. If no session does, the copy can skip the slow search for locks at
+ * each node. */
+static bool has_locks(struct work *work)
+{
+    bool is_any = false;
+
+    tree_sessions(work->copy->tree, 0, add_session_id, work);
+    for (size_t i = 0; !is_any && i < work->data.len; i += 8) {
+        is_any = tree_session_locks(work->copy->tree, get_be64(work->data.data + i)) != 0;
+    }
+    return is_any;
+}
+
+enum err restore_copy_run(struct restore_copy *copy, const struct node_attr *from, uint64_t to,
+                          const char *name)
+{
+    struct work work = {.copy = copy, .linked = omap_new()};
+    enum err err = work.linked != NULL ? ERR_OK : ERR_MEMORY;
+
+    if (err == ERR_OK) {
+        work.has_locks = has_locks(&work);
+        err = make_node(&work, from, AT_NAME(to, name, strlen(name)));
+    }
+    for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
+        err = fill_dir(&work, i);
+    }
+    if (err == ERR_OK) {
+        err = drain(&work);
+    }
+    for (size_t i = 0; err == ERR_OK && i < work.dirs.len / sizeof(struct dir); i++) {
+        err = finish_dir(&work, i);
+    }
+    if (err == ERR_OK) {
+        err = drain(&work);
+    }
+    /* The callbacks of pending transactions still use `work`. */
+    (void)wait_for_transactions(&work, 0);
+    for (size_t i = 0; i < TRANSACTIONS_MAX; i++) {
+        buffer_done(&work.transactions[i].wanted);
+    }
+    buffer_done(&work.packed);
+    buffer_done(&work.wanted);
+    buffer_done(&work.dirs);
+    buffer_done(&work.names);
+    buffer_done(&work.data);
+    buffer_done(&work.acl);
+    buffer_done(&work.holder);
+    omap_free(work.linked);
+    return err;
+}

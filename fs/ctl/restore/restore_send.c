@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends the transaction of a plan (restore_plan.h), in three steps:
+ *
+ *   1. The data of the files goes into stages, in batches. The replicas copy past data themselves.
+ *   2. The parts that do not fit into one request go into another stage.
+ *   3. One request applies all parts.
+ *
+ * Nobody sees a stage, and other clients can write between the batches. If the command ends before step 3, the stages
+ * end with its session.
+ */
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/version.h"
+#include "fs/ctl/restore/restore_plan.h"
+
+/* The size of one request. A replica may add a default ACL to each part, and the result must fit into a log entry. */
+#define PIECE_PARTS 1500u
+#define PIECE_BYTES (256u * KIB) /* The last part of a piece can have as much again. */
+/* Chunks in one batch. Each one that is copied from a history costs several lookups, and has a path of up to 4 KiB. */
+#define BATCH_CHUNKS 200u
+#define PART_MS      1u /* time that each part adds to the timeout of the transaction */
+
+enum err plan_prepare(struct plan *plan, struct ctl *ctl)
+{
+    struct client_status status;
+    enum err err = ctl_require_level(ctl, FEATURE_RESTORES);
+
+    client_status(ctl->client, &status);
+    plan->user = (struct restore_user){
+        .is_root = status.trusted && !status.no_root, .uid = geteuid(), .gid = getegid()};
+    plan->is_old = err == ERR_OLD_REPLICAS;
+    return plan->is_old ? ERR_OK : err;
+}
+
+bool plan_is_conflict(const struct plan *plan, enum err err)
+{
+    return plan->err != ERR_NOT_EMPTY &&
+           (err == ERR_BAD_VERSION || err == ERR_STALE || err == ERR_NO_NODE || err == ERR_EXISTS ||
+            err == ERR_NOT_EMPTY || err == ERR_NOT_DIR || err == ERR_IS_DIR || err == ERR_LOOP);
+}
+
+/* Sets plan->failed to the node of the part that has failed. `subjects` has be64(node) for each part. */
+static void blame(struct plan *plan, const uint8_t *subjects, size_t count, enum err err,
+                  const Wire__Answer *answer)
+{
+    for (size_t i = 0; err != ERR_OK && answer != NULL && i < MIN(answer->n_parts, count); i++) {
+        if (answer->parts[i]->err == (int32_t)err && plan->failed == SUBTREE_NONE) {
+            plan->failed = get_be64(subjects + 8 * i);
+        }
+    }
+}
+
+/* ---- data ---- */
+
+struct upload {
+    struct plan *plan;
+    struct pipeline pipeline;
+    struct buffer subjects; /* be64(node) for each chunk so far */
+    struct buffer packed;   /* the next batch */
+    size_t first;           /* the first chunk of that batch */
+    size_t bytes;           /* its data */
+    uint64_t sent_bytes;
+    struct buffer scratch; /* the data of a local chunk, or the path of a past one */
+};
+
+static enum err take_batch(void *arg, size_t first, enum err err, const Wire__Answer *answer)
+{
+    const struct upload *upload = arg;
+
+    blame(upload->plan, upload->subjects.data + 8 * first, upload->subjects.len / 8 - first, err,
+          answer);
+    return err;
+}
+
+static enum err send_batch(struct upload *upload)
+{
+    ProtobufCMessage *message = NULL;
+    enum err err =
+        wire_unpack(&wire__multi_op__descriptor, upload->packed.data, upload->packed.len, &message);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    pipeline_add(&upload->pipeline, REQUEST_OP(MULTI, multi, (Wire__MultiOp *)message),
+                 upload->first, upload->bytes);
+    wire_free(message);
+    upload->sent_bytes += upload->bytes;
+    ctl_progress("copying: %" PRIu64 " MiB", upload->sent_bytes / MIB);
+    buffer_clear(&upload->packed);
+    upload->first = upload->subjects.len / 8;
+    upload->bytes = 0;
+    return upload->pipeline.err;
+}
+
+static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
+{
+    struct plan *plan = upload->plan;
+    const struct subtree_node *past = &plan->past->nodes[plan->nodes[index].past];
+    struct buffer *scratch = &upload->scratch;
+    size_t bytes =
+        MIN(past->attr.data_bytes - (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES);
+    bool is_full = upload->bytes + bytes > DATA_CHUNK_BYTES ||
+                   upload->subjects.len / 8 - upload->first == BATCH_CHUNKS;
+    enum err err = is_full ? send_batch(upload) : ERR_OK;
+
+    if (err == ERR_OK) {
+        err = plan->folder != NULL ? folder_chunk(plan->folder, past, number, scratch)
+                                   : subtree_join(plan->past->top, past->path, scratch);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    Wire__Part *part = PART(CHUNK, Chunk, chunk, .stage = past->stage, .number = number);
+    Wire__Address *from = AT_PAST(scratch->data, scratch->len, plan->past->zxid);
+    if (plan->folder != NULL) {
+        part->chunk->data = wire_bytes(scratch->data, scratch->len);
+    } else {
+        part->chunk->from = from;
+    }
+    upload->bytes += bytes;
+    err = node_pack_part(part, &upload->packed);
+    return err == ERR_OK ? buffer_append_be64(&upload->subjects, index) : err;
+}
+
+static enum err stage_data(struct plan *plan)
+{
+    struct upload upload = {
+        .plan = plan, .pipeline = {.ctl = plan->today->ctl, .take = take_batch, .arg = &upload}};
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < plan->count; i++) {
+        struct subtree_node *past =
+            plan->nodes[i].needs_stage ? &plan->past->nodes[plan->nodes[i].past] : NULL;
+        if (past == NULL || past->is_staged) {
+            continue;
+        }
+        for (uint32_t number = 0;
+             err == ERR_OK && number < howmany(past->attr.data_bytes, DATA_CHUNK_BYTES); number++) {
+            err = add_chunk(&upload, i, number);
+        }
+        past->is_staged = true;
+    }
+    if (err == ERR_OK && upload.packed.len != 0) {
+        err = send_batch(&upload);
+    }
+    enum err failed = pipeline_wait(&upload.pipeline);
+    ctl_progress_end();
+    buffer_done(&upload.subjects);
+    buffer_done(&upload.packed);
+    buffer_done(&upload.scratch);
+    return err != ERR_OK ? err : failed;
+}
+
+/* ---- the transaction ---- */
+
+/* Returns how many of the parts fit into one request, and their size. */
+static size_t count_piece(Wire__Part *const *parts, size_t count, size_t *out_bytes)
+{
+    size_t taken = 0;
+
+    for (*out_bytes = 0; taken < MIN(count, PIECE_PARTS) && *out_bytes < PIECE_BYTES; taken++) {
+        *out_bytes += protobuf_c_message_get_packed_size(&parts[taken]->base);
+    }
+    return taken;
+}
+
+/* Stages the first parts of `multi` if there are too many for one request. Only the others stay in `multi`. */
+static enum err stage_parts(struct ctl *ctl, Wire__MultiOp *multi)
+{
+    struct pipeline pipeline = {.ctl = ctl};
+    uint32_t all = (uint32_t)multi->n_parts;
+    size_t bytes = 0;
+
+    for (size_t count = 0;
+         (count = count_piece(multi->parts, multi->n_parts, &bytes)) < multi->n_parts;) {
+        multi->stage = multi->stage != 0 ? multi->stage : ++ctl->last_stage;
+        multi->part_count = all;
+        pipeline_add(&pipeline,
+                     REQUEST_STAGE(multi->stage, .part = multi->stage_parts++,
+                                   .changes = multi->parts, .n_changes = count),
+                     /* item */ 0, bytes);
+        multi->parts += count;
+        multi->n_parts -= count;
+    }
+    return pipeline_wait(&pipeline);
+}
+
+static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
+                           const struct plan_options *options, uint64_t *out_zxid)
+{
+    struct ctl *ctl = plan->today->ctl;
+    Wire__Request *request = REQUEST_OP(MULTI, multi, &multi);
+    size_t count = multi.n_parts;
+    uint32_t timeout_ms = ctl->timeout_ms;
+    Wire__Answer *answer = NULL;
+    enum err err = plan->is_old ? ERR_OK : stage_parts(ctl, &multi);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    multi.must_fit_history = !options->is_forced && !plan->is_old;
+    if (options->program != NULL) {
+        request->program = wire_bytes(options->program, strlen(options->program));
+        request->program_uid = geteuid();
+    }
+    ctl->timeout_ms += timeout_ms != 0 ? (uint32_t)count * PART_MS : 0;
+    err = ctl_ask_details(ctl, request, &answer);
+    ctl->timeout_ms = timeout_ms;
+    *out_zxid = err == ERR_OK && answer != NULL ? answer->zxid : 0;
+    blame(plan, plan->subjects.data, count, err, answer);
+    ctl_free(answer);
+    return err;
+}
+
+enum err plan_send(struct plan *plan, const struct plan_options *options, uint64_t *out_zxid)
+{
+    enum err err = stage_data(plan);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    /* The limits of wire_unpack are those of one request, and these bytes are our own. */
+    Wire__MultiOp *multi = wire__multi_op__unpack(NULL, plan->packed.len, plan->packed.data);
+    if (multi == NULL) {
+        return ERR_MEMORY;
+    }
+    err = send_parts(plan, *multi, options, out_zxid);
+    wire__multi_op__free_unpacked(multi, NULL);
+    return err;
+}

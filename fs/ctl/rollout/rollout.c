@@ -1,0 +1,379 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl rollout: shows which hosts run the newest change, waits for them, and pins hosts (docs/rollout.md).
+ *
+ * `wait` polls, because the ensemble sends no event when a host reports.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/parse.h"
+#include "common/version.h"
+#include "fs/ctl/core/rollout_table.h"
+#include "fs/ctl/watch/reload_undoer.h"
+
+#define WAIT_S_MAX      (366u * 86400u)
+#define PAGES_PER_PAUSE 4u /* the pause between polls grows with the number of pages in the table */
+#define UNDO            1  /* id of --undo, which has no short option */
+
+/* One run of `status` or `wait`. */
+struct wait {
+    struct rollout_goal goal;
+    uint64_t begin_zxid; /* the ensemble's zxid when the wait began */
+    uint64_t until_ms;
+};
+
+/* ---- explanations ---- */
+
+/* If no host is able to apply the change, prints the reason with a hint and returns true. The table alone would not
+ * show why the rollout makes no progress. */
+static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
+{
+    const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
+                      "if the hosts watch an ancestor directory, give that path instead";
+    const Wire__Rollout *row = rollout_unserved(table);
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        if (table->rows[i]->waiting + table->rows[i]->refused != 0) {
+            return false;
+        }
+    }
+    if (rollout_verdict(table, &(struct rollout_goal){.percent = 100}) == CTL_OK) {
+        return false;
+    }
+    if (row != NULL && row->pinned != 0) {
+        why = "all hosts are pinned; let some take the change with 'quorumctl rollout only'";
+    } else if (row != NULL) {
+        why = "all hosts are away; 'quorumctl rollout status --long' names them";
+    }
+    (void)fprintf(stderr, "quorumctl: rollout %s: %s\n",
+                  row != NULL ? ESCAPED(row->path) : (const char *)ctl->path.data, why);
+    return true;
+}
+
+/* ---- status and wait ---- */
+
+static bool parse_goal(const struct ctl *ctl, struct rollout_goal *out)
+{
+    const char *text = ctl->given['n'] ? ctl->value['n'] : "100%";
+    size_t len = strlen(text);
+    char digits[8] = "";
+
+    *out = (struct rollout_goal){.hosts = 0};
+    if (len != 0 && len <= sizeof digits && text[len - 1] == '%') {
+        memcpy(digits, text, len - 1);
+    }
+    if (parse_u64(digits, 1, 100, &out->percent) == ERR_OK ||
+        parse_u64(text, 1, SESSIONS_MAX, &out->hosts) == ERR_OK) {
+        return true;
+    }
+    (void)ctl_usage(ctl, "'%s' is not a number of hosts, such as 3 or 95%%", text);
+    return false;
+}
+
+/* Connects, and waits until the replica has caught up with the leader. The user might just have made a change through a
+ * different replica, and we must not miss that change. */
+static bool open_synced(struct ctl *ctl, const char *argument, bool session)
+{
+    if (!ctl_open(ctl, argument, session)) {
+        return false;
+    }
+    enum err err = ctl_require_level(ctl, FEATURE_HISTORY);
+    if (err == ERR_OK) {
+        err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
+    }
+    return ctl_end(ctl, argument, err) == CTL_OK;
+}
+
+static ProtobufCBinaryData variable(const char *name)
+{
+    const char *value = getenv(name);
+
+    return wire_bytes(value, value != NULL ? strlen(value) : 0);
+}
+
+/* Reads the table. If a `watch --exec` has started this command, that watch is left out of the table. The watch can
+ * report only after this command has ended, so waiting for its report would be futile. */
+static enum err read_table(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
+                           struct rollout_table *table)
+{
+    return rollout_table_read(ctl,
+                              WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
+                                   .all_reports = all_reports, .begin_zxid = begin_zxid,
+                                   .except_path = variable("QUORUMFS_PATH"),
+                                   .except_host = variable("QUORUMFS_HOST")),
+                              table);
+}
+
+/* True if more time would not change the outcome. A stuck host might return, but only a wait with a limit can hope for
+ * that. An undo needs to hear the other hosts, as long as only hosts refuse that were sick before. */
+static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
+                     const struct rollout_goal *goal)
+{
+    enum ctl_exit verdict = rollout_verdict(table, goal);
+    uint64_t waiting = 0;
+    uint64_t stuck = 0;
+    bool has_witness = false;
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        waiting += table->rows[i]->waiting;
+        stuck += table->rows[i]->stuck;
+        has_witness = has_witness || rollout_has_witness(table, table->rows[i]);
+    }
+    if (verdict == CTL_REFUSED) {
+        return !ctl->given[UNDO] || has_witness || waiting == stuck;
+    }
+    return verdict == CTL_OK || (!ctl->given['w'] && stuck != 0 && waiting == stuck);
+}
+
+/* Polls until the verdict is final or the time is up. */
+static enum err poll_table(struct ctl *ctl, const struct wait *wait, struct rollout_table *table)
+{
+    bool has_explained = false;
+
+    for (;;) {
+        enum err err = read_table(ctl, wait->begin_zxid, ctl->given['l'], table);
+        if (err != ERR_OK || is_final(ctl, table, &wait->goal)) {
+            return err;
+        }
+        has_explained = has_explained || explain_no_hosts(ctl, table);
+        if (clock_monotonic_ms() >= wait->until_ms) {
+            return ERR_OK;
+        }
+        for (size_t i = 0; i <= table->pages.count / PAGES_PER_PAUSE; i++) {
+            ctl_pause(ctl);
+        }
+    }
+}
+
+/* The undo needs the reports of all hosts, which the polls leave out. */
+static void undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
+                 json_t *json)
+{
+    struct rollout_table all = {.row_count = 0};
+    enum err err = read_table(ctl, begin_zxid, /* all_reports */ true, &all);
+
+    if (err != ERR_OK) {
+        (void)fprintf(stderr, "quorumctl: rollout: cannot read the reports: %s\n", err_text(err));
+    }
+    rollout_undo(ctl, table, err == ERR_OK ? &all : NULL, begin_zxid, json);
+    rollout_table_done(&all);
+}
+
+/* Prints the table, and undoes the refused changes if --undo was given. */
+static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
+                            const struct wait *wait)
+{
+    enum ctl_exit code = rollout_verdict(table, &wait->goal);
+    json_t *object = ctl->json ? rollout_json(table) : NULL;
+
+    if (!ctl->json) {
+        rollout_print(table, ctl->given['l']);
+    }
+    if (code == CTL_REFUSED && ctl->given[UNDO]) {
+        undo(ctl, table, wait->begin_zxid, object);
+    }
+    if (ctl->json) {
+        const char *result = code == CTL_REFUSED ? "refused" : "incomplete";
+        (void)json_object_set_new(object, "result", json_string(code == CTL_OK ? "done" : result));
+        ctl_json_print(object);
+    }
+    return code;
+}
+
+static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t until_ms)
+{
+    struct rollout_table table = {.row_count = 0};
+    struct client_status status;
+    struct wait wait = {.until_ms = until_ms};
+
+    if (!parse_goal(ctl, &wait.goal)) {
+        return CTL_USAGE;
+    }
+    if (ctl->given[UNDO]) {
+        undoer_accept();
+    }
+    if (!open_synced(ctl, argument, /* session */ ctl->given[UNDO])) {
+        return CTL_FAILED;
+    }
+    client_status(ctl->client, &status);
+    wait.begin_zxid = status.zxid_seen;
+    enum err err = poll_table(ctl, &wait, &table);
+    enum ctl_exit code = err == ERR_OK ? finish(ctl, &table, &wait) : ctl_fail(ctl, argument, err);
+    rollout_table_done(&table);
+    return code;
+}
+
+static enum ctl_exit run_status(struct ctl *ctl, char **argv)
+{
+    return run_until(ctl, argv[0], 0);
+}
+
+static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
+{
+    uint64_t wait_s = WAIT_S_MAX;
+
+    if (!ctl_number(ctl, 'w', 0, WAIT_S_MAX, &wait_s, "a number of seconds")) {
+        return CTL_USAGE;
+    }
+    return run_until(ctl, argv[0], clock_monotonic_ms() + wait_s * 1000u);
+}
+
+/* ---- only and all ---- */
+
+/* Warns if the path does not exist. Pinning such a path is allowed, but the path might be mistyped. In that case all
+ * hosts would apply a change that was meant for only a few. */
+static void warn_if_missing(struct ctl *ctl)
+{
+    if (ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL) == ERR_NO_NODE) {
+        (void)fprintf(stderr, "quorumctl: rollout %s: warning: this path does not exist\n",
+                      (const char *)ctl->path.data);
+    }
+}
+
+/* Sets or removes the pin of a path. Then shows all pins that still affect the path, because ancestors and descendants
+ * may have pins of their own. */
+static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryData only)
+{
+    struct rollout_table table = {.row_count = 0};
+
+    if (!open_synced(ctl, argument, /* session */ true)) {
+        return CTL_FAILED;
+    }
+    Wire__RolloutOp *op = WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = only);
+    enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
+    if (err == ERR_LIMIT) {
+        (void)fprintf(stderr,
+                      "quorumctl: rollout: too many pins (at most %u in one history and %u in the "
+                      "tree); end one "
+                      "with 'quorumctl rollout all'\n",
+                      PINS_PER_HISTORY_MAX, PINS_MAX);
+    }
+    if (err == ERR_OK) {
+        warn_if_missing(ctl);
+    }
+    /* Ignore a failure to read the table. The change was made, even if the user is not allowed to read the result. */
+    bool is_read = err == ERR_OK && read_table(ctl, 0, /* all_reports */ false, &table) == ERR_OK;
+    if (is_read && ctl->json) {
+        ctl_json_print(rollout_json(&table));
+    } else if (is_read) {
+        rollout_print_pins(&table);
+    }
+    rollout_table_done(&table);
+    return ctl_end(ctl, argument, err);
+}
+
+/* Rewrites a list of patterns so that single commas separate them. In the input, blanks and line ends are separators
+ * too, as in "$(cat canaries)". */
+static enum err join_patterns(const char *text, struct buffer *out)
+{
+    static const char separators[] = ", \t\r\n";
+    enum err err = ERR_OK;
+
+    out->max = PIN_PATTERNS_BYTES_MAX;
+    for (text += strspn(text, separators); *text != '\0' && err == ERR_OK;) {
+        size_t len = strcspn(text, separators);
+        err = buffer_append(out, ",", out->len != 0 ? 1 : 0);
+        if (err == ERR_OK) {
+            err = buffer_append(out, text, len);
+        }
+        text += len + strspn(text + len, separators);
+    }
+    return err;
+}
+
+static enum ctl_exit run_only(struct ctl *ctl, char **argv)
+{
+    struct buffer only = {0};
+    enum err err = join_patterns(argv[0], &only);
+    enum ctl_exit code = CTL_USAGE;
+
+    if (err != ERR_OK) {
+        (void)ctl_usage(ctl, "the host names exceed %u bytes; use patterns such as 'web1*'",
+                        PIN_PATTERNS_BYTES_MAX);
+    } else if (only.len == 0 || only.data[0] == '/') {
+        (void)ctl_usage(ctl, "'%s' is not a list of hosts, such as 'web1?,db3'", argv[0]);
+    } else {
+        code = pin(ctl, argv[1], wire_bytes(only.data, only.len));
+    }
+    buffer_done(&only);
+    return code;
+}
+
+static enum ctl_exit run_all(struct ctl *ctl, char **argv)
+{
+    return pin(ctl, argv[0], wire_bytes(NULL, 0));
+}
+
+/* ---- the command ---- */
+
+static const struct action {
+    const char *name;
+    const char *arguments;
+    int argument_count;
+    char options[5]; /* letters of the options that the action accepts */
+    enum ctl_exit (*run)(struct ctl *ctl, char **argv);
+} actions[] = {
+    {"status", "PATH", 1, {'l', 'n'}, run_status},
+    {"wait", "PATH", 1, {'l', 'n', 'w', UNDO}, run_wait},
+    {"only", "HOSTS PATH", 2, {0}, run_only},
+    {"all", "PATH", 1, {0}, run_all},
+};
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    const struct action *action = actions;
+
+    while (strcmp(ctl->argv[0], action->name) != 0) {
+        if (++action == actions + sizeof actions / sizeof actions[0]) {
+            return ctl_usage(ctl, "expected status, wait, only or all, not '%s'", ctl->argv[0]);
+        }
+    }
+    if (ctl->argc - 1 != action->argument_count) {
+        return ctl_usage(ctl, "%s takes %s", action->name, action->arguments);
+    }
+    for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
+        if (ctl->given[(int)option->letter] && strchr(action->options, option->letter) == NULL) {
+            return ctl_usage(ctl, "%s does not take --%s", action->name, option->long_name);
+        }
+    }
+    return action->run(ctl, ctl->argv + 1);
+}
+
+const struct command command_rollout = {
+    .name = "rollout",
+    .arguments = "status|wait|only HOSTS|all PATH",
+    .summary = "show which hosts run the newest change, or wait for them",
+    .help = "Show and control the hosts that run 'quorumctl watch --exec' on PATH or below\n"
+            "it. The path needs a history ('quorumctl history').\n"
+            "\n"
+            "  status                 count the hosts that have applied the newest change,\n"
+            "                         refused it, are still waiting for it, are pinned or\n"
+            "                         away; show the reasons of refusals\n"
+            "  wait                   wait until all hosts have applied it, or one refuses\n"
+            "                         it; hosts that are pinned, or were away before the\n"
+            "                         change, do not count\n"
+            "  only HOSTS             let only these hosts take new changes, and pin all\n"
+            "                         others to the present state; HOSTS are names or\n"
+            "                         patterns, such as 'web1?,db3'\n"
+            "  all                    let all hosts take the newest change again\n"
+            "\n"
+            "  -l, --long             status, wait: also print a line for each host\n"
+            "  -n, --hosts N          status, wait: succeed once N hosts have applied the\n"
+            "                         change; N may be a percentage, such as 95%\n"
+            "  -w, --wait S           wait: give up after S seconds (default: never)\n"
+            "      --undo             wait: restore a refused path to the state that the\n"
+            "                         refusing hosts still run, but never behind a state\n"
+            "                         that most hosts have accepted\n"
+            "\n"
+            "Exit status of status and wait: 0 enough hosts have applied the change, 3 a host\n"
+            "refused it, 4 too few hosts have it.\n",
+    .options = {{'l', "long", false},
+                {'n', "hosts", true},
+                {'w', "wait", true},
+                {UNDO, "undo", false}},
+    .arguments_min = 1,
+    .arguments_max = 3,
+    .run = run,
+};

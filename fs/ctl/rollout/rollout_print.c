@@ -1,0 +1,232 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Prints the state of rollouts as text or JSON. Names and output come from other hosts, so they are escaped.
+ */
+#include <string.h>
+
+#include "common/text.h"
+#include "fs/ctl/core/rollout_table.h"
+
+#define HOSTS_SHOWN 10u /* without --long */
+#define COLUMN_MAX  48  /* maximum column width; a longer name shifts the rest of its line */
+
+static const char *state_name(Wire__HostState state)
+{
+    static const char *const names[] = {
+        [WIRE__HOST_STATE__HOST_APPLIED] = "applied", [WIRE__HOST_STATE__HOST_REFUSED] = "refused",
+        [WIRE__HOST_STATE__HOST_WAITING] = "waiting", [WIRE__HOST_STATE__HOST_AWAY] = "away",
+        [WIRE__HOST_STATE__HOST_PINNED] = "pinned",
+    };
+
+    return (size_t)state < sizeof names / sizeof names[0] ? names[state] : "unknown";
+}
+
+/* ---- as text ---- */
+
+static int wider(int width, ProtobufCBinaryData name)
+{
+    return name.len <= COLUMN_MAX && (int)name.len > width ? (int)name.len : width;
+}
+
+/* Prints a name as one word, padded to `width`. The name is empty if the user is not allowed to see it. */
+static void print_word(ProtobufCBinaryData name, int width)
+{
+    struct buffer text = {0};
+
+    (void)text_escape(&text, name.data, name.len, /* blanks_too */ true);
+    (void)printf("%-*.*s", width, text.len != 0 ? (int)text.len : 1,
+                 text.len != 0 ? (const char *)text.data : "-");
+    buffer_done(&text);
+}
+
+static void print_counts(const struct rollout_table *table)
+{
+    int width = (int)strlen("PATH");
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        width = wider(width, table->rows[i]->path);
+    }
+    (void)printf("%-*s  %10s  APPLIED  REFUSED  WAITING  PINNED   AWAY\n", width, "PATH", "ZXID");
+    for (size_t i = 0; i < table->row_count; i++) {
+        const Wire__Rollout *row = table->rows[i];
+        print_word(row->path, width);
+        (void)printf("  %10" PRIu64 "  %7" PRIu64 "  %7" PRIu64 "  %7" PRIu64 "  %6" PRIu64
+                     "  %5" PRIu64 "\n",
+                     row->zxid, row->applied, row->refused, row->waiting, row->pinned, row->away);
+    }
+}
+
+void rollout_print_pins(const struct rollout_table *table)
+{
+    const Wire__Rollout *shown[PINS_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->row_count && count < PINS_MAX; i++) {
+        const Wire__Rollout *row = table->rows[i];
+        size_t same = 0;
+        while (same < count && shown[same]->only_zxid != row->only_zxid) {
+            same++;
+        }
+        if (row->only_zxid == 0 || same < count) {
+            continue;
+        }
+        shown[count++] = row;
+        print_word(row->only_path, 0);
+        (void)printf(" is pinned at zxid %" PRIu64 " (%.19s UTC), except on ", row->only_zxid,
+                     ctl_time_text(row->only_ns).text);
+        print_word(row->only, 0);
+        (void)putchar('\n');
+    }
+}
+
+static void print_hosts(const struct rollout_table *table)
+{
+    int host_width = (int)strlen("HOST");
+    int path_width = (int)strlen("PATH");
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        host_width = wider(host_width, table->reports[i]->host);
+        path_width = wider(path_width, table->reports[i]->path);
+    }
+    (void)printf("\n%-*s  %-*s  STATE    %10s  %10s  REPORTED (UTC)\n", host_width, "HOST",
+                 path_width, "PATH", "READ", "RUNS");
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        print_word(report->host, host_width);
+        (void)fputs("  ", stdout);
+        print_word(report->path, path_width);
+        (void)printf("  %-7s  %10" PRIu64 "  %10" PRIu64 "  %.19s\n", state_name(report->state),
+                     report->zxid, report->running_zxid, ctl_time_text(report->time_ns).text);
+    }
+}
+
+/* Indents each line, so that a host's output cannot be mistaken for that of quorumctl. */
+static void print_output(ProtobufCBinaryData output)
+{
+    for (size_t at = 0; at < output.len;) {
+        const uint8_t *end = memchr(output.data + at, '\n', output.len - at);
+        size_t len = end != NULL ? (size_t)(end - output.data) - at : output.len - at;
+        if (len != 0) {
+            (void)printf("    %s\n", ctl_escape(output.data + at, len));
+        }
+        at += len + 1;
+    }
+}
+
+static void print_refusal(const Wire__HostReport *report, const Wire__Rollout *row)
+{
+    print_word(report->host, 0);
+    (void)fputs(" refused ", stdout);
+    print_word(report->path, 0);
+    (void)printf(" at zxid %" PRIu64,
+                 report->state == WIRE__HOST_STATE__HOST_REFUSED ? row->zxid : report->zxid);
+    if (report->exit_status != 0) { /* The exit status is 0 if no command ran. */
+        (void)printf(" (exit status %d)", report->exit_status);
+    }
+    if (report->running_zxid != 0) {
+        (void)printf(" and runs zxid %" PRIu64, report->running_zxid);
+    }
+    (void)putchar('\n');
+    if (report->output_hidden) {
+        (void)puts("    (the output is hidden: it may quote files that you may not read)");
+    }
+    print_output(report->output);
+}
+
+static void print_refusals(const struct rollout_table *table, bool is_long)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        bool is_refusal =
+            is_long ? report->refused : report->state == WIRE__HOST_STATE__HOST_REFUSED;
+        if (is_refusal && (++count <= HOSTS_SHOWN || is_long)) {
+            (void)fputs(count == 1 ? "\n" : "", stdout);
+            print_refusal(report, rollout_table_find(table, report->path));
+        }
+    }
+    if (count > HOSTS_SHOWN && !is_long) {
+        (void)printf("%zu more hosts refused; --long shows all\n", count - HOSTS_SHOWN);
+    }
+}
+
+static const char *stuck_name(Wire__Stuck stuck)
+{
+    return stuck == WIRE__STUCK__STUCK_SHALLOW ? "shallow" : "lost";
+}
+
+static void print_stuck(const struct rollout_table *table, bool is_long)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        if (report->stuck == WIRE__STUCK__STUCK_NO || (++count > HOSTS_SHOWN && !is_long)) {
+            continue;
+        }
+        (void)fputs(count == 1 ? "\n" : "", stdout);
+        print_word(report->host, 0);
+        bool is_shallow = report->stuck == WIRE__STUCK__STUCK_SHALLOW;
+        (void)fputs(is_shallow ? " watches " : " has gone away since the change of ", stdout);
+        print_word(report->path, 0);
+        (void)puts(is_shallow ? " without -r, so it does not see the change" : "");
+    }
+    if (count > HOSTS_SHOWN && !is_long) {
+        (void)printf("%zu more hosts are stuck; --long shows all\n", count - HOSTS_SHOWN);
+    }
+}
+
+void rollout_print(const struct rollout_table *table, bool is_long)
+{
+    print_counts(table);
+    rollout_print_pins(table);
+    if (is_long) {
+        print_hosts(table);
+    }
+    print_refusals(table, is_long);
+    print_stuck(table, is_long);
+}
+
+/* ---- as JSON ---- */
+
+static json_t *row_json(const Wire__Rollout *row)
+{
+    json_t *object =
+        OBJECT(FIELD("path", row->path), FIELD("zxid", row->zxid), FIELD("applied", row->applied),
+               FIELD("refused", row->refused), FIELD("waiting", row->waiting),
+               FIELD("pinned", row->pinned), FIELD("away", row->away));
+
+    if (row->only_zxid != 0) {
+        json_t *pin = OBJECT(FIELD("path", row->only_path), FIELD("only", row->only),
+                             FIELD("zxid", row->only_zxid), FIELD("time_ns", row->only_ns));
+        OBJECT_ADD(object, FIELD("pin", pin));
+    }
+    return object;
+}
+
+static json_t *report_json(const Wire__HostReport *report)
+{
+    return OBJECT(
+        FIELD("host", report->host), FIELD("path", report->path),
+        FIELD("state", state_name(report->state)), FIELD("zxid", report->zxid),
+        FIELD("running_zxid", report->running_zxid), FIELD("time_ns", report->time_ns),
+        FIELD_IF(report->stuck != WIRE__STUCK__STUCK_NO, "stuck", stuck_name(report->stuck)),
+        FIELD_IF(report->refused && report->exit_status != 0, "exit_status",
+                 (int64_t)report->exit_status),
+        FIELD_IF(report->refused && !report->output_hidden, "output", report->output));
+}
+
+json_t *rollout_json(const struct rollout_table *table)
+{
+    json_t *paths = json_array();
+    json_t *hosts = json_array();
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        (void)json_array_append_new(paths, row_json(table->rows[i]));
+    }
+    for (size_t i = 0; i < table->report_count; i++) {
+        (void)json_array_append_new(hosts, report_json(table->reports[i]));
+    }
+    return OBJECT(FIELD("paths", paths), FIELD("hosts", hosts));
+}

@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl rollout wait --undo: reverts a change that hosts have refused. The path gets back the state that these
+ * hosts still run, or a newer one that most hosts have accepted.
+ *
+ * Invariants:
+ *   1. An undo never reverts a change that was made after the wait began. The author of that change is expected to run
+ *      `rollout wait` for it.
+ *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
+ *   3. One sick host cannot take changes away from the others. An undo never goes behind a state that most hosts had
+ *      accepted before the refused change, nor behind the only state that most hosts have ever run.
+ */
+#include <string.h>
+
+#include "common/path.h"
+#include "common/version.h"
+#include "fs/ctl/core/rollout_table.h"
+#include "fs/ctl/restore/restore_past.h"
+
+#define PROGRAM "quorumctl undo" /* program name that the history records for an undo */
+
+enum outcome {
+    UNDO_RESTORED,
+    UNDO_CHANGED,
+    UNDO_IS_UNDO,
+    UNDO_UNKNOWN,
+    UNDO_ACCEPTED,
+    UNDO_SAME,
+    UNDO_FAILED,
+};
+
+static const struct {
+    const char *name;
+    const char *why;
+} outcomes[] = {
+    [UNDO_RESTORED] = {"restored", NULL},
+    [UNDO_CHANGED] = {"changed", "it has changed since the wait began"},
+    [UNDO_IS_UNDO] = {"already_undone", "the refused change is itself an undo"},
+    [UNDO_UNKNOWN] = {"no_good_state", "no earlier state has ever worked on the refusing hosts"},
+    [UNDO_ACCEPTED] = {"accepted",
+                       "most hosts run it, and the others were failing or behind before it"},
+    [UNDO_SAME] = {"same", "it already equals the last state that worked"},
+    [UNDO_FAILED] = {"failed", "the restore has failed"},
+};
+
+struct undo {
+    struct restore_request request;
+    uint64_t begin_zxid;
+    enum outcome outcome;
+};
+
+/* Each refusing host still runs some older state. Returns the zxid of the newest of these states, or 0 if none is
+ * known. Restoring the newest state reverts the fewest changes. */
+static uint64_t running_zxid(const struct rollout_table *table, const Wire__Rollout *row)
+{
+    uint64_t zxid = 0;
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        if (report->state == WIRE__HOST_STATE__HOST_REFUSED && report->running_zxid > zxid &&
+            rollout_table_find(table, report->path) == row) {
+            zxid = report->running_zxid;
+        }
+    }
+    return zxid;
+}
+
+static bool is_by_undo(const Wire__LoggedChange *change)
+{
+    size_t len = strlen(PROGRAM);
+
+    return change->writer.len > len &&
+           memcmp(change->writer.data + change->writer.len - len, PROGRAM, len) == 0;
+}
+
+/* Returns false if the path has changed since the wait began, or if its last change is an undo. A write after this
+ * check is safe too. The restore has already read the current state, and its transaction fails if an affected node
+ * changes after that read. */
+static bool may_restore(struct ctl *ctl, void *arg)
+{
+    struct undo *undo = arg;
+    const char *path = undo->request.path;
+    Wire__LogRead *read =
+        WIRE(LogRead, log_read, .at = AT_PATH(path, strlen(path)), .count_max = 1);
+    bool is_decided = false;
+
+    while (!is_decided) {
+        Wire__Answer *answer = NULL;
+        if (ctl_end(ctl, path, ctl_ask(ctl, REQUEST(LOG, log, read), &answer)) != CTL_OK) {
+            undo->outcome = UNDO_FAILED;
+            return false;
+        }
+        if (answer->n_changes != 0 && answer->changes[0]->zxid > undo->begin_zxid) {
+            undo->outcome = UNDO_CHANGED;
+        } else if (answer->n_changes != 0 && is_by_undo(answer->changes[0])) {
+            undo->outcome = UNDO_IS_UNDO;
+        }
+        is_decided = answer->n_changes != 0 || answer->end;
+        read->zxid = answer->next_zxid;
+        read->skip = answer->next_skip;
+        ctl_free(answer);
+    }
+    return undo->outcome == UNDO_RESTORED;
+}
+
+/* True if the hosts that run the change outweigh those that refuse it. */
+static bool is_accepted(struct ctl *ctl, const struct rollout_table *table,
+                        const struct rollout_table *all, const Wire__Rollout *row)
+{
+    if (!rollout_has_witness(table, row)) {
+        return row->applied - row->undoers >= row->refused;
+    }
+    return all != NULL && rollout_has_new_majority(all, row) &&
+           ctl_require_level(ctl, FEATURE_ROLLOUTS) == ERR_OK;
+}
+
+/* Chooses the state to restore, or sets the reason why there is none. */
+static void choose_state(struct ctl *ctl, const struct rollout_table *table,
+                         const struct rollout_table *all, const Wire__Rollout *row,
+                         struct undo *undo)
+{
+    uint64_t running = running_zxid(table, row);
+
+    if (running == 0) {
+        undo->outcome = UNDO_UNKNOWN;
+    } else if (is_accepted(ctl, table, all, row)) {
+        undo->outcome = UNDO_ACCEPTED;
+    } else if (all == NULL) {
+        undo->outcome = UNDO_FAILED;
+    } else {
+        uint64_t accepted = rollout_accepted_zxid(all, row);
+        undo->request.at_zxid = accepted > running ? accepted : running;
+    }
+}
+
+static void undo_path(struct ctl *ctl, struct undo *undo)
+{
+    struct restore_request *request = &undo->request;
+    bool is_json = ctl->json;
+
+    if (request->at_zxid == 0) {
+        return;
+    }
+    /* Print errors only on stderr, because the command's output must be a single JSON object. */
+    ctl->json = false;
+    enum ctl_exit code = restore_past_path(ctl, request);
+    ctl->json = is_json;
+    if (undo->outcome == UNDO_RESTORED && request->zxid == 0) {
+        undo->outcome = code == CTL_OK ? UNDO_SAME : UNDO_FAILED;
+    }
+}
+
+static void print_outcome(const struct undo *undo)
+{
+    const struct restore_request *request = &undo->request;
+    const char *path = ctl_escape(request->path, strlen(request->path));
+
+    if (undo->outcome == UNDO_RESTORED) {
+        (void)printf("Undone: %s is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",
+                     path, request->at_zxid, request->zxid);
+    } else {
+        (void)printf("Not undone: %s: %s.\n", path, outcomes[undo->outcome].why);
+    }
+}
+
+static json_t *outcome_json(const struct undo *undo)
+{
+    const struct restore_request *request = &undo->request;
+
+    return OBJECT(FIELD("path", wire_bytes(request->path, strlen(request->path))),
+                  FIELD("result", outcomes[undo->outcome].name), FIELD("at_zxid", request->at_zxid),
+                  FIELD("zxid", request->zxid));
+}
+
+void rollout_undo(struct ctl *ctl, const struct rollout_table *table,
+                  const struct rollout_table *all, uint64_t begin_zxid, json_t *json)
+{
+    json_t *list = json != NULL ? json_array() : NULL;
+    const Wire__Rollout *restored = NULL;
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        const Wire__Rollout *row = table->rows[i];
+        char path[PATH_BYTES_MAX + 1];
+        if (row->refused == 0 ||
+            (restored != NULL && path_is_within(row->path.data, row->path.len, restored->path.data,
+                                                restored->path.len))) {
+            continue;
+        }
+        (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
+        struct undo undo = {
+            .request = {.path = path, .program = PROGRAM, .may_restore = may_restore, .arg = &undo},
+            .begin_zxid = begin_zxid};
+        choose_state(ctl, table, all, row, &undo);
+        undo_path(ctl, &undo);
+        restored = undo.outcome == UNDO_RESTORED ? row : restored;
+        if (json != NULL) {
+            (void)json_array_append_new(list, outcome_json(&undo));
+        } else {
+            print_outcome(&undo);
+        }
+    }
+    if (json != NULL) {
+        (void)json_object_set_new(json, "undo", list);
+    }
+}

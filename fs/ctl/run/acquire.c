@@ -1,0 +1,189 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Acquires and releases a keeper's lock. See queue.h.
+ *
+ * A lock belongs to the node, not to its path. If the node is removed and recreated, one client could lock the old node
+ * while another locks the new one. So after a grant, the client checks that the path still names the same node. If the
+ * node is different, the client queues at the new node, and only then releases the old lock. The next waiter then does
+ * the same, so the waiters keep their order.
+ */
+#include "fs/ctl/run/acquire.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/check.h"
+#include "fs/ctl/core/node.h"
+
+/* Requests the lock, or releases it if `wanted` is NULL. */
+static enum err request_lock(struct ctl *ctl, const struct queue_lock *lock,
+                             const struct queue_wanted *wanted, Wire__Answer **out)
+{
+    bool is_slots = lock->space == WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS;
+
+    return ctl_ask(
+        ctl,
+        REQUEST_LOCK(lock->ino, .space = lock->space, .owner = lock->owner,
+                     .type = wanted != NULL ? wanted->type : WIRE__LOCK_TYPE__LOCK_TYPE_NONE,
+                     .wait = wanted != NULL && !wanted->nowait,
+                     .end = wanted != NULL && is_slots ? wanted->slots : UINT64_MAX,
+                     .pid = (uint32_t)getpid()),
+        out);
+}
+
+/* Asks the replica whether the lock request `ticket` is still queued. A request that is no longer queued counts as
+ * granted. This check is needed after a reconnect, because the LOCK_GRANTED event might have been lost. */
+static enum err recheck_ticket(struct keeper *keeper, const struct queue_lock *lock,
+                               uint64_t ticket)
+{
+    Wire__Answer *answer = NULL;
+
+    keeper->attached = false;
+    enum err err = ctl_ask(
+        keeper->ctl, REQUEST_LOCK_READ(lock->ino, .space = lock->space, .ticket = ticket), &answer);
+    if (err == ERR_OK && !answer->queued) {
+        keeper->granted_ticket = ticket;
+        keeper->granted_zxid = answer->fence;
+    }
+    ctl_free(answer);
+    return err;
+}
+
+/* Waits until the lock is granted. Fails with ERR_SESSION_EXPIRED if the session ends. The request then loses its place
+ * in the queue. */
+static enum err await_grant(struct keeper *keeper, struct queue_lock *lock, uint64_t ticket)
+{
+    for (;;) {
+        if (keeper->ctl->interrupted) {
+            return ERR_CANCELED;
+        }
+        if (keeper->losses != lock->losses) {
+            return ERR_SESSION_EXPIRED;
+        }
+        if (keeper->granted_ticket == ticket) {
+            lock->fence = keeper->granted_zxid;
+            return ERR_OK;
+        }
+        if (!keeper->attached) {
+            ctl_wait(keeper->ctl, UINT64_MAX);
+            continue;
+        }
+        enum err err = recheck_ticket(keeper, lock, ticket);
+        if (err != ERR_OK && err != ERR_SESSION_EXPIRED) {
+            return err;
+        }
+    }
+}
+
+bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock)
+{
+    return keeper->losses == lock->losses && keeper_has_lease(keeper);
+}
+
+/* Waits for a valid lease, which proves that we hold the lock. It is not enough that our request has left the queue,
+ * because that also happens when the session ends. */
+static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock)
+{
+    while (!queue_holds(keeper, lock)) {
+        if (keeper->losses != lock->losses) {
+            return ERR_SESSION_EXPIRED;
+        }
+        if (keeper->ctl->interrupted) {
+            return ERR_CANCELED;
+        }
+        ctl_wait(keeper->ctl, UINT64_MAX);
+    }
+    return ERR_OK;
+}
+
+/* Fails with ERR_STALE if the path no longer leads to the node `ino`. */
+static enum err check_path(struct ctl *ctl, uint64_t ino)
+{
+    Wire__Attr attr;
+    enum err err = node_stat(ctl, AT_TARGET(ctl), &attr);
+
+    return err == ERR_NO_NODE || (err == ERR_OK && attr.ino != ino) ? ERR_STALE : err;
+}
+
+/* Makes one attempt to acquire the lock. After ERR_SESSION_EXPIRED or ERR_STALE the caller starts over. ERR_STALE means
+ * that the lock was granted, but the path no longer names the locked node. The stale lock is stored in *old. The next
+ * attempt first requests the new lock and then releases *old. old->ino is 0 if there is no stale lock. */
+static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
+                            struct queue_lock *old, struct queue_lock *lock)
+{
+    Wire__Answer *answer = NULL;
+    Wire__Attr attr;
+
+    lock->losses = keeper->losses;
+    enum err err = node_ensure(keeper->ctl, AT_TARGET(keeper->ctl), wanted->kind, &attr);
+    if (err != ERR_OK) {
+        return err;
+    }
+    lock->ino = attr.ino;
+    keeper->attached = false;
+    err = request_lock(keeper->ctl, lock, wanted, &answer);
+    if (err != ERR_OK) {
+        return err;
+    }
+    /* The ensemble has answered, so it is reachable. Later requests may wait without a deadline. */
+    keeper->ctl->timeout_ms = 0;
+    lock->fence = answer->zxid;
+    if (old->ino != 0 && old->losses == keeper->losses) {
+        queue_release(keeper, old);
+    }
+    old->ino = 0;
+    if (answer->queued) {
+        err = await_grant(keeper, lock, answer->zxid);
+    }
+    ctl_free(answer);
+    if (err == ERR_OK) {
+        err = await_lease(keeper, lock);
+    }
+    if (err == ERR_OK) {
+        err = check_path(keeper->ctl, lock->ino);
+    }
+    if (err == ERR_STALE) {
+        *old = *lock;
+    }
+    return err;
+}
+
+/* The program inherits this environment. */
+static void set_environment(const struct keeper *keeper, const struct queue_lock *lock)
+{
+    char fence[24];
+
+    (void)snprintf(fence, sizeof fence, "%" PRIu64, lock->fence);
+    CHECK(setenv("QUORUMFS_LOCK", keeper->path, /* overwrite */ 1) == 0);
+    CHECK(setenv("QUORUMFS_FENCE", fence, /* overwrite */ 1) == 0);
+}
+
+enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
+                       struct queue_lock *out)
+{
+    struct queue_lock old = {0};
+    enum err err = ERR_STALE;
+
+    *out = (struct queue_lock){.space = wanted->space};
+    while (err == ERR_STALE || err == ERR_SESSION_EXPIRED) {
+        out->owner++;
+        err = keeper->ctl->interrupted ? ERR_CANCELED : try_acquire(keeper, wanted, &old, out);
+    }
+    if (err == ERR_OK) {
+        keeper_end_wait(keeper);
+        set_environment(keeper, out);
+    }
+    return err;
+}
+
+void queue_release(struct keeper *keeper, const struct queue_lock *lock)
+{
+    enum err err = request_lock(keeper->ctl, lock, NULL, NULL);
+
+    if (err != ERR_OK && err != ERR_SESSION_EXPIRED) {
+        (void)fprintf(
+            stderr,
+            "quorumctl: %s %s: cannot release the lock: %s; it is released when the session ends\n",
+            keeper->ctl->command->name, keeper->path, err_text(err));
+    }
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Acquires a lock for a keeper: waits in the ensemble's fair queue, across reconnects and lost
+ * sessions.
+ */
+#pragma once
+
+#include "fs/ctl/run/keeper.h"
+
+struct queue_wanted {
+    Wire__Kind kind; /* the kind to create if the node is missing */
+    Wire__LockSpace space;
+    Wire__LockType type;
+    uint64_t slots; /* for LOCK_SPACE_SLOTS: the number of simultaneous holders allowed */
+    bool nowait;
+};
+
+/* A lock that is held. */
+struct queue_lock {
+    Wire__LockSpace space;
+    uint64_t ino;
+    uint64_t owner;  /* lock owner within the session */
+    uint64_t fence;  /* fencing token: the zxid at which the lock was granted */
+    uint64_t losses; /* value of keeper->losses before the lock was requested */
+};
+
+/* Acquires the lock of ctl->path. On success, a session with a valid lease holds the lock, and the path still names the
+ * locked node. The timeout of keeper_limit_wait is canceled. QUORUMFS_LOCK and QUORUMFS_FENCE are set in the
+ * environment for the program.
+ *
+ * Fails with ERR_LOCKED if the lock is taken and `nowait` is set. Fails with ERR_CANCELED if the keeper must stop (see
+ * keeper_stop_code). In that case the request stays queued until the session is closed. Errors of requests are returned
+ * unchanged. */
+enum err queue_acquire(struct keeper *keeper, const struct queue_wanted *wanted,
+                       struct queue_lock *out);
+
+/* True if the same session still holds the lock and its lease is valid. */
+bool queue_holds(const struct keeper *keeper, const struct queue_lock *lock);
+
+/* Releases the lock. Call this after keeper_begin_cleanup. If the request fails, the lock is released when the session
+ * ends. */
+void queue_release(struct keeper *keeper, const struct queue_lock *lock);

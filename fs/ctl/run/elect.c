@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl elect: runs a program while this candidate leads.
+ *
+ * The candidates queue for the lock of a directory. The holder of that lock is the leader, and announces itself by
+ * creating the ephemeral node `leader` in the directory. The lock and the node belong to the same session, so they
+ * disappear together.
+ */
+#include <unistd.h>
+
+#include "fs/ctl/core/node.h"
+#include "fs/ctl/run/acquire.h"
+#include "fs/ctl/run/register.h"
+
+struct electing {
+    struct keeper keeper; /* must be first: campaign_and_run casts its address to this struct */
+    struct registration leader;
+};
+
+/* Acquires the lock and creates the node `leader`. After ERR_SESSION_EXPIRED the caller starts over. */
+static enum err campaign(struct electing *electing, struct queue_lock *lock)
+{
+    static const struct queue_wanted wanted = {.kind = WIRE__KIND__KIND_DIR,
+                                               .space = WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                                               .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE};
+    struct keeper *keeper = &electing->keeper;
+    char host[65] = "";
+    enum err err = queue_acquire(keeper, &wanted, lock);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    (void)gethostname(host, sizeof host - 1);
+    buffer_clear(&electing->leader.data);
+    err = buffer_printf(&electing->leader.data, "%s %ld %" PRIu64 "\n", host,
+                        (long)keeper->launcher.pid, lock->fence);
+    if (err == ERR_OK) {
+        err = register_make(keeper, &electing->leader);
+    }
+    return err == ERR_OK && !queue_holds(keeper, lock) ? ERR_SESSION_EXPIRED : err;
+}
+
+static enum ctl_exit campaign_and_run(struct keeper *keeper)
+{
+    struct electing *electing = (struct electing *)keeper;
+    struct queue_lock lock;
+    enum err err = ERR_SESSION_EXPIRED;
+
+    while (err == ERR_SESSION_EXPIRED) {
+        err = campaign(electing, &lock);
+    }
+    if (err != ERR_OK) {
+        return keeper_fail(keeper, keeper->path, err);
+    }
+    enum ctl_exit code = keeper_run(keeper);
+    if (code == CTL_LOST) {
+        (void)fprintf(stderr, "quorumctl: elect %s: joining the queue again\n", keeper->path);
+        return code;
+    }
+    keeper_begin_cleanup(keeper);
+    register_remove(keeper, &electing->leader);
+    queue_release(keeper, &lock);
+    return code;
+}
+
+/* Prints the current leader; used when no program is given. */
+static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
+{
+    struct buffer data = {0};
+    struct node_version version;
+
+    if (!ctl_connect(ctl, /* session */ false)) {
+        return CTL_BROKEN;
+    }
+    enum err err = node_read(ctl, AT_PATH(path->data, path->len), &data, &version);
+    if (data.len > 0 && data.data[data.len - 1] == '\n') {
+        data.len--;
+    }
+    if (ctl->json && (err == ERR_OK || err == ERR_NO_NODE)) {
+        /* The output must always have the key "leader", so set it to null first. A leader's data normally overwrites
+         * the null. Data that is not UTF-8 is added as "leader_hex" instead. */
+        ctl_json_print(
+            OBJECT(FIELD("leader", json_null()), FIELD_IF(err == ERR_OK, "leader", data)));
+    } else if (err == ERR_OK) {
+        (void)puts(ESCAPED(data));
+    }
+    buffer_done(&data);
+    return err == ERR_NO_NODE ? CTL_FAILED : ctl_end(ctl, (const char *)path->data, err);
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    struct electing electing = {
+        .keeper = {
+            .ctl = ctl, .needs_session = true, .program = ctl->argv + 1, .work = campaign_and_run}};
+    struct buffer *leader = &electing.leader.path;
+
+    if (!keeper_take_options(&electing.keeper)) {
+        return CTL_USAGE;
+    }
+    if (ctl->argc > 1 && !ctl->dashes) {
+        return ctl_usage(ctl, "put -- before the program");
+    }
+    enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
+    if (err == ERR_OK) {
+        electing.keeper.path = (const char *)ctl->path.data;
+        err = buffer_printf(leader, "%s/leader", ctl->path.len == 1 ? "" : electing.keeper.path);
+    }
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[0], err);
+    }
+    enum ctl_exit code =
+        ctl->argc == 1 ? show(ctl, leader) : keeper_launch(&electing.keeper, /* again */ true);
+    register_done(&electing.leader);
+    return code;
+}
+
+const struct command command_elect = {
+    .name = "elect",
+    .arguments = "PATH [-- PROGRAM [ARGUMENT]...]",
+    .summary = "run a program as the elected leader, or show the leader",
+    .help = "Wait in a fair queue to become the leader at PATH, then run a program. PATH is a\n"
+            "directory, and is created if it is missing. While the program runs, the\n"
+            "ephemeral node PATH/leader contains one line: the leader's host, its process,\n"
+            "and a number that grows with each leader. The program gets this number in\n"
+            "QUORUMFS_FENCE.\n"
+            "Without a program, print that line; the exit status is 1 if there is no leader.\n"
+            "\n"
+            "      --session-timeout S\n"
+            "                         how long the other candidates wait for a disconnected\n"
+            "                         leader (default 10)\n"
+            "\n"
+            "When the program exits, the next candidate becomes the leader. If quorumctl is\n"
+            "about to lose the leadership, it terminates the program before another candidate\n"
+            "can lead, and rejoins the queue. If quorumctl is killed, the program is killed\n"
+            "too.\n"
+            "Exit status: that of the program (128+N: signal N), 125 quorumctl failed,\n"
+            "126 the program cannot be run, 127 there is no such program.\n",
+    .options = {{KEEPER_TIMEOUT, "session-timeout", true}},
+    .arguments_min = 1,
+    .arguments_max = CTL_ARGUMENTS_MAX,
+    .failed = CTL_BROKEN,
+    .run = run,
+};

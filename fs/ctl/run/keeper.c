@@ -1,0 +1,448 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Holds the session and supervises the program: signals, terminal and lease. See keeper.h.
+ *
+ * Invariants:
+ *   1. If the running program needs the session, the keeper regularly extends a deadline. The launcher watches that
+ *      deadline. So the launcher kills a frozen keeper before the session can expire.
+ *   2. Once `is_killing` is set, no lock or node is released until the program and all its descendants are gone.
+ */
+#include "fs/ctl/run/keeper.h"
+
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/limits.h"
+
+#define NAME               "quorum-keeper"
+#define CHECKS_PER_TIMEOUT 40u /* checks of the lease in one session timeout */
+
+/* ---- the end of the program ---- */
+
+static void kill_all(struct keeper *keeper)
+{
+    keeper->is_killing = true;
+    keeper->ctl->interrupted = true;
+    family_kill(&keeper->family);
+}
+
+/* True if the launcher runs as a job of a shell, so that the shell can continue a stopped launcher. We assume this
+ * unless the launcher is in the process group of the terminal's session leader. That group is not a job: the kernel
+ * even ignores ^Z for it. */
+static bool is_job(const struct launcher *launcher)
+{
+    return getsid(launcher->pid) != launcher->group;
+}
+
+/* Stops the launcher because the program has stopped, after ^Z or after reading the terminal from the background. The
+ * shell watches only the launcher, so it would not notice the stopped program otherwise. */
+static void stop_launcher(const struct keeper *keeper, int number)
+{
+    const struct launcher *launcher = &keeper->launcher;
+    bool had_terminal = launcher->has_terminal;
+
+    if (number == SIGTSTP && !is_job(launcher)) {
+        (void)kill(-keeper->family.program, SIGCONT);
+        return;
+    }
+    launcher_take_terminal(launcher, keeper->family.program);
+    /* If the program was in the foreground, stop the launcher's whole process group, as ^Z would have done. That group
+     * includes any script that runs quorumctl. */
+    (void)kill(had_terminal ? -launcher->group : launcher->pid, SIGSTOP);
+}
+
+static void on_child(struct keeper *keeper)
+{
+    struct family *family = &keeper->family;
+
+    if (!keeper->running) {
+        return;
+    }
+    if (keeper->is_killing) {
+        family_kill(family);
+    } else {
+        family_reap(family);
+    }
+    if (family->stopped != 0) {
+        stop_launcher(keeper, family->stopped);
+        family->stopped = 0;
+    }
+    if (family->ended) {
+        keeper->ctl->interrupted = true;
+    }
+    if (family->ended && !keeper->is_killing &&
+        (WIFSIGNALED(family->status) || keeper->is_terminating)) {
+        /* The program was killed or asked to end, so kill its remaining descendants too. Their work might be half done,
+         * or might depend on the lock. */
+        kill_all(keeper);
+    }
+}
+
+/* ---- signals ---- */
+
+static void on_signal_before_program(struct keeper *keeper, int number)
+{
+    bool ends_wait = number == SIGINT || number == SIGTERM || number == SIGHUP || number == SIGQUIT;
+
+    if (number == SIGTSTP && is_job(&keeper->launcher)) {
+        (void)kill(keeper->launcher.pid, SIGSTOP);
+    } else if (ends_wait && keeper->stop_signal == 0) {
+        keeper->stop_signal = number;
+        keeper->ctl->interrupted = true;
+    }
+}
+
+static void forward_signal(struct keeper *keeper, int number)
+{
+    struct launcher *launcher = &keeper->launcher;
+    pid_t program = keeper->family.program;
+
+    if (number == SIGCONT) {
+        pid_t foreground = tcgetpgrp(STDIN_FILENO);
+        launcher->has_terminal = foreground == launcher->group || foreground == program;
+        if (launcher->has_terminal) {
+            (void)tcsetpgrp(STDIN_FILENO, program);
+        }
+    }
+    (void)kill(-program, number);
+}
+
+static void on_signal(uv_signal_t *handle, int number)
+{
+    struct keeper *keeper = handle->data;
+
+    if (keeper->is_cleaning_up) {
+        return;
+    }
+    if (number == SIGCHLD) {
+        on_child(keeper);
+    } else if (keeper->running && !keeper->family.ended) {
+        forward_signal(keeper, number);
+    } else if (!keeper->running) {
+        on_signal_before_program(keeper, number);
+    }
+}
+
+static void on_launcher_gone(uv_poll_t *handle, int status, int events)
+{
+    struct keeper *keeper = handle->data;
+    (void)status;
+    (void)events;
+
+    (void)uv_poll_stop(handle);
+    keeper->orphaned = true;
+    if (keeper->is_cleaning_up) {
+        return;
+    }
+    keeper->ctl->interrupted = true;
+    if (keeper->running && !keeper->family.ended) {
+        kill_all(keeper);
+    }
+}
+
+/* ---- the lease ---- */
+
+static struct lease_guard_input read_lease(const struct keeper *keeper)
+{
+    struct client_status status;
+
+    client_status(keeper->ctl->client, &status);
+    return (struct lease_guard_input){.lost = keeper->losses != keeper->losses_at_start,
+                                      .lease_until_ms = status.lease_until_ms,
+                                      .now_ms = clock_boottime_ms()};
+}
+
+bool keeper_has_lease(const struct keeper *keeper)
+{
+    struct client_status status;
+
+    client_status(keeper->ctl->client, &status);
+    return status.lease_valid;
+}
+
+static void notify_launcher(struct keeper *keeper, uint64_t kill_at_ms)
+{
+    uint64_t before = atomic_exchange(&keeper->launcher.shared->kill_at_ms, kill_at_ms);
+
+    if (before > kill_at_ms && !keeper->orphaned) {
+        /* Wake the launcher, because the deadline is now earlier. The launcher would otherwise sleep until the old
+         * deadline. */
+        (void)kill(keeper->launcher.pid, SIGCHLD);
+    }
+}
+
+static void report_loss(struct keeper *keeper, const char *why)
+{
+    keeper->is_terminating = true;
+    (void)fprintf(stderr, "quorumctl: %s %s: the lock is lost: %s; terminating the program\n",
+                  keeper->ctl->command->name, keeper->path, why);
+}
+
+/* Terminates the program if the lease has ended. */
+static void check_lease(struct keeper *keeper)
+{
+    if (!keeper->running || !keeper->needs_session || keeper->family.ended) {
+        return;
+    }
+    const struct lease_guard_input input = read_lease(keeper);
+    enum lease_guard_state state = lease_guard_update(&keeper->lease_guard, &input);
+    notify_launcher(keeper, lease_guard_launcher_kills_ms(&keeper->lease_guard));
+    if (state == LEASE_VALID) {
+        return;
+    }
+    if (!keeper->is_terminating) {
+        report_loss(keeper, input.lost ? "the session has ended" : "the ensemble does not answer");
+        (void)kill(-keeper->family.program, SIGTERM);
+        (void)kill(-keeper->family.program, SIGCONT);
+    }
+    if (state == LEASE_LOST && !keeper->is_killing) {
+        kill_all(keeper);
+    }
+}
+
+static void on_check_lease(uv_timer_t *timer)
+{
+    check_lease(timer->data);
+}
+
+static void on_deadline(uv_timer_t *timer)
+{
+    struct keeper *keeper = timer->data;
+
+    keeper->timed_out = true;
+    keeper->ctl->interrupted = true;
+}
+
+static void on_event(void *arg, const Wire__Event *event)
+{
+    struct keeper *keeper = arg;
+
+    if (event->kind == WIRE__EVENT_KIND__EVENT_LOCK_GRANTED) {
+        keeper->granted_ticket = event->ticket;
+        keeper->granted_zxid = event->zxid;
+    }
+}
+
+static void on_state(void *arg, enum client_state state)
+{
+    struct keeper *keeper = arg;
+
+    if (state == CLIENT_READY) {
+        keeper->attached = true;
+        client_get_key(keeper->ctl->client, &keeper->launcher.shared->key);
+    } else if (state == CLIENT_LOST) {
+        keeper->losses++;
+        check_lease(keeper);
+    }
+}
+
+/* ---- setup and waiting ---- */
+
+/* Initializes the keeper's libuv handles. Errors are ignored, because these calls fail only if memory runs out. */
+static void handles_open(struct keeper *keeper)
+{
+    uv_loop_t *loop = &keeper->ctl->loop;
+
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
+        (void)uv_signal_init(loop, &keeper->signals[i]);
+        keeper->signals[i].data = keeper;
+        if (!launcher_ignores(launcher_signal_numbers[i])) {
+            (void)uv_signal_start(&keeper->signals[i], on_signal, launcher_signal_numbers[i]);
+        }
+    }
+    (void)uv_poll_init(loop, &keeper->alive, keeper->launcher.alive);
+    (void)uv_timer_init(loop, &keeper->check_lease);
+    (void)uv_timer_init(loop, &keeper->deadline);
+    keeper->alive.data = keeper;
+    keeper->check_lease.data = keeper;
+    keeper->deadline.data = keeper;
+    (void)uv_poll_start(&keeper->alive, UV_READABLE | UV_DISCONNECT, on_launcher_gone);
+}
+
+bool keeper_take_options(struct keeper *keeper)
+{
+    const unsigned min_s = SESSION_TIMEOUT_MS_MIN / 1000u;
+    const unsigned max_s = SESSION_TIMEOUT_MS_MAX / 1000u;
+    uint64_t seconds = SESSION_TIMEOUT_MS_DEFAULT / 1000u;
+    bool is_valid = ctl_number(keeper->ctl, KEEPER_TIMEOUT, min_s, max_s, &seconds,
+                               "a number of seconds from %u to %u", min_s, max_s);
+
+    keeper->session_ms = (uint32_t)seconds * 1000u;
+    return is_valid;
+}
+
+enum ctl_exit keeper_stop_code(const struct keeper *keeper)
+{
+    if (keeper->orphaned) {
+        return CTL_BROKEN; /* The launcher is gone, so nobody sees the exit code. */
+    }
+    if (keeper->stop_signal != 0) {
+        return (enum ctl_exit)(CTL_SIGNAL + keeper->stop_signal);
+    }
+    return keeper->timed_out ? CTL_NOT_ACQUIRED : CTL_OK;
+}
+
+enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err)
+{
+    enum ctl_exit code = keeper_stop_code(keeper);
+
+    return code != CTL_OK ? code : ctl_fail(keeper->ctl, path, err);
+}
+
+void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms)
+{
+    (void)uv_timer_start(&keeper->deadline, on_deadline, wait_ms, /* repeat */ 0);
+}
+
+void keeper_end_wait(struct keeper *keeper)
+{
+    (void)uv_timer_stop(&keeper->deadline);
+    keeper->timed_out = false;
+    keeper->ctl->interrupted = keeper->orphaned || keeper->stop_signal != 0;
+}
+
+/* ---- the program ---- */
+
+/* Starts checking the lease periodically, so that the program ends when the session does. Returns false if the lease
+ * has already ended. */
+static bool watch_lease(struct keeper *keeper)
+{
+    struct client_status status;
+
+    keeper->losses_at_start = keeper->losses;
+    client_status(keeper->ctl->client, &status);
+    const struct lease_guard_input input = read_lease(keeper);
+    lease_guard_begin(&keeper->lease_guard, status.timeout_ms, &input);
+    if (keeper->lease_guard.state != LEASE_VALID) {
+        return false;
+    }
+    uint64_t every_ms = status.timeout_ms / CHECKS_PER_TIMEOUT;
+    (void)uv_timer_start(&keeper->check_lease, on_check_lease, every_ms, every_ms);
+    notify_launcher(keeper, lease_guard_launcher_kills_ms(&keeper->lease_guard));
+    return true;
+}
+
+static enum ctl_exit exit_code_of(struct keeper *keeper)
+{
+    if (keeper->orphaned) {
+        return CTL_BROKEN;
+    }
+    if (keeper->is_terminating) {
+        atomic_store(&keeper->launcher.shared->lost, true);
+        return CTL_LOST;
+    }
+    return (enum ctl_exit)family_code(&keeper->family);
+}
+
+/* Waits until the program has ended. If its descendants are being killed, also waits until they are gone. */
+static void supervise_program(struct keeper *keeper)
+{
+    const struct family *family = &keeper->family;
+
+    keeper->running = true;
+    atomic_store(&keeper->launcher.shared->program, family->program);
+    check_lease(keeper); /* The lease might have ended while the program was starting. */
+    while (!family->ended || (keeper->is_killing && !family->is_empty)) {
+        ctl_wait(keeper->ctl, UINT64_MAX);
+        if (keeper->turn != NULL && !family->ended) {
+            keeper->turn(keeper);
+        }
+    }
+    launcher_take_terminal(&keeper->launcher, family->program);
+}
+
+enum ctl_exit keeper_run(struct keeper *keeper)
+{
+    enum ctl_exit code = keeper_stop_code(keeper);
+
+    if (code != CTL_OK) {
+        return code;
+    }
+    if (keeper->needs_session && !watch_lease(keeper)) {
+        report_loss(keeper, "the ensemble does not answer");
+        return exit_code_of(keeper);
+    }
+    code = launcher_start_program(keeper->ctl, &keeper->launcher, keeper->program,
+                                  &keeper->family.program);
+    if (code == CTL_OK) {
+        supervise_program(keeper);
+        code = exit_code_of(keeper);
+    }
+    (void)uv_timer_stop(&keeper->check_lease);
+    notify_launcher(keeper, UINT64_MAX);
+    return code;
+}
+
+void keeper_begin_cleanup(struct keeper *keeper)
+{
+    keeper->is_cleaning_up = true;
+    keeper->ctl->interrupted = false;
+    keeper->ctl->timeout_ms = keeper->session_ms;
+}
+
+/* Gives the keeper its own process name, so that `pkill quorumctl` kills only the launcher. If both processes died at
+ * once, nothing would end the program. */
+static void set_process_name(const struct keeper *keeper)
+{
+    char title[64];
+
+    (void)snprintf(title, sizeof title, NAME ": %s", keeper->ctl->command->name);
+    (void)uv_set_process_title(title);
+    (void)prctl(PR_SET_NAME, NAME);
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct keeper *keeper = handle->data;
+    keeper->closing--;
+}
+
+static void close_handle(struct keeper *keeper, uv_handle_t *handle)
+{
+    keeper->closing++;
+    uv_close(handle, on_closed);
+}
+
+static void handles_close(struct keeper *keeper)
+{
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
+        close_handle(keeper, (uv_handle_t *)&keeper->signals[i]);
+    }
+    close_handle(keeper, (uv_handle_t *)&keeper->alive);
+    close_handle(keeper, (uv_handle_t *)&keeper->check_lease);
+    close_handle(keeper, (uv_handle_t *)&keeper->deadline);
+    while (keeper->closing > 0) {
+        (void)uv_run(&keeper->ctl->loop, UV_RUN_NOWAIT);
+    }
+}
+
+static enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
+{
+    struct keeper *keeper = arg;
+    const struct client_options options = {.session = true,
+                                           .timeout_ms = keeper->session_ms,
+                                           .event = on_event,
+                                           .state = on_state,
+                                           .arg = keeper};
+    const sigset_t signals = launcher_signals();
+
+    keeper->launcher = *launcher;
+    set_process_name(keeper);
+    family_begin(&keeper->family);
+    if (!ctl_connect_as(keeper->ctl, &options)) {
+        return CTL_BROKEN;
+    }
+    handles_open(keeper);
+    /* Signals that the launcher had blocked are delivered now. */
+    (void)sigprocmask(SIG_UNBLOCK, &signals, NULL);
+    enum ctl_exit code = keeper->work(keeper);
+    handles_close(keeper);
+    return code;
+}
+
+enum ctl_exit keeper_launch(struct keeper *keeper, bool again)
+{
+    return launcher_run(keeper->ctl, keeper_main, keeper, again);
+}

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The keeper: the process that holds a session for a program (launcher.h). A command uses it like this:
+ *
+ *   keeper_take_options; keeper_launch
+ *   in keeper.work:  request locks, create nodes; keeper_run; keeper_begin_cleanup; release them
+ *
+ * Before keeper_run, a terminating signal, the death of the launcher or the timeout of keeper_limit_wait sets
+ * ctl->interrupted. Pending requests are then canceled, and keeper_stop_code returns the exit code.
+ */
+#pragma once
+
+#include "fs/ctl/run/descendants.h"
+#include "fs/ctl/run/launcher.h"
+#include "fs/ctl/run/lease_guard.h"
+
+/* The id of --session-timeout, which has no short option. */
+#define KEEPER_TIMEOUT 1
+
+struct keeper {
+    /* Set by the command. */
+    struct ctl *ctl;
+    const char *path;                             /* for messages */
+    char *const *program;                         /* argv, NULL-terminated */
+    uint32_t session_ms;                          /* session timeout */
+    bool needs_session;                           /* terminate the program if the session is lost */
+    enum ctl_exit (*work)(struct keeper *keeper); /* the command's work within the session */
+    /* called after each event while the program runs; may be NULL */
+    void (*turn)(struct keeper *keeper);
+
+    /* Updated by events from the ensemble. */
+    /* Set when the client has (re)attached its session. Code that must notice the next reconnect clears this flag. */
+    bool attached;
+    uint64_t losses;         /* number of sessions lost so far */
+    uint64_t granted_ticket; /* ticket of the newest LOCK_GRANTED event, or 0 */
+    uint64_t granted_zxid;
+
+    /* Private to keeper.c. */
+    struct launcher launcher;
+    int stop_signal; /* signal received before the program started, or 0 */
+    bool orphaned;   /* the launcher is gone */
+    bool timed_out;  /* the timeout of keeper_limit_wait has expired */
+    bool running;
+    /* set by keeper_begin_cleanup; signals no longer set ctl->interrupted */
+    bool is_cleaning_up;
+    bool is_terminating;      /* the program was asked to end, because the lease has ended */
+    bool is_killing;          /* the program and all its descendants are being killed */
+    uint64_t losses_at_start; /* value of `losses` when the program started */
+    struct lease_guard lease_guard;
+    struct family family;
+    size_t closing; /* handles that are being closed */
+    uv_signal_t signals[LAUNCHER_SIGNALS];
+    uv_poll_t alive;
+    uv_timer_t check_lease;
+    uv_timer_t deadline;
+};
+
+/* Parses --session-timeout. On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
+bool keeper_take_options(struct keeper *keeper);
+
+/* Forks as launcher_run does. The keeper process connects and calls keeper.work. */
+enum ctl_exit keeper_launch(struct keeper *keeper, bool again);
+
+/* Returns CTL_OK if the keeper can continue. Otherwise returns an exit code that says why the keeper must stop. The
+ * reasons are the death of the launcher, a signal, and the timeout of keeper_limit_wait (CTL_NOT_ACQUIRED). Prints
+ * nothing, so the caller must report a timeout itself. */
+enum ctl_exit keeper_stop_code(const struct keeper *keeper);
+
+/* If the keeper was told to stop, returns keeper_stop_code. Otherwise reports the error as ctl_fail does. */
+enum ctl_exit keeper_fail(const struct keeper *keeper, const char *path, enum err err);
+
+/* Limits the time that the command waits for its lock or nodes before the program starts. When wait_ms has elapsed,
+ * ctl->interrupted is set. */
+void keeper_limit_wait(struct keeper *keeper, uint64_t wait_ms);
+
+/* Call when the lock or nodes have been acquired. Cancels the timeout of keeper_limit_wait, even if it has just
+ * expired. */
+void keeper_end_wait(struct keeper *keeper);
+
+/* True if the session's lease is valid now. */
+bool keeper_has_lease(const struct keeper *keeper);
+
+/* Runs the program until it ends. Does not start the program if keeper_stop_code already gives a reason to stop.
+ * Returns the exit code for the launcher. Normally this is the program's own exit code. Otherwise the code says why the
+ * program did not run or was terminated. CTL_LOST means that the loss was already reported on stderr and to the
+ * launcher. Descendants of the program survive only if the program exited by itself. */
+enum ctl_exit keeper_run(struct keeper *keeper);
+
+/* Call after the program has ended, before releasing locks and nodes. From now on signals do not cancel requests, and
+ * each request waits for up to one session timeout. */
+void keeper_begin_cleanup(struct keeper *keeper);

@@ -1,0 +1,317 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The launcher: the process that the user started. It forks the keeper and communicates with it through signals and a
+ * page of shared memory. While the keeper runs, the launcher waits only for signals.
+ */
+#include "fs/ctl/run/launcher.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "fs/ctl/run/descendants.h"
+
+#define WAIT_MS_MAX 3600000u /* longest wait for a signal */
+/* The launcher repeats SIGKILL at least this often, until no process of the family is left. */
+#define REAP_MS 100u
+
+#define END_SESSION_MS 3000u /* time to reach the ensemble and close the session */
+
+const int launcher_signal_numbers[LAUNCHER_SIGNALS] = {
+    SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH, SIGCONT, SIGTSTP, SIGCHLD};
+
+struct outcome {
+    int status;  /* the keeper's status from waitpid */
+    bool frozen; /* the keeper was frozen, and the launcher has killed it */
+};
+
+sigset_t launcher_signals(void)
+{
+    sigset_t set;
+
+    (void)sigemptyset(&set);
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
+        (void)sigaddset(&set, launcher_signal_numbers[i]);
+    }
+    return set;
+}
+
+bool launcher_ignores(int number)
+{
+    struct sigaction action;
+
+    return sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN;
+}
+
+/* Waits for a signal of `set`, which must be blocked. Returns the signal, or 0 if none arrived before `until_ms`
+ * (CLOCK_BOOTTIME). */
+static int next_signal(const sigset_t *set, uint64_t until_ms)
+{
+    uint64_t now_ms = clock_boottime_ms();
+    uint64_t wait_ms = until_ms > now_ms ? until_ms - now_ms : 0;
+
+    wait_ms = wait_ms < WAIT_MS_MAX ? wait_ms : WAIT_MS_MAX;
+    const struct timespec wait = {.tv_sec = (time_t)(wait_ms / 1000u),
+                                  .tv_nsec = (long)(wait_ms % 1000u) * 1000000};
+    int number = sigtimedwait(set, NULL, &wait);
+    return number > 0 ? number : 0;
+}
+
+/* Forwards signals until the keeper has ended. Kills a frozen keeper. */
+static struct outcome supervise_keeper(const struct launcher *launcher, pid_t keeper)
+{
+    const sigset_t set = launcher_signals();
+    struct outcome outcome = {0};
+
+    for (;;) {
+        int number = next_signal(&set, atomic_load(&launcher->shared->kill_at_ms));
+        if (waitpid(keeper, &outcome.status, WNOHANG) == keeper) {
+            return outcome;
+        }
+        if (clock_boottime_ms() >= atomic_load(&launcher->shared->kill_at_ms)) {
+            outcome.frozen = true;
+            number = SIGKILL;
+        }
+        if (number != 0 && number != SIGCHLD) {
+            (void)kill(keeper, number);
+        }
+    }
+}
+
+/* Kills the processes that a dead keeper left behind. */
+static void end_program(const struct launcher *launcher, struct family *family)
+{
+    sigset_t set;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGCHLD);
+    family->program = atomic_load(&launcher->shared->program);
+    family_kill(family);
+    while (!family->is_empty) {
+        (void)next_signal(&set, clock_boottime_ms() + REAP_MS);
+        family_kill(family);
+    }
+    launcher_take_terminal(launcher, family->program);
+}
+
+static void on_state(void *arg, enum client_state state)
+{
+    enum client_state *seen = arg;
+    *seen = state;
+}
+
+/* Ends the session of a keeper that is gone. If that fails, the session ends at its timeout. */
+static void end_session(struct ctl *ctl, const struct launcher *launcher)
+{
+    const struct client_key key = launcher->shared->key;
+    enum client_state seen = CLIENT_CONNECTING;
+    const struct client_options options = {
+        .session = true, .resume = &key, .state = on_state, .arg = &seen};
+    struct client_status status = {.stale_since_ms = 1};
+
+    if (key.session == 0 || !ctl_connect_as(ctl, &options)) {
+        return;
+    }
+    uint64_t until_ms = uv_now(&ctl->loop) + END_SESSION_MS;
+    while (uv_now(&ctl->loop) < until_ms && seen != CLIENT_LOST && status.stale_since_ms != 0) {
+        ctl_wait(ctl, until_ms);
+        client_status(ctl->client, &status);
+    }
+    ctl_close(ctl);
+}
+
+static enum ctl_exit exit_code_of(struct ctl *ctl, const struct launcher *launcher,
+                                  const struct outcome *outcome, struct family *family)
+{
+    const char *name = ctl->command->name;
+
+    if (!outcome->frozen && WIFEXITED(outcome->status)) {
+        return (enum ctl_exit)WEXITSTATUS(outcome->status);
+    }
+    end_program(launcher, family);
+    if (outcome->frozen) {
+        (void)fprintf(
+            stderr,
+            "quorumctl: %s: the lock is lost: the helper process quorum-keeper was frozen; %s\n",
+            name, "the program was terminated");
+        atomic_store(&launcher->shared->lost, true);
+        end_session(ctl, launcher);
+        return CTL_LOST;
+    }
+    (void)fprintf(
+        stderr, "quorumctl: %s: the helper process quorum-keeper was killed (signal %d); %s\n",
+        name, WTERMSIG(outcome->status),
+        family->program != 0 ? "the program was terminated" : "the program was not started");
+    end_session(ctl, launcher);
+    return CTL_BROKEN;
+}
+
+/* Creates the pipe and forks the keeper. Returns as fork does. */
+static pid_t fork_keeper(struct launcher *launcher, int *out_alive_end)
+{
+    int ends[2] = {-1, -1};
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return -1;
+    }
+    atomic_store(&launcher->shared->kill_at_ms, UINT64_MAX);
+    atomic_store(&launcher->shared->program, 0);
+    atomic_store(&launcher->shared->lost, false);
+    launcher->shared->key = (struct client_key){0};
+    pid_t keeper = fork();
+    if (keeper == 0) {
+        (void)close(ends[1]);
+        /* Leave the launcher's process group, so that ^C and ^Z at the terminal do not signal the keeper directly. */
+        (void)setpgid(0, 0);
+        launcher->alive = ends[0];
+        return 0;
+    }
+    (void)close(ends[0]);
+    if (keeper < 0) {
+        (void)close(ends[1]);
+        return -1;
+    }
+    *out_alive_end = ends[1];
+    return keeper;
+}
+
+static void launcher_init(struct launcher *launcher)
+{
+    sigset_t blocked = launcher_signals();
+
+    launcher->pid = getpid();
+    launcher->group = getpgrp();
+    launcher->has_terminal = tcgetpgrp(STDIN_FILENO) == launcher->group;
+    launcher->ignores_pipe = launcher_ignores(SIGPIPE);
+    (void)signal(SIGCHLD, SIG_DFL);
+    /* Block SIGTTOU. The launcher and the keeper can then call tcsetpgrp and write to the terminal from the
+     * background. */
+    (void)sigaddset(&blocked, SIGTTOU);
+    (void)sigprocmask(SIG_BLOCK, &blocked, &launcher->mask);
+}
+
+enum ctl_exit launcher_run(struct ctl *ctl, launcher_keeper_fn *keep, void *arg, bool again)
+{
+    struct launcher launcher = {.alive = -1};
+    struct family family;
+    enum ctl_exit code = CTL_BROKEN;
+
+    launcher.shared = mmap(NULL, sizeof *launcher.shared, PROT_READ | PROT_WRITE,
+                           MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (launcher.shared == MAP_FAILED) {
+        return ctl_fail(ctl, NULL, err_from_errno(errno));
+    }
+    launcher_init(&launcher);
+    family_begin(&family);
+    do {
+        int alive_end = -1;
+        pid_t keeper = fork_keeper(&launcher, &alive_end);
+        if (keeper == 0) {
+            return keep(&launcher, arg);
+        }
+        if (keeper < 0) {
+            (void)fprintf(stderr, "quorumctl: %s: fork: %s\n", ctl->command->name, strerror(errno));
+            return CTL_BROKEN;
+        }
+        struct outcome outcome = supervise_keeper(&launcher, keeper);
+        code = exit_code_of(ctl, &launcher, &outcome, &family);
+        (void)close(alive_end);
+    } while (again && atomic_load(&launcher.shared->lost));
+    return code;
+}
+
+void launcher_take_terminal(const struct launcher *launcher, pid_t program)
+{
+    if (program != 0 && tcgetpgrp(STDIN_FILENO) == program) {
+        (void)tcsetpgrp(STDIN_FILENO, launcher->group);
+    }
+}
+
+/* ---- the program ---- */
+
+/* Resets our handlers. Signals that were ignored at the start stay ignored. */
+static void reset_signals(const struct launcher *launcher)
+{
+    for (size_t i = 0; i < LAUNCHER_SIGNALS; i++) {
+        if (!launcher_ignores(launcher_signal_numbers[i])) {
+            (void)signal(launcher_signal_numbers[i], SIG_DFL);
+        }
+    }
+    if (!launcher->ignores_pipe) {
+        (void)signal(SIGPIPE, SIG_DFL); /* fs/client has set SIGPIPE to be ignored. */
+    }
+    (void)sigprocmask(SIG_SETMASK, &launcher->mask, NULL);
+}
+
+/* Runs in the child. Must call only functions that are safe between fork and exec. */
+static void exec_program(const struct launcher *launcher, char *const *arguments, pid_t keeper,
+                         int error_pipe)
+{
+    (void)setpgid(0, 0);
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != keeper) {
+        _exit(CTL_BROKEN); /* The keeper died before the prctl. */
+    }
+    if (launcher->has_terminal) {
+        (void)tcsetpgrp(STDIN_FILENO, getpid());
+    }
+    reset_signals(launcher);
+    (void)execvp(arguments[0], arguments);
+    int error = errno;
+    (void)!write(error_pipe, &error, sizeof error);
+    _exit(CTL_NOT_RUN);
+}
+
+/* Returns the errno that the child sends after a failed exec, or 0 if the exec has succeeded. */
+static int read_error(int error_pipe)
+{
+    int error = 0;
+    ssize_t len = TEMP_FAILURE_RETRY(read(error_pipe, &error, sizeof error));
+
+    return len == (ssize_t)sizeof error ? error : 0;
+}
+
+enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launcher *launcher,
+                                     char *const *arguments, pid_t *out)
+{
+    int ends[2] = {-1, -1};
+    sigset_t all;
+    sigset_t before;
+    pid_t keeper = getpid();
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return ctl_fail(ctl, arguments[0], err_from_errno(errno));
+    }
+    /* Block signals, so that the child runs none of our handlers before the exec. */
+    (void)sigfillset(&all);
+    (void)sigprocmask(SIG_SETMASK, &all, &before);
+    pid_t program = fork();
+    if (program == 0) {
+        exec_program(launcher, arguments, keeper, ends[1]);
+    }
+    int error = program < 0 ? errno : 0;
+    (void)sigprocmask(SIG_SETMASK, &before, NULL);
+    (void)close(ends[1]);
+    error = program > 0 ? read_error(ends[0]) : error;
+    (void)close(ends[0]);
+    if (error == 0) {
+        *out = program;
+        return CTL_OK;
+    }
+    if (program > 0) {
+        (void)waitpid(program, NULL, 0);
+        launcher_take_terminal(launcher, program);
+    }
+    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, arguments[0],
+                  strerror(error));
+    if (program < 0) {
+        return CTL_BROKEN;
+    }
+    return error == ENOENT || error == ENOTDIR ? CTL_NOT_FOUND : CTL_NOT_RUN;
+}

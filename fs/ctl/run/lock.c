@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl lock: runs a program while a lock of the ensemble is held.
+ */
+#include "fs/ctl/run/acquire.h"
+
+#define NOWAIT     2         /* id of --nowait, which has no short option */
+#define WAIT_S_MAX 31536000u /* a year */
+
+struct locking {
+    struct keeper keeper; /* must be first: take_and_run casts its address to this struct */
+    struct queue_wanted wanted;
+    uint64_t wait_s; /* with -w */
+};
+
+static enum ctl_exit take_and_run(struct keeper *keeper)
+{
+    struct locking *locking = (struct locking *)keeper;
+    struct queue_lock lock;
+
+    if (locking->wait_s != 0) {
+        keeper_limit_wait(keeper, locking->wait_s * 1000u);
+    }
+    enum err err = queue_acquire(keeper, &locking->wanted, &lock);
+    if (err == ERR_LOCKED) {
+        (void)ctl_fail(keeper->ctl, keeper->path, err);
+        return CTL_NOT_ACQUIRED;
+    }
+    if (err != ERR_OK) {
+        if (keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
+            (void)fprintf(stderr, "quorumctl: lock %s: timed out after %" PRIu64 " s\n",
+                          keeper->path, locking->wait_s);
+        }
+        return keeper_fail(keeper, keeper->path, err);
+    }
+    enum ctl_exit code = keeper_run(keeper);
+    if (code != CTL_LOST) {
+        keeper_begin_cleanup(keeper);
+        queue_release(keeper, &lock);
+    }
+    return code;
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    const bool *given = ctl->given;
+    struct locking locking = {
+        .keeper = {.ctl = ctl,
+                   .needs_session = true,
+                   .program = ctl->argv + 1,
+                   .work = take_and_run},
+        .wanted = {.kind = WIRE__KIND__KIND_FILE,
+                   .space = given['n'] ? WIRE__LOCK_SPACE__LOCK_SPACE_SLOTS
+                                       : WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK,
+                   .type = given['s'] ? WIRE__LOCK_TYPE__LOCK_TYPE_READ
+                                      : WIRE__LOCK_TYPE__LOCK_TYPE_WRITE},
+    };
+
+    if (!ctl_number(ctl, 'n', 1, UINT32_MAX, &locking.wanted.slots, "a number of holders") ||
+        !ctl_number(ctl, 'w', 0, WAIT_S_MAX, &locking.wait_s, "a number of seconds")) {
+        return CTL_USAGE;
+    }
+    if (given['n'] && given['s']) {
+        return ctl_usage(ctl, "--shared and --slots cannot be used together");
+    }
+    if (given['w'] && given[NOWAIT]) {
+        return ctl_usage(ctl, "--wait and --nowait cannot be used together");
+    }
+    if (!keeper_take_options(&locking.keeper)) {
+        return CTL_USAGE;
+    }
+    if (!ctl->dashes || ctl->argc < 2) {
+        return ctl_usage(ctl, "missing program after --");
+    }
+    /* As with flock(1), a wait of 0 means to try once. */
+    locking.wanted.nowait = given[NOWAIT] || (given['w'] && locking.wait_s == 0);
+    enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
+    locking.keeper.path = (const char *)ctl->path.data;
+    return err == ERR_OK ? keeper_launch(&locking.keeper, /* again */ false)
+                         : ctl_fail(ctl, ctl->argv[0], err);
+}
+
+const struct command command_lock = {
+    .name = "lock",
+    .arguments = "PATH -- PROGRAM [ARGUMENT]...",
+    .summary = "run a program while holding a lock",
+    .help = "Run a program while holding the lock of a node, which is created as an empty\n"
+            "file if it is missing. The lock is the node's flock: flock(1) on a mounted file\n"
+            "waits in the same fair queue. In the program's environment, QUORUMFS_LOCK is\n"
+            "the path and QUORUMFS_FENCE is a number that grows with each holder.\n"
+            "\n"
+            "  -s, --shared           allow other shared holders at the same time\n"
+            "  -n, --slots N          act as a semaphore with up to N holders; the semaphore\n"
+            "                         is independent of the node's flock\n"
+            "  -w, --wait S           give up after S seconds\n"
+            "      --nowait           give up at once\n"
+            "      --session-timeout S\n"
+            "                         how long a disconnected host keeps the lock\n"
+            "                         (default 10)\n"
+            "\n"
+            "The lock is free as soon as the program has ended. If quorumctl is killed, the\n"
+            "program is killed too. If quorumctl is about to lose the lock, it terminates the\n"
+            "program before anybody else can get the lock.\n"
+            "Exit status: that of the program (128+N: signal N), 122 the lock was not free in\n"
+            "time, 123 the lock was lost, 125 quorumctl failed, 126 the program cannot be\n"
+            "run, 127 there is no such program.\n",
+    .options = {{'s', "shared", false},
+                {'n', "slots", true},
+                {'w', "wait", true},
+                {NOWAIT, "nowait", false},
+                {KEEPER_TIMEOUT, "session-timeout", true}},
+    .arguments_min = 1,
+    .arguments_max = CTL_ARGUMENTS_MAX,
+    .failed = CTL_BROKEN,
+    .run = run,
+};

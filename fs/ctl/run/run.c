@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl run: runs a program and registers it with ephemeral nodes while it runs.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/limits.h"
+#include "fs/ctl/run/register.h"
+
+#define WAIT_MS_MAX 1000u /* extra time for the ensemble to expire a session */
+
+struct running {
+    /* must be first: register_and_run and turn cast its address to this struct */
+    struct keeper keeper;
+    struct registration list[CTL_LIST_MAX];
+    const char *failed; /* the path of the registration that has failed */
+    uint64_t losses;    /* keeper.losses when all nodes were last registered */
+};
+
+/* Creates the nodes of all registrations. After an error, some of the nodes might already exist. */
+static enum err register_all(struct running *running)
+{
+    struct keeper *keeper = &running->keeper;
+    uint64_t losses = keeper->losses;
+
+    for (size_t i = 0; i < keeper->ctl->list_count; i++) {
+        running->failed = (const char *)running->list[i].path.data;
+        enum err err = register_make(keeper, &running->list[i]);
+        if (err != ERR_OK) {
+            return err;
+        }
+    }
+    if (keeper->losses != losses) {
+        return ERR_SESSION_EXPIRED;
+    }
+    running->losses = losses;
+    return ERR_OK;
+}
+
+/* Recreates the nodes in the new session after a session was lost. */
+static void turn(struct keeper *keeper)
+{
+    struct running *running = (struct running *)keeper;
+
+    if (keeper->losses == running->losses || !keeper->attached) {
+        return;
+    }
+    keeper->attached = false;
+    enum err err = register_all(running);
+    if (err == ERR_OK) {
+        (void)fprintf(
+            stderr,
+            "quorumctl: run: the session was lost; the nodes were registered again in a new one\n");
+    } else if (err != ERR_CANCELED && err != ERR_SESSION_EXPIRED) {
+        /* Do not retry, because only an operator can fix this error. */
+        running->losses = keeper->losses;
+        (void)ctl_fail(keeper->ctl, running->failed, err);
+    }
+}
+
+static enum ctl_exit register_and_run(struct keeper *keeper)
+{
+    struct running *running = (struct running *)keeper;
+    enum err err = ERR_SESSION_EXPIRED;
+
+    while (err == ERR_SESSION_EXPIRED) {
+        err = register_all(running);
+    }
+    if (err != ERR_OK && keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
+        /* The wait has timed out, which means that another session still owns the node. */
+        return ctl_fail(keeper->ctl, running->failed, ERR_EXISTS);
+    }
+    if (err != ERR_OK) {
+        return keeper_fail(keeper, running->failed, err);
+    }
+    keeper_end_wait(keeper);
+    keeper->ctl->timeout_ms = 0; /* There is no time limit for registering again. */
+    enum ctl_exit code = keeper_run(keeper);
+    keeper_begin_cleanup(keeper);
+    for (size_t i = 0; i < keeper->ctl->list_count; i++) {
+        register_remove(keeper, &running->list[i]);
+    }
+    return code;
+}
+
+/* Parses PATH or PATH=DATA, split at the first =. */
+static enum err take_registration(struct ctl *ctl, const char *text, struct registration *out)
+{
+    size_t len = strcspn(text, "=");
+    char *path = strndup(text, len);
+    enum err err = path != NULL ? ctl_path(ctl, path, &out->path) : ERR_MEMORY;
+
+    free(path);
+    if (err == ERR_OK && text[len] == '=') {
+        out->data.max = FILE_BYTES_MAX;
+        err = buffer_append(&out->data, text + len + 1, strlen(text + len + 1));
+    }
+    return err;
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    struct running running = {
+        .keeper = {.ctl = ctl, .program = ctl->argv, .work = register_and_run, .turn = turn}};
+    enum ctl_exit code = CTL_OK;
+
+    if (!keeper_take_options(&running.keeper)) {
+        return CTL_USAGE;
+    }
+    if (ctl->list_count == 0) {
+        return ctl_usage(ctl, "missing --register PATH[=DATA]");
+    }
+    if (!ctl->dashes || ctl->argc < 1) {
+        return ctl_usage(ctl, "missing program after --");
+    }
+    for (size_t i = 0; code == CTL_OK && i < ctl->list_count; i++) {
+        /* The ephemeral node of a dead host remains until the host's session times out. So wait for one session timeout
+         * for the path to become free. */
+        running.list[i].wait_ms_max = running.keeper.session_ms + WAIT_MS_MAX;
+        code = ctl_end(ctl, ctl->list[i], take_registration(ctl, ctl->list[i], &running.list[i]));
+    }
+    if (code == CTL_OK) {
+        running.keeper.path = (const char *)running.list[0].path.data;
+        code = keeper_launch(&running.keeper, /* again */ false);
+    }
+    for (size_t i = 0; i < ctl->list_count; i++) {
+        register_done(&running.list[i]);
+    }
+    return code;
+}
+
+const struct command command_run = {
+    .name = "run",
+    .arguments = "-- PROGRAM [ARGUMENT]...",
+    .summary = "run a program as a registered service",
+    .help = "Create ephemeral nodes, then run a program; the nodes are removed as soon as it\n"
+            "ends. If the session is lost, they are created again in a new one, and the\n"
+            "program continues.\n"
+            "\n"
+            "  -r, --register PATH[=DATA]\n"
+            "                         create this node with this data; can be repeated. The\n"
+            "                         directory must exist. If another session has the node,\n"
+            "                         wait for up to one session timeout\n"
+            "      --session-timeout S\n"
+            "                         how long the nodes of a disconnected host stay\n"
+            "                         (default 10)\n"
+            "\n"
+            "If quorumctl is killed, the program is killed too. Exit status: that of the\n"
+            "program (128+N: signal N), 125 quorumctl failed, 126 the program cannot be run,\n"
+            "127 there is no such program.\n",
+    .options = {{'r', "register", true}, {KEEPER_TIMEOUT, "session-timeout", true}},
+    .many = 'r',
+    .arguments_max = CTL_ARGUMENTS_MAX,
+    .failed = CTL_BROKEN,
+    .run = run,
+};

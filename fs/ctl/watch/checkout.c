@@ -1,0 +1,400 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes a subtree to local files. See checkout.h.
+ *
+ * Invariant: nothing is written outside the folder. Each name is created exclusively, and its parent is a directory
+ * that this copy has created.
+ */
+#include "fs/ctl/watch/checkout.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/path.h"
+#include "fs/ctl/core/node.h"
+#include "fs/ctl/core/subtree.h"
+
+#define NS_PER_S  1000000000
+#define OPEN_DIRS 16 /* descriptors for nftw */
+
+static enum err local_error(const struct ctl *ctl, const struct buffer *path)
+{
+    const char *why = strerror(errno);
+
+    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, ESCAPED(*path), why);
+    return ERR_IO;
+}
+
+static bool write_file(const char *path, const struct buffer *data)
+{
+    FILE *file = fopen(path, "wxe");
+
+    if (file == NULL) {
+        return false;
+    }
+    bool is_written = data->len == 0 || fwrite(data->data, 1, data->len, file) == data->len;
+    return fclose(file) == 0 && is_written;
+}
+
+/* Sets the mode and the mtime of a copied node. If we run as root, also sets the owner. A refused chown is not an
+ * error, because the owner might have no mapping in this user namespace. The copy then remains owned by root. */
+static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
+{
+    int64_t time_ns = is_dir ? attr->children_mtime_ns : attr->mtime_ns;
+    int64_t rest_ns = (time_ns % NS_PER_S + NS_PER_S) % NS_PER_S;
+    const struct timespec times[2] = {
+        {.tv_nsec = UTIME_OMIT},
+        {.tv_sec = time_ns / NS_PER_S - (time_ns % NS_PER_S < 0), .tv_nsec = rest_ns}};
+    mode_t mode = (attr->mode & ACCESSPERMS) | (is_dir ? S_IRWXU : S_IRUSR);
+
+    if (is_dir && attr->kind == WIRE__KIND__KIND_PLAIN) {
+        mode |= (mode & 0444) >> 2; /* Read permission implies search, as in mounts. */
+    }
+    if ((attr->kind != WIRE__KIND__KIND_SYMLINK && chmod(path, mode) != 0) ||
+        utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) != 0) {
+        return false;
+    }
+    return geteuid() != 0 || lchown(path, attr->uid, attr->gid) == 0 || errno == EINVAL ||
+           errno == EPERM;
+}
+
+static bool is_copied(const struct subtree_node *node)
+{
+    return node->attr.kind <= WIRE__KIND__KIND_SYMLINK;
+}
+
+/* Creates the directory, symbolic link or file at the path `local`. If a directory has data of its own, also writes
+ * that data to the file SUBTREE_DATA_NAME and appends this name to `local`. */
+static enum err write_node(const struct ctl *ctl, const struct subtree_node *node,
+                           struct buffer *data, struct buffer *local)
+{
+    bool is_done = false;
+
+    if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        if (buffer_append_u8(data, '\0') != ERR_OK) {
+            return ERR_MEMORY;
+        }
+        is_done = symlink((const char *)data->data, (const char *)local->data) == 0;
+    } else if (!subtree_is_dir(node)) {
+        is_done = write_file((const char *)local->data, data);
+    } else {
+        is_done = mkdir((const char *)local->data, S_IRWXU) == 0;
+    }
+    if (is_done && subtree_is_dir(node) && data->len != 0) {
+        Wire__Attr attr = node->attr;
+        attr.mode &= 0666;
+        if (buffer_printf(local, "/%s", SUBTREE_DATA_NAME) != ERR_OK) {
+            return ERR_MEMORY;
+        }
+        is_done = write_file((const char *)local->data, data) &&
+                  set_metadata((const char *)local->data, &attr, /* is_dir */ false);
+    }
+    return is_done ? ERR_OK : local_error(ctl, local);
+}
+
+static enum err write_nodes(struct subtree *subtree, const char *top)
+{
+    struct buffer local = {0};
+    struct buffer data = {0};
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
+        const struct subtree_node *node = &subtree->nodes[i];
+        if (i != 0 && !subtree_is_dir(&subtree->nodes[node->parent])) {
+            err = ERR_NOT_DIR;
+        } else if (is_copied(node)) {
+            err = subtree_data(subtree, node, &data);
+            err = err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
+            if (err == ERR_OK) {
+                err = subtree_join(top, node->path, &local);
+            }
+            if (err == ERR_OK) {
+                err = write_node(subtree->ctl, node, &data, &local);
+            }
+        }
+    }
+    buffer_done(&local);
+    buffer_done(&data);
+    return err;
+}
+
+/* Call this last, because each new child changes the mtime of its directory. */
+static enum err write_metadata(const struct subtree *subtree, const char *top)
+{
+    struct buffer local = {0};
+    enum err err = ERR_OK;
+
+    for (size_t i = subtree->count; err == ERR_OK && i-- > 0;) {
+        const struct subtree_node *node = &subtree->nodes[i];
+        err = subtree_join(top, node->path, &local);
+        if (err == ERR_OK && is_copied(node) &&
+            !set_metadata((const char *)local.data, &node->attr, subtree_is_dir(node))) {
+            err = local_error(subtree->ctl, &local);
+        }
+    }
+    buffer_done(&local);
+    return err;
+}
+
+static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
+{
+    enum err err =
+        buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp"));
+
+    if (err == ERR_OK && mkdtemp((char *)checkout->folder.data) == NULL) {
+        err = local_error(ctl, &checkout->folder);
+    }
+    if (err != ERR_OK) {
+        buffer_clear(&checkout->folder);
+        return err;
+    }
+    return buffer_printf(&checkout->path, "%s/copy", (const char *)checkout->folder.data);
+}
+
+static size_t room_of(const struct checkout *checkout)
+{
+    return (checkout->nodes_max != 0 ? checkout->nodes_max : SUBTREE_NODES_MAX) - checkout->nodes;
+}
+
+/* Reads a subtree, and adds it to the stamp and the sums. Fails with ERR_NO_NODE if its top does not exist. */
+static enum err read_part(struct subtree *subtree, struct checkout *checkout)
+{
+    subtree->nodes_max = room_of(checkout);
+    enum err err = subtree->nodes_max != 0 ? subtree_read(subtree) : ERR_TOO_BIG;
+
+    if (err != ERR_OK || subtree->count == 0) {
+        return err != ERR_OK ? err : ERR_NO_NODE;
+    }
+    for (size_t i = 0; i < subtree->count; i++) {
+        const Wire__Attr *attr = &subtree->nodes[i].attr;
+        const uint64_t fields[] = {attr->ino, attr->mzxid, (uint64_t)attr->mtime_ns};
+        checkout->stamp = XXH3_64bits_withSeed(fields, sizeof fields, checkout->stamp);
+        checkout->bytes += attr->data_bytes;
+    }
+    checkout->nodes += subtree->count;
+    return checkout->bytes_max != 0 && checkout->bytes > checkout->bytes_max ? ERR_TOO_BIG : ERR_OK;
+}
+
+/* Reads the metadata of all nodes again. Fails with ERR_BAD_VERSION if any node has changed. Otherwise the copy is
+ * consistent: it shows the subtree at one moment between the two reads. */
+static enum err verify(const struct subtree *copied)
+{
+    struct subtree now = {.ctl = copied->ctl, .top = copied->top, .nodes_max = copied->nodes_max};
+    enum err err = subtree_read(&now);
+
+    if (err == ERR_OK && now.count != copied->count) {
+        err = ERR_BAD_VERSION;
+    }
+    for (size_t i = 0; err == ERR_OK && i < now.count; i++) {
+        const struct subtree_node *a = &copied->nodes[i];
+        const struct subtree_node *b = &now.nodes[i];
+        if (!subtree_is_same_version(a, b) || a->attr.azxid != b->attr.azxid ||
+            a->attr.pzxid != b->attr.pzxid) {
+            err = ERR_BAD_VERSION;
+        }
+    }
+    subtree_done(&now);
+    return err;
+}
+
+/* ---- nodes that the history leaves out ---- */
+
+/* A directory of the past that is being completed. */
+struct gap {
+    const struct subtree *past;
+    const struct subtree_node *dir;
+    const char *local_top;  /* where the top of `past` was written */
+    struct buffer dir_path; /* the directory's present path; empty until it is needed */
+    struct buffer below;    /* the path of a child below the top of `past` */
+    struct buffer path;     /* its present path */
+    struct buffer local;    /* the path of its copy */
+};
+
+static enum err write_part(struct subtree *subtree, const char *local, struct checkout *checkout);
+
+/* Sets gap->path. The directory might have been renamed since. */
+static enum err find_path(struct gap *gap, const char *name)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ERR_OK;
+
+    if (gap->dir_path.len == 0) {
+        err = ctl_ask(gap->past->ctl, REQUEST_STATFS(AT_INO(gap->dir->attr.ino)), &answer);
+    }
+    if (answer != NULL) {
+        err = buffer_printf(&gap->dir_path, "%.*s", (int)answer->name.len,
+                            (const char *)answer->name.data);
+    }
+    ctl_free(answer);
+    return err == ERR_OK ? subtree_join((const char *)gap->dir_path.data, name, &gap->path) : err;
+}
+
+static enum err check_own_setting(const struct gap *gap, uint64_t ino, bool *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_ask_details(
+        gap->past->ctl, REQUEST_HISTORY_READ(AT_PATH(gap->path.data, gap->path.len)), &answer);
+
+    *out = answer != NULL && answer->history != NULL && answer->history->ino == ino;
+    ctl_free(answer);
+    return err == ERR_NO_HISTORY ? ERR_OK : err;
+}
+
+/* Copies the node at gap->path from its own history, or else as it is now. */
+static enum err copy_left_out(const struct gap *gap, const Wire__Attr *attr,
+                              struct checkout *checkout)
+{
+    struct subtree part = {
+        .ctl = gap->past->ctl, .top = (const char *)gap->path.data, .zxid = gap->past->zxid};
+    enum err err = attr->owner == 0 ? read_part(&part, checkout) : ERR_NO_NODE;
+
+    if (err == ERR_NO_NODE || err == ERR_NO_HISTORY ||
+        (err == ERR_HISTORY_EXPIRED && !checkout->is_pinned)) {
+        subtree_done(&part);
+        part.zxid = 0;
+        err = read_part(&part, checkout);
+    }
+    if (err == ERR_OK) {
+        err = write_part(&part, (const char *)gap->local.data, checkout);
+    } else if (err == ERR_NO_NODE) {
+        /* Ephemeral nodes come and go all the time. Any other node might have been renamed. */
+        err = attr->owner != 0 ? ERR_OK : ERR_BAD_VERSION;
+    }
+    subtree_done(&part);
+    return err;
+}
+
+/* Copies a present child that the past lacks, unless it has come since. */
+static enum err complete_child(struct gap *gap, const Wire__Entry *entry, struct checkout *checkout)
+{
+    const Wire__Attr *attr = entry->attr;
+    const struct subtree_node child = {.attr = *attr};
+    uint64_t zxid = gap->past->zxid;
+    bool is_left_out = attr->owner != 0 || attr->azxid <= zxid;
+
+    if (path_name_check(entry->name.data, entry->name.len, NAME_BYTES_MAX) != ERR_OK) {
+        return ERR_MALFORMED;
+    }
+    buffer_clear(&gap->below);
+    enum err err = buffer_printf(&gap->below, "%s/%.*s", gap->dir->path, (int)entry->name.len,
+                                 (const char *)entry->name.data);
+    const char *below = (const char *)gap->below.data;
+    if (err != ERR_OK || subtree_find(gap->past, below) != SUBTREE_NONE ||
+        !(is_left_out || (attr->czxid <= zxid && subtree_is_dir(&child)))) {
+        return err;
+    }
+    err = find_path(gap, below + strlen(gap->dir->path));
+    if (err == ERR_OK && !is_left_out) {
+        err = check_own_setting(gap, attr->ino, &is_left_out);
+    }
+    if (err == ERR_OK) {
+        err = subtree_join(gap->local_top, below, &gap->local);
+    }
+    return err == ERR_OK && is_left_out ? copy_left_out(gap, attr, checkout) : err;
+}
+
+/* Compares a directory of the past, which shows `children` names, with the same directory now. */
+static enum err complete_dir(struct gap *gap, size_t children, struct checkout *checkout)
+{
+    struct ctl *ctl = gap->past->ctl;
+    struct list list = {0};
+    Wire__Attr now;
+    enum err err = node_stat(ctl, AT_INO(gap->dir->attr.ino), &now);
+
+    if (err != ERR_OK || (now.pzxid <= gap->past->zxid && now.children == children)) {
+        return err == ERR_STALE ? ERR_OK : err;
+    }
+    err = now.children <= children + room_of(checkout) ? list_read(ctl, AT_INO(now.ino), &list)
+                                                       : ERR_TOO_BIG;
+    for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
+        err = complete_child(gap, list.entries[i], checkout);
+    }
+    list_done(&list);
+    return err == ERR_STALE ? ERR_BAD_VERSION : err;
+}
+
+static enum err complete(const struct subtree *past, const char *local, struct checkout *checkout)
+{
+    struct gap gap = {.past = past, .local_top = local};
+    size_t *children = calloc(past->count, sizeof *children);
+    enum err err = children != NULL ? ERR_OK : ERR_MEMORY;
+
+    /* Children come after their directory, so they are counted when the loop reaches it. */
+    for (size_t i = past->count; err == ERR_OK && i-- > 0;) {
+        gap.dir = &past->nodes[i];
+        buffer_clear(&gap.dir_path);
+        if (i != 0) {
+            children[gap.dir->parent]++;
+        }
+        if (subtree_is_dir(gap.dir)) {
+            err = complete_dir(&gap, children[i], checkout);
+        }
+    }
+    free(children);
+    buffer_done(&gap.dir_path);
+    buffer_done(&gap.below);
+    buffer_done(&gap.path);
+    buffer_done(&gap.local);
+    return err;
+}
+
+/* ---- the copy ---- */
+
+/* Writes a subtree to the path `local`. The recursion goes one level deeper for each history inside a history. */
+static enum err write_part(struct subtree *subtree, const char *local, struct checkout *checkout)
+{
+    enum err err = write_nodes(subtree, local);
+
+    if (err == ERR_OK && subtree->zxid != 0) {
+        err = complete(subtree, local, checkout);
+    }
+    if (err == ERR_OK) {
+        err = write_metadata(subtree, local);
+    }
+    if (err == ERR_OK && subtree->zxid == 0 && subtree_is_dir(&subtree->nodes[0])) {
+        err = verify(subtree);
+    }
+    return err;
+}
+
+enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
+                       struct checkout *out)
+{
+    struct subtree subtree = {.ctl = ctl, .top = (const char *)path->data, .zxid = zxid};
+    enum err err = read_part(&subtree, out);
+
+    if (err == ERR_OK) {
+        out->attr = subtree.nodes[0].attr;
+        err = is_copied(&subtree.nodes[0]) ? make_folder(ctl, out) : ERR_INVALID;
+    }
+    if (err == ERR_OK) {
+        err = write_part(&subtree, (const char *)out->path.data, out);
+    }
+    subtree_done(&subtree);
+    return err;
+}
+
+static int remove_one(const char *path, const struct stat *status, int type, struct FTW *place)
+{
+    (void)status, (void)type, (void)place;
+    (void)remove(path);
+    return 0;
+}
+
+void checkout_done(struct checkout *checkout)
+{
+    if (checkout->folder.len != 0) {
+        (void)nftw((const char *)checkout->folder.data, remove_one, OPEN_DIRS,
+                   FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+    }
+    buffer_done(&checkout->folder);
+    buffer_done(&checkout->path);
+    *checkout = (struct checkout){0};
+}

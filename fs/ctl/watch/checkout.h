@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Copies a file or a directory of the tree, as of one moment, into a private local folder.
+ *
+ * The copy has the data, permission bits and modification times of the nodes. Owners are copied only if the user is
+ * root. Set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs and sockets are not copied. In the copy,
+ * the owner is always allowed to read each file and change each directory. Symbolic links are copied and never
+ * followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
+ *
+ * A copy of the past has the same kinds of nodes as a copy of the present. A subdirectory with a history of its own comes
+ * from that history. Ephemeral nodes and subdirectories without a history are copied as they are now.
+ */
+#pragma once
+
+#include "fs/ctl/core/ctl.h"
+
+/* The caller can set the first three fields, and must zero the rest. */
+struct checkout {
+    size_t nodes_max;   /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
+    uint64_t bytes_max; /* limit on the total data size; 0 means no limit */
+    /* The copy must not be newer than the given zxid, even if a subdirectory's own history has dropped that state. */
+    bool is_pinned;
+    struct buffer folder; /* private folder (mode 0700) in $TMPDIR or /tmp; empty if none exists */
+    struct buffer path;   /* path of the copy, inside `folder`; a C string */
+    Wire__Attr attr;      /* attributes of the node that was copied */
+    uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
+    size_t nodes;         /* number of nodes so far */
+    uint64_t bytes;       /* their data */
+};
+
+/* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state.
+ * The caller must call checkout_done on *out, even after an error.
+ *
+ * Fails with:
+ *   ERR_NO_NODE      if there is no such node;
+ *   ERR_BAD_VERSION  if the current state changed during the copy (try again);
+ *   ERR_IO           if a local file could not be written (the error is printed on stderr);
+ *   ERR_INVALID      if the node is a device, a FIFO or a socket;
+ *   ERR_TOO_BIG      if a limit is exceeded;
+ * or with an error of subtree_read. */
+enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
+                       struct checkout *out);
+
+/* Removes the folder with all its content, including files added later, and zeroes the struct. */
+void checkout_done(struct checkout *checkout);

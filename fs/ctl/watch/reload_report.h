@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends the reports of watch --exec in the background (docs/rollout.md).
+ */
+#pragma once
+
+#include "common/limits.h"
+#include "fs/ctl/core/ctl.h"
+
+/* The result of a round; the fields are those of wire.proto's ReportOp. */
+struct report {
+    uint64_t zxid;
+    uint64_t running_zxid;
+    bool refused;
+    bool pinned;
+    bool shallow;
+    bool undoes;
+    int exit_status;
+    size_t output_len;
+    uint8_t output[REPORT_OUTPUT_BYTES_MAX];
+};
+
+/* The caller sets the first two fields and zeroes the rest. The struct must not move. */
+struct reporter {
+    struct ctl *ctl; /* ctl->path is the watched path */
+    const char *host;
+    struct client *client; /* NULL before the first report */
+    uv_timer_t timer;
+    struct report report; /* the newest report */
+    bool is_due;          /* `report` must be sent, or sent again */
+    bool is_sending;
+    bool is_closing;
+    uint64_t retry_ms; /* pause after the last failure; 0 if the last report was delivered */
+};
+
+/* Replaces the host's report, without waiting for the ensemble. The reporter resends the report after a failure, in
+ * each new session and once a day. At the first of a series of failures, the reporter writes one line to stderr. */
+void reporter_send(struct reporter *reporter, const struct report *report);
+
+/* Waits a moment for a report that is in flight. */
+void reporter_flush(struct reporter *reporter);
+
+/* Calls reporter_flush, then ends the session. */
+void reporter_done(struct reporter *reporter);

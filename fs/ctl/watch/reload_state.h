@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One state of the watched path, as the commands of watch --exec get it: a private file, a private copy of a directory,
+ * and environment variables.
+ */
+#pragma once
+
+#include "fs/ctl/watch/checkout.h"
+
+struct state {
+    uint64_t zxid;   /* the state includes all log entries up to this zxid; 0 until it is read */
+    bool is_earlier; /* state_read was asked for this zxid */
+    Wire__Attr attr;
+    struct buffer data;
+    struct buffer file;   /* name of the private file with the data; empty if there is none */
+    struct checkout copy; /* private copy of the directory; copy.path is empty if there is none */
+    /* A hash of everything that the commands receive. The value is 0 (unknown) if the node's children were not
+     * copied. */
+    uint64_t content;
+    /* A hash like `content`, except that it also changes when the same content is written again. */
+    uint64_t version;
+};
+
+/* Reads the node at ctl->path as it was after the log entry `zxid`, or as it is now if zxid is 0. The caller must zero
+ * *out first, and must call state_done on it even after an error. Fails with the errors of node_read. */
+enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out);
+
+/* Adds a copy of the subtree to the state, if the node is a directory. If `is_past` is set, all that the history records
+ * is read from it at state->zxid. Anything else is copied as it is now, which succeeds only if it does not change during
+ * the copy. Fails with the errors of checkout_make. */
+enum err state_copy(struct ctl *ctl, struct state *state, bool is_past);
+
+/* True if the state is complete enough for the commands, and its private copy is unchanged. */
+bool state_is_intact(const struct state *state);
+
+/* Writes the private file and sets the environment variables. On failure, prints an error and returns false. */
+bool state_export(const struct ctl *ctl, struct state *state);
+
+/* Removes the private file that state_export has written. */
+void state_unexport(struct state *state);
+
+/* Appends a command's output to `out`. Each name of a private file in the output is replaced by the watched path. */
+void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const uint8_t *output,
+                         size_t len, struct buffer *out);
+
+/* Removes all private files and zeroes the struct. */
+void state_done(struct state *state);

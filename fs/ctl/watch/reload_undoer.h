@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Lets `rollout wait --undo` tell the watch that has started it. Such a watch installs nothing and must see every
+ * change, so pins do not hold it back (docs/rollout.md, "Undoing a refused change"). The watch names an empty file in the
+ * environment, and the command makes that file longer.
+ */
+#pragma once
+
+#include "fs/ctl/core/ctl.h"
+
+/* The watch calls this before a command. If `is_offered` is set and the file can be created, stores its name in
+ * *out_name, which must start zeroed. */
+void undoer_offer(bool is_offered, struct buffer *out_name);
+
+/* The watch calls this after the command. Removes the file and frees its name. */
+bool undoer_has_accepted(struct buffer *name);
+
+/* `rollout wait --undo` calls this. Does nothing unless a watch has made the offer. */
+void undoer_accept(void);

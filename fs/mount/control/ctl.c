@@ -1,0 +1,548 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `.quorumfs/ctl`: operations that a shell cannot express with plain files. Each line is a command
+ * (ctl_line.h). write(2) returns when the command is done, and reports its errno. The answer is read from
+ * the same descriptor:
+ *
+ *     create -s /q/job- data      ok /q/job-0000000007
+ *     set -v 3 /config text       ok 4                          (the version)
+ *     delete -v 4 /config         ok
+ *     check -v 4 /config          ok 4
+ *     sync                        ok 1234                       (the zxid; a read barrier)
+ *     multi, lines, commit        ok, ok queued, ok RESULT ...  (one for each line; - if there is none)
+ *     anything that fails         error ESTALE the node has a different version
+ *
+ * Several lines in one write run in order until one fails. The next write discards an unread
+ * answer. Each open file has a transaction of its own; it ends with
+ * `commit`, `abort` or the last close. Each command is checked against the caller's permissions.
+ *
+ * Every change is a transaction: a single line, or the lines between `multi` and `commit`. A new node gets the lifetime
+ * policy of its directory, as if the writer had created it there (docs/filesystem.md, "Lifetimes"). The policies are
+ * fetched before the transaction is sent.
+ *
+ * Invariant: an open file has at most one write in progress (ctl->task).
+ */
+#include "fs/mount/control/own.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/check.h"
+#include "common/text.h"
+#include "fs/mount/base/handover.h"
+#include "fs/mount/control/ctl_line.h"
+#include "fs/mount/locks/lifetime.h"
+
+#define LINES_MIN 8u
+
+/* An open file. */
+struct ctl {
+    struct mount *mount;
+    struct buffer answer;
+    size_t read; /* bytes of the answer already read */
+
+    struct task *task; /* the write that is in flight, or NULL */
+    /* The writing user. Replicas check this user's permissions, unless the user is root. */
+    struct caller *caller;
+    struct buffer text;
+    size_t at; /* offset of the next line in `text` */
+    const char *reason;
+    size_t failed_part; /* number of the failed line, counted from 1; 0 if none failed */
+
+    /* The following fields describe the transaction, or the single line, that is being executed. */
+    bool multi;
+    bool refused; /* a line was refused: the commit will fail */
+    struct ctl_line *lines;
+    size_t line_count;
+    size_t line_capacity;
+    size_t line_bytes;
+    bool executing;   /* the lines are being executed; they are cleared afterwards */
+    size_t policy_at; /* the line whose directory policy is being fetched */
+};
+
+static struct ctl *ctl_of(const struct fuse_file_info *fi)
+{
+    return (struct ctl *)(uintptr_t)fi->fh;
+}
+
+/* Discards ctl->lines and ends the transaction. */
+static void lines_clear(struct ctl *ctl)
+{
+    for (size_t i = 0; i < ctl->line_count; i++) {
+        lifetime_drop(ctl->mount, ctl->lines[i].owned);
+        ctl_line_done(&ctl->lines[i]);
+    }
+    ctl->line_count = 0;
+    ctl->line_bytes = 0;
+    ctl->executing = false;
+    ctl->multi = false;
+    ctl->refused = false;
+}
+
+/* Appends the line to ctl->lines, which takes ownership of the line's buffers. Fails with ERR_TOO_BIG if the
+ * transaction would not fit in one log entry. */
+static enum err lines_add(struct ctl *ctl, struct ctl_line *line)
+{
+    size_t bytes = line->path.len + line->to.len + line->data.len;
+    if (ctl->line_count == MULTI_PARTS_MAX || bytes > FILE_BYTES_MAX - ctl->line_bytes) {
+        return ERR_TOO_BIG;
+    }
+    if (ctl->line_count == ctl->line_capacity) {
+        size_t capacity = ctl->line_capacity != 0 ? ctl->line_capacity * 2 : LINES_MIN;
+        struct ctl_line *lines = realloc(ctl->lines, capacity * sizeof *lines);
+        if (lines == NULL) {
+            return ERR_MEMORY;
+        }
+        ctl->lines = lines;
+        ctl->line_capacity = capacity;
+    }
+    ctl->lines[ctl->line_count++] = *line;
+    ctl->line_bytes += bytes;
+    *line = (struct ctl_line){.verb = line->verb};
+    return ERR_OK;
+}
+
+static void execute_text(struct ctl *ctl);
+
+/* ---- answers ---- */
+
+/* Runs at the end of every write task, and adds any error to the answer. */
+static void write_ended(struct task *task)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    enum err err = task->err;
+    ctl->task = NULL;
+    caller_unref(ctl->caller);
+    ctl->caller = NULL;
+    if (err == ERR_OK) {
+        return;
+    }
+    if (ctl->executing) {
+        lines_clear(ctl);
+    }
+    const char *name = strerrorname_np(err_errno(err));
+    const char *text = ctl->reason != NULL ? ctl->reason : err_text(err);
+    /* If memory runs out here, the error is reported only through the errno of the write. */
+    if (ctl->failed_part != 0) {
+        (void)buffer_printf(&ctl->answer, "error %s line %zu: %s\n", name, ctl->failed_part, text);
+    } else {
+        (void)buffer_printf(&ctl->answer, "error %s %s\n", name, text);
+    }
+}
+
+static void reply_write(struct task *task)
+{
+    (void)fuse_reply_write(task->req, ctl_of(&task->fi)->text.len);
+    task_end(task);
+}
+
+/* Appends ` RESULT` for an executed line. */
+static enum err append_result(struct ctl *ctl, const struct ctl_line *line,
+                              const Wire__PartResult *result)
+{
+    /* The answer to a resent request has no attributes if the node has been removed in the meantime. */
+    if ((line->verb == CTL_SET || line->verb == CTL_CHECK) && result->attr != NULL) {
+        return buffer_printf(&ctl->answer, " %u", result->attr->version);
+    }
+    if (line->verb != CTL_CREATE) {
+        return ctl->multi ? buffer_append(&ctl->answer, " -", 2) : ERR_OK;
+    }
+    /* The path of a new node consists of the requested directory and the name that the node was given. */
+    const uint8_t *inside = line->path.data + line->root_len;
+    const uint8_t *slash = memrchr(inside, '/', line->path.len - line->root_len);
+    CHECK(slash != NULL);
+    enum err err = buffer_append(&ctl->answer, " ", 1);
+    if (err == ERR_OK) {
+        err = text_escape(&ctl->answer, inside, (size_t)(slash - inside) + 1, true);
+    }
+    return err == ERR_OK ? text_escape(&ctl->answer, result->name.data, result->name.len, true)
+                         : err;
+}
+
+static enum err append_results(struct ctl *ctl, const Wire__Answer *answer)
+{
+    if (answer->n_parts != ctl->line_count) {
+        return ERR_MALFORMED;
+    }
+    enum err err = buffer_append(&ctl->answer, "ok", 2);
+    for (size_t i = 0; i < ctl->line_count && err == ERR_OK; i++) {
+        err = append_result(ctl, &ctl->lines[i], answer->parts[i]);
+    }
+    return err == ERR_OK ? buffer_append(&ctl->answer, "\n", 1) : err;
+}
+
+/* Returns the position, counted from 1, of the part that caused the failure. Returns 0 if no part did. */
+static size_t failed_part(const Wire__Answer *answer)
+{
+    for (size_t i = 0; i < answer->n_parts; i++) {
+        int32_t err = answer->parts[i]->err;
+        if (err != ERR_OK && err != ERR_ROLLED_BACK && err != ERR_NOT_TRIED) {
+            return i + 1;
+        }
+    }
+    return 0;
+}
+
+/* ---- transactions ---- */
+
+/* Records the nodes that the lines created or changed. If a node's lifetime is tied to an owner, the mount keeps the
+ * node's inode and promise. The replica then notifies the mount if a different client removes the node. */
+static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
+{
+    for (size_t i = 0; i < answer->n_parts && i < ctl->line_count; i++) {
+        const Wire__PartResult *part = answer->parts[i];
+        struct ctl_line *line = &ctl->lines[i];
+        bool make = line->owned != NULL;
+        struct inode *inode =
+            part->attr != NULL ? inode_take(ctl->mount, part->attr, answer->grant, make) : NULL;
+        if (inode != NULL) {
+            inode_ref(inode);
+            lifetime_made(ctl->mount, inode, line->owned);
+            line->owned = NULL;
+            inode_unref(ctl->mount, inode);
+        }
+        /* If the line removed a node, record the removal here. No event reports the removal if the same transaction
+         * also created the node. */
+        lifetime_removed(ctl->mount, part->removed_ino);
+    }
+}
+
+static void changed(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    if (err == ERR_OK) {
+        take_nodes(ctl, answer);
+        err = append_results(ctl, answer);
+    } else if (answer != NULL && ctl->multi) {
+        ctl->failed_part = failed_part(answer);
+    }
+    if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+    } else {
+        lines_clear(ctl);
+        execute_text(ctl);
+    }
+}
+
+/* Sends ctl->lines as one transaction. */
+static void send_lines(struct ctl *ctl)
+{
+    struct task *task = ctl->task;
+    const struct fuse_ctx *caller = fuse_req_ctx(task->req);
+    struct ctl_maker maker = {.uid = caller->uid, .gid = caller->gid};
+    CHECK_OP(ctl->line_count, >, 0);
+    struct ctl_part *parts = calloc(ctl->line_count, sizeof *parts);
+    Wire__Part **pointers = calloc(ctl->line_count, sizeof(Wire__Part *));
+    if (parts == NULL || pointers == NULL) {
+        task_fail(task, ERR_MEMORY);
+        goto out;
+    }
+    for (size_t i = 0; i < ctl->line_count; i++) {
+        process_describe(ctl->lines[i].holder, ctl->mount->options->name, parts[i].holder,
+                         sizeof parts[i].holder);
+        ctl_line_part(&ctl->lines[i], &maker, &parts[i]);
+        pointers[i] = &parts[i].part;
+    }
+    Wire__Request *request = REQUEST_MULTI(pointers, ctl->line_count);
+    request->identity = &ctl->caller->identity;
+    /* The change bypasses the kernel, so the kernel must be notified as for a remote change. */
+    request->tell_me = true;
+    task_call(task, request, changed);
+out:
+    free(pointers);
+    free(parts);
+}
+
+/* ---- lifetimes ---- */
+
+static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer);
+
+/* Finds the next `create` line that needs a lifetime policy, and fetches the policy of the new node's parent directory.
+ * Sends the transaction once all policies are known. */
+static void ask_policies(struct ctl *ctl)
+{
+    for (; ctl->policy_at < ctl->line_count; ctl->policy_at++) {
+        struct ctl_line *line = &ctl->lines[ctl->policy_at];
+        line->holder = fuse_req_ctx(ctl->task->req)->pid;
+        if (line->verb == CTL_CREATE && !line->ephemeral) {
+            const uint8_t *slash = memrchr(line->path.data, '/', line->path.len);
+            CHECK(slash != NULL);
+            size_t len = slash == line->path.data ? 1 : (size_t)(slash - line->path.data);
+            Wire__Request *request = REQUEST_LOOKUP(AT_PATH(line->path.data, len));
+            request->identity = &ctl->caller->identity;
+            task_call(ctl->task, request, policy_answered);
+            return;
+        }
+    }
+    send_lines(ctl);
+}
+
+static enum err take_policy(struct ctl *ctl, Wire__Lifetime policy)
+{
+    struct ctl_line *line = &ctl->lines[ctl->policy_at];
+    struct lifetime_choice choice;
+    enum err err = lifetime_choose(ctl->mount, policy, false /* opens */, line->holder, &choice);
+    if (err == ERR_OK) {
+        line->ephemeral = choice.ephemeral;
+        line->holder = choice.holder;
+        line->owned = choice.owned;
+    }
+    return err;
+}
+
+static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    if (err == ERR_OK) {
+        (void)task_take_answer(ctl->mount, answer, false /* make */);
+        err = answer->attr != NULL ? take_policy(ctl, answer->attr->lifetime) : ERR_MALFORMED;
+    } else if (err == ERR_NO_NODE) {
+        /* A missing directory is not an error yet, because an earlier line might create it. The new node then shares
+         * that directory's lifetime. If no line creates the directory, the transaction fails at this line. */
+        err = ERR_OK;
+    } else if (err == ERR_TIMEOUT) {
+        /* No change has been sent yet, so report a refusal. ERR_TIMEOUT would claim that the outcome is unknown. */
+        err = ERR_NO_LEADER;
+    }
+    if (err != ERR_OK) {
+        ctl->failed_part = ctl->multi ? ctl->policy_at + 1 : 0;
+        task_fail_in_order(task, err);
+        return;
+    }
+    ctl->policy_at++;
+    ask_policies(ctl);
+}
+
+/* Converts the paths of the lines from mount paths to tree paths. */
+static void placed(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    const ProtobufCBinaryData root = mount_root_path(task->mount, answer);
+    for (size_t i = 0; i < ctl->line_count && err == ERR_OK; i++) {
+        err = ctl_line_place(&ctl->lines[i], (const char *)root.data, root.len);
+    }
+    if (err != ERR_OK) {
+        /* No change has been sent yet, so report a refusal. ERR_TIMEOUT would claim that the outcome is unknown. */
+        task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
+    } else {
+        ask_policies(ctl);
+    }
+}
+
+/* Executes ctl->lines as one transaction, then continues with the rest of the text. */
+static void execute_lines(struct ctl *ctl)
+{
+    ctl->executing = true;
+    ctl->policy_at = 0;
+    if (mount_is_whole_tree(ctl->mount)) {
+        ask_policies(ctl);
+    } else {
+        task_call(ctl->task, REQUEST_STATFS(AT_INO(ctl->mount->root_ino)), placed);
+    }
+}
+
+/* ---- lines ---- */
+
+static void synced(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    if (err == ERR_OK) {
+        err = buffer_printf(&ctl->answer, "ok %llu\n", (unsigned long long)answer->zxid);
+    } else if (err == ERR_NO_LEADER) {
+        /* ERR_NO_LEADER means that a change was refused. A sync changes nothing, so report a timeout instead. */
+        err = ERR_TIMEOUT;
+    }
+    if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+    } else {
+        execute_text(ctl);
+    }
+}
+
+static enum err refuse(struct ctl *ctl, const char *reason)
+{
+    ctl->reason = reason;
+    return ERR_INVALID;
+}
+
+/* Handles a line that changes or checks a node. */
+static enum err take_change(struct ctl *ctl, struct ctl_line *line)
+{
+    if (ctl->mount->options->read_only && line->verb != CTL_CHECK) {
+        ctl->reason = "the mount is read-only";
+        return ERR_NO_LEADER; /* The program sees this error as EROFS. */
+    }
+    enum err err = lines_add(ctl, line);
+    return err == ERR_OK && ctl->multi ? buffer_printf(&ctl->answer, "ok queued\n") : err;
+}
+
+static enum err take_commit(struct ctl *ctl)
+{
+    if (!ctl->multi) {
+        return refuse(ctl, "no transaction is open: begin one with multi");
+    }
+    if (ctl->refused) {
+        lines_clear(ctl);
+        return refuse(ctl, "a line of the transaction was refused: nothing was done");
+    }
+    if (ctl->line_count == 0) {
+        lines_clear(ctl);
+        return buffer_printf(&ctl->answer, "ok\n");
+    }
+    return ERR_OK;
+}
+
+/* Only root and the user who mounted the filesystem may change the read-only mode. */
+static enum err set_read_only(struct ctl *ctl, bool read_only)
+{
+    static struct mount_options changed; /* Static, because a process has only one mount. */
+    uid_t uid = fuse_req_ctx(ctl->task->req)->uid;
+    if (uid != 0 && uid != geteuid()) {
+        return ERR_PERM;
+    }
+    changed = *ctl->mount->options;
+    changed.read_only = read_only;
+    ctl->mount->options = &changed;
+    ctl->mount->handover->head->remounted = read_only ? REMOUNTED_READ_ONLY : REMOUNTED_READ_WRITE;
+    return buffer_printf(&ctl->answer, "ok\n");
+}
+
+/* Executes a line as far as is possible without a replica. */
+static enum err take_line(struct ctl *ctl, struct ctl_line *line)
+{
+    ctl->reason = NULL;
+    if (ctl_line_has_part(line)) {
+        return take_change(ctl, line);
+    }
+    if (line->verb == CTL_COMMIT) {
+        return take_commit(ctl);
+    }
+    if (line->verb == CTL_SYNC) {
+        return ERR_OK;
+    }
+    if (line->verb == CTL_READ_ONLY || line->verb == CTL_READ_WRITE) {
+        return set_read_only(ctl, line->verb == CTL_READ_ONLY);
+    }
+    if (line->verb == CTL_MULTI && ctl->multi) {
+        return refuse(ctl, "a transaction is already open: end it with commit or abort");
+    }
+    lines_clear(ctl);
+    ctl->multi = line->verb == CTL_MULTI;
+    return buffer_printf(&ctl->answer, "ok\n");
+}
+
+/* Executes the lines of ctl->text in order. Stops early if a line has to wait or fails. */
+static void execute_text(struct ctl *ctl)
+{
+    while (ctl->at < ctl->text.len) {
+        const char *text = (const char *)ctl->text.data + ctl->at;
+        const char *end = memchr(text, '\n', ctl->text.len - ctl->at);
+        size_t len = end != NULL ? (size_t)(end - text) : ctl->text.len - ctl->at;
+        ctl->at += len + 1;
+        if (len == 0) {
+            continue;
+        }
+        struct ctl_line line;
+        enum err err = ctl_line_parse(text, len, &line, &ctl->reason);
+        if (err == ERR_OK) {
+            err = take_line(ctl, &line);
+        }
+        ctl_line_done(&line);
+        if (err != ERR_OK) {
+            ctl->refused = ctl->multi;
+            task_fail(ctl->task, err);
+            return;
+        }
+        if (line.verb == CTL_SYNC) {
+            task_call(ctl->task, REQUEST_SYNC(), synced);
+            return;
+        }
+        if (ctl->line_count > 0 && (!ctl->multi || line.verb == CTL_COMMIT)) {
+            execute_lines(ctl);
+            return;
+        }
+    }
+    task_reply(ctl->task, reply_write);
+}
+
+/* ---- operations ---- */
+
+static void ctl_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    (void)nodeid;
+    struct ctl *ctl = calloc(1, sizeof *ctl);
+    if (ctl == NULL) {
+        (void)fuse_reply_err(req, ENOMEM);
+        return;
+    }
+    ctl->mount = task_mount(req);
+    if (!own_reply_stream(req, fi, ctl)) {
+        free(ctl);
+    }
+}
+
+static void ctl_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
+                     struct fuse_file_info *fi)
+{
+    (void)nodeid, (void)offset;
+    struct ctl *ctl = ctl_of(fi);
+    size_t rest = ctl->task == NULL ? ctl->answer.len - ctl->read : 0;
+    size_t len = rest < size ? rest : size;
+    if (fuse_reply_buf(req, (const char *)ctl->answer.data + ctl->read, len) == 0) {
+        ctl->read += len;
+    }
+}
+
+static void ctl_write(fuse_req_t req, fuse_ino_t nodeid, const char *text, size_t len, off_t offset,
+                      struct fuse_file_info *fi)
+{
+    (void)nodeid, (void)offset;
+    struct ctl *ctl = ctl_of(fi);
+    if (ctl->task != NULL) {
+        (void)fuse_reply_err(req, EAGAIN);
+        return;
+    }
+    struct task *task = task_new(req, NULL, sizeof *task);
+    if (task == NULL) {
+        return;
+    }
+    task->fi = *fi;
+    task->ended = write_ended;
+    ctl->task = task;
+    ctl->caller = task_read_caller(req);
+    ctl->at = 0;
+    ctl->reason = NULL;
+    ctl->failed_part = 0;
+    ctl->read = 0;
+    buffer_clear(&ctl->answer);
+    buffer_clear(&ctl->text);
+    enum err err = ctl->caller != NULL ? buffer_append(&ctl->text, text, len) : ERR_MEMORY;
+    if (err != ERR_OK) {
+        task_fail(task, err);
+        return;
+    }
+    ctl->caller->identity.trusted = ctl->caller->identity.uid == 0;
+    execute_text(ctl);
+}
+
+static void ctl_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    (void)nodeid;
+    struct ctl *ctl = ctl_of(fi);
+    CHECK(ctl->task == NULL);
+    lines_clear(ctl);
+    free(ctl->lines);
+    buffer_done(&ctl->text);
+    buffer_done(&ctl->answer);
+    free(ctl);
+    (void)fuse_reply_err(req, 0);
+}
+
+const struct fuse_lowlevel_ops ctl_operations = {
+    .open = ctl_open,
+    .read = ctl_read,
+    .write = ctl_write,
+    .release = ctl_release,
+};

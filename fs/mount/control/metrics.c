@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Builds the text of `.quorumfs/metrics`. Each value is labelled with the mount point, because a host's collector
+ * merges the files of all its mounts.
+ */
+#include "fs/mount/control/own.h"
+
+#include "common/clock.h"
+#include "common/prometheus.h"
+#include "fs/mount/kernel/device.h"
+#include "fs/mount/kernel/latency.h"
+#include "fs/mount/locks/lease.h"
+
+/* Writes the label `mountpoint="/mnt/q"` as a C string. */
+static enum err put_label(const struct mount *mount, struct buffer *out)
+{
+    enum err err = buffer_printf(out, "mountpoint=\"");
+
+    for (const char *at = mount->options->mountpoint; *at != '\0' && err == ERR_OK; at++) {
+        bool is_escaped = *at == '\n' || *at == '\\' || *at == '"';
+        err = buffer_printf(out, "%s%c", is_escaped ? "\\" : "", *at == '\n' ? 'n' : *at);
+    }
+    return err == ERR_OK ? buffer_printf(out, "\"") : err;
+}
+
+static enum err put_numbers(const struct mount *mount, const char *label, struct buffer *out)
+{
+    struct client_status status = mount_status(mount);
+    uint64_t stale_ms =
+        status.stale_since_ms == 0 ? 0 : clock_boottime_ms() - status.stale_since_ms;
+    const struct {
+        const char *name;
+        const char *type;
+        const char *help;
+        uint64_t value;
+    } rows[] = {
+        {"mount_connected", "gauge", "1 if the mount is connected to a replica that has a leader",
+         status.replica != 0 && status.leader != 0},
+        {"mount_stale_seconds", "gauge", "time for which reads may have been stale",
+         stale_ms / 1000},
+        {"mount_reconnects_total", "counter", "reconnections to a replica", status.reconnects},
+        {"mount_calls_total", "counter", "requests to replicas", status.calls},
+        {"mount_waiting_requests", "gauge", "requests of programs that wait for an answer",
+         latency_waiting(device_latency(mount->device))},
+        {"mount_lost_sessions_total", "counter",
+         "sessions that were lost while they had locks or ephemeral nodes",
+         mount->lease->lost_sessions},
+        {"mount_lost_locks_total", "counter", "open files whose locks were lost",
+         mount->lease->lost_locks},
+        {"mount_lost_nodes_total", "counter", "nodes removed because their session was lost",
+         mount->lease->lost_nodes},
+        {"mount_lost_closes_total", "counter", "files whose last content was not saved",
+         mount->publishes->lost_closes},
+        {"mount_unpublished_files", "gauge", "files with content that is not saved yet",
+         status_unpublished(mount)},
+        {"mount_cache_bytes", "gauge", "bytes of file content in memory", mount->cached_bytes},
+        {"mount_old_versions", "gauge", "old contents of replaced files that readers keep",
+         mount->old_versions},
+        {"mount_old_version_bytes", "gauge", "bytes of those old contents",
+         mount->old_version_bytes},
+        {"mount_mirror_failing", "gauge", "1 if the mirror is off or cannot be saved",
+         mount->mirror_status.reason != NULL || mount->mirror_status.save_errno != 0},
+    };
+    enum err err = ERR_OK;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {
+        err = prometheus_head(out, rows[i].name, rows[i].type, rows[i].help);
+        if (err == ERR_OK) {
+            err = prometheus_value(out, rows[i].name, label, rows[i].value);
+        }
+    }
+    return err;
+}
+
+/* Writes one value for each kind of request seen so far. */
+static enum err put_kinds(const struct mount *mount, const char *label, bool is_time,
+                          struct buffer *out)
+{
+    const char *name = is_time ? "mount_request_seconds" : "mount_cache_hits_total";
+    enum err err = is_time ? prometheus_head(out, name, "histogram",
+                                             "time from a request of the kernel to its answer")
+                           : prometheus_head(out, name, "counter",
+                                             "requests of the kernel answered from memory");
+    for (uint32_t kind = 0; kind < LATENCY_KINDS && err == ERR_OK; kind++) {
+        const struct latency_kind *latency = latency_of(device_latency(mount->device), kind);
+        struct buffer labels = {0};
+        if (latency == NULL) {
+            continue;
+        }
+        err = buffer_printf(&labels, "%s,operation=\"%s\"", label, latency_name(kind));
+        const char *text = (const char *)labels.data;
+        if (err == ERR_OK) {
+            err = is_time ? prometheus_histogram(out, name, text, &latency->time)
+                          : prometheus_value(out, name, text, latency->from_memory);
+        }
+        buffer_done(&labels);
+    }
+    return err;
+}
+
+void metrics_text(struct task *task)
+{
+    struct buffer text = {0};
+    struct buffer label = {0};
+    enum err err = put_label(task->mount, &label);
+    const char *mountpoint = (const char *)label.data;
+
+    if (err == ERR_OK) {
+        err = put_numbers(task->mount, mountpoint, &text);
+    }
+    if (err == ERR_OK) {
+        err = put_kinds(task->mount, mountpoint, /* is_time */ true, &text);
+    }
+    if (err == ERR_OK) {
+        err = put_kinds(task->mount, mountpoint, /* is_time */ false, &text);
+    }
+    buffer_done(&label);
+    own_reply_text(task, &text, err);
+}

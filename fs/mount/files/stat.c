@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Combines committed attributes, unpublished changes and mount options into a struct stat.
+ */
+#include "fs/mount/files/stat.h"
+
+#include <sys/param.h>
+
+#include "fs/mount/files/publish.h"
+#include "fs/mount/files/rights.h"
+
+#define NS_PER_S 1000000000
+
+/* The value of st_blksize. It must not be much larger, because gdbm uses st_blksize as its page size. The four pages of
+ * an empty gdbm database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python
+ * writes text in pieces of this size. cp(1) writes at least 128 KiB at a time anyway. */
+#define BLOCK_BYTES (16 * 1024)
+
+static struct timespec timespec_of(int64_t ns)
+{
+    struct timespec time = {.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
+    if (time.tv_nsec < 0) {
+        time.tv_nsec += NS_PER_S;
+        time.tv_sec--;
+    }
+    return time;
+}
+
+/* Permission bits. A plain node shown as a directory gets search permission where it has read permission. The data
+ * file of a directory is never executable. */
+static mode_t mode_of(const Wire__Attr *attr, const struct rights *rights, enum face face)
+{
+    mode_t mode = rights->mode & 07777u;
+    if (face == FACE_FILE) {
+        return inode_face(attr) == FACE_DIR ? mode & 0666u : mode;
+    }
+    return attr->kind == WIRE__KIND__KIND_PLAIN ? mode | (mode & 0444u) >> 2 : mode;
+}
+
+void shown_stat(const struct mount *mount, const struct inode *inode, enum face face,
+                struct stat *out)
+{
+    const Wire__Attr *attr = &inode->attr;
+    const struct publish_view view = publish_view(inode);
+    const struct rights rights = rights_of(inode);
+    const struct mount_options *options = mount->options;
+    *out = (struct stat){
+        .st_ino = inode_nodeid(mount, inode->ino, face),
+        .st_mode = inode_type(attr, face) |
+                   (options->show_mode ? options->mode : mode_of(attr, &rights, face)),
+        .st_nlink = inode->gone ? 0 : MAX(attr->links, 1),
+        .st_uid = options->show_uid ? options->uid : rights.uid,
+        .st_gid = options->show_gid ? options->gid : rights.gid,
+        .st_rdev = attr->rdev,
+        .st_size = (off_t)view.bytes,
+        .st_blksize = BLOCK_BYTES,
+        .st_atim = timespec_of(view.atime_ns),
+        .st_mtim = timespec_of(view.mtime_ns),
+        .st_ctim = timespec_of(view.ctime_ns),
+    };
+    if (face == FACE_DIR) {
+        out->st_nlink = (nlink_t)(inode->gone ? 0 : 2 + attr->subdirs);
+        out->st_size = 4096;
+        out->st_mtim = timespec_of(attr->children_mtime_ns);
+    } else {
+        out->st_mode &= ~view.cleared_mode;
+    }
+    out->st_blocks = (blkcnt_t)((uint64_t)out->st_size + 511) / 512;
+}
+
+double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodeid, struct stat *out)
+{
+    double timeout = inode_attr_timeout(mount, inode);
+    struct kinode *kinode = kinode_find(inode, nodeid);
+    shown_stat(mount, inode, (nodeid & 1) != 0 ? FACE_DIR : FACE_FILE, out);
+    if (kinode == NULL) {
+        return timeout;
+    }
+    if (kinode_is_current(kinode)) {
+        timeout = kinode_has_only_readers(kinode) && kinode->is_outdated ? 0.0 : timeout;
+        kinode->has_cached_attr = kinode->has_cached_attr || timeout > 0.0;
+        return timeout;
+    }
+    out->st_size = (off_t)kinode->version.bytes;
+    out->st_blocks = (blkcnt_t)((kinode->version.bytes + 511) / 512);
+    out->st_mtim = timespec_of(kinode->version.mtime_ns);
+    out->st_ctim = timespec_of(kinode->version.ctime_ns);
+    /* The mount must see each read(2) and fstat(2) of an old version, because they can end it. */
+    return 0.0;
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The view of the past. In each directory DIR that a history covers, DIR/.quorumfs/at/MOMENT shows DIR as it was at
+ * that moment (docs/history.md, "The past in a mount"). The view is read-only and appears in no listing of the tree.
+ */
+#pragma once
+
+#define FUSE_USE_VERSION 314
+#include <fuse_lowlevel.h>
+
+#include "fs/mount/past/view_node.h"
+
+/* The name of the directory that lists the "moments", which are the points in a history. This directory is inside
+ * OWN_NAME. */
+#define VIEW_MOMENTS_NAME "at"
+
+/* Operations on nodeids for which view_has() is true. The table lacks all operations that change something. */
+extern const struct fuse_lowlevel_ops view_operations;
+
+/* Handles the LOOKUP by which a program enters the view of the past of `dir`. Normally the program looks up OWN_NAME in
+ * `dir`. The mount's root is an exception, because OWN_NAME holds the mount's own files there. In the root, the view
+ * begins at VIEW_MOMENTS_NAME inside OWN_NAME. Replies with ENOENT if no history covers `dir`. */
+void view_enter(fuse_req_t req, fuse_ino_t dir);

@@ -1,0 +1,270 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * ZooKeeper ACLs of nodes, and the access of ZooKeeper clients to nodes without one. The rules are in nodes/acl.h.
+ *
+ * ZooKeeper ACLs do not apply to users of mounts; only modes do. So if a ZooKeeper client created the node, the mode
+ * follows the ACL. The mode lets others read only while the ACL lets everybody read. Otherwise a private node would be
+ * open to all users of mounts.
+ *
+ * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL, which allows everything to everybody, is
+ * stored only for a native node (see acl_store).
+ */
+#include "server/tree/nodes/posix_acl.h"
+#include "server/tree/tree_internal.h"
+
+/* ---- matching ---- */
+
+static bool matches(const struct acl_line *who, const struct acl_line *acl)
+{
+    if (!name_equals(name_of(who->scheme, who->scheme_len),
+                     name_of(acl->scheme, acl->scheme_len))) {
+        return false;
+    }
+    return acl_is_scheme(acl, "ip")
+               ? acl_is_in_network(who, acl)
+               : name_equals(name_of(who->id, who->id_len), name_of(acl->id, acl->id_len));
+}
+
+static bool is_granted(const struct tree_identity *who, const struct acl_line *acl)
+{
+    struct acl_line id;
+
+    if (acl_is_anyone(acl)) {
+        return true;
+    }
+    for (size_t at = 0; acl_next(who->zookeeper, who->zookeeper_len, &at, &id);) {
+        if (matches(&id, acl)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_super(const struct tree_identity *who)
+{
+    struct acl_line id;
+
+    for (size_t at = 0; acl_next(who->zookeeper, who->zookeeper_len, &at, &id);) {
+        if (acl_is_scheme(&id, "super")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool tree_acl_grants(const uint8_t *list, size_t len, const struct tree_identity *who,
+                     uint32_t perms)
+{
+    struct acl_line acl;
+
+    for (size_t at = 0; acl_next(list, len, &at, &acl);) {
+        if ((acl.perms & perms) != 0 && is_granted(who, &acl)) {
+            return true;
+        }
+    }
+    return len == 0 || is_super(who);
+}
+
+/* ---- modes ---- */
+
+/* True if the mode gives search permission to "others", or if the node is a file. As in mounts, read permission on a
+ * PLAIN directory implies search permission. */
+static bool others_may_search(const struct node_attr *attr)
+{
+    unsigned enters = attr->kind == NODE_PLAIN ? ACCESS_SEARCH | ACCESS_READ : ACCESS_SEARCH;
+
+    return (attr->mode & enters) != 0 || !node_may_have_children(attr);
+}
+
+/* Maps the mode bits for "others" to ACL permissions. Creating and deleting need both write and search permission.
+ * Writing a directory's data needs both too, because the data is treated like a file inside the directory. In a sticky
+ * directory, only owners may delete (unlink(2)). A ZooKeeper client has no uid, so it cannot delete there. */
+static uint32_t perms_of_mode(const struct node_attr *attr)
+{
+    bool writes = (attr->mode & ACCESS_WRITE) != 0;
+    uint32_t perms = (attr->mode & ACCESS_READ) != 0 ? ACL_READ : 0;
+
+    if (writes && (attr->kind != NODE_DIR || others_may_search(attr))) {
+        perms |= ACL_WRITE;
+    }
+    if (writes && others_may_search(attr)) {
+        perms |= (attr->mode & MODE_STICKY) != 0 ? ACL_CREATE : ACL_CREATE | ACL_DELETE;
+    }
+    return perms;
+}
+
+/* Like perms_of_mode, but the root grants extra permissions, so that ZooKeeper clients can manage their own nodes
+ * there. The extra permissions include DELETE, so acl_check_removal must protect the native nodes in the root. */
+static uint32_t perms_of_node(const struct tree *tree, const struct node_attr *attr)
+{
+    uint32_t more = ACL_CREATE | ACL_DELETE | ACL_WRITE;
+
+    more |= tree->feature_level >= FEATURE_ROOT_ACL ? ACL_ADMIN : 0;
+    return perms_of_mode(attr) | (attr->ino == ROOT_INO ? more : 0);
+}
+
+/* True if the node's mode can restrict this ZooKeeper client. */
+static bool is_guarded(const struct tree *tree, const struct node_attr *attr,
+                       const struct tree_identity *who)
+{
+    return tree->feature_level >= FEATURE_GUARDS && attr->native && !who->free_of_modes;
+}
+
+/* True if only the node's ACL restricts ZooKeeper clients. */
+static bool is_governed_by_acl(const struct node_attr *attr)
+{
+    return attr->has_acl && !attr->mode_binds_too;
+}
+
+/* ---- a node ---- */
+
+bool tree_guard_grants(const struct tree *tree, const struct tree_guard *guard,
+                       const struct tree_identity *who, uint32_t perms)
+{
+    const struct node_attr *attr = guard->attr;
+
+    if (attr->has_acl && !tree_acl_grants(guard->acl, guard->acl_len, who, perms)) {
+        return false;
+    }
+    return is_governed_by_acl(attr) || !is_guarded(tree, attr, who) ||
+           (perms_of_node(tree, attr) & perms) != 0 || is_super(who);
+}
+
+bool tree_guard_opens(const struct tree *tree, const struct tree_guard *guard,
+                      const struct tree_identity *who)
+{
+    if (!is_guarded(tree, guard->attr, who)) {
+        return true;
+    }
+    return is_governed_by_acl(guard->attr)
+               ? tree_acl_grants(guard->acl, guard->acl_len, who, ACL_ALL)
+               : others_may_search(guard->attr) || is_super(who);
+}
+
+bool acl_opens_to_all(const struct node_attr *attr)
+{
+    return !attr->native || (!is_governed_by_acl(attr) && others_may_search(attr));
+}
+
+/* Loads the node's ACL, which is valid until the next one is loaded. */
+static struct tree_guard load(struct tree *tree, const struct node_attr *attr)
+{
+    struct buffer *acl = &tree->scratch.acl;
+
+    if (!attr->has_acl) {
+        return (struct tree_guard){.attr = attr};
+    }
+    CHECK(past_row_get(tree, attr, key_of(ACL_ROW, attr->ino), acl));
+    return (struct tree_guard){.attr = attr, .acl = acl->data, .acl_len = acl->len};
+}
+
+/* Turns a decision into an error code, and records a refusal for tree_refused_by_mode. */
+static enum err check_granted(struct tree *tree, const struct node_attr *attr, bool is_allowed)
+{
+    if (is_allowed) {
+        return ERR_OK;
+    }
+    tree->is_refused_by_mode = !attr->has_acl;
+    tree->refused_by = attr->ino;
+    return ERR_ACCESS;
+}
+
+enum err tree_acl_check(struct tree *tree, const struct node_attr *attr,
+                        const struct tree_identity *who, uint32_t perms)
+{
+    struct tree_guard guard = load(tree, attr);
+
+    return check_granted(tree, attr, tree_guard_grants(tree, &guard, who, perms));
+}
+
+enum err acl_check_search(struct tree *tree, const struct node_attr *attr,
+                          const struct tree_identity *who)
+{
+    if (!is_guarded(tree, attr, who)) {
+        return ERR_OK;
+    }
+    struct tree_guard guard = load(tree, attr);
+    return check_granted(tree, attr, tree_guard_opens(tree, &guard, who));
+}
+
+enum err acl_check_removal(struct tree *tree, const struct node_attr *parent,
+                           const struct node_attr *node, const struct tree_identity *who)
+{
+    bool is_protected = parent->ino == ROOT_INO && !is_governed_by_acl(parent) && node->native &&
+                        is_guarded(tree, parent, who) && !is_super(who);
+
+    return check_granted(tree, parent, !is_protected || (perms_of_mode(parent) & ACL_DELETE) != 0);
+}
+
+bool tree_refused_by_mode(const struct tree *tree, uint64_t *out_ino)
+{
+    *out_ino = tree->refused_by;
+    return tree->is_refused_by_mode;
+}
+
+void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_change *change)
+{
+    struct tree_guard guard = load(tree, attr);
+
+    change->acl_at = tree->output.gone_acls.len;
+    change->acl_len = guard.acl_len;
+    append(&tree->output.gone_acls, guard.acl, guard.acl_len);
+}
+
+/* ---- setting ---- */
+
+static bool anyone_may_read(const uint8_t *list, size_t len)
+{
+    struct acl_line acl;
+
+    for (size_t at = 0; acl_next(list, len, &at, &acl);) {
+        if ((acl.perms & ACL_READ) != 0 && acl_is_anyone(&acl)) {
+            return true;
+        }
+    }
+    return len == 0;
+}
+
+void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len)
+{
+    struct row_key key = key_of(ACL_ROW, attr->ino);
+    /* An open ACL, which allows everything, usually has the same effect as no ACL and is not stored. A native node is
+     * the exception, because without an ACL its mode would restrict ZooKeeper clients. */
+    bool differs = tree->feature_level >= FEATURE_GUARDS && attr->native && len != 0;
+
+    if (differs || !acl_is_open(list, len)) {
+        past_keep(tree, attr, key);
+        row_put(tree, key, list, len);
+        attr->has_acl = true;
+    } else if (attr->has_acl) {
+        past_remove(tree, attr, key);
+        attr->has_acl = false;
+    }
+    if (!attr->native && !anyone_may_read(list, len)) {
+        attr->mode &= ~MODE_OTHERS_READ;
+    } else if (!attr->native && !xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
+        /* The ZooKeeper ACL lets everybody read, so allow reading in the mode too. A node with a POSIX ACL is left
+         * alone, because changing its mode would loosen the ACL that a user of a mount has set. */
+        attr->mode |= MODE_OTHERS_READ;
+    }
+}
+
+enum err tree_acl(struct tree *tree, const struct tree_address *at, const struct tree_identity *who,
+                  struct node_attr *out_attr, struct buffer *out, bool *out_of_mode)
+{
+    struct place *place = &tree->scratch.at;
+    enum err err = place_find(tree, at, who, place);
+
+    buffer_clear(out);
+    *out_of_mode = false;
+    if (err != ERR_OK) {
+        return err;
+    }
+    *out_attr = place->node->attr;
+    if (out_attr->has_acl) {
+        struct tree_guard guard = load(tree, out_attr);
+        return buffer_append(out, guard.acl, guard.acl_len);
+    }
+    *out_of_mode = is_guarded(tree, out_attr, who);
+    return acl_append(out, &acl_open);
+}

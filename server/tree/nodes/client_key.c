@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Stores, adds and removes the keys of clients.
+ *
+ * Invariants:
+ *   1. Each key has a 'V' row that maps its name to its 'U' row. There are no other 'V' rows.
+ *   2. A key never changes: a new key with the same name has a different id.
+ */
+#include "common/path.h"
+#include "server/tree/ops/operation.h"
+
+#define KEY_FORMAT 1u
+#define COUNT_KEY  ((struct row_key){.len = 1, .bytes = {CLIENT_KEY_ROW}}) /* the number of keys */
+
+enum client_key_offset {
+    KEY_VERSION_OF_FORMAT = 0,
+    KEY_FLAGS = 1,
+    KEY_ADDED = 2,
+    KEY_SECRET = 10,
+    KEY_NAME_LEN = KEY_SECRET + KEY_SECRET_BYTES,
+    KEY_NAME, /* followed by the path */
+};
+
+enum client_key_flag {
+    FLAG_READ_ONLY = 1,
+    FLAG_NO_ROOT = 2,
+    FLAG_ADMIN = 4,
+};
+
+/* ---- rows ---- */
+
+bool tree_row_is_secret(const uint8_t *key, size_t len)
+{
+    return len != 0 && (key[0] == 'U' || key[0] == 'V');
+}
+
+static struct row_key key_of_name(struct node_name name)
+{
+    return (struct row_key){.len = 1, .bytes = {'V'}, .name = name};
+}
+
+static void decode(uint64_t id, const uint8_t *row, size_t len, struct tree_client_key *out)
+{
+    CHECK_OP(len, >, KEY_NAME);
+    CHECK_OP(row[KEY_VERSION_OF_FORMAT], ==, KEY_FORMAT);
+    size_t name_len = row[KEY_NAME_LEN];
+    CHECK(name_len <= KEY_NAME_BYTES_MAX && KEY_NAME + name_len < len);
+    out->id = id;
+    out->read_only = (row[KEY_FLAGS] & FLAG_READ_ONLY) != 0;
+    out->no_root = (row[KEY_FLAGS] & FLAG_NO_ROOT) != 0;
+    out->admin = (row[KEY_FLAGS] & FLAG_ADMIN) != 0;
+    out->added_ns = (int64_t)get_be64(row + KEY_ADDED);
+    memcpy(out->secret, row + KEY_SECRET, KEY_SECRET_BYTES);
+    memcpy(out->name, row + KEY_NAME, name_len);
+    out->name[name_len] = '\0';
+    out->path_len = len - KEY_NAME - name_len;
+    CHECK_OP(out->path_len, <=, PATH_BYTES_MAX);
+    memcpy(out->path, row + KEY_NAME + name_len, out->path_len);
+    out->path[out->path_len] = '\0';
+}
+
+bool tree_client_key_get(struct tree *tree, uint64_t id, struct tree_client_key *out)
+{
+    const struct buffer *row = id != 0 ? row_read(tree, key_of(CLIENT_KEY_ROW, id)) : NULL;
+
+    if (row != NULL) {
+        decode(id, row->data, row->len, out);
+    }
+    return row != NULL;
+}
+
+bool tree_client_key_find(struct tree *tree, const char *name, struct tree_client_key *out)
+{
+    size_t len = strnlen(name, KEY_NAME_BYTES_MAX + 1);
+    uint64_t id = len != 0 && len <= KEY_NAME_BYTES_MAX
+                      ? row_number(tree, key_of_name(name_of(name, len)))
+                      : 0;
+
+    CHECK(id == 0 || tree_client_key_get(tree, id, out));
+    return id != 0;
+}
+
+struct listing {
+    bool (*each)(void *arg, const struct tree_client_key *key);
+    void *arg;
+};
+
+static bool list_one(void *arg, const struct row *row)
+{
+    const struct listing *listing = arg;
+    struct tree_client_key found;
+
+    CHECK_OP(row->key_len, ==, 9);
+    decode(get_be64(row->key + 1), row->value, row->value_len, &found);
+    return listing->each(listing->arg, &found);
+}
+
+void tree_client_keys(struct tree *tree, uint64_t after,
+                      bool (*each)(void *arg, const struct tree_client_key *key), void *arg)
+{
+    row_scan(tree, key_of(CLIENT_KEY_ROW, after + 1), 1, list_one, &(struct listing){each, arg});
+}
+
+/* ---- the operation ---- */
+
+static bool name_is_valid(const ProtobufCBinaryData *name)
+{
+    static const char allowed[] = KEY_NAME_CHARACTERS;
+
+    for (size_t i = 0; i < name->len; i++) {
+        if (memchr(allowed, name->data[i], sizeof(allowed) - 1) == NULL) {
+            return false;
+        }
+    }
+    return name->len != 0 && name->len <= KEY_NAME_BYTES_MAX;
+}
+
+bool key_is_valid(const void *message)
+{
+    const Wire__KeyOp *op = message;
+
+    if (!name_is_valid(&op->name)) {
+        return false;
+    }
+    if (op->remove) {
+        return true;
+    }
+    /* An admin key cannot be restricted, because its holder could simply create an unrestricted key. */
+    return op->secret.len == KEY_SECRET_BYTES &&
+           path_check((const char *)op->path.data, op->path.len, NAME_BYTES_OLD) == ERR_OK &&
+           !(op->admin && (op->read_only || op->no_root || op->path.len != 1));
+}
+
+static enum err add(struct apply *apply, const Wire__KeyOp *op)
+{
+    const struct tree_address at = {.path = op->path.data, .path_len = op->path.len};
+    struct tree *tree = apply->tree;
+    struct buffer *row = &tree->scratch.value;
+    enum err err = place_find(tree, &at, &apply->who, &tree->scratch.at);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (!node_shows_as_dir(&tree->scratch.at.node->attr)) {
+        return ERR_NOT_DIR;
+    }
+    if (row_number(tree, COUNT_KEY) >= KEYS_MAX) {
+        return ERR_LIMIT;
+    }
+    uint8_t head[KEY_NAME] = {KEY_FORMAT};
+    head[KEY_FLAGS] = (uint8_t)((op->read_only ? FLAG_READ_ONLY : 0) |
+                                (op->no_root ? FLAG_NO_ROOT : 0) | (op->admin ? FLAG_ADMIN : 0));
+    put_be64(head + KEY_ADDED, (uint64_t)apply->now_ns);
+    memcpy(head + KEY_SECRET, op->secret.data, KEY_SECRET_BYTES);
+    head[KEY_NAME_LEN] = (uint8_t)op->name.len;
+    buffer_clear(row);
+    append(row, head, sizeof(head));
+    append(row, op->name.data, op->name.len);
+    append(row, op->path.data, op->path.len);
+    row_put(tree, key_of(CLIENT_KEY_ROW, apply->zxid), row->data, row->len);
+    row_put_number(tree, key_of_name(name_from_wire(op->name)), apply->zxid);
+    row_add_count(tree, COUNT_KEY, 1);
+    return ERR_OK;
+}
+
+enum err tree_key_change(struct apply *apply, const void *message)
+{
+    const Wire__KeyOp *op = message;
+    struct tree *tree = apply->tree;
+    const struct row_key name = key_of_name(name_from_wire(op->name));
+
+    if (!apply->who.trusted) {
+        return ERR_NOT_ADMIN;
+    }
+    uint64_t id = row_number(tree, name);
+    if (!op->remove) {
+        return id != 0 ? ERR_KEY_EXISTS : add(apply, op);
+    }
+    if (id == 0) {
+        return ERR_KEY_NONE;
+    }
+    /* The leader later ends the key's sessions one by one. */
+    row_remove(tree, key_of(CLIENT_KEY_ROW, id));
+    row_remove(tree, name);
+    row_add_count(tree, COUNT_KEY, -1);
+    apply->out->key_removed = id;
+    return ERR_OK;
+}

@@ -1,0 +1,158 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The operations that log commands can perform on the tree. The table in ops/operation.c has a row for each. Private
+ * to server/tree.
+ *
+ * To add an operation, add:
+ *   1. its message in common/wire.proto, in Op, and also in Part if transactions may contain it;
+ *   2. its row in ops/operation.c, and its feature level in common/wire_level.c;
+ *   3. its functions in a file of their own, declared below;
+ *   4. its test.
+ */
+#pragma once
+
+#include "server/tree/tree_internal.h"
+
+/* `message` always has the type that the operation's row in the table names. */
+typedef bool operation_check(const void *message);
+/* Applies an operation and fills in apply->out. A failed operation changes nothing. The top of tree_apply.c lists the
+ * exceptions. */
+typedef enum err operation_apply(struct apply *apply, const void *message);
+
+enum operation_session {
+    IN_SESSION, /* commands have a session, a sequence number and an identity */
+    NO_SESSION, /* commands come from the leader or manage a session; they lack all three */
+};
+
+/* How an operation uses the nodes that it addresses. The client's key must allow that use (nodes/scope.c). */
+enum operation_scope {
+    ADDRESSES_NOTHING, /* addresses no node, or its parts are checked one by one */
+    READS,
+    LOCKS,
+    CHANGES,
+    /* Changes nodes below the key's directory, but not that directory itself. Only the issuer of the key controls the
+     * directory's name and quota. */
+    CHANGES_BELOW,
+    MANAGES, /* manages the ensemble, not nodes */
+};
+
+struct operation {
+    const char *name; /* field name in Op and Part of wire.proto */
+    const ProtobufCMessageDescriptor *message;
+    enum operation_session session;
+    enum operation_scope scope;
+    operation_check *is_valid; /* runs the checks that do not need the tree; may be NULL */
+    operation_apply *apply;
+    operation_check *grows; /* true if the operation might use more space; NULL means never */
+    /* returns the name that the operation creates, or NULL */
+    const Wire__Address *(*new_name)(const void *message);
+};
+
+/* Returns the message in an operation or in a part of a transaction, or NULL if there is none. */
+const ProtobufCMessage *message_of_op(const Wire__Op *op);
+const ProtobufCMessage *message_of_part(const Wire__Part *part);
+/* The table row of a message, which must be an operation. */
+const struct operation *operation_row(const ProtobufCMessage *message);
+enum err operation_do(struct apply *apply, const ProtobufCMessage *message);
+/* True if the message passes the checks that do not need the tree. False for NULL. */
+bool operation_is_valid(const ProtobufCMessage *message);
+
+/* True if this feature level defines every field of a packed message (ops/level.c). */
+bool message_is_known(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
+                      uint32_t level);
+
+/* ---- nodes: ops/create.c, update/dir.c, ops/file.c, update/stage.c, update/attr.c, nodes/xattr.c, ... ---- */
+
+operation_check create_is_valid, remove_is_valid, write_is_valid, stage_is_valid, setattr_is_valid,
+    stamp_is_valid, xattr_is_valid, rename_is_valid, link_is_valid;
+operation_apply tree_create, tree_remove, tree_file_write, tree_stage, tree_attr_set, tree_stamp,
+    tree_xattr_set, tree_rename, tree_link;
+
+operation_check chunk_is_valid;
+operation_apply tree_stage_chunk;
+
+/* ---- update/successor.c ---- */
+
+/* Finds the node that a new node of this kind succeeds, and gets its attributes with the highest counters that it has
+ * had. Fails like place_find, or with ERR_INVALID if the kinds differ. */
+enum err successor_find(struct apply *apply, const Wire__CreateOp *op, struct node_attr *out);
+/* Gives a new node the counters, face, lifetime and ZooKeeper ACL of `from`. */
+void successor_init(struct tree *tree, struct node_attr *attr, const struct node_attr *from);
+/* Applies SetattrOp.from to the node at `at`. */
+enum err successor_set(struct apply *apply, struct place *at, const Wire__Address *address);
+
+/* ---- ops/subtree.c ---- */
+
+/* Applies a recursive RemoveOp and sets apply->note. On error, nothing was removed, and out->name identifies the node
+ * that could not be removed. That path is relative to `at`. */
+enum err subtree_remove(struct apply *apply, const Wire__Address *at);
+
+/* Fills in the result from a note that subtree_remove wrote. The result points into the note. */
+void subtree_note_read(struct node_name note, struct tree_result *out);
+
+/* ---- ops/multi.c ---- */
+
+operation_check multi_is_valid, condition_is_valid;
+operation_apply tree_multi, tree_multi_check;
+/* True if the feature level allows this transaction. Below FEATURE_POSIX a transaction has at most MULTI_PARTS_MAX
+ * parts, and its writes cannot use staged data. */
+bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level);
+
+/* ---- locks/lock.c, update/quota.c, update/reap.c ---- */
+
+operation_check lock_is_valid, quota_is_valid, reap_is_valid;
+operation_apply tree_lock, tree_quota_set, tree_reap;
+
+/* ---- nodes/history.c, ops/history_expire.c, rollout/report.c, rollout/pin.c ---- */
+
+operation_check history_is_valid, expire_is_valid, report_is_valid, rollout_is_valid, rollout_grows;
+operation_apply tree_history_set, tree_expire, tree_report, tree_rollout;
+
+/* ---- ops/session.c, ops/zookeeper.c, ops/level.c, nodes/client_key.c ---- */
+
+operation_check session_open_is_valid, session_attach_is_valid, zxid_is_valid, config_is_valid,
+    level_is_valid, key_is_valid;
+operation_apply tree_session_open, tree_session_attach, tree_session_close, tree_zxid_raise,
+    tree_config_set, tree_level_raise, tree_key_change;
+
+/* ---- nodes/scope.c ---- */
+
+/* Checks that the key allows this use of the nodes that `message` addresses. Key 0 means no key. Fails with
+ * ERR_KEY_REMOVED, ERR_KEY_READ_ONLY, ERR_NOT_ADMIN, ERR_ACCESS or ERR_STALE. */
+enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_scope what,
+                               const ProtobufCMessage *message);
+
+/* ---- ops/exactly_once.c: the saved results of commands, which make retries harmless ---- */
+
+struct saved_answer {
+    uint64_t sequence;
+    enum err err;
+    uint64_t zxid;
+    uint64_t ino;
+    bool has_node;
+    bool created;
+    bool in_order; /* a ZooKeeper session, which saves only its last answer */
+    bool removed;
+    uint8_t lock_space; /* set for a lock request that was granted or queued; else 0 */
+    size_t part_count;  /* parts of a transaction; else 0 */
+    /* The results of a transaction's parts. tree_answer_find sets the fields `err`, `ino` and `created` of each. The
+     * memory comes from tree_parts_reserve. */
+    struct tree_part *parts;
+    /* The result of a recursive removal. After tree_answer_find it is valid until the next entry. */
+    struct node_name note;
+};
+
+/* Looks up a saved answer and sets *out_found. Fails with ERR_ANSWER_LOST if a newer answer has overwritten it. */
+enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
+                          struct saved_answer *out, bool *out_found);
+/* Like tree_answer_find, for a ZooKeeper session, whose commands are applied in order. Also fails with ERR_OUT_OF_ORDER
+ * if an earlier command is still missing. */
+enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
+                                   struct saved_answer *out, bool *out_found);
+/* Restarts the sequence numbers of an in-order session. */
+void tree_answer_restart(struct tree *tree, uint64_t session);
+void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved);
+void tree_answers_drop(struct tree *tree, uint64_t session);
+/* Fills in the result from a saved answer. The result gets the node's current attributes. */
+void tree_answer_replay(struct apply *apply, const struct saved_answer *saved);
+operation_apply tree_answer_cancel;

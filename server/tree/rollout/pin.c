@@ -1,0 +1,266 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rollout operation, which sets and removes pins. A pin changes no node and hides nothing from readers. Pins work
+ * because hosts cooperate: each host asks for the newest zxid that it is allowed to load, and obeys the answer.
+ *
+ * Invariants:
+ *   1. The tree has at most PINS_MAX pins, so a reader can load them all.
+ *   2. The directory of a pin has a history.
+ *   3. The zxid of a pin never changes; new patterns only change the hosts that it applies to.
+ */
+#include "server/tree/rollout/pin.h"
+
+#include <fnmatch.h>
+
+#include "common/path.h"
+#include "server/tree/ops/operation.h"
+#include "server/tree/rollout/watched.h"
+
+#define KEY_HEAD_BYTES 10u /* 'Y' 'p' be64(directory) */
+#define PIN_ONLY       24u /* offset of the patterns, after pin_fields */
+
+static const struct row_field pin_fields[] = {
+    ROW_FIELD(pin, zxid, 8), ROW_FIELD(pin, time_ns, 8), ROW_FIELD(pin, key, 8), {0}};
+
+/* ---- watched paths ---- */
+
+enum err watched_path_check(struct tree *tree, struct node_name path,
+                            const struct tree_identity *who, enum access wanted)
+{
+    struct place *at = &tree->scratch.at;
+    struct node_name name;
+    size_t offset = 0;
+    enum err err = path_check((const char *)path.bytes, path.len, NAME_BYTES_MAX);
+
+    if (err != ERR_OK || who->trusted) {
+        return err;
+    }
+    place_load(tree, ROOT_INO, at);
+    while (at->has_node && node_may_have_children(&at->node->attr) &&
+           path_next_name(path, &offset, &name)) {
+        err = place_step(tree, who, at, name);
+        if (err != ERR_OK) {
+            return err;
+        }
+    }
+    return access_check_node(tree, at->has_node ? &at->node->attr : &at->parent->attr, who, wanted,
+                             wanted == ACCESS_READ ? ACL_READ : ACL_WRITE);
+}
+
+struct watched_path watched_path_in(uint64_t dir, struct node_name path, size_t dir_len)
+{
+    size_t len = path.len > 1 ? path.len - dir_len : 0;
+
+    return (struct watched_path){.dir = dir, .path = {.len = len, .bytes = path.bytes + dir_len}};
+}
+
+enum err watched_path_find(const struct apply *apply, const Wire__Address *at, enum access wanted,
+                           struct watched_path *out)
+{
+    const struct node_name path = {.len = at->path.len, .bytes = at->path.data};
+    struct tree_history history;
+    size_t dir_len = 0;
+
+    if (path.len == 0 || at->zxid != 0) {
+        return ERR_INVALID;
+    }
+    enum err err = watched_path_check(apply->tree, path, &apply->who, wanted);
+    if (err != ERR_OK) {
+        return err;
+    }
+    err = tree_history_find(apply->tree, path, &apply->who, &history, &dir_len);
+    if (err != ERR_OK) {
+        return err;
+    }
+    *out = watched_path_in(history.ino, path, dir_len);
+    return out->path.len <= WATCHED_PATH_BYTES_MAX ? ERR_OK : ERR_NAME_TOO_LONG;
+}
+
+/* ---- rows ---- */
+
+static struct row_key key_of_pin(const struct watched_path *at)
+{
+    struct row_key key = {.len = 2, .bytes = {'Y', 'p'}, .name = at->path};
+
+    key_append(&key, at->dir, 8);
+    return key;
+}
+
+/* Copies a row. The buffer might still move, so pins_load sets the name pointers later. */
+static bool gather(void *arg, const struct row *row)
+{
+    struct pins *pins = arg;
+
+    CHECK(pins->count < PINS_MAX && row->key_len >= KEY_HEAD_BYTES && row->value_len > PIN_ONLY);
+    struct pin *pin = &pins->pin[pins->count++];
+    *pin = (struct pin){
+        .at = {.dir = get_be64(row->key + 2), .path.len = row->key_len - KEY_HEAD_BYTES},
+        .only.len = row->value_len - PIN_ONLY};
+    fields_decode(pin_fields, row->value, row->value_len, pin);
+    append(&pins->rows, row->key + KEY_HEAD_BYTES, pin->at.path.len);
+    append(&pins->rows, row->value + PIN_ONLY, pin->only.len);
+    return true;
+}
+
+void pins_load(struct tree *tree, struct pins *out)
+{
+    const struct row_key from = {.len = 2, .bytes = {'Y', 'p'}};
+    size_t offset = 0;
+
+    row_scan(tree, from, from.len, gather, out);
+    for (size_t i = 0; i < out->count; i++) {
+        struct pin *pin = &out->pin[i];
+        pin->at.path.bytes = out->rows.data + offset;
+        pin->only.bytes = pin->at.path.bytes + pin->at.path.len;
+        offset += pin->at.path.len + pin->only.len;
+    }
+}
+
+void pins_drop(struct tree *tree, uint64_t dir)
+{
+    struct pins pins = {.count = 0};
+
+    pins_load(tree, &pins);
+    for (size_t i = 0; i < pins.count; i++) {
+        if (pins.pin[i].at.dir == dir) {
+            row_remove(tree, key_of_pin(&pins.pin[i].at));
+        }
+    }
+    buffer_done(&pins.rows);
+}
+
+/* True if the pin belongs to a history above the directory, and its path is at, above or below the directory. */
+static bool crosses(struct tree *tree, const struct pin *pin, uint64_t dir)
+{
+    struct buffer *row = &tree->histories.row;
+    struct buffer path = {0};
+    struct node_name name;
+
+    while (dir != pin->at.dir && dir != ROOT_INO) {
+        CHECK(row_get(tree, key_of(PATH_ROW, dir), row));
+        dir = path_row_decode(row, &name);
+        CHECK(path_prepend(&path, name));
+    }
+    const struct node_name pinned = pin->at.path;
+    bool is_crossed = dir == pin->at.dir && path.len != 0 &&
+                      (path_is_within(path.data, path.len, pinned.bytes, pinned.len) ||
+                       path_is_within(pinned.bytes, pinned.len, path.data, path.len));
+    buffer_done(&path);
+    return is_crossed;
+}
+
+/* Pinned hosts read their state from the histories, so a new boundary would take a part of it away. Only the end of an
+ * outermost history may take pins with it, because no rollout is left then. */
+bool pins_guard(struct tree *tree, const struct node_attr *dir)
+{
+    struct pins pins = {.count = 0};
+    bool is_guarded = false;
+
+    if (tree->feature_level < FEATURE_ROLLOUTS || dir->ino == ROOT_INO || node_is_linked(dir)) {
+        return false;
+    }
+    bool is_nested = history_of_dir(tree, dir->parent) != NULL;
+    pins_load(tree, &pins);
+    for (size_t i = 0; i < pins.count && !is_guarded; i++) {
+        const struct pin *pin = &pins.pin[i];
+        is_guarded = pin->at.dir == dir->ino ? is_nested : crosses(tree, pin, dir->ino);
+    }
+    buffer_done(&pins.rows);
+    return is_guarded;
+}
+
+/* ---- patterns ---- */
+
+bool pin_admits(const struct pin *pin, const char *host)
+{
+    char patterns[PIN_PATTERNS_BYTES_MAX + 1];
+
+    CHECK_OP(pin->only.len, <, sizeof patterns);
+    memcpy(patterns, pin->only.bytes, pin->only.len);
+    patterns[pin->only.len] = '\0';
+    for (size_t at = 0; at <= pin->only.len; at += strlen(patterns + at) + 1) {
+        patterns[at + strcspn(patterns + at, ",")] = '\0';
+        if (fnmatch(patterns + at, host, FNM_CASEFOLD) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- the operation ---- */
+
+bool rollout_is_valid(const void *message)
+{
+    const Wire__RolloutOp *op = message;
+
+    return address_is_valid(op->at) && op->only.len <= PIN_PATTERNS_BYTES_MAX &&
+           (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL);
+}
+
+bool rollout_grows(const void *message)
+{
+    const Wire__RolloutOp *op = message;
+
+    return op->only.len != 0;
+}
+
+/* True if there is room for one more pin. There is also a limit per history, so that one directory cannot use up all
+ * pins. */
+static bool has_room(struct tree *tree, uint64_t dir)
+{
+    struct pins pins = {.count = 0};
+    size_t in_history = 0;
+
+    pins_load(tree, &pins);
+    for (size_t i = 0; i < pins.count; i++) {
+        in_history += pins.pin[i].at.dir == dir ? 1 : 0;
+    }
+    buffer_done(&pins.rows);
+    return pins.count < PINS_MAX && in_history < PINS_PER_HISTORY_MAX;
+}
+
+static enum err pin_set(const struct apply *apply, const struct watched_path *at,
+                        ProtobufCBinaryData only)
+{
+    struct tree *tree = apply->tree;
+    const struct row_key key = key_of_pin(at);
+    const struct buffer *old = row_read(tree, key);
+    struct pin pin = {.zxid = apply->zxid, .time_ns = apply->now_ns};
+    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX];
+
+    if (old != NULL) {
+        fields_decode(pin_fields, old->data, old->len, &pin);
+    } else if (!has_room(tree, at->dir)) {
+        return ERR_LIMIT;
+    }
+    pin.key = apply->who.key;
+    fields_encode(pin_fields, &pin, row);
+    memcpy(row + PIN_ONLY, only.data, only.len);
+    row_put(tree, key, row, PIN_ONLY + only.len);
+    return ERR_OK;
+}
+
+enum err tree_rollout(struct apply *apply, const void *message)
+{
+    const Wire__RolloutOp *op = message;
+    struct tree *tree = apply->tree;
+    struct watched_path at;
+    enum err err = watched_path_find(apply, op->at, ACCESS_WRITE, &at);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    const struct row_key key = key_of_pin(&at);
+    if (op->only.len != 0) {
+        err = pin_set(apply, &at, op->only);
+    } else if (row_read(tree, key) != NULL) {
+        row_remove(tree, key);
+    } else {
+        return ERR_OK; /* No pin has changed, so no host needs to be notified. */
+    }
+    if (err == ERR_OK) {
+        watched_note_pin(apply, &at);
+        apply->out->pin_path = tree_event_name(tree, name_from_wire(op->at->path));
+    }
+    return err;
+}

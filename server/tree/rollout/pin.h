@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Rollouts (docs/rollout.md). A host that reloads a service when a path changes sends a "report" with the outcome. A
+ * "pin" lets only selected hosts load new changes of a path; all other hosts stay at an earlier state. Private to
+ * server/tree.
+ */
+#pragma once
+
+#include "server/tree/nodes/history.h"
+#include "server/tree/tree_internal.h"
+
+/* The path that a report or pin refers to. The path is relative to the history's directory, so it stays valid when that
+ * directory is renamed. */
+struct watched_path {
+    uint64_t dir;          /* the directory with the history */
+    struct node_name path; /* relative: empty, or with a slash before each name */
+};
+
+struct pin {
+    struct watched_path at;
+    uint64_t zxid; /* newest zxid that a host outside `only` may load */
+    int64_t time_ns;
+    uint64_t key;          /* key of the client that set `only` */
+    struct node_name only; /* patterns of the host names that may load new changes */
+};
+
+/* All pins of the tree. Must start zeroed; the owner frees `rows`. */
+struct pins {
+    size_t count;
+    struct pin pin[PINS_MAX];
+    struct buffer rows; /* holds the names that the pins point to */
+};
+
+void pins_load(struct tree *tree, struct pins *out);
+/* True if the pin lets this host load new changes. `host` is NUL-terminated. */
+bool pin_admits(const struct pin *pin, const char *host);
+/* Removes the pins of a history that has ended. */
+void pins_drop(struct tree *tree, uint64_t dir);
+/* True if a pin forbids this directory to gain, lose or switch its history setting. Always false below
+ * FEATURE_ROLLOUTS. */
+bool pins_guard(struct tree *tree, const struct node_attr *dir);
+
+/* Checks access to an absolute path, or to its nearest existing ancestor. `wanted` is ACCESS_READ or ACCESS_WRITE.
+ * Fails with ERR_ACCESS, ERR_BAD_NAME or ERR_NAME_TOO_LONG. */
+enum err watched_path_check(struct tree *tree, struct node_name path,
+                            const struct tree_identity *who, enum access wanted);
+/* Makes an absolute path relative to the history's directory `dir`. dir_len comes from tree_history_find. The result
+ * points into `path`. */
+struct watched_path watched_path_in(uint64_t dir, struct node_name path, size_t dir_len);
+/* Finds the history of an operation's address, and checks access. out->path points into `at`. Fails with ERR_INVALID if
+ * the address is not a path, with ERR_NO_HISTORY, or with an error of watched_path_check. */
+enum err watched_path_find(const struct apply *apply, const Wire__Address *at, enum access wanted,
+                           struct watched_path *out);
+
+/* ---- rollout/report.c ---- */
+
+#define REPORT_BATCH_MAX 128u
+
+/* The last ReportOp of a host. The first four fields together form the report's name. The name includes the key and the
+ * uid, so a client can only replace reports that have its own key and uid. */
+struct report {
+    struct watched_path at;
+    struct node_name host;
+    uint64_t key;
+    uint32_t uid;
+    uint64_t session;
+    uint64_t zxid;
+    uint64_t running_zxid;
+    int64_t time_ns;
+    uint64_t age_ms; /* age of the ensemble at the time of the report */
+    int32_t exit_status;
+    bool refused;
+    struct node_name output;
+    /* The remaining fields are 0 below FEATURE_ROLLOUTS. */
+    bool pinned;
+    bool shallow;
+    bool undoes;
+    uint64_t sent_zxid; /* the entry of the ReportOp */
+    uint64_t left_zxid; /* the entry that ended the session, or 0 */
+    /* These two describe the host before the change that was the newest at sent_zxid. */
+    uint64_t earlier_zxid; /* its running_zxid */
+    bool refused_earlier;
+};
+
+/* Some reports, ascending by session. Must start zeroed; the owner frees `rows`. */
+struct report_batch {
+    size_t count;
+    struct report report[REPORT_BATCH_MAX];
+    struct buffer rows; /* holds the names that the reports point to */
+};
+
+/* Loads up to count_max reports into *out, replacing its content. Starts with the first session id above `after`. */
+void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct report_batch *out);
+/* Replaces *out with the stored reports that have the same name as the report `name`. If there are more than a batch,
+ * takes those with the oldest sessions. */
+void reports_find(struct tree *tree, const struct report *name, struct report_batch *out);
+/* Call when a session ends. Notes the entry in the session's report, if it has one. */
+void report_end_session(struct tree *tree, uint64_t session);
+/* Removes the output of each report whose path has changed since. It might quote data that is to be forgotten. */
+void reports_forget_output(struct tree *tree);
+/* Converts all reports when the level has risen to FEATURE_ROLLOUTS. */
+void reports_upgrade(struct tree *tree);
+/* True if the report's session has ended. */
+bool report_is_away(struct tree *tree, const struct report *report);
+/* True if `host` is a valid host name for a report. */
+bool report_host_is_valid(ProtobufCBinaryData host);
+/* Removes one batch of the reports that belong to an ended history. Returns true if none are left. */
+bool reports_drop(struct tree *tree, uint64_t dir);

@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Applies writes to the data of a node. A write that is too large for one log entry arrives in several parts, which are
+ * stored in a "stage" until the write is applied. Private to server/tree.
+ */
+#pragma once
+
+#include "server/tree/nodes/node.h"
+
+struct apply;
+
+enum stage_kind {
+    STAGE_PATCH = 0,  /* ranges and appended bytes */
+    STAGE_CHUNKS = 1, /* complete data, in 'D' rows (ChunkOp) */
+    STAGE_CHANGES =
+        2, /* parts of a transaction that the admitting replica has completed and checked */
+};
+
+/* A staged write. The stage is complete if `highest` equals part_count - 1, because then no part number is missing. */
+struct stage {
+    uint64_t session;
+    uint64_t id;
+    uint32_t part_count; /* 0 if the stage does not exist */
+    uint32_t highest;    /* highest part number */
+    uint64_t row_bytes;  /* size counted against STAGED_BYTES_MAX */
+    uint64_t end;        /* offset after the last byte of all ranges */
+    uint64_t append_bytes;
+    enum stage_kind kind;
+    uint64_t data_id; /* for STAGE_CHUNKS */
+};
+
+/* Finds the stage that an operation refers to. If `id` is 0, the operation has no stage and *out is zeroed. Fails with
+ * ERR_STAGE_LOST unless the stage has exactly the parts 0 to part_count - 1. */
+enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count, struct stage *out);
+/* The ranges of file offsets that one part of a stage writes. */
+struct stage_part {
+    uint64_t from; /* [from, to) covers all ranges of the part */
+    uint64_t to;
+    uint64_t append_at;
+    uint64_t append_to;
+};
+/* Reads the parts of a stage, starting at part number `known`. Records the file offsets of each part in `parts`. Stops
+ * after reading about `bytes` bytes. append_at is the file offset for the appended data of part 0. Returns how many
+ * elements of `parts` are now filled in. */
+uint32_t stage_scan(struct tree *tree, const struct stage *stage, struct stage_part *parts,
+                    uint32_t known, uint64_t append_at, size_t bytes);
+/* Writes the staged bytes that fall into the patch's window. `parts` must be complete. */
+void stage_patch(const struct stage *stage, struct data_patch *patch,
+                 const struct stage_part *parts);
+/* The appended bytes of one part; valid until the next part is loaded. */
+struct node_name stage_bytes(struct tree *tree, const struct stage *stage, uint32_t number);
+void stage_drop(struct tree *tree, const struct stage *stage);
+/* Like stage_drop, after a write has used the stage. Staged chunks stay, because they belong to the node now. */
+void stage_drop_used(struct tree *tree, const struct stage *stage);
+/* Removes a batch of the session's stages. Returns true if more remain. */
+bool tree_stages_drop(struct tree *tree, uint64_t session);
+
+/* The plan of a write: the sources of its data, and the length of the node's data after each step. */
+struct write_plan {
+    const Wire__WriteOp *op;
+    struct stage stage;
+    const struct node *from; /* node whose data is copied first; NULL: none */
+    uint64_t kept;           /* length of the old data that is preserved */
+    uint64_t append_at;      /* length of the data just before the append */
+    uint64_t bytes;          /* final length */
+    uint64_t saved;          /* number of cut-off bytes that must be copied into the history */
+};
+
+/* Finds the node whose data is to be copied, and checks read permission (ops/file.c). The node is in
+ * tree->scratch.to. */
+enum err write_find_source(struct apply *apply, const Wire__Address *at, const struct node **out);
+/* Plans a write to a node that has old_bytes of data. Finds the stage and the source node, and computes the lengths
+ * (ops/file.c). Fails with ERR_STAGE_LOST, ERR_FILE_TOO_BIG, or an error from reading the source. */
+enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,
+                         struct write_plan *out);
+/* Sets the mtime and atime that a write gives to a node (ops/file.c). */
+void write_set_times(const struct apply *apply, struct node_attr *attr, const Wire__WriteOp *op);
+/* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop_used.
+ * Returns false if the work needs another turn. In that case nothing is visible yet, and the caller must apply the same
+ * log entry again. */
+bool patch_do(struct tree *tree, struct node *node, const struct write_plan *plan);
+/* Discards the write that is in progress. */
+void patch_drop(struct tree *tree);
