@@ -1,8 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# The project's static checks: format, heads, layers, circles of folders, sizes, symbols, banned functions, scripts,
-# cited documentation, lint. Writes TAP, one test per check. A check that looked at no file fails, because it could
+# The project's static checks: format, heads, layers, circles of folders, sizes, calls, symbols, banned functions,
+# scripts, cited documentation, lint. Writes TAP, one test per check. A check that looked at no file fails, because it could
 # never find anything.
 #
 # make starts this script and exports BUILD, whose objects and compiler flags the checks use. The analyzer takes
@@ -22,6 +22,7 @@ cache=${XDG_CACHE_HOME:-~/.cache}/quorumfs-tidy
 LLVM_RELEASE=14
 LINES_MAX_C=800
 LINES_MAX_H=300
+FOLDER_FILES_MAX=45
 NESTING_MAX=4 # blocks within a function body
 
 # Lists the C sources, without generated files.
@@ -137,7 +138,7 @@ check_layers()
         }
         if (halves[1] == "libraries") {
             libraries = libraries " " halves[2]
-        } else if (halves[1] != "symbols") {
+        } else if (halves[1] !~ /^(symbols|calls)$/) {
             rows++
             left[rows] = halves[1]
             right[rows] = halves[2]
@@ -198,7 +199,7 @@ check_circles()
         }
         return word
     }
-    /^[a-z][^ ]* *:/ && $1 !~ /^(tests|libraries|symbols)/ {
+    /^[a-z][^ ]* *:/ && $1 !~ /^(tests|libraries|symbols|calls)/ {
         from = folder_of($1)
         for (i = 2; i <= NF; i++) {
             to = folder_of($i)
@@ -238,7 +239,7 @@ check_circles()
     }' tests/layers.txt
 }
 
-# Checks the lengths of files and the nesting of blocks. clang-tidy checks the lengths of functions.
+# Checks the sizes of folders and files, and the nesting of blocks. clang-tidy checks the lengths of functions.
 check_sizes()
 {
     sources >"$files"
@@ -254,6 +255,43 @@ check_sizes()
         }'
     xargs -r wc -l <"$files" | awk -v c="$LINES_MAX_C" -v h="$LINES_MAX_H" '
         $2 ~ /[.]c$/ && $1 > c || $2 ~ /[.]h$/ && $1 > h { print $2 ": " $1 " lines" }'
+    find fs server -type f -printf '%h\n' | sort | uniq -c |
+        awk -v max="$FOLDER_FILES_MAX" '$1 > max { print $2 ": " $1 " files; split the folder" }'
+}
+
+# Lists the objects of a folder and its subfolders. It starts from the sources, because the build folder may still hold
+# the object of a removed file.
+objects_of() { find "$1" -name '*.c' | sed "s|^|$BUILD/obj/|; s/c\$/o/"; }
+
+# Checks that no folder of the tree calls one that follows it in layers.txt.
+check_calls()
+{
+    objects_of server/tree >"$files"
+    # shellcheck disable=SC2016 # the dollars are awk's
+    xargs -r nm -A -g -P <"$files" | sed "s|^$BUILD/obj/||" | awk -v order="$(sed -n 's/^calls *: *//p' tests/layers.txt)" '
+        BEGIN {
+            for (i = split(order, folders, " "); i > 0; i--) {
+                rank[folders[i]] = i
+            }
+        }
+        {
+            sub(/o:$/, "c", $1)
+            folder = $1
+            sub(/\/[^\/]*$/, "", folder)
+            rank_of[$1] = rank[folder]
+            if (!rank[folder] && !said[folder]++) {
+                print folder ": missing in the row `calls` of tests/layers.txt"
+            }
+        }
+        $3 == "U" { user[NR] = $1; used[NR] = $2; next }
+        { home[$2] = $1 }
+        END {
+            for (i in used) {
+                if (rank_of[home[used[i]]] > rank_of[user[i]]) {
+                    print user[i] ": may not use " used[i] " of " home[used[i]] " (tests/layers.txt)"
+                }
+            }
+        }'
 }
 
 # Checks that server/raft and server/tree use only the external symbols that layers.txt allows.
@@ -261,12 +299,7 @@ check_symbols()
 {
     allowed=$(sed -n 's/^symbols *: *//p' tests/layers.txt | tr -s ' \n' '|')
     for folder in raft tree; do
-        # Start from the sources, because the build folder may still hold the object of a removed file.
-        objects=$(find "server/$folder" -name '*.c' | sed "s|^|$BUILD/obj/|; s/c\$/o/" | xargs ls 2>/dev/null)
-        if [ -z "$objects" ]; then
-            echo "no objects of server/$folder in $BUILD"
-            continue
-        fi
+        objects=$(objects_of "server/$folder")
         echo "$objects" >>"$files"
         # Symbols that another object of the same folder defines are allowed.
         echo "$objects" | xargs nm --defined-only -A | awk '{ print $NF }' | sort -u >"$work/own"
@@ -473,7 +506,7 @@ trap 'rm -rf "$work"' EXIT
 files=$work/files
 
 if [ $# -eq 0 ]; then
-    set -- format heads layers circles sizes symbols banned scripts docs lint
+    set -- format heads layers circles sizes calls symbols banned scripts docs lint
 fi
 status=0
 number=0
@@ -494,6 +527,7 @@ for check in "$@"; do
     layers) check_layers ;;
     circles) check_circles ;;
     sizes) check_sizes ;;
+    calls) check_calls ;;
     symbols) check_symbols ;;
     banned) check_banned ;;
     scripts) check_scripts ;;

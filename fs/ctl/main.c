@@ -2,7 +2,9 @@
  *
  * The entry point of quorumctl, the command-line tool for an ensemble. Tests can link everything except this function.
  */
-#include "fs/ctl/core/ctl.h"
+#include <uv.h>
+
+#include "fs/ctl/command_line.h"
 
 int main(int argc, char **argv)
 {

@@ -13,6 +13,10 @@
  *   3. The state row is written once per entry, last, so that rows and applied index stay consistent.
  */
 #include "common/plant.h"
+#include "server/tree/ops/history.h"
+#include "server/tree/update/event.h"
+#include "server/tree/ops/multi.h"
+#include "server/tree/ops/exactly_once.h"
 #include "server/tree/ops/operation.h"
 
 /* True if all numbers, lengths and addresses in the command are within bounds. The operations rely on these bounds. A

@@ -4,6 +4,7 @@
  */
 #include "tests/lib/history_check.h"
 
+#include "server/tree/nodes/history_journal_row.h"
 #include "server/tree/tree_internal.h"
 #include "tests/lib/test.h"
 

@@ -104,47 +104,7 @@ struct command {
     enum ctl_exit (*run)(struct ctl *ctl);
 };
 
-extern const struct command command_status;
-extern const struct command command_members;
-extern const struct command command_ls;
-extern const struct command command_stat;
-extern const struct command command_get;
-extern const struct command command_set;
-extern const struct command command_put;
-extern const struct command command_create;
-extern const struct command command_rm;
-extern const struct command command_mv;
-extern const struct command command_sync;
-extern const struct command command_watch;
-extern const struct command command_rollout;
-extern const struct command command_lock;
-extern const struct command command_run;
-extern const struct command command_elect;
-extern const struct command command_session;
-extern const struct command command_snapshot;
-extern const struct command command_restore;
-extern const struct command command_history;
-extern const struct command command_log;
-extern const struct command command_diff;
-extern const struct command command_quota;
-extern const struct command command_acl;
-extern const struct command command_key;
-extern const struct command command_ca;
-extern const struct command command_import;
-extern const struct command command_export;
-extern const struct command command_setup;
-extern const struct command command_locks;
-extern const struct command command_top;
-extern const struct command command_slow;
-
-/* All commands, in the order of the help. */
-extern const struct command *const ctl_commands[];
-extern const size_t ctl_command_count;
-
 /* ---- ctl.c ---- */
-
-/* The main function of quorumctl. */
-int ctl_main(int argc, char **argv);
 
 /* Prints one line on stderr, followed by "Try ... --help". Returns CTL_USAGE. */
 enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
@@ -266,7 +226,7 @@ void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item
 /* Waits for all answers. Returns pipeline->err. */
 enum err pipeline_wait(struct pipeline *pipeline);
 
-/* ---- place.c ---- */
+/* ---- mount_path.c ---- */
 
 /* Handles --mount PATH by selecting the ensemble that is mounted there. On failure, prints an error and returns
  * false. */

@@ -10,7 +10,7 @@
 #include "common/clock.h"
 #include "common/parse.h"
 #include "common/version.h"
-#include "fs/ctl/core/rollout_table.h"
+#include "fs/ctl/rollout/rollout.h"
 #include "fs/ctl/watch/reload_undoer.h"
 
 #define WAIT_S_MAX      (366u * 86400u)

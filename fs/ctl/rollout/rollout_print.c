@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/text.h"
-#include "fs/ctl/core/rollout_table.h"
+#include "fs/ctl/rollout/rollout.h"
 
 #define HOSTS_SHOWN 10u /* without --long */
 #define COLUMN_MAX  48  /* maximum column width; a longer name shifts the rest of its line */

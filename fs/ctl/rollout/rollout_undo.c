@@ -14,7 +14,7 @@
 
 #include "common/path.h"
 #include "common/version.h"
-#include "fs/ctl/core/rollout_table.h"
+#include "fs/ctl/rollout/rollout.h"
 #include "fs/ctl/restore/restore_past.h"
 
 #define PROGRAM "quorumctl undo" /* program name that the history records for an undo */

@@ -4,7 +4,7 @@
  * back. No function here does I/O.
  */
 #include "common/path.h"
-#include "fs/ctl/core/rollout_table.h"
+#include "fs/ctl/rollout/rollout.h"
 
 static bool is_within(ProtobufCBinaryData path, ProtobufCBinaryData top)
 {

@@ -6,6 +6,7 @@
  * uid 0 has no privileges. The rules for ZooKeeper clients are in nodes/acl.h.
  */
 #include "server/tree/nodes/posix_acl.h"
+#include "server/tree/nodes/xattr.h"
 #include "server/tree/tree_internal.h"
 
 bool access_in_group(const struct tree_identity *who, uint32_t gid)

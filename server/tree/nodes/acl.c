@@ -10,6 +10,7 @@
  * stored only for a native node (see acl_store).
  */
 #include "server/tree/nodes/posix_acl.h"
+#include "server/tree/nodes/xattr.h"
 #include "server/tree/tree_internal.h"
 
 /* ---- matching ---- */

@@ -17,6 +17,9 @@
  */
 #include "common/path.h"
 #include "common/plant.h"
+#include "server/tree/nodes/data.h"
+#include "server/tree/nodes/history_journal_row.h"
+#include "server/tree/rows/absent.h"
 #include "server/tree/tree_internal.h"
 
 #define ZXID_BYTES 8u

@@ -15,6 +15,13 @@
 
 #define NO_TICK UINT64_MAX
 
+/* A 'C' row holds a format byte, one of these states, and setting_fields. */
+enum setting_state {
+    STATE_ON = 1,
+    STATE_NONE = 2,
+    STATE_REMOVED = 3,
+};
+
 /* The setting of a directory: its 'C' row. */
 struct history {
     struct tree_history state;
@@ -60,17 +67,12 @@ enum err history_check_move(struct tree *tree, uint64_t from_dir, uint64_t to_di
 /* Checks that a client may remove this node. Fails with ERR_HAS_HISTORY if the node is a directory with its own
  * history. */
 enum err history_check_removal(struct tree *tree, uint64_t ino);
+/* Adds a setting that has no effect yet. */
+struct history *history_insert(struct histories *all, uint64_t ino);
 /* Like tree_history_find, but uses *place as scratch space. */
 enum err history_find(struct tree *tree, const struct tree_address *at,
                       const struct tree_identity *who, struct place *place, struct history **out,
                       size_t *out_dir_len);
-/* Fails with ERR_HISTORY_SMALL if a history would drop the current entry at once, and with it all earlier ones. Call
- * journal_index first. */
-enum err histories_check_room(const struct apply *apply);
-/* Completes a log entry. Writes its changes to the journals, and removes the history settings of removed
- * directories. */
-void histories_end_entry(const struct apply *apply);
-
 /* ---- nodes/history_rows.c ---- */
 
 /* Returns the history that saves the old rows of this node, or NULL if there is none. */
@@ -121,44 +123,3 @@ enum err past_check_present(struct tree *tree, const struct node *past,
 /* Checks that a command may copy the data of the node that it has found at `at`, in the present or in the past. */
 enum err past_check_source(const struct apply *apply, const struct node *node,
                            const Wire__Address *at);
-
-/* ---- update/history_journal.c ---- */
-
-/* Sets change->history and change->path. Call this while the node's directory still exists. */
-void journal_note(struct tree *tree, struct tree_change *change);
-/* Sets change->to_path for a rename. Call this after the node has moved. */
-void journal_note_target(struct tree *tree, struct tree_change *change);
-/* Adds the changes since the last call to the index by path. A transaction calls this after each part, which spreads the
- * work over its turns. */
-void journal_index(struct tree *tree);
-/* Returns the bytes by which the current entry makes a history grow. Call journal_index first. */
-uint64_t journal_bytes(const struct apply *apply, const struct history *history);
-/* Writes the changes and the added rows of the current entry to the journal of a history. */
-void journal_write(const struct apply *apply, struct history *history);
-
-/* One row of a journal. */
-struct journal_part {
-    uint64_t zxid;
-    uint32_t number;
-    int64_t time_ns;
-    uint64_t bytes; /* size of this row and the rows that it lists */
-    struct node_name writer;
-    struct node_name records;
-};
-
-struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number);
-/* Decodes a row of a journal; the result points into `value`. */
-struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, size_t value_len);
-/* Builds the start of a 'J' key: the history's directory, the kind of row, and the first number. */
-struct row_key key_of_journal(uint64_t dir, uint8_t kind, uint64_t number);
-/* Reads the next key record from part->records. Returns false if there are no more. A key record names a row that is
- * removed when the journal entry expires. */
-bool journal_next_key(struct journal_part *part, struct row_key *out);
-
-/* ---- ops/history_expire.c ---- */
-
-/* The size to which a history is shrunk when it exceeds its limit. */
-uint64_t expire_bytes_kept(const struct history *history);
-/* Drops a batch of the oldest entries that have expired or exceed the size limit. The caller must call
- * history_store. */
-void expire_batch(const struct apply *apply, struct history *history);

@@ -6,8 +6,6 @@
 
 #include "server/tree/nodes/node.h"
 
-struct apply;
-
 /* ---- rows ---- */
 
 /* The content of the 'N' row of a hard link. */
@@ -49,7 +47,3 @@ bool link_load_in(struct tree *tree, uint64_t ino, uint64_t parent, struct node 
 /* Loads the node `ino` under the name that the log entry `zxid` gave it. Returns false if that name is gone or can no
  * longer be identified. *out might then hold the node under a different name. */
 bool link_load_made(struct tree *tree, uint64_t ino, uint64_t zxid, struct node *out);
-/* Removes the name by which the node was loaded. If that was the last name, also removes the node. Afterwards
- * attr.links is the number of remaining names. The other attributes are up to date. For a removed node, they show its
- * final state. */
-void link_drop(struct apply *apply, struct node *node);

@@ -17,6 +17,7 @@
  *      names (nodes/link.c).
  *   3. tree->data_bytes is the sum of data_bytes over all nodes.
  */
+#include "server/tree/rows/absent.h"
 #include "server/tree/tree_internal.h"
 
 #define ROW_FORMAT        1u
@@ -563,28 +564,6 @@ void node_unlink(struct tree *tree, const struct node *node)
     }
 }
 
-void node_remove(struct tree *tree, const struct node *node)
-{
-    CHECK(node->attr.children == 0 && !node_is_linked(&node->attr));
-    node_unlink(tree, node);
-    row_remove(tree, key_of(PATH_ROW, node->attr.ino));
-    data_remove(tree, node);
-    ephemeral_removed(tree, &node->attr);
-    reapable_removed(tree, &node->attr);
-    quota_remove(tree, node->attr.ino);
-    inherit_forget_vacated(tree, &node->attr);
-    quota_charge(tree, node->attr.parent, -1, -(int64_t)node->attr.data_bytes);
-    if (node->attr.has_xattrs) {
-        past_remove(tree, &node->attr, key_of(XATTRS_ROW, node->attr.ino));
-    }
-    if (node->attr.has_acl) {
-        past_remove(tree, &node->attr, key_of(ACL_ROW, node->attr.ino));
-    }
-    CHECK(tree->node_count > 1 && tree->data_bytes >= node->attr.data_bytes);
-    tree->node_count--;
-    tree->data_bytes -= node->attr.data_bytes;
-}
-
 const uint8_t *node_inline_data(const struct node *node)
 {
     CHECK(node_data_is_inline(node->attr.data_bytes));
@@ -650,6 +629,11 @@ bool node_is_linked(const struct node_attr *attr)
 bool node_may_have_children(const struct node_attr *attr)
 {
     return attr->kind == NODE_DIR || attr->kind == NODE_PLAIN;
+}
+
+bool file_may_be_written(const struct node *node)
+{
+    return node->attr.kind == NODE_FILE || node_may_have_children(&node->attr);
 }
 
 bool node_shows_as_dir(const struct node_attr *attr)

@@ -201,11 +201,6 @@ enum err place_step(struct tree *tree, const struct tree_identity *who, struct p
 
 /* ---- by path ---- */
 
-void path_cache_clear(struct tree *tree)
-{
-    buffer_clear(&tree->path_cache.path);
-}
-
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr)
 {
     if (!acl_opens_to_all(attr)) {

@@ -36,8 +36,6 @@ struct path_cache {
     struct path_above above;
 };
 
-/* Invalidates the path cache. Call this when a node's path might have changed or vanished. */
-void path_cache_clear(struct tree *tree);
 /* Call whenever a node is stored. Clears path_above.is_open if the node's permissions might block a ZooKeeper client.
  * The reason is that the node could be an ancestor of the cached directory. */
 void path_cache_note_stored(struct tree *tree, const struct node_attr *attr);

@@ -9,7 +9,8 @@
  * Invariant: a node has the row exactly while has_xattrs is set.
  */
 #include "server/tree/nodes/posix_acl.h"
-#include "server/tree/ops/operation.h"
+#include "server/tree/nodes/xattr.h"
+#include "server/tree/tree_internal.h"
 
 #define XATTRS_FORMAT 1u
 
@@ -301,17 +302,6 @@ static enum err check(const struct apply *apply, const struct node_attr *attr,
     return ERR_INVALID;
 }
 
-/* Sets the mode from a new ACL. */
-static void set_mode_from_acl(const struct apply *apply, struct node_attr *attr,
-                              uint32_t permissions, bool kill_sgid)
-{
-    attr->mode = (attr->mode & ~MODE_PERMISSIONS) | permissions;
-    attr_note_rights(apply->tree, attr, RIGHTS_SET_MODE);
-    if (kill_sgid || (!apply->who.trusted && !access_in_group(&apply->who, attr->gid))) {
-        attr->mode &= ~MODE_SETGID;
-    }
-}
-
 /* ---- attributes of a new file ---- */
 
 static struct xattr xattr_of(const Wire__XattrOp *op)
@@ -399,38 +389,23 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
     }
 }
 
-/* ---- the operation ---- */
+/* ---- a change by a client ---- */
 
-bool xattr_is_valid(const void *message)
+enum err xattr_change(const struct apply *apply, struct node_attr *attr, const Wire__XattrOp *op, struct xattr_effect *out)
 {
-    const Wire__XattrOp *op = message;
-
-    return address_is_valid(op->at) && op->remove + op->create + op->replace <= 1 &&
-           !(op->remove && op->value.len != 0);
-}
-
-enum err tree_xattr_set(struct apply *apply, const void *message)
-{
-    const Wire__XattrOp *op = message;
     struct tree *tree = apply->tree;
-    struct place *at = &tree->scratch.at;
     struct xattr new = xattr_of(op);
-    bool sets_mode = !op->remove && is_named(&new, POSIX_ACL_ACCESS);
     bool is_stored = !op->remove;
-    uint32_t permissions = 0;
-    enum err err = place_find_wire(apply, op->at, at);
+    enum err err = check(apply, attr, op, &new);
 
     if (err != ERR_OK) {
         return err;
     }
-    err = check(apply, &at->node->attr, op, &new);
-    if (err != ERR_OK) {
-        return err;
+    *out = (struct xattr_effect){.is_acl = is_acl(&new), .sets_mode = !op->remove && is_named(&new, POSIX_ACL_ACCESS)};
+    if (out->sets_mode) { /* an ACL that the mode can express is not stored */
+        out->permissions = posix_acl_mode(op->value.data, op->value.len, &is_stored);
     }
-    if (sets_mode) { /* an ACL that the mode can express is not stored */
-        permissions = posix_acl_mode(op->value.data, op->value.len, &is_stored);
-    }
-    struct change change = merge(tree, &at->node->attr, &new, !is_stored);
+    struct change change = merge(tree, attr, &new, !is_stored);
     if (op->create && change.was_there) {
         return ERR_EXISTS;
     }
@@ -441,16 +416,7 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
         return ERR_XATTRS_FULL;
     }
     if (is_stored || change.was_there) {
-        replace(tree, &at->node->attr, change.count);
-    }
-    if (sets_mode) {
-        set_mode_from_acl(apply, &at->node->attr, permissions, op->kill_sgid);
-    }
-    size_t first_change = tree->output.change_count;
-    at->node->attr.ctime_ns = apply->now_ns;
-    attr_commit(apply, at->node);
-    for (size_t i = first_change; i < tree->output.change_count; i++) {
-        tree->output.changes[i].only_xattr = !is_acl(&new);
+        replace(tree, attr, change.count);
     }
     return ERR_OK;
 }

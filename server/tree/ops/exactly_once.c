@@ -13,6 +13,11 @@
  *      attributes, and checks whether a lock request still waits.
  */
 #include "server/tree/locks/lock.h"
+#include "server/tree/ops/subtree.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/dir.h"
+#include "server/tree/ops/multi.h"
+#include "server/tree/ops/exactly_once.h"
 #include "server/tree/ops/operation.h"
 
 #define ANSWER_FORMAT 1u

@@ -7,6 +7,13 @@
  * as a whole.
  */
 #include "server/tree/locks/lock.h"
+#include "server/tree/nodes/xattr.h"
+#include "server/tree/ops/file.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/dir.h"
+#include "server/tree/update/quota.h"
+#include "server/tree/update/reap.h"
+#include "server/tree/update/attr.h"
 #include "server/tree/ops/operation.h"
 
 /* How far a time that a client has shown may be ahead of the entry. A new leader's clock can be behind by this much. */
@@ -45,21 +52,6 @@ static enum err measure(struct write_plan *plan, uint64_t old_bytes)
     plan->append_at = bytes;
     plan->bytes = bytes + stage->append_bytes + op->append.len;
     return ERR_OK;
-}
-
-enum err write_find_source(struct apply *apply, const Wire__Address *at, const struct node **out)
-{
-    struct place *from = &apply->tree->scratch.to;
-    enum err err = place_find_wire(apply, at, from);
-
-    if (err != ERR_OK) {
-        return err;
-    }
-    if (!file_may_be_written(from->node)) {
-        return ERR_INVALID;
-    }
-    *out = from->node;
-    return past_check_source(apply, from->node, at);
 }
 
 /* True if the staged data becomes the whole data of the node. */
@@ -153,11 +145,6 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
             attr->mode &= ~MODE_SETGID;
         }
     }
-}
-
-bool file_may_be_written(const struct node *node)
-{
-    return node->attr.kind == NODE_FILE || node_may_have_children(&node->attr);
 }
 
 static bool only_appends(const struct write_plan *plan, uint64_t old_bytes)

@@ -14,6 +14,10 @@
  */
 #include "common/plant.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/nodes/data.h"
+#include "server/tree/ops/history_expire.h"
+#include "server/tree/nodes/history_journal_row.h"
+#include "server/tree/update/reap.h"
 #include "server/tree/rollout/pin.h"
 
 #define TICKS       256u /* number of ticks written per keep_ms of a history */

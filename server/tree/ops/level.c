@@ -12,6 +12,7 @@
  */
 #include "common/wire_level.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/ephemeral.h"
 #include "server/tree/rollout/pin.h"
 
 enum wire_type {

@@ -3,6 +3,7 @@
  * The table of operations, and queries on it.
  */
 #include "server/tree/ops/operation.h"
+#include "server/tree/ops/exactly_once.h"
 #include "server/tree/tree_space.h"
 
 /* ---- small functions for the table ---- */

@@ -71,25 +71,6 @@ operation_apply tree_create, tree_remove, tree_file_write, tree_stage, tree_attr
 operation_check chunk_is_valid;
 operation_apply tree_stage_chunk;
 
-/* ---- update/successor.c ---- */
-
-/* Finds the node that a new node of this kind succeeds, and gets its attributes with the highest counters that it has
- * had. Fails like place_find, or with ERR_INVALID if the kinds differ. */
-enum err successor_find(struct apply *apply, const Wire__CreateOp *op, struct node_attr *out);
-/* Gives a new node the counters, face, lifetime and ZooKeeper ACL of `from`. */
-void successor_init(struct tree *tree, struct node_attr *attr, const struct node_attr *from);
-/* Applies SetattrOp.from to the node at `at`. */
-enum err successor_set(struct apply *apply, struct place *at, const Wire__Address *address);
-
-/* ---- ops/subtree.c ---- */
-
-/* Applies a recursive RemoveOp and sets apply->note. On error, nothing was removed, and out->name identifies the node
- * that could not be removed. That path is relative to `at`. */
-enum err subtree_remove(struct apply *apply, const Wire__Address *at);
-
-/* Fills in the result from a note that subtree_remove wrote. The result points into the note. */
-void subtree_note_read(struct node_name note, struct tree_result *out);
-
 /* ---- ops/multi.c ---- */
 
 operation_check multi_is_valid, condition_is_valid;
@@ -121,38 +102,3 @@ operation_apply tree_session_open, tree_session_attach, tree_session_close, tree
  * ERR_KEY_REMOVED, ERR_KEY_READ_ONLY, ERR_NOT_ADMIN, ERR_ACCESS or ERR_STALE. */
 enum err scope_check_operation(struct tree *tree, uint64_t key, enum operation_scope what,
                                const ProtobufCMessage *message);
-
-/* ---- ops/exactly_once.c: the saved results of commands, which make retries harmless ---- */
-
-struct saved_answer {
-    uint64_t sequence;
-    enum err err;
-    uint64_t zxid;
-    uint64_t ino;
-    bool has_node;
-    bool created;
-    bool in_order; /* a ZooKeeper session, which saves only its last answer */
-    bool removed;
-    uint8_t lock_space; /* set for a lock request that was granted or queued; else 0 */
-    size_t part_count;  /* parts of a transaction; else 0 */
-    /* The results of a transaction's parts. tree_answer_find sets the fields `err`, `ino` and `created` of each. The
-     * memory comes from tree_parts_reserve. */
-    struct tree_part *parts;
-    /* The result of a recursive removal. After tree_answer_find it is valid until the next entry. */
-    struct node_name note;
-};
-
-/* Looks up a saved answer and sets *out_found. Fails with ERR_ANSWER_LOST if a newer answer has overwritten it. */
-enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence,
-                          struct saved_answer *out, bool *out_found);
-/* Like tree_answer_find, for a ZooKeeper session, whose commands are applied in order. Also fails with ERR_OUT_OF_ORDER
- * if an earlier command is still missing. */
-enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
-                                   struct saved_answer *out, bool *out_found);
-/* Restarts the sequence numbers of an in-order session. */
-void tree_answer_restart(struct tree *tree, uint64_t session);
-void tree_answer_save(struct tree *tree, uint64_t session, const struct saved_answer *saved);
-void tree_answers_drop(struct tree *tree, uint64_t session);
-/* Fills in the result from a saved answer. The result gets the node's current attributes. */
-void tree_answer_replay(struct apply *apply, const struct saved_answer *saved);
-operation_apply tree_answer_cancel;

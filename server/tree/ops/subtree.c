@@ -18,6 +18,10 @@
  *   2. The cursor never causes a node to be missed: if a scan finds nothing after the cursor, it starts again at the
  *      first child.
  */
+#include "server/tree/ops/subtree.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/dir.h"
+#include "server/tree/ops/exactly_once.h"
 #include "server/tree/ops/operation.h"
 
 #define COUNT_BYTES  8u

@@ -14,6 +14,7 @@
 
 #include "common/path.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/event.h"
 #include "server/tree/rollout/watched.h"
 
 #define KEY_HEAD_BYTES 10u /* 'Y' 'p' be64(directory) */

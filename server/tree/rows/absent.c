@@ -9,6 +9,7 @@
  * name is not in the filter, it does not exist. The filter may also match names that do not exist, so after a match the
  * lookup must still ask the store.
  */
+#include "server/tree/rows/absent.h"
 #include "server/tree/tree_internal.h"
 
 #define BLOCK_WORDS    8u /* one CPU cache line, which holds all bits of a name */

@@ -14,6 +14,7 @@
 #include <xxhash.h>
 
 #include "common/digest.h"
+#include "server/tree/rows/absent.h"
 #include "server/tree/tree_internal.h"
 
 /* Marks a removal in the digest, so that it differs from writing an empty value. */
@@ -465,6 +466,11 @@ void draft_begin(struct tree *tree)
     tree->draft = omap_new();
     tree->draft_bytes = 0;
     CHECK(tree->draft != NULL);
+}
+
+void path_cache_clear(struct tree *tree)
+{
+    buffer_clear(&tree->path_cache.path);
 }
 
 struct omap *draft_suspend(struct tree *tree)

@@ -235,3 +235,6 @@ void draft_end(struct tree *tree, bool is_kept);
 /* draft_suspend detaches the draft, which the caller then owns. Reads see the old rows until draft_resume. */
 struct omap *draft_suspend(struct tree *tree);
 void draft_resume(struct tree *tree, struct omap *draft);
+
+/* Invalidates the path cache (nodes/place.c). Call this when a node's path might have changed or vanished. */
+void path_cache_clear(struct tree *tree);

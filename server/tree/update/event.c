@@ -4,6 +4,8 @@
  *
  * Invariant: the list is empty at the start of an entry, and its content stays valid until the next entry.
  */
+#include "server/tree/update/history_journal.h"
+#include "server/tree/update/event.h"
 #include "server/tree/tree_internal.h"
 
 #define obstack_chunk_alloc malloc

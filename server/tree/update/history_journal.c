@@ -2,51 +2,18 @@
  *
  * The journal of a history. For each entry, it records the time, the writer, the changes, and the keys of the rows that
  * expire with the entry. An index by path lets a reader find the changes of one file among millions.
- *
- * A row of the journal (numbers big-endian):
- *     format, be64(time), be64(bytes), byte(length) writer, and at most PART_RECORDS records:
- *     'c' kind node_kind flags be64(ino) be64(data bytes) be16(mode) be32(uid) be32(gid) TEXT(path) TEXT(to_path)
- *     'k' TEXT(key)
- * TEXT is be16(length) and the bytes. All changes of an entry come before its keys.
  */
 #include "common/path.h"
+#include "server/tree/update/history_journal.h"
+#include "server/tree/nodes/history_journal_row.h"
+#include "server/tree/update/event.h"
 #include "server/tree/tree_internal.h"
 
-#define JOURNAL_FORMAT 1u
 #define PART_RECORDS   64u
 /* The index covers only the first INDEX_DEPTH levels of a path. For a deeper path, a reader looks up that prefix and
  * filters the changes. */
 #define INDEX_DEPTH  16u
 #define TURN_ENTRIES 256u /* entries that one call of tree_history_log examines */
-
-enum part_offset {
-    PART_TIME = 1,
-    PART_BYTES = 9,
-    PART_WRITER_LEN = 17,
-    PART_WRITER = 18,
-};
-
-/* Offsets in a 'c' record. The record starts with the change kind, the node kind and the flags. record_fields
- * follow. */
-enum record_offset {
-    RECORD_KIND = 1,
-    RECORD_NODE_KIND = 2,
-    RECORD_FLAGS = 3,
-    RECORD_FIELDS = 4,
-    RECORD_PATHS = 30,
-};
-
-static const struct row_field record_fields[] = {
-    ROW_FIELD(tree_logged, ino, 8),  ROW_FIELD(tree_logged, data_bytes, 8),
-    ROW_FIELD(tree_logged, mode, 2), ROW_FIELD(tree_logged, uid, 4),
-    ROW_FIELD(tree_logged, gid, 4),  {0},
-};
-
-enum record_flag {
-    FLAG_REPLACED = 1,
-    FLAG_EXCHANGED = 2,
-    FLAG_RIGHTS = 4,
-};
 
 enum index_kind {
     INDEX_BELOW = 'p',  /* the entry changed something at or below the path */
@@ -54,23 +21,6 @@ enum index_kind {
 };
 
 /* ---- keys and paths ---- */
-
-struct row_key key_of_journal(uint64_t dir, uint8_t kind, uint64_t number)
-{
-    struct row_key key = key_of(JOURNAL_ROW, dir);
-
-    key_append(&key, kind, 1);
-    key_append(&key, number, 8);
-    return key;
-}
-
-struct row_key journal_key(uint64_t dir, uint64_t zxid, uint32_t number)
-{
-    struct row_key key = key_of_journal(dir, 'c', zxid);
-
-    key_append(&key, number, 4);
-    return key;
-}
 
 /* Builds a key of the index by path. Newer entries sort first. */
 static struct row_key index_key(uint64_t dir, enum index_kind kind, struct node_name path,
@@ -227,7 +177,7 @@ static const struct omap_entry *next_added(const struct tree *tree, const struct
 uint64_t journal_bytes(const struct apply *apply, const struct history *history)
 {
     const struct tree *tree = apply->tree;
-    uint64_t head = journal_key(0, 0, 0).len + PART_WRITER + apply->who.writer_len;
+    uint64_t head = journal_key(0, 0, 0).len + JOURNAL_PART_WRITER + apply->who.writer_len;
     uint64_t records = 0;
     uint64_t bytes = 0;
 
@@ -235,7 +185,7 @@ uint64_t journal_bytes(const struct apply *apply, const struct history *history)
         const struct tree_change *change = &tree->output.changes[i];
         if (is_listed(change, history)) {
             records++;
-            bytes += RECORD_PATHS + 2 + change->path.len + 2 + change->to_path.len;
+            bytes += JOURNAL_RECORD_PATHS + 2 + change->path.len + 2 + change->to_path.len;
         }
     }
     for (const struct omap_entry *row = NULL; (row = next_added(tree, history, row)) != NULL;) {
@@ -267,7 +217,7 @@ static void part_store(struct writer *writer)
     struct row_key key = journal_key(history->state.ino, writer->apply->zxid, writer->number++);
     uint64_t bytes = writer->bytes + key.len + writer->row.len;
 
-    put_be64(writer->row.data + PART_BYTES, bytes);
+    put_be64(writer->row.data + JOURNAL_PART_BYTES, bytes);
     row_put(writer->apply->tree, key, writer->row.data, writer->row.len);
     history->state.bytes += bytes;
     buffer_clear(&writer->row);
@@ -278,15 +228,15 @@ static void part_store(struct writer *writer)
 static void record_begin(struct writer *writer)
 {
     const struct tree_identity *who = &writer->apply->who;
-    uint8_t head[PART_WRITER] = {JOURNAL_FORMAT};
+    uint8_t head[JOURNAL_PART_WRITER] = {JOURNAL_FORMAT};
 
     if (writer->records == PART_RECORDS) {
         part_store(writer);
     }
     if (writer->records++ == 0) {
         CHECK_OP(who->writer_len, <=, WRITER_BYTES_MAX);
-        put_be64(head + PART_TIME, (uint64_t)writer->apply->now_ns);
-        head[PART_WRITER_LEN] = (uint8_t)who->writer_len;
+        put_be64(head + JOURNAL_PART_TIME, (uint64_t)writer->apply->now_ns);
+        head[JOURNAL_PART_WRITER_LEN] = (uint8_t)who->writer_len;
         append(&writer->row, head, sizeof(head));
         append(&writer->row, who->writer, who->writer_len);
     }
@@ -295,19 +245,19 @@ static void record_begin(struct writer *writer)
 static void write_change(struct writer *writer, const struct tree_change *change)
 {
     const struct node_attr *attr = &change->attr;
-    uint8_t record[RECORD_PATHS] = {'c', (uint8_t)change->kind};
+    uint8_t record[JOURNAL_RECORD_PATHS] = {'c', (uint8_t)change->kind};
 
-    record[RECORD_NODE_KIND] = (uint8_t)(node_shows_as_dir(attr) ? NODE_DIR : attr->kind);
-    record[RECORD_FLAGS] =
-        (uint8_t)((change->replaced ? FLAG_REPLACED : 0) |
-                  (change->exchanged ? FLAG_EXCHANGED : 0) |
-                  (change->kind == CHANGE_ATTR && !change->only_xattr ? FLAG_RIGHTS : 0));
+    record[JOURNAL_RECORD_NODE_KIND] = (uint8_t)(node_shows_as_dir(attr) ? NODE_DIR : attr->kind);
+    record[JOURNAL_RECORD_FLAGS] =
+        (uint8_t)((change->replaced ? JOURNAL_FLAG_REPLACED : 0) |
+                  (change->exchanged ? JOURNAL_FLAG_EXCHANGED : 0) |
+                  (change->kind == CHANGE_ATTR && !change->only_xattr ? JOURNAL_FLAG_RIGHTS : 0));
     const struct tree_logged fields = {.ino = attr->ino,
                                        .data_bytes = attr->data_bytes,
                                        .mode = attr->mode,
                                        .uid = attr->uid,
                                        .gid = attr->gid};
-    fields_encode(record_fields, &fields, record + RECORD_FIELDS);
+    fields_encode(journal_record_fields, &fields, record + JOURNAL_RECORD_FIELDS);
     record_begin(writer);
     append(&writer->row, record, sizeof(record));
     append_text(&writer->row, change->path.bytes, change->path.len);
@@ -340,79 +290,6 @@ void journal_write(const struct apply *apply, struct history *history)
     buffer_done(&writer.row);
     history->oldest_zxid = history->oldest_zxid != 0 ? history->oldest_zxid : apply->zxid;
     history->newest_zxid = apply->zxid;
-}
-
-/* ---- reading a row ---- */
-
-static const uint8_t *take(struct node_name *rest, size_t len)
-{
-    const uint8_t *bytes = rest->bytes;
-
-    CHECK_OP(len, <=, rest->len);
-    *rest = name_of(bytes + len, rest->len - len);
-    return bytes;
-}
-
-static struct node_name take_text(struct node_name *rest)
-{
-    size_t len = get_be16(take(rest, 2));
-
-    return (struct node_name){.len = len, .bytes = take(rest, len)};
-}
-
-struct journal_part journal_part_of(const uint8_t *key, const uint8_t *value, size_t value_len)
-{
-    struct node_name rest = {.len = value_len, .bytes = value};
-    const uint8_t *head = take(&rest, PART_WRITER);
-    const uint8_t *writer = take(&rest, head[PART_WRITER_LEN]);
-
-    CHECK_OP(head[0], ==, JOURNAL_FORMAT);
-    return (struct journal_part){
-        .zxid = get_be64(key + JOURNAL_PREFIX_BYTES),
-        .number = get_be32(key + JOURNAL_PREFIX_BYTES + 8),
-        .time_ns = (int64_t)get_be64(head + PART_TIME),
-        .bytes = get_be64(head + PART_BYTES),
-        .writer = {.len = head[PART_WRITER_LEN], .bytes = writer},
-        .records = rest,
-    };
-}
-
-/* Reads the next change from part->records. Returns false if there are no more. */
-static bool next_change(struct journal_part *part, struct tree_logged *out)
-{
-    if (part->records.len == 0 || part->records.bytes[0] != 'c') {
-        return false;
-    }
-    const uint8_t *record = take(&part->records, RECORD_PATHS);
-    *out = (struct tree_logged){
-        .zxid = part->zxid,
-        .time_ns = part->time_ns,
-        .writer = part->writer,
-        .kind = (enum change_kind)record[RECORD_KIND],
-        .node_kind = (enum node_kind)record[RECORD_NODE_KIND],
-        .replaced = (record[RECORD_FLAGS] & FLAG_REPLACED) != 0,
-        .exchanged = (record[RECORD_FLAGS] & FLAG_EXCHANGED) != 0,
-        .rights = (record[RECORD_FLAGS] & FLAG_RIGHTS) != 0,
-    };
-    fields_decode(record_fields, record + RECORD_FIELDS, RECORD_PATHS - RECORD_FIELDS, out);
-    out->path = take_text(&part->records);
-    out->to_path = take_text(&part->records);
-    return true;
-}
-
-bool journal_next_key(struct journal_part *part, struct row_key *out)
-{
-    struct tree_logged change;
-
-    while (next_change(part, &change)) {
-    }
-    if (part->records.len == 0) {
-        return false;
-    }
-    CHECK_OP(*take(&part->records, 1), ==, 'k');
-    struct node_name key = take_text(&part->records);
-    *out = key_of_bytes(key.bytes, key.len);
-    return true;
 }
 
 /* ---- finding a time ---- */
@@ -515,7 +392,7 @@ static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log
             return true;
         }
         struct journal_part part = journal_part_of(key.bytes, reader->row.data, reader->row.len);
-        while (next_change(&part, &change)) {
+        while (journal_next_change(&part, &change)) {
             if (position++ >= cursor->skip && concerns(&change, reader->path) &&
                 !reader->each(reader->arg, &change)) {
                 cursor->skip = position;

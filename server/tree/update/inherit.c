@@ -11,6 +11,7 @@
  *      name since.
  *   2. tree->has_vacated is set if any 'B' row might exist. While the flag is false, no such row is looked up.
  */
+#include "server/tree/update/inherit.h"
 #include "server/tree/tree_internal.h"
 
 /* A new file inherits from a renamed file only if it takes the old name within this time after the rename. An editor

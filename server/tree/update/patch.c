@@ -10,6 +10,7 @@
  *   1. No other entry is applied while a patch waits, so every turn sees the same tree.
  *   2. Rows and digest are the same as if the patch had been applied at once.
  */
+#include "server/tree/nodes/data.h"
 #include "server/tree/tree_internal.h"
 
 /* Limits on the work of one turn: the bytes of staged parts to examine, and the chunks to write. Each amounts to about
@@ -152,4 +153,19 @@ bool patch_do(struct tree *tree, struct node *node, const struct write_plan *pla
     tree->kv.take(tree->kv.context, tree->patch->rows);
     patch_drop(tree);
     return true;
+}
+
+enum err write_find_source(struct apply *apply, const Wire__Address *at, const struct node **out)
+{
+    struct place *from = &apply->tree->scratch.to;
+    enum err err = place_find_wire(apply, at, from);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (!file_may_be_written(from->node)) {
+        return ERR_INVALID;
+    }
+    *out = from->node;
+    return past_check_source(apply, from->node, at);
 }

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "server/tree/nodes/node.h"
+#include "server/tree/update/data_patch.h"
 
 struct apply;
 
@@ -66,15 +66,8 @@ struct write_plan {
     uint64_t saved;          /* number of cut-off bytes that must be copied into the history */
 };
 
-/* Finds the node whose data is to be copied, and checks read permission (ops/file.c). The node is in
- * tree->scratch.to. */
+/* Finds the node whose data is to be copied, and checks read permission. The node is in tree->scratch.to. */
 enum err write_find_source(struct apply *apply, const Wire__Address *at, const struct node **out);
-/* Plans a write to a node that has old_bytes of data. Finds the stage and the source node, and computes the lengths
- * (ops/file.c). Fails with ERR_STAGE_LOST, ERR_FILE_TOO_BIG, or an error from reading the source. */
-enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t old_bytes,
-                         struct write_plan *out);
-/* Sets the mtime and atime that a write gives to a node (ops/file.c). */
-void write_set_times(const struct apply *apply, struct node_attr *attr, const Wire__WriteOp *op);
 /* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop_used.
  * Returns false if the work needs another turn. In that case nothing is visible yet, and the caller must apply the same
  * log entry again. */

@@ -11,6 +11,8 @@
  *   3. No rename moves a node under a different set of quotas.
  *   4. All names of a file are below the same quotas, which count the file once.
  */
+#include "server/tree/update/event.h"
+#include "server/tree/update/quota.h"
 #include "server/tree/ops/operation.h"
 
 #define QUOTA_FORMAT    1u

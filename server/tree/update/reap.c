@@ -15,6 +15,8 @@
  *   3. The 'G' row of a node with a time to live holds its start, or is empty. Before FEATURE_GUARDS dates are used,
  *      and all 'G' rows are empty.
  */
+#include "server/tree/update/dir.h"
+#include "server/tree/update/reap.h"
 #include "server/tree/ops/operation.h"
 
 #define NS_PER_MS 1000000

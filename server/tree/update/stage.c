@@ -12,6 +12,7 @@
  *   1. A stage has a row exactly while it has parts. A session has a row with its total exactly while it has stages.
  *   2. No part is empty or written twice, so the part count is always right.
  */
+#include "server/tree/nodes/data.h"
 #include "server/tree/ops/operation.h"
 
 #define STAGE_FORMAT    1u

@@ -4,7 +4,8 @@
  */
 #include <unistd.h>
 
-#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/command_line.h"
+#include "fs/ctl/commands.h"
 #include "tests/lib/test.h"
 
 #define OUTPUT_BYTES  65536u

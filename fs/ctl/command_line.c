@@ -1,0 +1,296 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parses the command line, prints the help, and runs the command.
+ */
+#include "fs/ctl/command_line.h"
+
+#include <errno.h>
+#include <getopt.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/check.h"
+#include "common/logging.h"
+#include "common/parse.h"
+#include "common/version.h"
+#include "fs/client/servers.h"
+#include "fs/ctl/commands.h"
+
+#define SERVERS_DEFAULT   "unix:/run/quorumfs/quorumd.sock,127.0.0.1:2181"
+#define TIMEOUT_S_DEFAULT 10u
+#define TIMEOUT_S_MAX     86400u
+
+/* Options common to all commands. Their values are greater than any option letter. */
+enum global_option {
+    OPTION_SERVER = 256,
+    OPTION_MOUNT,
+    OPTION_KEY,
+    OPTION_JSON,
+    OPTION_TIMEOUT,
+    OPTION_HELP,
+    OPTION_VERSION,
+};
+#define GLOBAL_OPTIONS 7u
+
+static const struct option global_options[GLOBAL_OPTIONS] = {
+    {"server", required_argument, NULL, OPTION_SERVER},
+    {"mount", required_argument, NULL, OPTION_MOUNT},
+    {"key", required_argument, NULL, OPTION_KEY},
+    {"json", no_argument, NULL, OPTION_JSON},
+    {"timeout", required_argument, NULL, OPTION_TIMEOUT},
+    {"help", no_argument, NULL, OPTION_HELP},
+    {"version", no_argument, NULL, OPTION_VERSION},
+};
+
+static const char global_help[] =
+    "Options of every command:\n"
+    "  --server ADDR[,ADDR]   use these replicas, tried in order: HOST[:PORT] or\n"
+    "                         unix:PATH (default unix:/run/quorumfs/quorumd.sock,\n"
+    "                         then 127.0.0.1:2181)\n"
+    "  --mount PATH           use the ensemble that is mounted at PATH\n"
+    "  --key FILE             the key of this host (default $QUORUMFS_KEY, or\n"
+    "                         that of the mount with --mount)\n"
+    "  --json                 print JSON\n"
+    "  --timeout S            give up after S seconds (default 10)\n"
+    "  --help                 show this help\n";
+
+static const char general_tail[] =
+    "  --version              show the version\n"
+    "\n"
+    "A PATH is a path in the tree, such as /app/conf. Without --server and --mount\n"
+    "it may also be the path of a file in a mounted tree. 'quorumctl COMMAND --help'\n"
+    "describes a command.\n"
+    "\n"
+    "Exit status: 0 done, 1 failed, 2 wrong usage.\n";
+
+static void print_help(const struct command *command)
+{
+    if (command != NULL) {
+        (void)printf("Usage: quorumctl %s [OPTION]...%s%s\n%s\n%s", command->name,
+                     command->arguments[0] != '\0' ? " " : "", command->arguments, command->help,
+                     global_help);
+        return;
+    }
+    (void)puts("Usage: quorumctl [OPTION]... COMMAND [ARGUMENT]...\n"
+               "Show and change the tree of a quorumfs ensemble.\n"
+               "\n"
+               "Commands:");
+    for (size_t i = 0; i < ctl_command_count; i++) {
+        (void)printf("  %-9s %s\n", ctl_commands[i]->name, ctl_commands[i]->summary);
+    }
+    (void)printf("\n%s%s", global_help, general_tail);
+}
+
+static enum ctl_exit take_servers(struct ctl *ctl)
+{
+    struct servers servers = {0};
+    struct buffer error = {0};
+    enum ctl_exit code = CTL_OK;
+
+    if (servers_parse(optarg, &servers, &error) != ERR_OK) {
+        code = ctl_usage(ctl, "%s", error.len > 0 ? (const char *)error.data : "out of memory");
+    }
+    servers_done(&servers);
+    buffer_done(&error);
+    ctl->servers = optarg;
+    ctl->is_ensemble_chosen = true;
+    return code;
+}
+
+/* Handles a global option. Sets *out_done after it has printed the help or the version. */
+static enum ctl_exit take_global_option(struct ctl *ctl, int option, bool *out_done)
+{
+    uint64_t seconds = 0;
+
+    switch ((enum global_option)option) {
+    case OPTION_SERVER:
+        return take_servers(ctl);
+    case OPTION_MOUNT:
+        ctl->mount = optarg;
+        break;
+    case OPTION_KEY:
+        ctl->key_file = optarg;
+        ctl->key_given = true;
+        break;
+    case OPTION_JSON:
+        ctl->json = true;
+        break;
+    case OPTION_TIMEOUT:
+        if (parse_u64(optarg, 1, TIMEOUT_S_MAX, &seconds) != ERR_OK) {
+            return ctl_usage(ctl, "'%s' is not a number of seconds from 1 to %u", optarg,
+                             TIMEOUT_S_MAX);
+        }
+        ctl->timeout_ms = (uint32_t)seconds * 1000u;
+        break;
+    case OPTION_HELP:
+        print_help(ctl->command);
+        *out_done = true;
+        break;
+    case OPTION_VERSION:
+        (void)printf("quorumctl %s\n", version_text);
+        *out_done = true;
+        break;
+    }
+    return CTL_OK;
+}
+
+/* The options of a command in the form that getopt_long takes. */
+struct getopt_tables {
+    char letters[2 * CTL_OPTIONS_MAX + 3];
+    struct option longs[GLOBAL_OPTIONS + CTL_OPTIONS_MAX + 1];
+};
+
+static void fill_tables(const struct command *command, struct getopt_tables *out)
+{
+    size_t at = 0;
+    size_t longs = GLOBAL_OPTIONS;
+
+    *out = (struct getopt_tables){0};
+    memcpy(out->longs, global_options, sizeof global_options);
+    if (command == NULL) {
+        /* Stop at the first word that is not an option: it is the command. */
+        out->letters[at++] = '+';
+    }
+    out->letters[at++] = ':';
+    for (size_t i = 0; command != NULL && command->options[i].letter != '\0'; i++) {
+        const struct ctl_option *option = &command->options[i];
+        CHECK(i + 1 < CTL_OPTIONS_MAX);
+        if (option->letter >= ' ') {
+            out->letters[at++] = option->letter;
+        }
+        if (option->letter >= ' ' && option->has_value) {
+            out->letters[at++] = ':';
+        }
+        if (option->long_name != NULL) {
+            out->longs[longs++] = (struct option){
+                option->long_name, option->has_value ? required_argument : no_argument, NULL,
+                option->letter};
+        }
+    }
+}
+
+static enum ctl_exit bad_option(const struct ctl *ctl, int option, const char *letters)
+{
+    const char *word = ctl->argv[optind - 1];
+
+    if (option == ':') {
+        return ctl_usage(ctl, "option '%s' needs an argument", word);
+    }
+    if (optopt >= OPTION_SERVER || (optopt >= 'A' && strchr(letters, optopt) != NULL)) {
+        return ctl_usage(ctl, "option '%.*s' takes no value", (int)strcspn(word, "="), word);
+    }
+    if (optopt >= ' ' && optopt < 128) {
+        return ctl_usage(ctl, "unknown option '-%c'", optopt);
+    }
+    return ctl_usage(ctl, "unknown option '%s'", word);
+}
+
+static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
+{
+    CHECK(ctl->command != NULL);
+    ctl->given[letter] = true;
+    ctl->value[letter] = optarg;
+    if (letter != ctl->command->many) {
+        return CTL_OK;
+    }
+    if (ctl->list_count == CTL_LIST_MAX) {
+        return ctl_usage(ctl, "-%c is given more than %u times", letter, CTL_LIST_MAX);
+    }
+    ctl->list[ctl->list_count++] = optarg;
+    return CTL_OK;
+}
+
+/* Parses options and removes them from ctl->argv. While ctl->command is NULL, parses the options before the command's
+ * name. Otherwise parses the command's own options. */
+static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
+{
+    struct getopt_tables tables;
+    int option = 0;
+    enum ctl_exit code = CTL_OK;
+
+    fill_tables(ctl->command, &tables);
+    optind = 0; /* In glibc, 0 makes getopt start over. */
+    opterr = 0;
+    while (code == CTL_OK && !*out_done &&
+           (option = getopt_long(ctl->argc, ctl->argv, tables.letters, tables.longs, NULL)) != -1) {
+        if (option == '?' || option == ':') {
+            return bad_option(ctl, option, tables.letters);
+        }
+        code = option >= OPTION_SERVER ? take_global_option(ctl, option, out_done)
+                                       : take_command_option(ctl, option);
+    }
+    ctl->dashes = strcmp(ctl->argv[optind - 1], "--") == 0;
+    ctl->argc -= optind;
+    ctl->argv += optind;
+    return code;
+}
+
+static const struct command *find_command(const char *name)
+{
+    for (size_t i = 0; i < ctl_command_count; i++) {
+        if (strcmp(ctl_commands[i]->name, name) == 0) {
+            return ctl_commands[i];
+        }
+    }
+    return NULL;
+}
+
+/* Parses the options before and after the command's name, then runs the command. */
+static enum ctl_exit run(struct ctl *ctl)
+{
+    bool done = false;
+    enum ctl_exit code = take_options(ctl, &done);
+
+    if (code != CTL_OK || done) {
+        return code;
+    }
+    if (ctl->argc == 0) {
+        return ctl_usage(ctl, "missing command");
+    }
+    const struct command *command = find_command(ctl->argv[0]);
+    if (command == NULL) {
+        return ctl_usage(ctl, "unknown command '%s'", ctl->argv[0]);
+    }
+    ctl->command = command;
+    code = take_options(ctl, &done);
+    if (code != CTL_OK || done) {
+        return code;
+    }
+    if (ctl->argc < command->arguments_min) {
+        return ctl_usage(ctl, "%s needed", command->arguments);
+    }
+    if (ctl->argc > command->arguments_max) {
+        return ctl_usage(ctl, "too many arguments");
+    }
+    if (ctl->mount != NULL && !ctl_use_mount(ctl, ctl->mount)) {
+        return ctl_failed(ctl);
+    }
+    return command->run(ctl);
+}
+
+int ctl_main(int argc, char **argv)
+{
+    struct ctl ctl = {.argc = argc,
+                      .argv = argv,
+                      .servers = SERVERS_DEFAULT,
+                      .timeout_ms = TIMEOUT_S_DEFAULT * 1000u};
+    const char *key_file = getenv("QUORUMFS_KEY");
+
+    ctl.key_file = key_file != NULL && key_file[0] != '\0' ? key_file : NULL;
+    logging_set_level(LOG_LEVEL_ERROR);
+    enum ctl_exit code = run(&ctl);
+    ctl_close(&ctl);
+    /* A full disk or a closed pipe is a failure. */
+    if (fflush(stdout) != 0 || ferror(stdout)) {
+        if (errno != EPIPE) {
+            (void)fprintf(stderr, "quorumctl: standard output: %s\n", strerror(errno));
+        }
+        code = code == CTL_OK ? CTL_FAILED : code;
+    }
+    buffer_done(&ctl.servers_found);
+    buffer_done(&ctl.key_found);
+    buffer_done(&ctl.mountpoint);
+    buffer_done(&ctl.subtree);
+    buffer_done(&ctl.path);
+    return (int)code;
+}

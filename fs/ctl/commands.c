@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The list of commands. Each command defines its struct at the end of its own file.
+ */
+#include "fs/ctl/commands.h"
+
+extern const struct command command_status;
+extern const struct command command_members;
+extern const struct command command_ls;
+extern const struct command command_stat;
+extern const struct command command_get;
+extern const struct command command_set;
+extern const struct command command_put;
+extern const struct command command_create;
+extern const struct command command_rm;
+extern const struct command command_mv;
+extern const struct command command_sync;
+extern const struct command command_watch;
+extern const struct command command_rollout;
+extern const struct command command_lock;
+extern const struct command command_run;
+extern const struct command command_elect;
+extern const struct command command_session;
+extern const struct command command_snapshot;
+extern const struct command command_restore;
+extern const struct command command_history;
+extern const struct command command_log;
+extern const struct command command_diff;
+extern const struct command command_quota;
+extern const struct command command_acl;
+extern const struct command command_key;
+extern const struct command command_ca;
+extern const struct command command_import;
+extern const struct command command_export;
+extern const struct command command_setup;
+extern const struct command command_locks;
+extern const struct command command_top;
+extern const struct command command_slow;
+
+const struct command *const ctl_commands[] = {
+    &command_status,  &command_members,  &command_ls,      &command_stat,    &command_get,
+    &command_set,     &command_put,      &command_create,  &command_rm,      &command_mv,
+    &command_sync,    &command_watch,    &command_lock,    &command_run,     &command_elect,
+    &command_session, &command_snapshot, &command_restore, &command_history, &command_log,
+    &command_diff,    &command_rollout,  &command_quota,   &command_acl,     &command_key,
+    &command_ca,      &command_import,   &command_export,  &command_setup,   &command_locks,
+    &command_top,     &command_slow,
+};
+const size_t ctl_command_count = sizeof ctl_commands / sizeof ctl_commands[0];

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The rows of sessions. Private to server/tree.
+ */
+#pragma once
+
+#include "server/tree/tree_internal.h"
+
+struct session_row {
+    struct tree_session info;
+    uint8_t password[PASSWORD_BYTES];
+    uint8_t opened_by[NONCE_BYTES]; /* nonce of the open entry */
+    uint8_t nonce[NONCE_BYTES];     /* nonce of the newest open or attach */
+    bool is_ending;
+};
+
+/* Loads a session. Returns false if it does not exist or is ending. */
+bool session_row_load(struct tree *tree, uint64_t id, struct session_row *out);
+/* Like session_row_load, but also loads a session that is ending. */
+bool session_row_load_any(struct tree *tree, uint64_t id, struct session_row *out);
+void session_row_store(struct tree *tree, const struct session_row *session);
+/* Counts the ZooKeeper sessions and finds a session that is ending. */
+void sessions_load(struct tree *tree);
