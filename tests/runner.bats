@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2016
 # SPDX-License-Identifier: Apache-2.0
 #
-# tests/run.sh and the lint of tests/tidy.sh, run on small files in a folder of their own.
+# tests/run.sh and the checks of tests/tidy.sh, run on small files in a folder of their own.
 
 setup()
 {
@@ -101,4 +101,40 @@ add_unstable_test() { add_test "$1" "$2" "[ -e $1.ran ] || { touch $1.ran; false
     rm tests/mount/c.py
     run -1 lint
     [[ $output == *"tests/unlinted.txt: tests/mount/c.py does not exist"* ]]
+}
+
+# plant FOLDER CALL: copies the pure folders and their objects, and adds a file to FOLDER that makes this call.
+plant()
+{
+    local clone=$BATS_TEST_DIRNAME/..
+    mkdir -p server fs common build/obj/server
+    cp "$BATS_TEST_DIRNAME"/{tidy.sh,layers.txt} tests
+    cp -rsn "$clone"/server/{tree,raft} server
+    cp -rsn "$QUORUMFS_TESTS"/../obj/server/{tree,raft} build/obj/server
+    touch build/flags
+    echo "long $2(void *); long planted(void) { return $2(0); }" >"$1/planted.c"
+    gcc -w -c -o "build/obj/$1/planted.o" "$1/planted.c"
+}
+
+@test "a folder of the tree may call only the folders before it" {
+    plant server/tree/ops tree_remove
+    BUILD=build run -0 tests/tidy.sh calls
+    plant server/tree/nodes tree_remove
+    BUILD=build run -1 tests/tidy.sh calls
+    [ "${lines[2]}" = "# server/tree/nodes/planted.c: may not use tree_remove of server/tree/ops/remove.c (tests/layers.txt)" ]
+}
+
+@test "a subfolder of the tree may not read the clock" {
+    plant server/tree/ops time
+    BUILD=build run -1 tests/tidy.sh symbols
+    [[ $output == *"server/tree/ops/planted.o: may not use time"* ]]
+}
+
+@test "a source folder may have 45 files" {
+    plant server/tree/ops time
+    touch fs/{1..45}.h
+    BUILD=build run -0 tests/tidy.sh sizes
+    touch fs/46.h
+    BUILD=build run -1 tests/tidy.sh sizes
+    [[ $output == *"fs: 46 files"* ]]
 }

@@ -7,35 +7,10 @@
 #include <string.h>
 
 #include "common/check.h"
-#include "common/version.h"
-#include "server/tree/nodes/history.h"
+#include "server/tree/tree.h"
 
 #define HOST_COLUMNS    80u
 #define PROGRAM_COLUMNS 59u
-
-static bool changes_data(const Wire__Op *op)
-{
-    return op->body_case == WIRE__OP__BODY_WRITE || op->body_case == WIRE__OP__BODY_MULTI ||
-           (op->body_case == WIRE__OP__BODY_CREATE && op->create->kind <= WIRE__KIND__KIND_FILE);
-}
-
-static bool changes_node(const Wire__Op *op)
-{
-    Wire__Op__BodyCase body = op->body_case;
-
-    return body == WIRE__OP__BODY_CREATE || body == WIRE__OP__BODY_SETATTR ||
-           body == WIRE__OP__BODY_REMOVE || body == WIRE__OP__BODY_RENAME ||
-           body == WIRE__OP__BODY_XATTR || body == WIRE__OP__BODY_LINK ||
-           body == WIRE__OP__BODY_STAMP;
-}
-
-/* True if the tree will store the author of this operation. The tree does so for every write of a node's data. It also
- * does so for any other change that a history might record. */
-static bool is_writer_stored(const struct tree *tree, const Wire__Op *op)
-{
-    return tree_feature_level(tree) >= FEATURE_WRITERS &&
-           (changes_data(op) || (tree_has_histories(tree) && changes_node(op)));
-}
 
 /* Appends `word`. A character is replaced with '?' if it could end the line or move a terminal's cursor. In a host
  * name, spaces are replaced too, because a space ends the host field. */
@@ -89,7 +64,7 @@ ProtobufCBinaryData writer_of(const struct replica *replica, const struct client
     ProtobufCBinaryData program = change->program;
     size_t len = 0;
 
-    if (!is_writer_stored(replica->tree, change->op)) {
+    if (!tree_op_keeps_writer(replica->tree, change->op)) {
         return wire_bytes(NULL, 0);
     }
     program = program.len != 0 ? program : wire_bytes(own, strlen(own));

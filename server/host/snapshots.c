@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The path of a snapshot: the replica reports which peer needs one, the store makes a checkpoint, and
- * net/snapshot_send.c sends its files. On the peer, net/snapshot_receive.c collects them, and daemon.c restarts the
+ * server/net/snapshot_send.c sends its files. On the peer, server/net/snapshot_receive.c collects them, and daemon.c restarts the
  * replica to install them.
  *
  * Invariant: while a snapshot is being transferred, the log keeps all entries after the snapshot's index, because the

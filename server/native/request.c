@@ -190,10 +190,7 @@ static enum err take_op(struct replica *replica, struct client *client,
                         const Wire__Request *request)
 {
     Wire__Op__BodyCase body = request->op->body_case;
-    if (body == WIRE__OP__BODY_SESSION_OPEN || body == WIRE__OP__BODY_SESSION_ATTACH ||
-        body == WIRE__OP__BODY_FEATURE_LEVEL || body == WIRE__OP__BODY_REAP ||
-        body == WIRE__OP__BODY_EXPIRE || body == WIRE__OP__BODY_CONFIG ||
-        body == WIRE__OP__BODY__NOT_SET) {
+    if (!tree_op_has_session(request->op) && body != WIRE__OP__BODY_SESSION_CLOSE) {
         return ERR_MALFORMED;
     }
     enum err err = ERR_OK;

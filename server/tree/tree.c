@@ -7,14 +7,14 @@
 #include "server/tree/tree.h"
 
 #include "server/tree/locks/lock.h"
-#include "server/tree/nodes/session_row.h"
 #include "server/tree/nodes/data.h"
-#include "server/tree/update/event.h"
-#include "server/tree/rows/absent.h"
-#include "server/tree/update/quota.h"
+#include "server/tree/nodes/session_row.h"
 #include "server/tree/ops/multi.h"
 #include "server/tree/ops/zookeeper_internal.h"
 #include "server/tree/rollout/watched.h"
+#include "server/tree/rows/absent.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/quota.h"
 
 #define ROOT_MODE 0755u
 

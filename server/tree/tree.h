@@ -79,6 +79,8 @@ bool tree_command_is_known(const uint8_t *bytes, size_t len, uint32_t level);
 
 /* True if commands with this operation belong to a session. */
 bool tree_op_has_session(const Wire__Op *op);
+/* True if the tree stores who made this change: for a write of data, and for a change that a history might record. */
+bool tree_op_keeps_writer(const struct tree *tree, const Wire__Op *op);
 /* Calls is_meant() for each name that the operation or its parts create. True if any call returns true. */
 bool tree_op_makes_name(const Wire__Op *op, bool (*is_meant)(const Wire__Address *name));
 

@@ -13,11 +13,11 @@
  *   3. The state row is written once per entry, last, so that rows and applied index stay consistent.
  */
 #include "common/plant.h"
-#include "server/tree/ops/history.h"
-#include "server/tree/update/event.h"
-#include "server/tree/ops/multi.h"
 #include "server/tree/ops/exactly_once.h"
+#include "server/tree/ops/history.h"
+#include "server/tree/ops/multi.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/event.h"
 
 /* True if all numbers, lengths and addresses in the command are within bounds. The operations rely on these bounds. A
  * malformed command is refused instead of failing a CHECK, because a bad log entry must not keep a replica from

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The fixture and the common steps of tests/unit/test_raft_*.c. Each test begins with a `start_` function, which
+ * The fixture and the common steps of the tests in tests/unit/server/raft. Each test begins with a `start_` function, which
  * replaces the ensemble `e`.
  */
 #pragma once

@@ -14,8 +14,8 @@
 
 #include "common/path.h"
 #include "common/version.h"
-#include "fs/ctl/rollout/rollout.h"
 #include "fs/ctl/restore/restore_past.h"
+#include "fs/ctl/rollout/rollout.h"
 
 #define PROGRAM "quorumctl undo" /* program name that the history records for an undo */
 

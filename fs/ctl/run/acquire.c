@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Acquires and releases a keeper's lock. See queue.h.
+ * Acquires and releases a keeper's lock. See acquire.h.
  *
  * A lock belongs to the node, not to its path. If the node is removed and recreated, one client could lock the old node
  * while another locks the new one. So after a grant, the client checks that the path still names the same node. If the

@@ -22,8 +22,8 @@
  *      history have released it.
  *   6. At startup the tree drops all data that was kept for the hook, because the new hook does not know about it.
  */
-#include "common/plant.h"
 #include "server/tree/nodes/data.h"
+#include "common/plant.h"
 #include "server/tree/tree_internal.h"
 
 size_t data_chunk_bytes(uint64_t data_bytes, uint64_t at)
@@ -37,7 +37,7 @@ struct row_key key_of_chunk_at(const struct node *node, uint64_t at)
 }
 
 const uint8_t *data_chunk_load(struct tree *tree, const struct node *node, uint64_t at,
-                                 size_t *out_len)
+                               size_t *out_len)
 {
     size_t whole = data_chunk_bytes(node->attr.data_bytes, at);
 
@@ -114,7 +114,7 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
 /* ---- removed nodes ---- */
 
 size_t data_drop_chunks(struct tree *tree, uint64_t id, uint32_t first, uint64_t bytes,
-                          void (*drop)(struct tree *tree, struct row_key key))
+                        void (*drop)(struct tree *tree, struct row_key key))
 {
     size_t count = node_data_is_inline(bytes) ? 0 : howmany(bytes, DATA_CHUNK_BYTES);
 
@@ -139,7 +139,7 @@ void data_remove(struct tree *tree, const struct node *node)
     }
     if (!past_keep_data(tree, attr)) {
         data_drop_chunks(tree, node_data_id(attr), 0, attr->data_bytes,
-                    has_readers ? row_make_local : row_remove);
+                         has_readers ? row_make_local : row_remove);
     }
 }
 

@@ -23,8 +23,8 @@ size_t data_chunk_bytes(uint64_t data_bytes, uint64_t at);
 struct row_key key_of_chunk_at(const struct node *node, uint64_t at);
 /* Returns the stored bytes of a chunk; valid until another chunk is loaded. */
 const uint8_t *data_chunk_load(struct tree *tree, const struct node *node, uint64_t at,
-                                 size_t *out_len);
+                               size_t *out_len);
 /* Calls drop() for chunk number `first` and all following chunks. `bytes` is the length of the data. Returns the total
  * number of chunks in that data. */
 size_t data_drop_chunks(struct tree *tree, uint64_t id, uint32_t first, uint64_t bytes,
-                          void (*drop)(struct tree *tree, struct row_key key));
+                        void (*drop)(struct tree *tree, struct row_key key));

@@ -76,7 +76,8 @@ bool journal_next_change(struct journal_part *part, struct tree_logged *out)
         .exchanged = (record[JOURNAL_RECORD_FLAGS] & JOURNAL_FLAG_EXCHANGED) != 0,
         .rights = (record[JOURNAL_RECORD_FLAGS] & JOURNAL_FLAG_RIGHTS) != 0,
     };
-    fields_decode(journal_record_fields, record + JOURNAL_RECORD_FIELDS, JOURNAL_RECORD_PATHS - JOURNAL_RECORD_FIELDS, out);
+    fields_decode(journal_record_fields, record + JOURNAL_RECORD_FIELDS,
+                  JOURNAL_RECORD_PATHS - JOURNAL_RECORD_FIELDS, out);
     out->path = take_text(&part->records);
     out->to_path = take_text(&part->records);
     return true;

@@ -8,8 +8,8 @@
  *
  * Invariant: a node has the row exactly while has_xattrs is set.
  */
-#include "server/tree/nodes/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
+#include "server/tree/nodes/posix_acl.h"
 #include "server/tree/tree_internal.h"
 
 #define XATTRS_FORMAT 1u
@@ -391,7 +391,8 @@ void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops
 
 /* ---- a change by a client ---- */
 
-enum err xattr_change(const struct apply *apply, struct node_attr *attr, const Wire__XattrOp *op, struct xattr_effect *out)
+enum err xattr_change(const struct apply *apply, struct node_attr *attr, const Wire__XattrOp *op,
+                      struct xattr_effect *out)
 {
     struct tree *tree = apply->tree;
     struct xattr new = xattr_of(op);
@@ -401,7 +402,8 @@ enum err xattr_change(const struct apply *apply, struct node_attr *attr, const W
     if (err != ERR_OK) {
         return err;
     }
-    *out = (struct xattr_effect){.is_acl = is_acl(&new), .sets_mode = !op->remove && is_named(&new, POSIX_ACL_ACCESS)};
+    *out = (struct xattr_effect){.is_acl = is_acl(&new),
+                                 .sets_mode = !op->remove && is_named(&new, POSIX_ACL_ACCESS)};
     if (out->sets_mode) { /* an ACL that the mode can express is not stored */
         out->permissions = posix_acl_mode(op->value.data, op->value.len, &is_stored);
     }

@@ -42,4 +42,5 @@ struct xattr_effect {
 
 /* Sets or removes an attribute as setxattr(2) and removexattr(2) do, or fails and changes nothing. The caller must set
  * the mode as *out says, and call node_store. */
-enum err xattr_change(const struct apply *apply, struct node_attr *attr, const Wire__XattrOp *op, struct xattr_effect *out);
+enum err xattr_change(const struct apply *apply, struct node_attr *attr, const Wire__XattrOp *op,
+                      struct xattr_effect *out);

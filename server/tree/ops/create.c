@@ -10,15 +10,15 @@
 #include "common/path.h"
 #include "server/tree/nodes/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
-#include "server/tree/update/inherit.h"
 #include "server/tree/ops/file.h"
-#include "server/tree/update/event.h"
+#include "server/tree/ops/operation.h"
 #include "server/tree/update/dir.h"
 #include "server/tree/update/ephemeral.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/inherit.h"
 #include "server/tree/update/quota.h"
 #include "server/tree/update/reap.h"
 #include "server/tree/update/successor.h"
-#include "server/tree/ops/operation.h"
 
 /* Buffer size for the largest sequence number as text, including the NUL. */
 #define SEQUENCE_TEXT_BYTES 24u

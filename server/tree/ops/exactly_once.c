@@ -12,13 +12,13 @@
  *   3. A saved answer records what the command did, not the state of the node. A replay reads the node's current
  *      attributes, and checks whether a lock request still waits.
  */
-#include "server/tree/locks/lock.h"
-#include "server/tree/ops/subtree.h"
-#include "server/tree/update/event.h"
-#include "server/tree/update/dir.h"
-#include "server/tree/ops/multi.h"
 #include "server/tree/ops/exactly_once.h"
+#include "server/tree/locks/lock.h"
+#include "server/tree/ops/multi.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/ops/subtree.h"
+#include "server/tree/update/dir.h"
+#include "server/tree/update/event.h"
 
 #define ANSWER_FORMAT 1u
 #define ANSWER_BYTES  28u

@@ -6,15 +6,15 @@
  * Invariant: no node ever has more than FILE_BYTES_LIMIT bytes. A patch that would exceed the allowed length is refused
  * as a whole.
  */
+#include "server/tree/ops/file.h"
 #include "server/tree/locks/lock.h"
 #include "server/tree/nodes/xattr.h"
-#include "server/tree/ops/file.h"
-#include "server/tree/update/event.h"
+#include "server/tree/ops/operation.h"
+#include "server/tree/update/attr.h"
 #include "server/tree/update/dir.h"
+#include "server/tree/update/event.h"
 #include "server/tree/update/quota.h"
 #include "server/tree/update/reap.h"
-#include "server/tree/update/attr.h"
-#include "server/tree/ops/operation.h"
 
 /* How far a time that a client has shown may be ahead of the entry. A new leader's clock can be behind by this much. */
 #define SEEN_AHEAD_NS_MAX INT64_C(10000000000)

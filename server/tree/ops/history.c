@@ -4,10 +4,10 @@
  * nodes/history.c states the invariants.
  */
 #include "server/tree/ops/history.h"
-#include "server/tree/ops/operation.h"
 #include "server/tree/ops/history_expire.h"
-#include "server/tree/update/history_journal.h"
+#include "server/tree/ops/operation.h"
 #include "server/tree/rollout/watched.h"
+#include "server/tree/update/history_journal.h"
 
 /* ---- a directory gets its own setting ---- */
 

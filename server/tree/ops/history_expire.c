@@ -12,13 +12,13 @@
  * Invariant: every state from since_zxid on can be read completely. The rows saved by an entry are needed to read the
  * states before that entry. So since_zxid is raised to the entry's zxid before any of its rows is removed.
  */
-#include "common/plant.h"
-#include "server/tree/ops/operation.h"
-#include "server/tree/nodes/data.h"
 #include "server/tree/ops/history_expire.h"
+#include "common/plant.h"
+#include "server/tree/nodes/data.h"
 #include "server/tree/nodes/history_journal_row.h"
-#include "server/tree/update/reap.h"
+#include "server/tree/ops/operation.h"
 #include "server/tree/rollout/pin.h"
+#include "server/tree/update/reap.h"
 
 #define TICKS       256u /* number of ticks written per keep_ms of a history */
 #define BATCH_ROWS  512u /* approximate number of rows that one log entry removes */

@@ -12,8 +12,8 @@
  */
 #include "common/wire_level.h"
 #include "server/tree/ops/operation.h"
-#include "server/tree/update/ephemeral.h"
 #include "server/tree/rollout/pin.h"
+#include "server/tree/update/ephemeral.h"
 
 enum wire_type {
     TYPE_VARINT = 0,

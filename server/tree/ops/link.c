@@ -2,12 +2,12 @@
  *
  * The operation that gives a file another name. nodes/link.c describes the rows and their invariants.
  */
-#include "server/tree/update/event.h"
+#include "server/tree/ops/operation.h"
+#include "server/tree/update/attr.h"
 #include "server/tree/update/dir.h"
 #include "server/tree/update/ephemeral.h"
+#include "server/tree/update/event.h"
 #include "server/tree/update/quota.h"
-#include "server/tree/update/attr.h"
-#include "server/tree/ops/operation.h"
 
 bool link_is_valid(const void *message)
 {

@@ -5,12 +5,12 @@
  * Invariant: a transaction that failed, or that waits for its next turn, has left the rows, the counters and the digest
  * as they were, and has reported no change. The only exception is that a failed transaction drops its stage.
  */
-#include "server/tree/ops/history.h"
-#include "server/tree/update/history_journal.h"
-#include "server/tree/update/event.h"
-#include "server/tree/update/quota.h"
 #include "server/tree/ops/multi.h"
+#include "server/tree/ops/history.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/history_journal.h"
+#include "server/tree/update/quota.h"
 
 /* The maximum number of changes in one log entry. A part of a transaction normally reports at most three changes. A
  * part that changes a hard-linked file reports one change per name. */

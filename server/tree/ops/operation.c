@@ -43,6 +43,13 @@ static bool rename_grows(const void *message)
     return op->whiteout;
 }
 
+static bool creates_file(const void *message)
+{
+    const Wire__CreateOp *op = message;
+
+    return op->kind <= WIRE__KIND__KIND_FILE;
+}
+
 static const Wire__Address *create_name(const void *message)
 {
     const Wire__CreateOp *op = message;
@@ -75,61 +82,62 @@ static enum err refuse(struct apply *apply, const void *message)
 /* ---- the table ---- */
 
 static const struct operation operations[] = {
-    {"create", &wire__create_op__descriptor, IN_SESSION, CHANGES_BELOW, create_is_valid,
-     tree_create, always, create_name},
-    {"write", &wire__write_op__descriptor, IN_SESSION, CHANGES, write_is_valid, tree_file_write,
-     write_grows, NULL},
-    {"setattr", &wire__setattr_op__descriptor, IN_SESSION, CHANGES, setattr_is_valid, tree_attr_set,
-     NULL, NULL},
-    {"remove", &wire__remove_op__descriptor, IN_SESSION, CHANGES_BELOW, remove_is_valid,
-     tree_remove, NULL, NULL},
-    {"rename", &wire__rename_op__descriptor, IN_SESSION, CHANGES_BELOW, rename_is_valid,
-     tree_rename, rename_grows, rename_name},
-    {"link", &wire__link_op__descriptor, IN_SESSION, CHANGES_BELOW, link_is_valid, tree_link,
-     always, link_new_name},
+    {"create", &wire__create_op__descriptor, IN_SESSION, CHANGES_BELOW, .is_valid = create_is_valid,
+     .apply = tree_create, .grows = always, .new_name = create_name, .writes_data = creates_file,
+     .is_in_history = true},
+    {"write", &wire__write_op__descriptor, IN_SESSION, CHANGES, .is_valid = write_is_valid,
+     .apply = tree_file_write, .grows = write_grows, .writes_data = always, .is_in_history = true},
+    {"setattr", &wire__setattr_op__descriptor, IN_SESSION, CHANGES, .is_valid = setattr_is_valid,
+     .apply = tree_attr_set, .is_in_history = true},
+    {"remove", &wire__remove_op__descriptor, IN_SESSION, CHANGES_BELOW, .is_valid = remove_is_valid,
+     .apply = tree_remove, .is_in_history = true},
+    {"rename", &wire__rename_op__descriptor, IN_SESSION, CHANGES_BELOW, .is_valid = rename_is_valid,
+     .apply = tree_rename, .grows = rename_grows, .new_name = rename_name, .is_in_history = true},
+    {"link", &wire__link_op__descriptor, IN_SESSION, CHANGES_BELOW, .is_valid = link_is_valid,
+     .apply = tree_link, .grows = always, .new_name = link_new_name, .is_in_history = true},
     {"session_open", &wire__session_open_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
-     session_open_is_valid, tree_session_open, NULL, NULL},
+     .is_valid = session_open_is_valid, .apply = tree_session_open},
     {"session_attach", &wire__session_attach_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
-     session_attach_is_valid, tree_session_attach, NULL, NULL},
-    {"session_close", &wire__session_close_op__descriptor, NO_SESSION, ADDRESSES_NOTHING, NULL,
-     tree_session_close, NULL, NULL},
-    {"cancel", &wire__cancel_op__descriptor, IN_SESSION, ADDRESSES_NOTHING, NULL,
-     tree_answer_cancel, NULL, NULL},
+     .is_valid = session_attach_is_valid, .apply = tree_session_attach},
+    {"session_close", &wire__session_close_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
+     .apply = tree_session_close},
+    {"cancel", &wire__cancel_op__descriptor, IN_SESSION, ADDRESSES_NOTHING,
+     .apply = tree_answer_cancel},
     {"feature_level", &wire__feature_level_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
-     level_is_valid, tree_level_raise, NULL, NULL},
-    {"stage", &wire__stage_op__descriptor, IN_SESSION, CHANGES, stage_is_valid, tree_stage,
-     stage_grows, NULL},
-    {"chunk", &wire__chunk_op__descriptor, IN_SESSION, CHANGES, chunk_is_valid, tree_stage_chunk,
-     always, NULL},
-    {"xattr", &wire__xattr_op__descriptor, IN_SESSION, CHANGES, xattr_is_valid, tree_xattr_set,
-     xattr_grows, NULL},
-    {"multi", &wire__multi_op__descriptor, IN_SESSION, ADDRESSES_NOTHING, multi_is_valid,
-     tree_multi, NULL, NULL},
-    {"check", &wire__check_op__descriptor, IN_SESSION, READS, condition_is_valid, tree_multi_check,
-     NULL, NULL},
-    {"lock", &wire__lock_op__descriptor, IN_SESSION, LOCKS, lock_is_valid, tree_lock, NULL, NULL},
-    {"reap", &wire__reap_op__descriptor, NO_SESSION, ADDRESSES_NOTHING, reap_is_valid, tree_reap,
-     NULL, NULL},
-    {"quota", &wire__quota_op__descriptor, IN_SESSION, CHANGES_BELOW, quota_is_valid,
-     tree_quota_set, NULL, NULL},
-    {"history", &wire__history_op__descriptor, IN_SESSION, CHANGES_BELOW, history_is_valid,
-     tree_history_set, NULL, NULL},
-    {"expire", &wire__expire_op__descriptor, NO_SESSION, ADDRESSES_NOTHING, expire_is_valid,
-     tree_expire, NULL, NULL},
-    {"report", &wire__report_op__descriptor, IN_SESSION, READS, report_is_valid, tree_report,
-     always, NULL},
-    {"rollout", &wire__rollout_op__descriptor, IN_SESSION, CHANGES, rollout_is_valid, tree_rollout,
-     rollout_grows, NULL},
-    {"refused", &wire__refused_op__descriptor, IN_SESSION, ADDRESSES_NOTHING, NULL, refuse, NULL,
-     NULL},
-    {"zxid", &wire__zxid_op__descriptor, IN_SESSION, MANAGES, zxid_is_valid, tree_zxid_raise, NULL,
-     NULL},
-    {"stamp", &wire__stamp_op__descriptor, IN_SESSION, CHANGES, stamp_is_valid, tree_stamp, NULL,
-     NULL},
-    {"key", &wire__key_op__descriptor, IN_SESSION, MANAGES, key_is_valid, tree_key_change, always,
-     NULL},
-    {"config", &wire__config_op__descriptor, NO_SESSION, ADDRESSES_NOTHING, config_is_valid,
-     tree_config_set, NULL, NULL},
+     .is_valid = level_is_valid, .apply = tree_level_raise},
+    {"stage", &wire__stage_op__descriptor, IN_SESSION, CHANGES, .is_valid = stage_is_valid,
+     .apply = tree_stage, .grows = stage_grows},
+    {"chunk", &wire__chunk_op__descriptor, IN_SESSION, CHANGES, .is_valid = chunk_is_valid,
+     .apply = tree_stage_chunk, .grows = always},
+    {"xattr", &wire__xattr_op__descriptor, IN_SESSION, CHANGES, .is_valid = xattr_is_valid,
+     .apply = tree_xattr_set, .grows = xattr_grows, .is_in_history = true},
+    {"multi", &wire__multi_op__descriptor, IN_SESSION, ADDRESSES_NOTHING,
+     .is_valid = multi_is_valid, .apply = tree_multi, .writes_data = always, .is_in_history = true},
+    {"check", &wire__check_op__descriptor, IN_SESSION, READS, .is_valid = condition_is_valid,
+     .apply = tree_multi_check},
+    {"lock", &wire__lock_op__descriptor, IN_SESSION, LOCKS, .is_valid = lock_is_valid,
+     .apply = tree_lock},
+    {"reap", &wire__reap_op__descriptor, NO_SESSION, ADDRESSES_NOTHING, .is_valid = reap_is_valid,
+     .apply = tree_reap},
+    {"quota", &wire__quota_op__descriptor, IN_SESSION, CHANGES_BELOW, .is_valid = quota_is_valid,
+     .apply = tree_quota_set},
+    {"history", &wire__history_op__descriptor, IN_SESSION, CHANGES_BELOW,
+     .is_valid = history_is_valid, .apply = tree_history_set},
+    {"expire", &wire__expire_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
+     .is_valid = expire_is_valid, .apply = tree_expire},
+    {"report", &wire__report_op__descriptor, IN_SESSION, READS, .is_valid = report_is_valid,
+     .apply = tree_report, .grows = always},
+    {"rollout", &wire__rollout_op__descriptor, IN_SESSION, CHANGES, .is_valid = rollout_is_valid,
+     .apply = tree_rollout, .grows = rollout_grows},
+    {"refused", &wire__refused_op__descriptor, IN_SESSION, ADDRESSES_NOTHING, .apply = refuse},
+    {"zxid", &wire__zxid_op__descriptor, IN_SESSION, MANAGES, .is_valid = zxid_is_valid,
+     .apply = tree_zxid_raise},
+    {"stamp", &wire__stamp_op__descriptor, IN_SESSION, CHANGES, .is_valid = stamp_is_valid,
+     .apply = tree_stamp, .is_in_history = true},
+    {"key", &wire__key_op__descriptor, IN_SESSION, MANAGES, .is_valid = key_is_valid,
+     .apply = tree_key_change, .grows = always},
+    {"config", &wire__config_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
+     .is_valid = config_is_valid, .apply = tree_config_set},
 };
 
 /* ---- queries ---- */
@@ -183,6 +191,18 @@ bool tree_op_has_session(const Wire__Op *op)
     const ProtobufCMessage *message = message_of_op(op);
 
     return message != NULL && operation_row(message)->session == IN_SESSION;
+}
+
+bool tree_op_keeps_writer(const struct tree *tree, const Wire__Op *op)
+{
+    const ProtobufCMessage *message = message_of_op(op);
+
+    if (message == NULL || tree->feature_level < FEATURE_WRITERS) {
+        return false;
+    }
+    const struct operation *row = operation_row(message);
+    return (row->writes_data != NULL && row->writes_data(message)) ||
+           (row->is_in_history && tree_has_histories(tree));
 }
 
 /* Returns part `i` of a transaction. Any other operation counts as its own part 0, and the changes of a StageOp follow

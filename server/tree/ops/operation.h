@@ -1,13 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The operations that log commands can perform on the tree. The table in ops/operation.c has a row for each. Private
- * to server/tree.
- *
- * To add an operation, add:
- *   1. its message in common/wire.proto, in Op, and also in Part if transactions may contain it;
- *   2. its row in ops/operation.c, and its feature level in common/wire_level.c;
- *   3. its functions in a file of their own, declared below;
- *   4. its test.
+ * to server/tree. CONTRIBUTING.md lists the steps for a new operation.
  */
 #pragma once
 
@@ -46,6 +40,8 @@ struct operation {
     operation_check *grows; /* true if the operation might use more space; NULL means never */
     /* returns the name that the operation creates, or NULL */
     const Wire__Address *(*new_name)(const void *message);
+    operation_check *writes_data; /* true if the node records the writer; NULL means never */
+    bool is_in_history;           /* a history records the change and its writer */
 };
 
 /* Returns the message in an operation or in a part of a transaction, or NULL if there is none. */

@@ -3,10 +3,10 @@
  * The operation that removes a name.
  */
 #include "common/path.h"
+#include "server/tree/ops/operation.h"
 #include "server/tree/ops/subtree.h"
 #include "server/tree/update/dir.h"
 #include "server/tree/update/ephemeral.h"
-#include "server/tree/ops/operation.h"
 
 /* Checks three conditions: the version matches, the node is empty, and its type suits the removal (unlink or rmdir). */
 static enum err check_remove(const Wire__RemoveOp *op, const struct node_attr *attr)

@@ -5,16 +5,16 @@
  *
  * Invariant: no node becomes its own ancestor.
  */
-#include "server/tree/update/drop.h"
-#include "server/tree/update/inherit.h"
-#include "server/tree/update/history_journal.h"
-#include "server/tree/update/event.h"
-#include "server/tree/update/dir.h"
-#include "server/tree/update/ephemeral.h"
-#include "server/tree/update/quota.h"
-#include "server/tree/update/attr.h"
 #include "server/tree/ops/multi.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/attr.h"
+#include "server/tree/update/dir.h"
+#include "server/tree/update/drop.h"
+#include "server/tree/update/ephemeral.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/history_journal.h"
+#include "server/tree/update/inherit.h"
+#include "server/tree/update/quota.h"
 
 /* True if the directory with the ino `below` is `node` itself or a descendant of `node`. */
 static bool is_above(struct tree *tree, const struct node *node, uint64_t below)

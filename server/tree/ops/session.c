@@ -14,13 +14,13 @@
  */
 #include "common/plant.h"
 #include "server/tree/locks/lock.h"
-#include "server/tree/ops/operation.h"
 #include "server/tree/nodes/session_row.h"
-#include "server/tree/ops/subtree.h"
-#include "server/tree/update/dir.h"
 #include "server/tree/ops/exactly_once.h"
+#include "server/tree/ops/operation.h"
+#include "server/tree/ops/subtree.h"
 #include "server/tree/ops/zookeeper_internal.h"
 #include "server/tree/rollout/pin.h"
+#include "server/tree/update/dir.h"
 
 static struct row_key key_of_nonce(const uint8_t *nonce)
 {

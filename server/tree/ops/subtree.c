@@ -19,10 +19,10 @@
  *      first child.
  */
 #include "server/tree/ops/subtree.h"
-#include "server/tree/update/event.h"
-#include "server/tree/update/dir.h"
 #include "server/tree/ops/exactly_once.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/dir.h"
+#include "server/tree/update/event.h"
 
 #define COUNT_BYTES  8u
 #define CURSOR_BYTES 16u /* size of one directory's ino and cookie in the cursor */

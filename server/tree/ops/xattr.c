@@ -3,8 +3,8 @@
  * The operation that sets or removes an extended attribute. nodes/xattr.c has the rules.
  */
 #include "server/tree/nodes/xattr.h"
-#include "server/tree/update/attr.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/attr.h"
 
 /* Sets the mode from a new ACL. */
 static void set_mode_from_acl(const struct apply *apply, struct node_attr *attr,

@@ -15,9 +15,9 @@
 #include <inttypes.h>
 
 #include "server/tree/ops/file.h"
-#include "server/tree/update/event.h"
-#include "server/tree/ops/zookeeper_internal.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/ops/zookeeper_internal.h"
+#include "server/tree/update/event.h"
 
 /* ---- names ---- */
 

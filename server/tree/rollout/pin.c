@@ -14,8 +14,8 @@
 
 #include "common/path.h"
 #include "server/tree/ops/operation.h"
-#include "server/tree/update/event.h"
 #include "server/tree/rollout/watched.h"
+#include "server/tree/update/event.h"
 
 #define KEY_HEAD_BYTES 10u /* 'Y' 'p' be64(directory) */
 #define PIN_ONLY       24u /* offset of the patterns, after pin_fields */

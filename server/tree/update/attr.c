@@ -7,12 +7,12 @@
  * applications remember the versions of ZooKeeper nodes and refuse to continue if a version has changed. For a node
  * from a snapshot, the stamp restores everything except data, extended attributes and ACL.
  */
+#include "server/tree/update/attr.h"
 #include "server/tree/nodes/xattr.h"
+#include "server/tree/ops/operation.h"
 #include "server/tree/update/event.h"
 #include "server/tree/update/reap.h"
-#include "server/tree/update/attr.h"
 #include "server/tree/update/successor.h"
-#include "server/tree/ops/operation.h"
 
 void attr_touch(const struct apply *apply, struct node_attr *attr)
 {

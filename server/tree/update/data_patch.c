@@ -3,11 +3,11 @@
  * Rewrites the data of a node in windows, so that a large file is never in memory as a whole. nodes/data.c describes
  * the rows and their invariants.
  */
-#include "common/plant.h"
 #include "server/tree/update/data_patch.h"
+#include "common/plant.h"
 #include "server/tree/nodes/data.h"
-#include "server/tree/update/quota.h"
 #include "server/tree/tree_internal.h"
+#include "server/tree/update/quota.h"
 
 #define WINDOW_BYTES ((uint64_t)PATCH_CHUNKS * DATA_CHUNK_BYTES)
 
@@ -138,7 +138,7 @@ static void data_patch_end(struct data_patch *patch)
     bool is_inline = node_data_is_inline(patch->bytes);
 
     data_drop_chunks(tree, node_data_id(&node->attr), is_inline ? 0 : chunks, node->attr.data_bytes,
-                row_remove);
+                     row_remove);
     node_set_inline_data(node, tree->scratch.data.data, is_inline ? (size_t)patch->bytes : 0);
     set_length(tree, &node->attr, patch->bytes);
     if (tree->scratch.data.capacity > WINDOW_KEPT_BYTES) {

@@ -6,12 +6,12 @@
  *   1. `children` is the number of 'N' rows below a node, and `subdirs` the number of those of kind DIR.
  *   2. `creates` never decreases and grows with every added name. It is the number that the next sequential child gets.
  */
+#include "server/tree/update/dir.h"
 #include "common/path.h"
+#include "server/tree/tree_internal.h"
+#include "server/tree/update/attr.h"
 #include "server/tree/update/drop.h"
 #include "server/tree/update/event.h"
-#include "server/tree/update/dir.h"
-#include "server/tree/update/attr.h"
-#include "server/tree/tree_internal.h"
 
 /* The limit on how far a directory's mtime is normally ahead of the log entry's time. An mtime that is further ahead
  * was set explicitly or comes from a wrong clock. A small lead is normal, because each change advances the mtime even

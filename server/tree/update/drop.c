@@ -2,14 +2,14 @@
  *
  * Removes a name of a node, and with its last name the node and all that refers to it.
  */
+#include "server/tree/update/drop.h"
 #include "server/tree/nodes/data.h"
-#include "server/tree/update/inherit.h"
-#include "server/tree/update/event.h"
+#include "server/tree/update/attr.h"
 #include "server/tree/update/ephemeral.h"
+#include "server/tree/update/event.h"
+#include "server/tree/update/inherit.h"
 #include "server/tree/update/quota.h"
 #include "server/tree/update/reap.h"
-#include "server/tree/update/attr.h"
-#include "server/tree/update/drop.h"
 
 /* Removes all rows of a node that has one name. */
 static void node_remove(struct tree *tree, const struct node *node)

@@ -13,9 +13,9 @@
  *   4. The row 'E' be64(session) counts the nodes that have the session as `owner` or `within`. A hard-linked file
  *      counts once per name. The row is absent if the count is 0.
  */
-#include "server/tree/update/dir.h"
 #include "server/tree/update/ephemeral.h"
 #include "server/tree/tree_internal.h"
+#include "server/tree/update/dir.h"
 
 static bool is_counted(const struct tree *tree)
 {

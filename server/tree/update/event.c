@@ -4,9 +4,9 @@
  *
  * Invariant: the list is empty at the start of an entry, and its content stays valid until the next entry.
  */
-#include "server/tree/update/history_journal.h"
 #include "server/tree/update/event.h"
 #include "server/tree/tree_internal.h"
+#include "server/tree/update/history_journal.h"
 
 #define obstack_chunk_alloc malloc
 #define obstack_chunk_free  free

@@ -3,13 +3,13 @@
  * The journal of a history. For each entry, it records the time, the writer, the changes, and the keys of the rows that
  * expire with the entry. An index by path lets a reader find the changes of one file among millions.
  */
-#include "common/path.h"
 #include "server/tree/update/history_journal.h"
+#include "common/path.h"
 #include "server/tree/nodes/history_journal_row.h"
-#include "server/tree/update/event.h"
 #include "server/tree/tree_internal.h"
+#include "server/tree/update/event.h"
 
-#define PART_RECORDS   64u
+#define PART_RECORDS 64u
 /* The index covers only the first INDEX_DEPTH levels of a path. For a deeper path, a reader looks up that prefix and
  * filters the changes. */
 #define INDEX_DEPTH  16u

@@ -11,9 +11,9 @@
  *   3. No rename moves a node under a different set of quotas.
  *   4. All names of a file are below the same quotas, which count the file once.
  */
-#include "server/tree/update/event.h"
 #include "server/tree/update/quota.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/event.h"
 
 #define QUOTA_FORMAT    1u
 #define QUOTA_ROW_BYTES 33u

@@ -15,9 +15,9 @@
  *   3. The 'G' row of a node with a time to live holds its start, or is empty. Before FEATURE_GUARDS dates are used,
  *      and all 'G' rows are empty.
  */
-#include "server/tree/update/dir.h"
 #include "server/tree/update/reap.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/dir.h"
 
 #define NS_PER_MS 1000000
 /* The maximum interval between two log entries that record the ensemble's age, while any node depends on that age. It

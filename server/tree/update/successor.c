@@ -7,11 +7,11 @@
  * Invariant: a successor's data version and create counter are at least the last ones of its predecessor. So a queue
  * gives out no number twice, and a write that expects an old version fails.
  */
-#include "server/tree/update/quota.h"
-#include "server/tree/update/reap.h"
-#include "server/tree/update/attr.h"
 #include "server/tree/update/successor.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/update/attr.h"
+#include "server/tree/update/quota.h"
+#include "server/tree/update/reap.h"
 
 /* Gets the attributes of a node, with the highest counters that it has had under this path. */
 static enum err find(struct apply *apply, const Wire__Address *address, struct node_attr *out)

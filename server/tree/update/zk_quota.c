@@ -19,10 +19,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "server/tree/tree_internal.h"
+#include "server/tree/update/attr.h"
 #include "server/tree/update/event.h"
 #include "server/tree/update/quota.h"
-#include "server/tree/update/attr.h"
-#include "server/tree/tree_internal.h"
 
 static const struct node_name limits_name = {.len = 16,
                                              .bytes = (const uint8_t *)"zookeeper_limits"};

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/inval. An invalidation of an inode that the kernel does not know is retried. It delays answers
+ * Tests of fs/mount/kernel/inval. An invalidation of an inode that the kernel does not know is retried. It delays answers
  * only while a program may be about to look the inode up. The test plays the kernel. It does not use the mount's
  * fixture, which replaces inval.c.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/content: the mount fetches whole versions, once for all waiters, into a bounded cache.
+ * Tests of fs/mount/nodes/content: the mount fetches whole versions, once for all waiters, into a bounded cache.
  */
 #include "fs/mount/nodes/content.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/ctl_line: lines of `.quorumfs/ctl`, good, bad and cut anywhere.
+ * Tests of fs/mount/control/ctl_line: lines of `.quorumfs/ctl`, good, bad and cut anywhere.
  */
 #include "fs/mount/control/ctl_line.h"
 #include "tests/lib/test.h"

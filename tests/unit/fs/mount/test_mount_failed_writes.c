@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/refused: when the new content of a file is complete again after a write was refused.
+ * Tests of fs/mount/files/failed_writes: when the new content of a file is complete again after a write was refused.
  */
 #include "fs/mount/files/failed_writes.h"
 #include "tests/lib/test.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/lease and of its effect on locks. A program that may lose a lock is told at once, a program that
+ * Tests of fs/mount/locks/lease and of its effect on locks. A program that may lose a lock is told at once, a program that
  * only waits keeps waiting, and no lock is left without an owner.
  */
 #include "fs/mount/locks/lease.h"

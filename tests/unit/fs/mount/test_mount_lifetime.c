@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/lifetime and lease: a node is removed when its owner ends, and leaves nothing behind. The
+ * Tests of fs/mount/locks/lifetime and lease: a node is removed when its owner ends, and leaves nothing behind. The
  * processes are real; the test plays the replica.
  */
 #include "fs/mount/locks/lifetime.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/listing: pages of a directory and the promises that come with them.
+ * Tests of fs/mount/nodes/listing: pages of a directory and the promises that come with them.
  */
 #include "fs/mount/nodes/listing.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/lock. However a request ends, no lock is left without an owner, and an unlock follows the writes
+ * Tests of fs/mount/locks/lock. However a request ends, no lock is left without an owner, and an unlock follows the writes
  * made under the lock. test_mount_lease.c tests the end of the lease.
  */
 #include <signal.h>

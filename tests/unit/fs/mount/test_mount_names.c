@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/names: the cache of names and its invalidation.
+ * Tests of fs/mount/nodes/names: the cache of names and its invalidation.
  */
 #include "fs/mount/nodes/names.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/mount_options.
+ * Tests of fs/mount/base/mount_options.
  */
 #include "fs/mount/base/mount_options.h"
 #include "tests/lib/test.h"

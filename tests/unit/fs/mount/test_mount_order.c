@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/order: no answer reaches the kernel before the changes that precede it.
+ * Tests of fs/mount/kernel/order: no answer reaches the kernel before the changes that precede it.
  */
 #include "fs/mount/kernel/order.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/pages: only the bytes that a program has changed are taken from a page that is written back.
+ * Tests of fs/mount/files/pages: only the bytes that a program has changed are taken from a page that is written back.
  */
 #include "fs/mount/files/pages.h"
 #include "tests/lib/test.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/patch. Applying a patch to any data must give the same result as the calls that built the patch.
+ * Tests of fs/mount/files/patch. Applying a patch to any data must give the same result as the calls that built the patch.
  */
 #include "fs/mount/files/patch.h"
 

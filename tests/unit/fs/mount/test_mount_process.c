@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/process with real processes: which process is watched.
+ * Tests of fs/mount/base/process with real processes: which process is watched.
  */
 #include "fs/mount/base/process.h"
 #include "tests/lib/emulator.h"

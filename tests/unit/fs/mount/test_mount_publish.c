@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/publish: the writes of programs become one entry, in order, and every failure is reported to a
+ * Tests of fs/mount/files/publish: the writes of programs become one entry, in order, and every failure is reported to a
  * program.
  */
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/publish_when: which FLUSH publishes.
+ * Tests of fs/mount/files/writer: which FLUSH publishes.
  */
 #include "fs/mount/files/handle.h"
 #include "tests/lib/test.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/virtual and of lifetimes in common/word: the attributes user.znode.* for lifetimes, fences and
+ * Tests of fs/mount/nodes/virtual and of lifetimes in common/word: the attributes user.znode.* for lifetimes, fences and
  * quotas.
  */
 #include "fs/mount/nodes/virtual.h"
