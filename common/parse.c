@@ -43,29 +43,6 @@ enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out)
     return parse_digits(text, strlen(text), 10, min, max, out);
 }
 
-/* Returns the number of bits by which a size suffix shifts, or 0 if the character is not a suffix. */
-static unsigned shift_of(char suffix)
-{
-    static const char suffixes[] = "kKmMgG";
-    const char *found = strchr(suffixes, suffix);
-
-    return found != NULL ? 10 * (unsigned)((found - suffixes) / 2 + 1) : 0;
-}
-
-enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out)
-{
-    uint64_t value = 0;
-    size_t len = strlen(text);
-    unsigned shift = len > 0 ? shift_of(text[len - 1]) : 0;
-
-    if (parse_digits(text, len - (shift != 0), 10, 0, max >> shift, &value) != ERR_OK ||
-        value << shift < min) {
-        return ERR_INVALID;
-    }
-    *out = value << shift;
-    return ERR_OK;
-}
-
 enum err parse_mode(const char *text, uint32_t *out)
 {
     uint64_t value = 0;

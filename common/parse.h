@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses numbers, sizes, modes and addresses, and refuses all bad input.
+ * Parses numbers, sizes, durations, modes and addresses, and refuses all bad input.
  */
 #pragma once
 
@@ -13,8 +13,18 @@
 /* Parses the whole text as a decimal number in [min, max]. ERR_INVALID leaves *out unchanged. */
 enum err parse_u64(const char *text, uint64_t min, uint64_t max, uint64_t *out);
 
-/* Like parse_u64, for a number of bytes with an optional suffix K, M or G (KiB, MiB, GiB) in either case. */
+/* Like parse_u64, for a number of bytes such as 4096, 64MB, 1.5G or "10 GiB", in either case. All units are
+ * powers of 1024. */
 enum err parse_bytes(const char *text, uint64_t min, uint64_t max, uint64_t *out);
+
+/* Like parse_u64, for a duration such as 500ms, 1.5h, 1h30m or "2 days". A number alone counts in steps of unit_ms, and
+ * is refused if that is 0. */
+enum err parse_duration(const char *text, uint64_t unit_ms, uint64_t min_ms, uint64_t max_ms,
+                        uint64_t *out_ms);
+
+/* Parses a duration with units at the start of *at, and advances *at past it and past the blanks after it. If it returns
+ * false, *at and *out_ms are undefined. */
+bool parse_duration_prefix(const char **at, uint64_t *out_ms);
 
 /* Parses an octal mode such as 0755 or 755. */
 enum err parse_mode(const char *text, uint32_t *out);

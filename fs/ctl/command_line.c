@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses the command line, prints the help, and runs the command.
+ * Parses the command line and runs the command.
  */
 #include "fs/ctl/command_line.h"
 
@@ -11,14 +11,15 @@
 
 #include "common/check.h"
 #include "common/logging.h"
-#include "common/parse.h"
 #include "common/version.h"
 #include "fs/client/servers.h"
 #include "fs/ctl/commands.h"
+#include "fs/ctl/help.h"
 
-#define SERVERS_DEFAULT   "unix:/run/quorumfs/quorumd.sock,127.0.0.1:2181"
-#define TIMEOUT_S_DEFAULT 10u
-#define TIMEOUT_S_MAX     86400u
+#define SERVERS_DEFAULT    "unix:/run/quorumfs/quorumd.sock,127.0.0.1:2181"
+#define TIMEOUT_MS_DEFAULT 10000u
+#define TIMEOUT_MS_MIN     100u
+#define TIMEOUT_MS_MAX     86400000u
 
 /* Options common to all commands. Their values are greater than any option letter. */
 enum global_option {
@@ -42,45 +43,6 @@ static const struct option global_options[GLOBAL_OPTIONS] = {
     {"version", no_argument, NULL, OPTION_VERSION},
 };
 
-static const char global_help[] =
-    "Options of every command:\n"
-    "  --server ADDR[,ADDR]   use these replicas, tried in order: HOST[:PORT] or\n"
-    "                         unix:PATH (default unix:/run/quorumfs/quorumd.sock,\n"
-    "                         then 127.0.0.1:2181)\n"
-    "  --mount PATH           use the ensemble that is mounted at PATH\n"
-    "  --key FILE             the key of this host (default $QUORUMFS_KEY, or\n"
-    "                         that of the mount with --mount)\n"
-    "  --json                 print JSON\n"
-    "  --timeout S            give up after S seconds (default 10)\n"
-    "  --help                 show this help\n";
-
-static const char general_tail[] =
-    "  --version              show the version\n"
-    "\n"
-    "A PATH is a path in the tree, such as /app/conf. Without --server and --mount\n"
-    "it may also be the path of a file in a mounted tree. 'quorumctl COMMAND --help'\n"
-    "describes a command.\n"
-    "\n"
-    "Exit status: 0 done, 1 failed, 2 wrong usage.\n";
-
-static void print_help(const struct command *command)
-{
-    if (command != NULL) {
-        (void)printf("Usage: quorumctl %s [OPTION]...%s%s\n%s\n%s", command->name,
-                     command->arguments[0] != '\0' ? " " : "", command->arguments, command->help,
-                     global_help);
-        return;
-    }
-    (void)puts("Usage: quorumctl [OPTION]... COMMAND [ARGUMENT]...\n"
-               "Show and change the tree of a quorumfs ensemble.\n"
-               "\n"
-               "Commands:");
-    for (size_t i = 0; i < ctl_command_count; i++) {
-        (void)printf("  %-9s %s\n", ctl_commands[i]->name, ctl_commands[i]->summary);
-    }
-    (void)printf("\n%s%s", global_help, general_tail);
-}
-
 static enum ctl_exit take_servers(struct ctl *ctl)
 {
     struct servers servers = {0};
@@ -100,7 +62,7 @@ static enum ctl_exit take_servers(struct ctl *ctl)
 /* Handles a global option. Sets *out_done after it has printed the help or the version. */
 static enum ctl_exit take_global_option(struct ctl *ctl, int option, bool *out_done)
 {
-    uint64_t seconds = 0;
+    uint64_t timeout_ms = 0;
 
     switch ((enum global_option)option) {
     case OPTION_SERVER:
@@ -116,14 +78,13 @@ static enum ctl_exit take_global_option(struct ctl *ctl, int option, bool *out_d
         ctl->json = true;
         break;
     case OPTION_TIMEOUT:
-        if (parse_u64(optarg, 1, TIMEOUT_S_MAX, &seconds) != ERR_OK) {
-            return ctl_usage(ctl, "'%s' is not a number of seconds from 1 to %u", optarg,
-                             TIMEOUT_S_MAX);
+        if (!ctl_duration(ctl, optarg, SECOND_MS, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX, &timeout_ms)) {
+            return CTL_USAGE;
         }
-        ctl->timeout_ms = (uint32_t)seconds * 1000u;
+        ctl->timeout_ms = (uint32_t)timeout_ms;
         break;
     case OPTION_HELP:
-        print_help(ctl->command);
+        help_print(ctl->command);
         *out_done = true;
         break;
     case OPTION_VERSION:
@@ -169,20 +130,21 @@ static void fill_tables(const struct command *command, struct getopt_tables *out
     }
 }
 
-static enum ctl_exit bad_option(const struct ctl *ctl, int option, const char *letters)
+static enum ctl_exit bad_option(const struct ctl *ctl, int option,
+                                const struct getopt_tables *tables)
 {
     const char *word = ctl->argv[optind - 1];
 
     if (option == ':') {
         return ctl_usage(ctl, "option '%s' needs an argument", word);
     }
-    if (optopt >= OPTION_SERVER || (optopt >= 'A' && strchr(letters, optopt) != NULL)) {
+    if (optopt >= OPTION_SERVER || (optopt >= 'A' && strchr(tables->letters, optopt) != NULL)) {
         return ctl_usage(ctl, "option '%.*s' takes no value", (int)strcspn(word, "="), word);
     }
     if (optopt >= ' ' && optopt < 128) {
         return ctl_usage(ctl, "unknown option '-%c'", optopt);
     }
-    return ctl_usage(ctl, "unknown option '%s'", word);
+    return help_unknown_option(ctl, word, tables->longs);
 }
 
 static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
@@ -214,7 +176,7 @@ static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
     while (code == CTL_OK && !*out_done &&
            (option = getopt_long(ctl->argc, ctl->argv, tables.letters, tables.longs, NULL)) != -1) {
         if (option == '?' || option == ':') {
-            return bad_option(ctl, option, tables.letters);
+            return bad_option(ctl, option, &tables);
         }
         code = option >= OPTION_SERVER ? take_global_option(ctl, option, out_done)
                                        : take_command_option(ctl, option);
@@ -223,16 +185,6 @@ static enum ctl_exit take_options(struct ctl *ctl, bool *out_done)
     ctl->argc -= optind;
     ctl->argv += optind;
     return code;
-}
-
-static const struct command *find_command(const char *name)
-{
-    for (size_t i = 0; i < ctl_command_count; i++) {
-        if (strcmp(ctl_commands[i]->name, name) == 0) {
-            return ctl_commands[i];
-        }
-    }
-    return NULL;
 }
 
 /* Parses the options before and after the command's name, then runs the command. */
@@ -247,9 +199,9 @@ static enum ctl_exit run(struct ctl *ctl)
     if (ctl->argc == 0) {
         return ctl_usage(ctl, "missing command");
     }
-    const struct command *command = find_command(ctl->argv[0]);
+    const struct command *command = commands_find(ctl->argv[0]);
     if (command == NULL) {
-        return ctl_usage(ctl, "unknown command '%s'", ctl->argv[0]);
+        return help_unknown_command(ctl, ctl->argv[0]);
     }
     ctl->command = command;
     code = take_options(ctl, &done);
@@ -270,10 +222,8 @@ static enum ctl_exit run(struct ctl *ctl)
 
 int ctl_main(int argc, char **argv)
 {
-    struct ctl ctl = {.argc = argc,
-                      .argv = argv,
-                      .servers = SERVERS_DEFAULT,
-                      .timeout_ms = TIMEOUT_S_DEFAULT * 1000u};
+    struct ctl ctl = {
+        .argc = argc, .argv = argv, .servers = SERVERS_DEFAULT, .timeout_ms = TIMEOUT_MS_DEFAULT};
     const char *key_file = getenv("QUORUMFS_KEY");
 
     ctl.key_file = key_file != NULL && key_file[0] != '\0' ? key_file : NULL;
@@ -292,5 +242,6 @@ int ctl_main(int argc, char **argv)
     buffer_done(&ctl.mountpoint);
     buffer_done(&ctl.subtree);
     buffer_done(&ctl.path);
+    buffer_done(&ctl.named_mountpoint);
     return (int)code;
 }

@@ -86,6 +86,7 @@ _quorumfs()
         ;;
     :*)
         if [[ $1 == *quorumctl && $arguments -eq 0 ]]; then
+            [ "$command" != help ] || help=$(_quorumfs_help "$1")
             mapfile -t COMPREPLY < <(compgen -W "$(grep -v '^-' <<<"$help")" -- "$word")
         fi
         ;;

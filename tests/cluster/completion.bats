@@ -27,7 +27,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
 
 @test "all commands and their options are offered, and no others" {
     local command commands
-    commands=$("$QUORUMFS_BIN/quorumctl" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p')
+    commands=$("$QUORUMFS_BIN/quorumctl" --help | sed -n 's/^  \([a-z][a-z]*\) .*/\1/p')
     [ "$(wc -l <<<"$commands")" -ge 19 ]
     [ "$(offers "quorumctl ")" = "$(sort <<<"$commands")" ]
     for command in $commands; do
@@ -37,6 +37,10 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
     for command in quorumctl quorumd quorumfs; do
         diff <(offers "$command --") <("$QUORUMFS_BIN/$command" --help | long_options)
     done
+}
+
+@test "help is followed by a command" {
+    [ "$(offers "quorumctl help rol")" = rollout ]
 }
 
 @test "every mount option that is offered is accepted" {

@@ -320,7 +320,7 @@ PYTHON
 
 @test "wrong options name the cause" {
     fails 2 '*require --exec*' ctl 1 watch --back /config
-    fails 2 "*'1.5' is not a number of seconds*" ctl 1 watch --exec true --splay 1.5 /config
+    fails 2 "*'1,5' is not a time from 0 to *" ctl 1 watch --exec true --splay 1,5 /config
     for name in '' 'a b' a,b "$(printf '%065d' 0)"; do
         fails 2 '*--name takes 1 to 64 bytes*' ctl 1 watch --exec true --name "$name" /config
     done

@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# quorumctl rm -r.
+# quorumctl rm.
 
 load ../lib/cluster
 
@@ -40,6 +40,18 @@ start_one()
     ctl 1 create $'/open/closed/a\eb' text
     run -1 remote rm -r /open
     [ "$output" = 'quorumctl: rm /open/closed/a\x1bb: permission denied (ACCESS)' ]
+}
+
+@test "rm goes on after a path that it cannot remove, but removes nothing if a path is invalid" {
+    start_one
+    for path in /a /b /d/c; do
+        ctl 1 create -p "$path" text
+    done
+    fails 1 'quorumctl: rm relative: invalid path*' ctl 1 rm /a relative
+    refuses 1 'quorumctl: rm /missing: *(NO_NODE)' ctl 1 rm /a /missing /b
+    prints d ctl 1 ls /
+    ctl 1 create /e text
+    [ "$(ctl 1 --json rm -r /d /e | jq -r '"\(.path) \(.removed)"' | xargs)" = "/d 2 /e 1" ]
 }
 
 @test "a key empties its directory, but removes neither that directory nor anything outside" {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes moments and durations: a text is refused, or gives a zxid or a time. Formatting a time and parsing it again
- * gives the same second. The time zone has daylight saving time.
+ * Fuzzes moments, durations and sizes. Formatting a time or a duration and parsing it again gives the same
+ * value. The time zone has daylight saving time.
  */
 #include "fs/ctl/core/when.h"
 
@@ -10,6 +10,7 @@
 
 #include "common/check.h"
 #include "common/limits.h"
+#include "common/parse.h"
 
 #define NS_PER_S INT64_C(1000000000)
 #define NOW_NS   (INT64_C(1797768000) * NS_PER_S)
@@ -31,10 +32,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(when_parse(when_format(when.time_ns).text, NOW_NS, &again) == ERR_OK);
         CHECK(again.time_ns / NS_PER_S == when.time_ns / NS_PER_S);
     }
-    if (when_parse_duration(text, &ms) == ERR_OK) {
-        CHECK(ms >= 1000 && ms <= HISTORY_KEEP_MS_MAX && when.time_ns != 0 &&
-              when.time_ns < NOW_NS);
+    if (parse_duration(text, 1000, 1, HISTORY_KEEP_MS_MAX, &ms) == ERR_OK) {
+        uint64_t again_ms = 0;
+        CHECK(parse_duration(when_format_duration(ms).text, 0, 1, HISTORY_KEEP_MS_MAX, &again_ms) ==
+              ERR_OK);
+        CHECK(again_ms == ms);
     }
+    uint64_t bytes = 0;
+    CHECK(parse_bytes(text, 1, UINT32_MAX, &bytes) != ERR_OK ||
+          (bytes >= 1 && bytes <= UINT32_MAX));
     free(text);
     return 0;
 }

@@ -108,6 +108,10 @@ FSTAB
     done
     [ "$("$QUORUMFS_BIN/quorumctl" --mount "$T/m" get /x)" = other ]
     run -1 "$QUORUMFS_BIN/quorumctl" get "$T/self/x"
+    # With --mount, the same words are a path in the tree.
+    fails_with "did you mean /app/conf/d/x?" "$QUORUMFS_BIN/quorumctl" --mount "$T/part" get "$T/part/conf/d/x"
+    [[ $("$QUORUMFS_BIN/quorumctl" --mount "$T/part" create -p "$T/part/new" there 2>&1) == *"did you mean /app/new?"* ]]
+    [ "$("$QUORUMFS_BIN/quorumctl" --mount "$T/part" get "$T/part/new" 2>&1)" = there ]
 }
 
 @test "read only: nothing can be changed, and remote changes are visible" {

@@ -9,12 +9,12 @@
 #include "common/parse.h"
 #include "fs/ctl/core/ctl.h"
 
-#define WAIT_S_DEFAULT 60u
-#define WAIT_S_MAX     86400u
-#define OFFLINE_MS     2000u /* time allowed for connecting to a member that has just started */
-#define TRANSFER_MS    3000u /* the leader abandons a transfer of leadership within this time */
-#define TRANSFERS_MAX  3u
-#define ID_MAX         65535u
+#define WAIT_MS_DEFAULT 60000u
+#define WAIT_MS_MAX     86400000u
+#define OFFLINE_MS      2000u /* time allowed for connecting to a member that has just started */
+#define TRANSFER_MS     3000u /* the leader abandons a transfer of leadership within this time */
+#define TRANSFERS_MAX   3u
+#define ID_MAX          65535u
 
 /* ---- showing ---- */
 
@@ -269,7 +269,7 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
     struct wanted wanted = {.change = change,
                             .message =
                                 *WIRE(MembersChange, members_change, .action = change->action)};
-    uint64_t wait_s = WAIT_S_DEFAULT;
+    uint64_t wait_ms = WAIT_MS_DEFAULT;
     char host[256];
     uint16_t port = 0;
 
@@ -286,10 +286,10 @@ static enum ctl_exit run_change(struct ctl *ctl, const struct change *change, in
         }
         wanted.message.address = wire_bytes(argv[2], strlen(argv[2]));
     }
-    if (!ctl_number(ctl, 'w', 0, WAIT_S_MAX, &wait_s, "a number of seconds")) {
+    if (!ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, WAIT_MS_MAX, &wait_ms)) {
         return CTL_USAGE;
     }
-    wanted.until_ms = clock_monotonic_ms() + wait_s * 1000u;
+    wanted.until_ms = clock_monotonic_ms() + wait_ms;
     return ctl_connect(ctl, /* session */ false) ? apply_change(ctl, &wanted) : CTL_FAILED;
 }
 
@@ -329,7 +329,7 @@ const struct command command_members = {
             "  transfer [ID]          make ID, or the most up-to-date voter, the leader;\n"
             "                         refused if it is unreachable, behind or out of space\n"
             "\n"
-            "  -w, --wait SECONDS     stop waiting after this time (default 60); the change\n"
+            "  -w, --wait TIME        stop waiting after this time (default 1m); the change\n"
             "                         continues\n",
     .options = {{'w', "wait", true}},
     .arguments_max = 3,

@@ -17,8 +17,9 @@
 #include "common/limits.h"
 #include "fs/ctl/core/ctl.h"
 
-#define COPY_BYTES (256u * KIB)
-#define LINE_BYTES 256u
+#define COPY_BYTES     (256u * KIB)
+#define LINE_BYTES     256u
+#define HEAD_BYTES_MAX (64u * KIB)
 /* Maximum number of retries while another client is saving, with one ctl_pause before each. This is long enough for the
  * replica to abandon the save of a client that was killed. */
 #define BUSY_TRIES 30u
@@ -251,9 +252,9 @@ static enum ctl_exit show(const char *path)
     bool is_good =
         gzgets(file, line, sizeof line) != NULL && strcmp(line, "quorumfs-snapshot 1\n") == 0;
     while (is_good && gzgets(file, line, sizeof line) != NULL && line[0] != '\n') {
-        is_good = buffer_printf(&head, "%s", line) == ERR_OK;
+        is_good = head.len < HEAD_BYTES_MAX && buffer_printf(&head, "%s", line) == ERR_OK;
     }
-    while ((len = gzread(file, bytes, sizeof bytes)) > 0) {
+    while (is_good && (len = gzread(file, bytes, sizeof bytes)) > 0) {
     }
     is_good = gzclose(file) == Z_OK && is_good && len == 0 && head.len != 0;
     if (is_good) {

@@ -13,11 +13,12 @@
 #include "common/clock.h"
 #include "fs/ctl/admin/session.h"
 
-#define DELAY_S_DEFAULT 2u
-#define DELAY_S_MAX     3600u
-#define BYTES_PER_NODE  4096 /* this many bytes cause about as much work as one node */
-#define DIRECTORY_WIDTH 20
-#define HEAD_LINES      3 /* number of header lines above the sessions */
+#define DELAY_MS_DEFAULT 2000u
+#define DELAY_MS_MIN     100u
+#define DELAY_MS_MAX     3600000u
+#define BYTES_PER_NODE   4096 /* this many bytes cause about as much work as one node */
+#define DIRECTORY_WIDTH  20
+#define HEAD_LINES       3 /* number of header lines above the sessions */
 
 /* A session and its rates. */
 struct load {
@@ -52,7 +53,7 @@ static const char *const order_names[ORDERS] = {"total", "changes", "nodes",    
 
 struct top {
     struct ctl *ctl;
-    uint64_t delay_s;
+    uint64_t delay_ms;
     uint64_t rounds; /* number of rounds to show; 0 means no limit */
     enum order order;
     struct sample previous; /* the previous sample, sorted by session id */
@@ -259,7 +260,7 @@ static bool take_key(struct top *top)
 
 static void wait_for_time(struct top *top)
 {
-    uint64_t until_ms = clock_monotonic_ms() + top->delay_s * 1000;
+    uint64_t until_ms = clock_monotonic_ms() + top->delay_ms;
 
     while (!top->ctl->interrupted && clock_monotonic_ms() < until_ms && !take_key(top)) {
         ctl_pause(top->ctl);
@@ -293,10 +294,9 @@ static enum err show_round(struct top *top, bool is_first)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct top top = {.ctl = ctl, .delay_s = DELAY_S_DEFAULT};
+    struct top top = {.ctl = ctl, .delay_ms = DELAY_MS_DEFAULT};
 
-    if (!ctl_number(ctl, 'd', 1, DELAY_S_MAX, &top.delay_s, "a number of seconds from 1 to %u",
-                    DELAY_S_MAX) ||
+    if (!ctl_duration(ctl, ctl->value['d'], SECOND_MS, DELAY_MS_MIN, DELAY_MS_MAX, &top.delay_ms) ||
         !ctl_number(ctl, 'n', 1, UINT32_MAX, &top.rounds, "a number of updates")) {
         return CTL_USAGE;
     }
@@ -335,7 +335,7 @@ const struct command command_top = {
             "it, or q to quit. Reads are counted only for clients of the replica that answers\n"
             "(see --server).\n"
             "\n"
-            "  -d, --delay S          update every S seconds (default 2)\n"
+            "  -d, --delay TIME       the time between updates (default 2s)\n"
             "  -n, --times N          end after N updates; 1 for scripts\n"
             "  -s, --sort COLUMN      total (default), changes, nodes, bytes, reads, locks or\n"
             "                         ephemerals\n",

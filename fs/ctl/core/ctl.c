@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "common/parse.h"
+#include "common/text.h"
+#include "fs/ctl/core/when.h"
 
 /* ---- messages ---- */
 
@@ -110,6 +112,17 @@ bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, u
     (void)vsnprintf(expected, sizeof expected, what, arguments);
     va_end(arguments);
     (void)ctl_usage(ctl, "'%s' is not %s", ctl->value[option], expected);
+    return false;
+}
+
+bool ctl_duration(const struct ctl *ctl, const char *text, uint64_t unit_ms, uint64_t min_ms,
+                  uint64_t max_ms, uint64_t *out_ms)
+{
+    if (text == NULL || parse_duration(text, unit_ms, min_ms, max_ms, out_ms) == ERR_OK) {
+        return true;
+    }
+    (void)ctl_usage(ctl, "'%s' is not a time from %s to %s, such as 30s or 5m", text,
+                    min_ms != 0 ? when_format_duration(min_ms).text : "0", text_of_ms(max_ms).text);
     return false;
 }
 

@@ -34,6 +34,7 @@ enum ctl_exit {
 #define CTL_ARGUMENTS_MAX INT_MAX /* arguments of a program; the kernel's limit is lower */
 #define CTL_LIST_MAX      64u     /* limit on the values of a repeatable option */
 #define CTL_SIGNALS       3u
+#define SECOND_MS         1000u
 
 /* An option of one command. */
 struct ctl_option {
@@ -73,8 +74,9 @@ struct ctl {
     struct buffer key_found;     /* key file of that mount */
     struct buffer mountpoint; /* local paths below this mountpoint map to the tree; may be empty */
     struct buffer subtree;    /* the directory of the tree that is mounted there */
-    struct buffer path;       /* the path in the tree that the command works on */
-    bool is_ensemble_chosen;  /* --server or --mount has chosen the ensemble */
+    struct buffer named_mountpoint; /* the mountpoint that --mount has chosen */
+    struct buffer path;             /* the path in the tree that the command works on */
+    bool is_ensemble_chosen;        /* --server or --mount has chosen the ensemble */
     uv_loop_t loop;
     bool loop_open;
     uv_timer_t timer; /* ends a ctl_wait */
@@ -133,6 +135,11 @@ enum ctl_exit ctl_end(const struct ctl *ctl, const char *path, enum err err);
  * exits with CTL_USAGE. */
 bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, uint64_t *out,
                 const char *what, ...) __attribute__((format(printf, 6, 7)));
+
+/* Like ctl_number, for the value of an option that is a duration; `text` is NULL if the option was not given. A number
+ * without a unit counts in steps of unit_ms. */
+bool ctl_duration(const struct ctl *ctl, const char *text, uint64_t unit_ms, uint64_t min_ms,
+                  uint64_t max_ms, uint64_t *out_ms);
 
 /* Parses -v VERSION into the fields of an operation. On failure, prints an error and returns false; the caller then
  * exits with CTL_USAGE. */

@@ -166,14 +166,43 @@ bool ctl_use_mount(struct ctl *ctl, const char *path)
     enum err err = use_mount_of(ctl, path, &real, &found);
 
     buffer_done(&real);
-    buffer_done(&ctl->mountpoint); /* With --mount, arguments are paths in the tree. */
-    buffer_done(&ctl->subtree);
+    /* With --mount, arguments are paths in the tree. */
+    ctl->named_mountpoint = ctl->mountpoint;
+    ctl->mountpoint = (struct buffer){0};
     if (err == ERR_OK && found) {
         ctl->is_ensemble_chosen = true;
         return true;
     }
     (void)fprintf(stderr, "quorumctl: no quorumfs is mounted at %s\n", path);
     return false;
+}
+
+/* With --mount, a path below the mount point was probably meant as a file of that mount. Warns once if the tree has no
+ * such node. The command has not connected yet, so the lookup uses a connection of its own. */
+static void warn_if_mistaken(struct ctl *ctl, const struct buffer *path)
+{
+    size_t top_len = ctl->named_mountpoint.len;
+
+    if (top_len <= 1 || path->len < top_len ||
+        memcmp(path->data, ctl->named_mountpoint.data, top_len) != 0 ||
+        (path->len > top_len && path->data[top_len] != '/')) {
+        return;
+    }
+    struct ctl probe = {.command = ctl->command,
+                        .servers = ctl->servers,
+                        .key_file = ctl->key_file,
+                        .timeout_ms = ctl->timeout_ms};
+    if (ctl_connect(&probe, /* session */ false) &&
+        ctl_ask(&probe, REQUEST_LOOKUP(AT_PATH(path->data, path->len)), NULL) == ERR_NO_NODE) {
+        (void)fprintf(stderr,
+                      "quorumctl: warning: with --mount, %s is a path in the tree, and does not "
+                      "exist there; did you mean %s%s%s?\n",
+                      ESCAPED(*path), ESCAPED(ctl->subtree),
+                      ctl_escape(path->data + top_len, path->len - top_len),
+                      ctl->subtree.len == 0 && path->len == top_len ? "/" : "");
+    }
+    ctl_close(&probe);
+    buffer_done(&ctl->named_mountpoint);
 }
 
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
@@ -192,6 +221,9 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
     }
     if (err == ERR_OK) {
         err = append_last(rest, out);
+    }
+    if (err == ERR_OK) {
+        warn_if_mistaken(ctl, out);
     }
     buffer_done(&real);
     return err == ERR_OK ? path_check((const char *)out->data, out->len, NAME_BYTES_MAX) : err;

@@ -201,6 +201,18 @@ enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list)
     }
 }
 
+static int compare_names(const void *a, const void *b)
+{
+    return ctl_compare((*(Wire__Entry *const *)a)->name, (*(Wire__Entry *const *)b)->name);
+}
+
+void list_sort(struct list *list)
+{
+    if (list->count > 1) {
+        qsort((void *)list->entries, list->count, sizeof(Wire__Entry *), compare_names);
+    }
+}
+
 void list_done(struct list *list)
 {
     answers_done(&list->pages);

@@ -62,6 +62,7 @@ struct list {
 
 /* Reads all children of a node, in the order in which the replica lists them. */
 enum err list_read(struct ctl *ctl, Wire__Address *at, struct list *list);
+void list_sort(struct list *list); /* by name */
 void list_done(struct list *list);
 
 /* Returns the cookie after which the next page of a listing begins, or 0 if this page provides none. */

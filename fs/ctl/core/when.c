@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses and formats moments and durations. See when.h.
+ * Parses and formats moments, and formats durations. See when.h.
  *
  * Each take_ function advances *at past the text that it has parsed. If a take_ function other than take_word fails,
  * *at is undefined.
@@ -14,23 +14,12 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
+#include "common/parse.h"
 
 #define NS_PER_S  1000000000
 #define NS_PER_MS 1000000
 #define DAY_S     86400
 #define YEAR_ZERO 1900 /* the year from which tm_year counts */
-
-static const struct {
-    const char
-        *words[3]; /* from the longest to the shortest; all but the last may get a plural s */
-    uint64_t ms;
-} units[] = {{{"week", "week", "w"}, 7000ull * DAY_S},
-             {{"day", "day", "d"}, 1000ull * DAY_S},
-             {{"hour", "hr", "h"}, 3600000},
-             {{"minute", "min", "m"}, 60000},
-             {{"second", "sec", "s"}, 1000}};
-#define FIRST_PRINTED_UNIT 1u /* Weeks are printed as days. */
-#define UNITS              (sizeof units / sizeof units[0])
 
 struct time_of_day {
     int hour;
@@ -86,40 +75,6 @@ static bool take_digits(const char **at, int digits, int max, int *out)
         *out = *out * 10 + (**at - '0');
     }
     return digits == 0 && *out <= max;
-}
-
-static bool take_unit(const char **at, size_t unit)
-{
-    const char *const *words = units[unit].words;
-
-    if (take_word(at, words[0]) || take_word(at, words[1])) {
-        (void)take_word(at, "s");
-        return true;
-    }
-    return take_word(at, words[2]);
-}
-
-/* Parses numbers with units, from the largest unit to the smallest. */
-static bool take_duration(const char **at, uint64_t *out_ms)
-{
-    size_t unit = 0;
-
-    for (*out_ms = 0; is_digit(**at); unit++) {
-        uint64_t count = 0;
-        if (!take_number(at, &count)) {
-            return false;
-        }
-        skip_blanks(at);
-        while (unit < UNITS && !take_unit(at, unit)) {
-            unit++;
-        }
-        if (unit == UNITS || count > (HISTORY_KEEP_MS_MAX - *out_ms) / units[unit].ms) {
-            return false;
-        }
-        *out_ms += count * units[unit].ms;
-        skip_blanks(at);
-    }
-    return *out_ms != 0;
 }
 
 /* Parses the fraction of a second, if there is one. */
@@ -238,7 +193,7 @@ static bool parse_ago(const char *at, int64_t now_ns, struct when *out)
 {
     uint64_t ms = 0;
 
-    if (!take_duration(&at, &ms)) {
+    if (!parse_duration_prefix(&at, &ms) || ms < 1000 || ms > HISTORY_KEEP_MS_MAX) {
         return false;
     }
     (void)take_word(&at, "ago");
@@ -339,17 +294,6 @@ enum err when_parse(const char *text, int64_t now_ns, struct when *out)
     return ERR_OK;
 }
 
-enum err when_parse_duration(const char *text, uint64_t *out_ms)
-{
-    uint64_t ms = 0;
-
-    if (!take_duration(&text, &ms) || *text != '\0') {
-        return ERR_INVALID;
-    }
-    *out_ms = ms;
-    return ERR_OK;
-}
-
 struct when_text when_format(int64_t time_ns)
 {
     struct when_text out = {"?"};
@@ -370,13 +314,17 @@ struct when_text when_format(int64_t time_ns)
 
 struct when_text when_format_duration(uint64_t ms)
 {
+    static const struct {
+        const char *name;
+        uint64_t ms;
+    } units[] = {{"day", 1000ull * DAY_S}, {"hour", 3600000}, {"minute", 60000}, {"second", 1000}};
     struct when_text out;
 
     (void)snprintf(out.text, sizeof out.text, "%" PRIu64 " ms", ms);
-    for (size_t i = FIRST_PRINTED_UNIT; i < UNITS; i++) {
+    for (size_t i = 0; i < sizeof units / sizeof units[0]; i++) {
         if (ms % units[i].ms == 0) {
             (void)snprintf(out.text, sizeof out.text, "%" PRIu64 " %s%s", ms / units[i].ms,
-                           units[i].words[0], ms == units[i].ms ? "" : "s");
+                           units[i].name, ms == units[i].ms ? "" : "s");
             break;
         }
     }

@@ -25,10 +25,6 @@ struct when {
  * unchanged. */
 enum err when_parse(const char *text, int64_t now_ns, struct when *out);
 
-/* Parses a duration such as `90m`, `1h30m` or `2 days`. Fails with ERR_INVALID unless the text is a duration of at
- * least one second and at most HISTORY_KEEP_MS_MAX. */
-enum err when_parse_duration(const char *text, uint64_t *out_ms);
-
 struct when_text {
     char text[40];
 };

@@ -139,7 +139,8 @@ static enum ctl_exit take_options(const struct ctl *ctl, Wire__HistoryOp *out, b
         return ctl_usage(ctl,
                          "--none, --inherit and --forget cannot be combined with other options");
     }
-    if (given['k'] && when_parse_duration(ctl->value['k'], &out->keep_ms) != ERR_OK) {
+    if (given['k'] && parse_duration(ctl->value['k'], /* unit_ms */ 0, 1000, HISTORY_KEEP_MS_MAX,
+                                     &out->keep_ms) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not a duration such as 90m, 12h or 30d (at most 100 years)",
                          ctl->value['k']);
     }

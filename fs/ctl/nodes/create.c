@@ -93,7 +93,7 @@ static enum ctl_exit take_node(struct ctl *ctl, struct node *node)
     if (ctl->given['m'] && parse_mode(ctl->value['m'], &node->mode) != ERR_OK) {
         return ctl_usage(ctl, "'%s' is not an octal mode", ctl->value['m']);
     }
-    if (!ctl_number(ctl, 't', 1, TTL_MS_MAX, &node->ttl_ms, "a number of milliseconds")) {
+    if (!ctl_duration(ctl, ctl->value['t'], 1, 1, TTL_MS_MAX, &node->ttl_ms)) {
         return CTL_USAGE;
     }
     enum err err = has_data ? ctl_data(ctl->argv[1], FILE_BYTES_MAX, &node->data) : ERR_OK;
@@ -156,8 +156,8 @@ const struct command command_create = {
             "  -c, --container        create a directory that is removed once its last child\n"
             "                         has been removed\n"
             "  -t, --ttl MS           remove the node when it has no children and its data\n"
-            "                         has not changed for this many milliseconds;\n"
-            "                         implies --plain unless --dir is given\n"
+            "                         has not changed for this many milliseconds, or for a\n"
+            "                         TIME with a unit; implies --plain, except with --dir\n"
             "  -p, --parents          also create missing directories above it\n"
             "  -m, --mode MODE        the mode, in octal (default 666, or 777 for a\n"
             "                         directory, minus the umask)\n"

@@ -8,11 +8,6 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 
-static int compare_names(const void *a, const void *b)
-{
-    return ctl_compare((*(Wire__Entry *const *)a)->name, (*(Wire__Entry *const *)b)->name);
-}
-
 static void print_entries(const struct ctl *ctl, Wire__Entry *const *entries, size_t count)
 {
     json_t *array = ctl->json ? json_array() : NULL;
@@ -52,7 +47,7 @@ static enum ctl_exit run(struct ctl *ctl)
     Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
     enum err err = list_read(ctl, at, &list);
     if (err == ERR_OK) {
-        qsort((void *)list.entries, list.count, sizeof(Wire__Entry *), compare_names);
+        list_sort(&list);
         print_entries(ctl, list.entries, list.count);
     } else if (err == ERR_NOT_DIR) {
         Wire__Attr attr;

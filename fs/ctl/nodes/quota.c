@@ -60,7 +60,7 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     if (ctl->given['b'] &&
         parse_bytes(ctl->value['b'], 0, UINT64_MAX, &quota->bytes_max) != ERR_OK) {
-        return ctl_usage(ctl, "'%s' is not a number of bytes", ctl->value['b']);
+        return ctl_usage(ctl, "'%s' is not a size, such as 4096, 64MB or 1.5G", ctl->value['b']);
     }
     if (!ctl_open(ctl, ctl->argv[0], /* session */ sets)) {
         return CTL_FAILED;
@@ -78,7 +78,7 @@ const struct command command_quota = {
             "stays, but a change that would grow beyond a limit fails with QUOTA.\n"
             "\n"
             "  -n, --nodes N          up to N nodes below it; 0: no limit\n"
-            "  -b, --bytes N          up to N bytes of data; N may end in K, M or G\n"
+            "  -b, --bytes N          up to N bytes of data, such as 64MB or 1.5G\n"
             "      --none             remove the directory's own limits\n",
     .options = {{'n', "nodes", true}, {'b', "bytes", true}, {NONE, "none", false}},
     .arguments_min = 1,

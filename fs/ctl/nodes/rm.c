@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl rm: removes a node or, with -r, its whole subtree, children first.
+ * quorumctl rm: removes nodes or, with -r, their whole subtrees, children first.
  *
  * Normally the replicas remove the subtree themselves, one batch of nodes for each log entry. Replicas below the
  * feature level FEATURE_SUBTREES cannot do that, so this command then lists the subtree and removes the nodes one by
@@ -145,7 +145,8 @@ static void explain_history(const struct removal *removal, const char *where)
     }
 }
 
-static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Request *remove)
+/* Removes ctl->path, and prints the result or the error. */
+static enum err remove_all(struct ctl *ctl, const char *argument, Wire__Request *remove)
 {
     struct removal removal = {.pipeline = {.ctl = ctl, .harmless = ERR_NO_NODE}};
     enum err err = ctl->given['r'] ? ctl_require_level(ctl, FEATURE_SUBTREES) : ERR_OK;
@@ -165,7 +166,25 @@ static enum ctl_exit remove_all(struct ctl *ctl, const char *argument, Wire__Req
         ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("removed", removal.pipeline.done)));
     }
     buffer_done(&removal.where);
-    return err == ERR_OK ? CTL_OK : CTL_FAILED;
+    return err;
+}
+
+/* Removes each argument, and goes on after an error that concerns only that one. */
+static enum ctl_exit remove_arguments(struct ctl *ctl, Wire__Request *remove)
+{
+    enum ctl_exit code = CTL_OK;
+    enum err err = ERR_OK;
+
+    for (int i = 0; i < ctl->argc && err != ERR_TIMEOUT && err != ERR_NO_LEADER; i++) {
+        err = ctl_path(ctl, ctl->argv[i], &ctl->path);
+        if (err == ERR_OK) {
+            err = remove_all(ctl, ctl->argv[i], remove);
+        } else {
+            (void)ctl_fail(ctl, ctl->argv[i], err);
+        }
+        code = err != ERR_OK ? CTL_FAILED : code;
+    }
+    return code;
 }
 
 static enum ctl_exit run(struct ctl *ctl)
@@ -179,15 +198,24 @@ static enum ctl_exit run(struct ctl *ctl)
     if (remove->if_version && ctl->given['r']) {
         return ctl_usage(ctl, "-r and -v cannot be used together");
     }
-    return ctl_open(ctl, ctl->argv[0], /* session */ true) ? remove_all(ctl, ctl->argv[0], request)
-                                                           : ctl_failed(ctl);
+    if (remove->if_version && ctl->argc > 1) {
+        return ctl_usage(ctl, "-v needs exactly one PATH");
+    }
+    /* Any argument can select the ensemble, and a wrong one must be noticed before the first removal. */
+    for (int i = 0; i < ctl->argc; i++) {
+        enum err err = ctl_path(ctl, ctl->argv[i], &ctl->path);
+        if (err != ERR_OK) {
+            return ctl_fail(ctl, ctl->argv[i], err);
+        }
+    }
+    return ctl_connect(ctl, /* session */ true) ? remove_arguments(ctl, request) : CTL_FAILED;
 }
 
 const struct command command_rm = {
     .name = "rm",
-    .arguments = "PATH",
-    .summary = "remove a node",
-    .help = "Remove a node without children. 'rm -r' removes a batch of nodes with each log\n"
+    .arguments = "PATH...",
+    .summary = "remove nodes",
+    .help = "Remove nodes without children. 'rm -r' removes a batch of nodes with each log\n"
             "entry. It stops at the first node that it may not remove, names that node, and\n"
             "leaves the rest in place.\n"
             "\n"
@@ -196,6 +224,6 @@ const struct command command_rm = {
             "  -v, --if-version N     fail with BAD_VERSION unless the data has version N\n",
     .options = {{'r', "recursive", false}, {'v', "if-version", true}},
     .arguments_min = 1,
-    .arguments_max = 1,
+    .arguments_max = CTL_ARGUMENTS_MAX,
     .run = run,
 };

@@ -13,7 +13,7 @@
 #include "fs/ctl/rollout/rollout.h"
 #include "fs/ctl/watch/reload_undoer.h"
 
-#define WAIT_S_MAX      (366u * 86400u)
+#define WAIT_MS_MAX     (366 * UINT64_C(86400000))
 #define PAGES_PER_PAUSE 4u /* the pause between polls grows with the number of pages in the table */
 #define UNDO            1  /* id of --undo, which has no short option */
 
@@ -212,12 +212,12 @@ static enum ctl_exit run_status(struct ctl *ctl, char **argv)
 
 static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 {
-    uint64_t wait_s = WAIT_S_MAX;
+    uint64_t wait_ms = WAIT_MS_MAX;
 
-    if (!ctl_number(ctl, 'w', 0, WAIT_S_MAX, &wait_s, "a number of seconds")) {
+    if (!ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, WAIT_MS_MAX, &wait_ms)) {
         return CTL_USAGE;
     }
-    return run_until(ctl, argv[0], clock_monotonic_ms() + wait_s * 1000u);
+    return run_until(ctl, argv[0], clock_monotonic_ms() + wait_ms);
 }
 
 /* ---- only and all ---- */
@@ -362,7 +362,7 @@ const struct command command_rollout = {
             "  -l, --long             status, wait: also print a line for each host\n"
             "  -n, --hosts N          status, wait: succeed once N hosts have applied the\n"
             "                         change; N may be a percentage, such as 95%\n"
-            "  -w, --wait S           wait: give up after S seconds (default: never)\n"
+            "  -w, --wait TIME        wait: give up after this time (default: never)\n"
             "      --undo             wait: restore a refused path to the state that the\n"
             "                         refusing hosts still run, but never behind a state\n"
             "                         that most hosts have accepted\n"

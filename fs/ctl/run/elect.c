@@ -126,7 +126,7 @@ const struct command command_elect = {
             "QUORUMFS_FENCE.\n"
             "Without a program, print that line; the exit status is 1 if there is no leader.\n"
             "\n"
-            "      --session-timeout S\n"
+            "      --session-timeout TIME\n"
             "                         how long the other candidates wait for a disconnected\n"
             "                         leader (default 10)\n"
             "\n"

@@ -263,13 +263,11 @@ static void handles_open(struct keeper *keeper)
 
 bool keeper_take_options(struct keeper *keeper)
 {
-    const unsigned min_s = SESSION_TIMEOUT_MS_MIN / 1000u;
-    const unsigned max_s = SESSION_TIMEOUT_MS_MAX / 1000u;
-    uint64_t seconds = SESSION_TIMEOUT_MS_DEFAULT / 1000u;
-    bool is_valid = ctl_number(keeper->ctl, KEEPER_TIMEOUT, min_s, max_s, &seconds,
-                               "a number of seconds from %u to %u", min_s, max_s);
+    uint64_t session_ms = SESSION_TIMEOUT_MS_DEFAULT;
+    bool is_valid = ctl_duration(keeper->ctl, keeper->ctl->value[KEEPER_TIMEOUT], SECOND_MS,
+                                 SESSION_TIMEOUT_MS_MIN, SESSION_TIMEOUT_MS_MAX, &session_ms);
 
-    keeper->session_ms = (uint32_t)seconds * 1000u;
+    keeper->session_ms = (uint32_t)session_ms;
     return is_valid;
 }
 

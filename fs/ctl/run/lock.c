@@ -4,13 +4,13 @@
  */
 #include "fs/ctl/run/acquire.h"
 
-#define NOWAIT     2         /* id of --nowait, which has no short option */
-#define WAIT_S_MAX 31536000u /* a year */
+#define NOWAIT      2                     /* id of --nowait, which has no short option */
+#define WAIT_MS_MAX UINT64_C(31536000000) /* a year */
 
 struct locking {
     struct keeper keeper; /* must be first: take_and_run casts its address to this struct */
     struct queue_wanted wanted;
-    uint64_t wait_s; /* with -w */
+    uint64_t wait_ms; /* with -w */
 };
 
 static enum ctl_exit take_and_run(struct keeper *keeper)
@@ -18,8 +18,8 @@ static enum ctl_exit take_and_run(struct keeper *keeper)
     struct locking *locking = (struct locking *)keeper;
     struct queue_lock lock;
 
-    if (locking->wait_s != 0) {
-        keeper_limit_wait(keeper, locking->wait_s * 1000u);
+    if (locking->wait_ms != 0) {
+        keeper_limit_wait(keeper, locking->wait_ms);
     }
     enum err err = queue_acquire(keeper, &locking->wanted, &lock);
     if (err == ERR_LOCKED) {
@@ -28,8 +28,8 @@ static enum ctl_exit take_and_run(struct keeper *keeper)
     }
     if (err != ERR_OK) {
         if (keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
-            (void)fprintf(stderr, "quorumctl: lock %s: timed out after %" PRIu64 " s\n",
-                          keeper->path, locking->wait_s);
+            (void)fprintf(stderr, "quorumctl: lock %s: timed out after %.10g s\n", keeper->path,
+                          (double)locking->wait_ms / SECOND_MS);
         }
         return keeper_fail(keeper, keeper->path, err);
     }
@@ -57,7 +57,7 @@ static enum ctl_exit run(struct ctl *ctl)
     };
 
     if (!ctl_number(ctl, 'n', 1, UINT32_MAX, &locking.wanted.slots, "a number of holders") ||
-        !ctl_number(ctl, 'w', 0, WAIT_S_MAX, &locking.wait_s, "a number of seconds")) {
+        !ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, WAIT_MS_MAX, &locking.wait_ms)) {
         return CTL_USAGE;
     }
     if (given['n'] && given['s']) {
@@ -73,7 +73,7 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_usage(ctl, "missing program after --");
     }
     /* As with flock(1), a wait of 0 means to try once. */
-    locking.wanted.nowait = given[NOWAIT] || (given['w'] && locking.wait_s == 0);
+    locking.wanted.nowait = given[NOWAIT] || (given['w'] && locking.wait_ms == 0);
     enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
     locking.keeper.path = (const char *)ctl->path.data;
     return err == ERR_OK ? keeper_launch(&locking.keeper, /* again */ false)
@@ -92,9 +92,9 @@ const struct command command_lock = {
             "  -s, --shared           allow other shared holders at the same time\n"
             "  -n, --slots N          act as a semaphore with up to N holders; the semaphore\n"
             "                         is independent of the node's flock\n"
-            "  -w, --wait S           give up after S seconds\n"
+            "  -w, --wait TIME        give up after this time\n"
             "      --nowait           give up at once\n"
-            "      --session-timeout S\n"
+            "      --session-timeout TIME\n"
             "                         how long a disconnected host keeps the lock\n"
             "                         (default 10)\n"
             "\n"

@@ -142,7 +142,7 @@ const struct command command_run = {
             "                         create this node with this data; can be repeated. The\n"
             "                         directory must exist. If another session has the node,\n"
             "                         wait for up to one session timeout\n"
-            "      --session-timeout S\n"
+            "      --session-timeout TIME\n"
             "                         how long the nodes of a disconnected host stay\n"
             "                         (default 10)\n"
             "\n"

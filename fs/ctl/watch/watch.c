@@ -19,7 +19,7 @@
 
 #define DEBOUNCE_MS_DEFAULT 100u
 #define DEBOUNCE_MS_MAX     3600000u
-#define SPLAY_S_MAX         86400u
+#define SPLAY_MS_MAX        86400000u
 #define WRITE_BYTES         4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
 #define WRITE_POLL_MS       50    /* how often the connection is serviced while stdout blocks */
 
@@ -230,7 +230,6 @@ static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MA
 
 static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_options *out)
 {
-    uint64_t splay_s = 0;
 
     *out = (struct reload_options){.exec = ctl->value['e'],
                                    .check = ctl->value['c'],
@@ -238,12 +237,10 @@ static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_op
                                    .copies = ctl->given['r'] && !ctl->given[NO_COPY],
                                    .may_undo = ctl->given[NO_COPY],
                                    .goes_back = ctl->given[BACK]};
-    if (!ctl_number(ctl, 'd', 0, DEBOUNCE_MS_MAX, &out->debounce_ms, "a number of milliseconds") ||
-        !ctl_number(ctl, SPLAY, 0, SPLAY_S_MAX, &splay_s, "a number of seconds up to %u",
-                    SPLAY_S_MAX)) {
+    if (!ctl_duration(ctl, ctl->value['d'], 1, 0, DEBOUNCE_MS_MAX, &out->debounce_ms) ||
+        !ctl_duration(ctl, ctl->value[SPLAY], SECOND_MS, 0, SPLAY_MS_MAX, &out->splay_ms)) {
         return CTL_USAGE;
     }
-    out->splay_ms = splay_s * 1000u;
     if (!take_host(ctl, out->host)) {
         return ctl_usage(ctl,
                          "--name takes 1 to %u bytes without blanks, commas or control characters",
@@ -293,13 +290,13 @@ const struct command command_watch = {
             "                         (not with --once) and after each change; it never runs\n"
             "                         twice at the same time\n"
             "  -d, --debounce MS      wait until nothing has changed for this many\n"
-            "                         milliseconds (default 100); if changes keep coming,\n"
-            "                         wait at most ten times as long\n"
+            "                         milliseconds, or for a TIME with a unit (default 100);\n"
+            "                         if changes keep coming, wait at most ten times as long\n"
             "  -c, --check CMD        run CMD before --exec; if it does not exit with 0, this\n"
             "                         version of the data is skipped\n"
             "      --back             if the command fails, run it again with the last state\n"
             "                         that worked\n"
-            "      --splay S          after a change, wait a random time of up to S seconds\n"
+            "      --splay TIME       after a change, wait a random time of up to TIME\n"
             "      --name NAME        report under this name (default: the host name)\n"
             "      --no-copy          with -r, make no copy for QUORUMFS_DIR\n"
             "\n"

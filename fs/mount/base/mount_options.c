@@ -182,22 +182,13 @@ static enum err parse_seconds(const char *name, const char *value, uint64_t min,
     return ERR_OK;
 }
 
-/* Parses a number of seconds, or of minutes, hours or days with the suffix m, h or d. */
 static enum err parse_age(const char *name, const char *value, uint64_t *out_ms,
                           struct buffer *error)
 {
-    static const char suffixes[] = "smhd";
-    static const uint64_t seconds[] = {1, 60, 3600, DAY_S};
-    char digits[16];
-    uint64_t number = 0;
-    size_t len = strlen(value);
-    const char *suffix = len > 0 ? strchr(suffixes, value[len - 1]) : NULL;
-    (void)snprintf(digits, sizeof digits, "%.*s", (int)(suffix != NULL ? len - 1 : len), value);
-    if (len >= sizeof digits || parse_u64(digits, 0, UINT32_MAX, &number) != ERR_OK) {
+    if (parse_duration(value, 1000, 0, INT64_MAX, out_ms) != ERR_OK) {
         return REFUSE(error, "%s must be a time such as 90s, 30m, 12h or 30d, not '%s'", name,
                       value);
     }
-    *out_ms = number * seconds[suffix != NULL ? suffix - suffixes : 0] * 1000u;
     return ERR_OK;
 }
 

@@ -3,6 +3,7 @@
  * Tests of common/parse and common/path: numbers, addresses, names and paths.
  */
 #include "common/path.h"
+#include "common/text.h"
 #include "tests/lib/asserts.h"
 
 #define REFUSED 77u /* A parser that refuses a text must leave this value in its result. */
@@ -73,8 +74,9 @@ TEST(text_that_is_not_wholly_a_number_is_refused)
 
 TEST(sizes_take_a_suffix_and_keep_their_bounds)
 {
-    static const char *const bad[] = {"",   "K",   "k",  "1KK",  "1t",
-                                      "-1", "1 M", "2M", "0x1K", "18446744073709551615G"};
+    static const char *const bad[] = {
+        "",     "K",   "k",   "1KK", "1t",    "-1",   "1  M", "1 ",   "1.5",
+        "1.5B", ".5K", "1.K", "1Ki", "1KiBs", "1,5K", "2M",   "0x1K", "18446744073709551615G"};
 
     assert_int_equal(bytes("4096", 0, MIB), 4096);
     assert_int_equal(bytes("3K", 0, MIB), 3072);
@@ -86,6 +88,55 @@ TEST(sizes_take_a_suffix_and_keep_their_bounds)
     assert_int_equal(bytes("1K", 1025, UINT64_MAX), REFUSED);
     for (size_t i = 0; i < COUNT(bad); i++) {
         assert_row_equal(bad[i], bytes(bad[i], 0, MIB), REFUSED);
+    }
+}
+
+TEST(sizes_are_accepted_as_they_are_printed)
+{
+    assert_int_equal(bytes("64MB", 0, UINT64_MAX), 64 * MIB);
+    assert_int_equal(bytes("10GiB", 0, UINT64_MAX), UINT64_C(10) << 30);
+    assert_int_equal(bytes("1.5G", 0, UINT64_MAX), UINT64_C(3) << 29);
+    assert_int_equal(bytes("512 B", 0, UINT64_MAX), 512);
+    assert_int_equal(bytes("0.0001k", 0, UINT64_MAX), 1);
+    assert_int_equal(bytes("16E", 0, UINT64_MAX), REFUSED);
+    for (unsigned shift = 9; shift < 63; shift++) {
+        uint64_t size = UINT64_C(3) << shift;
+        assert_int_equal(bytes(text_of_bytes(size).text, 0, UINT64_MAX),
+                         shift == 9 ? 2 * KIB : size);
+    }
+}
+
+static uint64_t duration(const char *text, uint64_t unit_ms)
+{
+    uint64_t ms = REFUSED;
+    enum err err = parse_duration(text, unit_ms, 1, UINT32_MAX, &ms);
+
+    assert_row_equal(text, err, ms == REFUSED ? ERR_INVALID : ERR_OK);
+    return ms;
+}
+
+TEST(durations_are_accepted_as_they_are_printed)
+{
+    static const char *const bad[] = {
+        "",     "s",    "0",  "0s",     "-1s", "5x",  "1s1m",
+        "1m1m", "1m30", "5 ", "3d ago", "1.s", "50d", "18446744073709551615w"};
+    static const uint64_t printed_ms[] = {15, 5000, 180000, 7200000, 259200000};
+
+    assert_int_equal(duration("5", 1000), 5000);
+    assert_int_equal(duration("1.5", 1000), 1500);
+    assert_int_equal(duration("5", 1), 5);
+    assert_int_equal(duration("5", 0), REFUSED);
+    assert_int_equal(duration("5s", 1), 5000);
+    assert_int_equal(duration("1m", 1000), 60000);
+    assert_int_equal(duration("1ms", 1000), 1);
+    assert_int_equal(duration("1h30m", 0), 5400000);
+    assert_int_equal(duration("1 minute 2 secs 3ms", 0), 62003);
+    assert_int_equal(duration("0.5d", 0), 43200000);
+    for (size_t i = 0; i < COUNT(printed_ms); i++) {
+        assert_int_equal(duration(text_of_ms(printed_ms[i]).text, 0), printed_ms[i]);
+    }
+    for (size_t i = 0; i < COUNT(bad); i++) {
+        assert_row_equal(bad[i], duration(bad[i], 1000), REFUSED);
     }
 }
 

@@ -6,7 +6,7 @@
 
 #include "fs/ctl/command_line.h"
 #include "fs/ctl/commands.h"
-#include "tests/lib/test.h"
+#include "tests/lib/asserts.h"
 
 #define OUTPUT_BYTES  65536u
 #define ARGUMENTS_MAX 8
@@ -103,7 +103,8 @@ TEST(wrong_usage_exits_with_2_and_a_hint)
                    "members add 4 127.0.0.1:0", "members add 0 127.0.0.1:1", "members remove",
                    "members remove 1 2", "members promote x", "members demote 65536",
                    "members transfer 1 2", "members -w soon remove 1");
-    expect_refused("set /a", "set -v x /a b", "rm -r -v 1 /a");
+    expect_refused("set /a", "set -v x /a b", "rm -r -v 1 /a", "rm -v 1 /a /b", "du /a /b",
+                   "du -d x");
     expect_refused("create --dir /a data", "create -m 9 /a", "create --ephemeral --container /a",
                    "create --container --ttl 5 /a", "create --container /a data",
                    "create --ttl 0 /a", "create --ttl 1099511627776 /a", "create --ttl soon /a");
@@ -137,6 +138,47 @@ TEST(the_error_names_the_wrong_option)
     assert_non_null(strstr(output, "'--long' takes no value"));
     expect_refused("ls --json=1");
     assert_non_null(strstr(output, "'--json' takes no value"));
+}
+
+static void expect_advice(const char *line, const char *advice)
+{
+    expect_refused(line);
+    if (strstr(output, advice) == NULL) {
+        fail_msg("'%s' prints: %s", line, output);
+    }
+}
+
+TEST(a_mistyped_word_gets_the_most_similar_one)
+{
+    expect_advice("stauts", "unknown command 'stauts'; did you mean 'status'?\n");
+    expect_advice("member", "did you mean 'members'?");
+    expect_advice("snap", "did you mean 'snapshot'?");
+    expect_advice("cat /a", "did you mean 'get'?");
+    expect_advice("help rolout", "did you mean 'rollout'?\nTry 'quorumctl --help'");
+    expect_advice("rm --recursiv3 /a", "did you mean '--recursive'?");
+    expect_advice("--timout=5 ls", "did you mean '--timeout'?");
+    expect_advice("frobnicate", "unknown command 'frobnicate'\n");
+    expect_advice("a_word_that_is_longer_than_any_command\x1b", "command\\x1b'\n");
+}
+
+TEST(the_help_command_prints_what_the_option_prints)
+{
+    static char expected[OUTPUT_BYTES];
+
+    for (size_t i = 0; i <= ctl_command_count; i++) {
+        const char *name = i < ctl_command_count ? ctl_commands[i]->name : "";
+        show_help(name);
+        memcpy(expected, output, sizeof expected);
+        assert_int_equal(ctl(formatted("help %s", name)), 0);
+        assert_string_equal(output, expected);
+    }
+    assert_non_null(strstr(output, "\nNodes:\n  ls "));
+}
+
+TEST(a_file_that_is_no_snapshot_is_refused_without_reading_all_of_it)
+{
+    assert_int_equal(ctl("snapshot show /dev/zero"), 1);
+    assert_non_null(strstr(output, "is not a snapshot"));
 }
 
 TEST(help_fits_80_columns_and_names_every_command)
