@@ -154,7 +154,7 @@ static void expect_all_refused(const char *const *texts)
 TEST(other_texts_are_refused)
 {
     expect_refused("", " ", "0", "-5", "18446744073709551616");
-    expect_refused("0m", "5M", "5ms", "5 months", "30m1h", "1h1h", "1h30", "1.5h", "-5m",
+    expect_refused("0m", "5M", "5ms", "5 months", "30m1h", "1h1h", "1h30", "1,5h", "-5m",
                    "5m later", "36501d", "18446744073709551615w");
     expect_refused("nowhere", "yesterdays", "@", "@-1", "@1.", "@9223372036854775808");
     expect_refused("(zxid 5)", "5m (zxid 5)", "2026-12-20 (zxid 0)", "2026-12-20 (zxid 5");
