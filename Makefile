@@ -328,7 +328,7 @@ $(BUILD)/flags $(BUILD)/sources $(BUILD)/version: FORCE
 rocksdb-version:
 	@case '$(call packages,--modversion $(rocksdb))' in 8.9.* | 8.1[01].* | 9.[0-4].*) \
 		echo "RocksDB $(call packages,--modversion $(rocksdb)) can lose a replica's store when the disk is full (8.9 to 9.4 can)." \
-			"Link in another version with ROCKSDB=PREFIX: see docs/installing.md" >&2; exit 1 ;; \
+			"Link in another version with ROCKSDB=PREFIX: see docs/using/installing.md" >&2; exit 1 ;; \
 	esac
 
 $(WIRE).c $(WIRE).h &: common/wire.proto | rocksdb-version

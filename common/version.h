@@ -4,14 +4,14 @@
  */
 #pragma once
 
-#define QUORUMFS_RELEASE "0.1.0"
+#define QUORUMFS_RELEASE "0.2.0"
 
-/* The release number. A build in a git clone appends the time and the commit: 0.1.0+20261223.094912.f6e418b0. */
+/* The release number. A build in a git clone appends the time and the commit: 0.2.0+20261226.094912.a87d8e4b. */
 extern const char version_text[];
 
-/* A feature level says which commands, row formats and digest are in use (docs/consensus.md, "Feature levels"). The
- * level of an ensemble is stored in its tree. It rises when all members support a higher one, and never falls. Code
- * must test for a level by its name below, never by its number. */
+/* A feature level says which commands, row formats and digest are in use (docs/internals/consensus.md, "Feature
+ * levels"). The level of an ensemble is stored in its tree. It rises when all members support a higher one, and never
+ * falls. Code must test for a level by its name below, never by its number. */
 #define FEATURE_BASE      1u /* an empty tree */
 #define FEATURE_FILES     3u /* stored attributes, large files, transactions, locks */
 #define FEATURE_ZOOKEEPER 4u /* lifetimes, quotas, semaphores, ZooKeeper's clients */

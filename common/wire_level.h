@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The feature level of everything that a Request or a Command can hold: operations, reads, fields and enum values
- * (docs/consensus.md, "Feature levels"). Clients and the tree both ask here. Any thread may call these functions.
+ * (docs/internals/consensus.md, "Feature levels"). Clients and the tree both ask here. Any thread may call these
+ * functions.
  */
 #pragma once
 

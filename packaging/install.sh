@@ -27,6 +27,9 @@ files()
     for example in packaging/quorumd.conf.example packaging/examples/*; do
         echo "$example share/doc/quorumfs/examples/${example##*/}"
     done
+    for page in docs/*.md docs/*/*; do # the man pages refer to these
+        echo "$page share/doc/quorumfs/$page"
+    done
     for file in packaging/monitoring/*; do
         echo "$file share/quorumfs/monitoring/${file##*/}"
     done
@@ -69,8 +72,8 @@ uninstall)
     files | while read -r from to; do
         rm -f "$DESTDIR$PREFIX/$to"
     done
-    for folder in doc/quorumfs/examples doc/quorumfs quorumfs/monitoring quorumfs; do
-        rmdir "$DESTDIR$PREFIX/share/$folder" 2>/dev/null || true
+    for folder in doc/quorumfs quorumfs; do
+        find "$DESTDIR$PREFIX/share/$folder" -type d -empty -delete 2>/dev/null || true
     done
     for link in "$sbin/mount.quorumfs" "$sbin/mount.fuse.quorumfs"; do
         # Keep a link that points to another installation.

@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # In a clone: rpmbuild -bb --build-in-place packaging/quorumfs.spec
-# With --define 'rocksdb PREFIX' it links in the RocksDB that is installed there (docs/installing.md, "RocksDB").
+# With --define 'rocksdb PREFIX' it links in the RocksDB that is installed there (docs/using/installing.md, "RocksDB").
 
 Name:           quorumfs
-Version:        0.1.0
+Version:        0.2.0
 Release:        1%{?dist}
 Summary:        ZooKeeper as a filesystem: mount and command line
 License:        Apache-2.0
@@ -82,7 +82,7 @@ systemd-sysusers quorumfs-server.conf
 
 %files
 %license LICENSE
-%doc CHANGELOG.md docs/filesystem.md docs/history.md docs/hosts.md docs/rollout.md docs/zookeeper.md
+%doc CHANGELOG.md
 %{_bindir}/quorumctl
 %{_bindir}/quorumfs
 %{_sbindir}/mount.*quorumfs
@@ -94,11 +94,12 @@ systemd-sysusers quorumfs-server.conf
 %{_mandir}/man8/quorumfs.8*
 %{_datadir}/bash-completion/completions/quorumctl.bash
 %{_datadir}/bash-completion/completions/quorumfs.bash
+%{_datadir}/doc/%{name}/docs
 %{_datadir}/doc/%{name}/examples
 
 %files server
 %license LICENSE
-%doc docs/operations.md docs/security.md packaging/quorumd.conf.example
+%doc packaging/quorumd.conf.example
 %{_sbindir}/quorumd
 %{_unitdir}/quorumd.service
 %{_unitdir}/quorumd.service.d

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles the loss of acknowledged data from this replica's disk (docs/consensus.md, "Damaged and old disks").
+ * Handles the loss of acknowledged data from this replica's disk (docs/internals/consensus.md, "Damaged and old
+ * disks").
  *
  * If log entries were lost, the replica votes only for candidates that have those entries. If the term and the vote
  * were lost, the replica does not start.

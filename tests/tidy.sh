@@ -375,8 +375,8 @@ check_scripts()
     done <"$files"
 }
 
-# Checks that the pages and sections cited in comments exist. A citation has the form docs/PAGE.md, "SECTION" and
-# "SECTION". Also checks the targets of the links in the pages.
+# Checks that the pages and sections cited in comments exist. A citation has the form docs/FOLDER/PAGE.md,
+# "SECTION" and "SECTION". Also checks the links of the pages, and the source files that they name.
 check_docs()
 {
     find common fs server tests packaging docs Makefile ./*.md -type f >"$files"
@@ -400,7 +400,7 @@ for name in read(sys.argv[1]).split('\n')[:-1]:
         continue
     # A citation may span lines, so join all lines and remove the comment markers at their starts.
     text = re.sub(r'\n *([*#]|//)? *', ' ', text)
-    for cited in sorted(set(re.findall(r'docs/[a-z]+[.]md(?:(?:,| and) "[^"]+")*', text))):
+    for cited in sorted(set(re.findall(r'docs/[a-z/]+[.]md(?:(?:,| and) "[^"]+")*', text))):
         page, _, sections = cited.partition('.md')
         page += '.md'
         if not os.path.exists(page):
@@ -410,7 +410,10 @@ for name in read(sys.argv[1]).split('\n')[:-1]:
             if section not in headings(page):
                 print(f'{name}: {page} has no section "{section}"')
 
-for page in glob.glob('*.md') + glob.glob('docs/*.md'):
+for page in glob.glob('*.md') + glob.glob('docs/**/*.md', recursive=True):
+    for source in re.findall(r'`((?:common|fs|server|tests)/[\w/]+[.][ch])`', read(page)):
+        if not os.path.exists(source):
+            print(f'{page}: there is no {source}')
     for link in re.findall(r'\]\(([^)]+)\)', read(page)):
         if link.startswith('http'):
             continue

@@ -9,7 +9,8 @@
  *      ensemble uses the same inode numbers and zxids for different things, so our state and the kernel's cache would
  *      be wrong there.
  *   3. The lease is measured from the time when we sent a message, not when its answer arrived. That message is the
- *      OpenSession at first, and later the newest ping that a quorum has confirmed (docs/consensus.md, "Leases").
+ *      OpenSession at first, and later the newest ping that a quorum has confirmed (docs/internals/consensus.md,
+ *      "Leases").
  */
 #include <stdlib.h>
 #include <string.h>

@@ -80,7 +80,7 @@ struct reclaim {
  *      session. Ordinary writes use at most WRITES_IN_FLIGHT_MAX of these slots, so a cancel can always be sent.
  *   3. A write gets its sequence number only when it is first sent. Otherwise a write that fails while waiting would
  *      leave a gap. The number stays in use until the write is answered, even after the caller got ERR_TIMEOUT.
- *   4. Once lease_until_ms has passed, only an attach may extend it (docs/consensus.md, "Leases").
+ *   4. Once lease_until_ms has passed, only an attach may extend it (docs/internals/consensus.md, "Leases").
  */
 struct client {
     uv_loop_t *loop;

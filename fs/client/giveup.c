@@ -3,10 +3,10 @@
  * Ends calls that have no answer yet, because their deadline has passed or the caller has canceled them.
  *
  * A write that was already sent might still be applied, so the client cannot simply forget it. Instead the client stops
- * resending the write and sends a CancelOp. The CancelOp has its own sequence number (docs/consensus.md, "Exactly
- * once"). The answer to the cancel decides the outcome. That answer is either ERR_CANCELED (the write has no effect and
- * never will) or the write's result. Once the cancel is sent, an answer to the write itself is ignored, because the
- * cancel might still undo a lock or a create.
+ * resending the write and sends a CancelOp. The CancelOp has its own sequence number (docs/internals/consensus.md,
+ * "Exactly once"). The answer to the cancel decides the outcome. That answer is either ERR_CANCELED (the write has no
+ * effect and never will) or the write's result. Once the cancel is sent, an answer to the write itself is ignored,
+ * because the cancel might still undo a lock or a create.
  *
  * Without a leader, the cancel might still be unsent when the write's answer arrives. The cancel is then dropped, and
  * that answer ends the call. There is one exception: the write has succeeded, but its caller has already got

@@ -3,8 +3,9 @@
  * Looks for other replicas. After an attach, a mount learns the addresses of all members from its replica.
  *
  * A probe is a second connection, which asks another server whether it knows a leader. The client probes while its own
- * replica knows no leader or does not answer (docs/consensus.md, "Without a leader"). If the other server knows a
- * leader or has a newer state, the client switches to the probe's link. Otherwise the client stays with its replica.
+ * replica knows no leader or does not answer (docs/internals/consensus.md, "Without a leader"). If the other server
+ * knows a leader or has a newer state, the client switches to the probe's link. Otherwise the client stays with its
+ * replica.
  *
  * Invariant: a probe exists only while two conditions hold. First, the client's own link has received the Welcome.
  * Second, the replica on that link knows no leader or is late with its pong.

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Three replicas and a mount on one host: docs/containers.md, "Compose".
+# Three replicas and a mount on one host: docs/using/containers.md, "Compose".
 
 x-replica: &replica
   image: localhost/quorumfs

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Alerts for Prometheus. Each replica is a target: HOST:8080, with `http = HOST:8080` in its configuration. The metrics
-# of mounts come through node_exporter: docs/operations.md, "Monitoring".
+# of mounts come through node_exporter: docs/using/monitoring.md, "Monitoring".
 groups:
   - name: quorumfs
     rules:
@@ -12,7 +12,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No replica accepts changes
-          description: No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".
+          description: No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/using/monitoring.md, "Health".
       - alert: QuorumfsReplicaDown
         expr: up{job="quorumfs"} == 0 or quorumfs_up == 0
         for: 1m

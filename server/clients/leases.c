@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Session leases. Each replica sends the leader a "touch", which lists the sessions that were active on that replica.
- * The leader confirms the touch, and closes the sessions that are silent on all replicas (docs/consensus.md, "Leases").
+ * The leader confirms the touch, and closes the sessions that are silent on all replicas (docs/internals/consensus.md,
+ * "Leases").
  */
 #include "server/clients/leases.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The commands of this replica's clients that are not applied yet. After a change of leader or a lost connection, they
- * are all offered to the leader again. That is safe because the tree applies each command only once (docs/consensus.md,
- * "Exactly once"). Event loop thread only.
+ * are all offered to the leader again. That is safe because the tree applies each command only once
+ * (docs/internals/consensus.md, "Exactly once"). Event loop thread only.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Shares the log fairly among clients (docs/consensus.md, "Fair shares"). A client's commands wait here, in their
- * order, until it is their turn to become proposals. Event loop thread only.
+ * Shares the log fairly among clients (docs/internals/consensus.md, "Fair shares"). A client's commands wait here, in
+ * their order, until it is their turn to become proposals. Event loop thread only.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Checks that the same entries produced the same state on all replicas, and finds the formats that all of them
- * support (docs/consensus.md, "Digests" and "Feature levels").
+ * support (docs/internals/consensus.md, "Digests" and "Feature levels").
  *
  * Digests. Each replica notes the digest of its tree at every DIGEST_EVERY-th entry and sends it to all others. A
  * replica has diverged if its digest at an index differs from the digest of a majority of the voters. A diverged

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Agreement outside the log: replicas compare the digests of their trees, and find the highest feature level that all
- * of them know (docs/consensus.md, "Digests" and "Feature levels").
+ * of them know (docs/internals/consensus.md, "Digests" and "Feature levels").
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Founds an ensemble, and lets an empty replica join one (docs/consensus.md, "Forming an ensemble").
+ * Founds an ensemble, and lets an empty replica join one (docs/internals/consensus.md, "Forming an ensemble").
  *
  * Invariant: only the configured replica with the lowest id founds an ensemble. It does so only while every configured
  * replica reports an empty data folder.

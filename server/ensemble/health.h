@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The health of the ensemble as this replica sees it (docs/operations.md, "Health"). The status page, quorumctl, the
- * metrics, /ready and the log all show the result of this one evaluation. Event loop thread only.
+ * The health of the ensemble as this replica sees it (docs/using/monitoring.md, "Health"). The status page, quorumctl,
+ * the metrics, /ready and the log all show the result of this one evaluation. Event loop thread only.
  */
 #pragma once
 

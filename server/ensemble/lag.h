@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Detects that this replica stays behind the others, whatever the cause: a hanging or full disk, or a slow link
- * (docs/consensus.md, "Slow disks and links"). Event loop thread only.
+ * (docs/internals/consensus.md, "Slow disks and links"). Event loop thread only.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Moves the leadership to a better replica: away from a slow disk, and towards a higher priority (docs/consensus.md,
- * "Slow disks and links"). Event loop thread only.
+ * Moves the leadership to a better replica: away from a slow disk, and towards a higher priority
+ * (docs/internals/consensus.md, "Slow disks and links"). Event loop thread only.
  */
 #pragma once
 

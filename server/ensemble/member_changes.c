@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The leader changes the members, at the request of an operator or a ZooKeeper client, or on its own
- * (docs/consensus.md, "Members").
+ * (docs/internals/consensus.md, "Members").
  *
  * A new replica becomes a voter in three steps. First it is added as a joining learner whose incarnation is unknown.
  * When its hello arrives, its incarnation is recorded. When it has caught up, it becomes a voter. Each step is one

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Decides which replicas are allowed to connect, and which replicas to dial. Also detects that this replica was
- * removed (docs/consensus.md, "Members"). Membership changes are made in member_changes.c.
+ * removed (docs/internals/consensus.md, "Members"). Membership changes are made in member_changes.c.
  *
  * Invariants:
  *   1. A vote or an acknowledgement reaches the Raft core only if it comes from the incarnation in the member list.

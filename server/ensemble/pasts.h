@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Detects replicas with another past: their logs contradict ours, because the data folders of a majority were replaced
- * by older copies (docs/consensus.md, "Damaged and old disks"). Event loop thread only.
+ * by older copies (docs/internals/consensus.md, "Damaged and old disks"). Event loop thread only.
  */
 #pragma once
 

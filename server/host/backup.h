@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A backup: the tree in one file, from which a new ensemble can start (docs/operations.md, "Backups"). It is a gzip
+ * A backup: the tree in one file, from which a new ensemble can start (docs/using/backups.md, "Backups"). It is a gzip
  * stream, so gzip's checksum covers all of it:
  *
  *     quorumfs-snapshot 1
- *     release 0.1.0                  human-readable header lines; an empty line ends them
+ *     release 0.2.0                  human-readable header lines; an empty line ends them
  *     ...
  *     be32(length of the key) be32(length of the value) key value        for each row of the store
  *     be32(0) be32(0) be64(number of rows)

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Implements `quorumd --recover-alone`, which turns one surviving replica into an ensemble of its own after a majority
- * is permanently lost (docs/operations.md, "A majority is lost"). No replica may be running on the data folder.
+ * is permanently lost (docs/using/troubleshooting.md, "A majority is lost"). No replica may be running on the data
+ * folder.
  *
  * Each step is made durable before the next:
  *     1. The identity gets a new random ensemble id.

@@ -4,8 +4,8 @@
  * log_cut.c removes entries.
  *
  * After a failed write or sync, the content of the disk is unknown. The log is then marked as failed, nothing more is
- * written, and the process must end (docs/consensus.md, "The log on disk"). The exception is a full disk. It leaves the
- * log in a known state, so the caller may retry.
+ * written, and the process must end (docs/internals/consensus.md, "The log on disk"). The exception is a full disk. It
+ * leaves the log in a known state, so the caller may retry.
  */
 #include <fcntl.h>
 #include <stdlib.h>

@@ -105,7 +105,7 @@ void log_close(struct log *log);
 
 /* The writing functions below return ERR_NO_SPACE if the disk is full, the reserve is used up, and no sync has failed.
  * The caller is then allowed to repeat the call. No other write is allowed before that retry, except log_compact. After
- * any other error the caller must end the process and never retry (docs/consensus.md, "The log on disk"). */
+ * any other error the caller must end the process and never retry (docs/internals/consensus.md, "The log on disk"). */
 
 /* Makes {term, vote} durable in both slots, so that one bad sector cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);

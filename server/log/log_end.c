@@ -2,7 +2,8 @@
  *
  * The file `end` is a second record of where the log ends. It is needed because lost sectors look like space that was
  * never written, so a log that has lost its last groups looks intact. Comparing the log with `end` reveals the loss.
- * The replica then votes only for candidates that have the lost entries (docs/consensus.md, "Damaged and old disks").
+ * The replica then votes only for candidates that have the lost entries (docs/internals/consensus.md, "Damaged and old
+ * disks").
  *
  *     sector: magic number, index, term, members index, commit index, zeros, checksum (struct log_slot)
  *

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles a full disk (docs/consensus.md, "Disk space"): the reserve is an empty, preallocated file that is removed
- * when a write finds no space. With the freed space, the log can still record commands that make room: the removal of
- * nodes and the closing of sessions. The log reports low space to the replica, which then refuses commands that need
- * more space.
+ * Handles a full disk (docs/internals/consensus.md, "Disk space"): the reserve is an empty, preallocated file that is
+ * removed when a write finds no space. With the freed space, the log can still record commands that make room: the
+ * removal of nodes and the closing of sessions. The log reports low space to the replica, which then refuses commands
+ * that need more space.
  *
  *                  a write finds the disk full: log_make_room
  *     reserved ------------------------------------------------> released (space is low)

@@ -7,8 +7,8 @@
  * Invariants:
  *   1. The intact slot with the higher counter is the record.
  *   2. A vote is sent to the candidate only after both slots have it, each with an fdatasync of its own
- *      (docs/consensus.md, "Terms and votes"). So a crash leaves one intact slot, and one bad sector never loses a vote
- *      that was sent.
+ *      (docs/internals/consensus.md, "Terms and votes"). So a crash leaves one intact slot, and one bad sector never
+ *      loses a vote that was sent.
  *   3. At start the record is rewritten before it is trusted, because an earlier failed sync may have left it in the
  *      page cache only.
  *   4. If neither slot is intact, the file is left untouched until there is a new vote. Repairing it would hide the

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The directories that mirrors hold, with their digests (docs/consensus.md, "Mirrors"). This table is in memory only.
- * It finds the subtree promises that a change concerns, and reads no row of an ancestor for that. It also limits the
- * work that mirrors cause in one turn. Event loop thread only.
+ * The directories that mirrors hold, with their digests (docs/internals/consensus.md, "Mirrors"). This table is in
+ * memory only. It finds the subtree promises that a change concerns, and reads no row of an ancestor for that. It also
+ * limits the work that mirrors cause in one turn. Event loop thread only.
  */
 #pragma once
 

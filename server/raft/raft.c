@@ -5,8 +5,8 @@
  * Invariants:
  *   1. term only grows; vote changes from 0 to one id within a term, never back.
  *   2. While the {term, vote} record is not durable, all messages but vote requests wait in `deferred`
- *      (docs/consensus.md, "Terms and votes"). Only one record is saved at a time, so RAFT_EV_TERM_SAVED is never
- *      ambiguous.
+ *      (docs/internals/consensus.md, "Terms and votes"). Only one record is saved at a time, so RAFT_EV_TERM_SAVED is
+ *      never ambiguous.
  *   3. Effects stay pending until raft_effects_done. Between raft_effects and raft_effects_done, an event is allowed
  *      only if it cannot truncate the log. The effects of such an event belong to the next turn.
  */

@@ -11,7 +11,7 @@
  *
  * In a leadership transfer, the chosen follower becomes a CANDIDATE at once.
  *
- * Rules, each for its own kind of fault (docs/consensus.md, "Elections"):
+ * Rules, each for its own kind of fault (docs/internals/consensus.md, "Elections"):
  *   1. A term begins only after a majority said it would vote (PreVote, dissertation 9.6).
  *   2. A leader refuses votes and pre-votes, and so does a follower that has recently heard from it (stickiness,
  *      4.2.3).

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Detects rolled-back disks. An older copy of a data folder looks intact, so only other replicas can notice it
- * (docs/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer has stored, and
- * names that entry in its heartbeats and pre-votes. If the peer's log ends earlier, the peer learns of its loss.
+ * (docs/internals/consensus.md, "Damaged and old disks"). Each replica remembers the last entry that each peer has
+ * stored, and names that entry in its heartbeats and pre-votes. If the peer's log ends earlier, the peer learns of its
+ * loss.
  *
  * Invariants:
  *   1. A peer's `stored_index` names an entry that is committed or is in the log of this term's leader. No leader of

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What the store measures about the disk of the data folder, and how the replica asks for space back
- * (docs/consensus.md, "Disk space"). All values are bytes.
+ * (docs/internals/consensus.md, "Disk space"). All values are bytes.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Snapshots as files in the data folder: listing a checkpoint, receiving a snapshot from another replica, and
- * replacing the store with it (docs/consensus.md, "Snapshots").
+ * replacing the store with it (docs/internals/consensus.md, "Snapshots").
  *
  *     DATA/checkpoint/         a checkpoint of this store that other replicas read; removed at start
  *     DATA/incoming/           files of a snapshot that is being received

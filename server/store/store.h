@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stores the rows of the tree (docs/consensus.md, "The store"). Applying a log entry writes rows to the overlay, a map
- * in memory. Behind the overlay is RocksDB, with one column family and its WAL off. A read searches the overlay, the
- * frozen overlays, the row cache and RocksDB, in this order.
+ * Stores the rows of the tree (docs/internals/consensus.md, "The store"). Applying a log entry writes rows to the
+ * overlay, a map in memory. Behind the overlay is RocksDB, with one column family and its WAL off. A read searches the
+ * overlay, the frozen overlays, the row cache and RocksDB, in this order.
  *
  * The overlay is frozen when it is old (OVERLAY_FREEZE_MS) or large (OVERLAY_FREEZE_BYTES). The store thread then
  * writes it as ONE batch. The tree keeps its applied index in a row of the same overlay, so data and applied index are

@@ -2,8 +2,8 @@
  *
  * The replicated tree: applies committed commands to nodes, sessions and saved answers, and reads them. It is
  * deterministic: results depend only on the rows in the kv and on the log entry, which supplies times, ids and
- * identities (docs/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command, which is
- * returned again if the command is retried. A "turn" is one iteration of the event loop.
+ * identities (docs/internals/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command,
+ * which is returned again if the command is retried. A "turn" is one iteration of the event loop.
  * Call all functions from one thread. Names are bytes, not NUL-terminated.
  */
 #pragma once

@@ -2,8 +2,8 @@
  *
  * Applies one committed entry, producing rows, a result and a list of changes.
  *
- * The order of checks (docs/consensus.md, "Exactly once"): the session exists, the epoch is current, the command was
- * not applied before, then the operation itself.
+ * The order of checks (docs/internals/consensus.md, "Exactly once"): the session exists, the epoch is current, the
+ * command was not applied before, then the operation itself.
  *
  * Invariants:
  *   1. Entries are applied in order, without gaps.

@@ -18,11 +18,11 @@
  * ...) in its identity, and the tree checks ACLs when it applies the command. server/clients manages sessions, commands
  * and waits, and reports their outcomes through zk_protocol.
  *
- * The requests of a session are answered in arrival order (docs/zookeeper.md, "Order"). A read waits until all earlier
- * requests are answered, so the local tree already holds their changes when the read runs. A command is normally
- * proposed at once. It is deferred if an earlier, still waiting read could see the command's result. Watches are set by
- * path and are local to this replica. The watch events of a log entry are sent before any answer that shows the changes
- * of that entry.
+ * The requests of a session are answered in arrival order (docs/reference/zookeeper.md, "Order"). A read waits until
+ * all earlier requests are answered, so the local tree already holds their changes when the read runs. A command is
+ * normally proposed at once. It is deferred if an earlier, still waiting read could see the command's result. Watches
+ * are set by path and are local to this replica. The watch events of a log entry are sent before any answer that shows
+ * the changes of that entry.
  *
  * All functions run on the event loop thread. A "turn" is one iteration of that loop.
  */

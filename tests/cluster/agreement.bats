@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Replicas must agree on the state that the log produces and on the feature level (docs/consensus.md, "Digests" and
-# "Feature levels").
+# Replicas must agree on the state that the log produces and on the feature level (docs/internals/consensus.md,
+# "Digests" and "Feature levels").
 
 load ../lib/cluster
 load ../lib/load

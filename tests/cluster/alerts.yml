@@ -16,7 +16,7 @@ tests:
       - eval_time: 1m
         alertname: QuorumfsTakesNoChanges
         exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: &none
-          {summary: No replica accepts changes, description: 'No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/operations.md, "Health".'}}]
+          {summary: No replica accepts changes, description: 'No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/using/monitoring.md, "Health".'}}]
   - name: they run, and no majority reaches each other
     interval: 10s
     input_series:

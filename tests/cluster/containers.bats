@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The image, the compose file and the pods of packaging/container, run by podman as docs/containers.md says.
+# The image, the compose file and the pods of packaging/container, run by podman as docs/using/containers.md says.
 
 load ../lib/cluster
 load ../lib/packages

@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Disks that return other data than was written (docs/consensus.md, "Damaged and old disks"). A replica that has lost
-# its vote or entries that it acknowledged must not vote.
+# Disks that return other data than was written (docs/internals/consensus.md, "Damaged and old disks"). A replica that
+# has lost its vote or entries that it acknowledged must not vote.
 
 load ../lib/cluster
 

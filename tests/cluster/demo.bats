@@ -76,20 +76,38 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
     [ -d "$RUN/b/lock" ]
 }
 
-@test "the tour of README works line by line" {
+# Prints the lines of the tour in README.md. They use the ports of this test, and wait for events where a reader has
+# time enough: for the watch of inotifywait, and for the other mount.
+tour()
+{
+    sed -n '/^## A tour/,/^## On/s/^    //p' "$BATS_TEST_DIRNAME/../../README.md" |
+        sed -e "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/" \
+            -e 's|& sleep 1;|\& until grep -qs ^inotify /proc/$!/fdinfo/*; do sleep 0.05; done;|' \
+            -e 's|-- ls \(run/b[^ ]*\)|-- sh -c "sync run/b; ls \1"|'
+}
+
+@test "each line of the tour in README prints what its comment says" {
     run -0 up
     mkdir -p "$T/tour/build"
     ln -s "$RUN" "$T/tour/run"
     ln -s "${QUORUMFS_BIN%/bin}" "$T/tour/build/release"
-    # Before each command, sync both mounts so that they show the results of the earlier commands.
-    echo "trap 'sync run/a run/b' DEBUG" >"$T/tour/commands"
-    sed -n '/^## A tour/,/^## On/s/^    //p' "$BATS_TEST_DIRNAME/../../README.md" |
-        sed -e "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/" -e 's/& sleep 1;/\& sleep 4;/' \
-            -e 's|-- cat \(run/b[^ ]*\)|-- sh -c "sync run/b; cat \1"|' >>"$T/tour/commands"
-    [ "$(wc -l <"$T/tour/commands")" -gt 25 ]
+    mapfile -t steps < <(tour)
+    [ "${#steps[@]}" -gt 25 ]
     cd "$T/tour"
-    PATH=$PATH:/usr/share/zookeeper/bin timeout 60 bash -ex commands 3>&- 8>&-
-    [ "$(cat run/b/conf)" = v5 ]
+    # Before each command, sync both mounts so that they show the results of the earlier commands.
+    echo "trap 'sync run/a run/b' DEBUG" >commands
+    for i in "${!steps[@]}"; do
+        printf '{ %s\n} >output.%s 2>&1 || : >failed.%s\n' "${steps[i]}" "$i" "$i" >>commands
+    done
+    LC_ALL=C PATH=$PATH:/usr/share/zookeeper/bin timeout 120 bash commands 3>&- 8>&-
+    for i in "${!steps[@]}"; do
+        comment=$(sed -n 's/ *\.\.\. */*/g; s/.*  # *//p' <<<"${steps[i]}")
+        printed=$(tr -s '[:space:]' ' ' <"output.$i" | sed 's/^ //; s/ $//')
+        echo "${steps[i]} printed: $printed"
+        # shellcheck disable=SC2053 # The comment is a pattern.
+        [[ $printed == $comment ]]
+        [[ -n $comment || ! -e failed.$i ]]
+    done
     wait_for 5 test ! -e run/b/locks/job # the node is removed when its shell exits
 }
 

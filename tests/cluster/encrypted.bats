@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Encryption of the traffic between replicas, seen from the network (docs/consensus.md, "Replica identity").
+# Encryption of the traffic between replicas, seen from the network (docs/internals/consensus.md, "Replica identity").
 
 load ../lib/cluster
 load ../lib/netns

@@ -1,7 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The health of an ensemble (docs/operations.md, "Health"): quorumctl, the page's data, the metrics and the log agree.
+# The health of an ensemble (docs/using/monitoring.md, "Health"): quorumctl, the page's data, the metrics and the log
+# agree.
 
 load ../lib/cluster
 load ../lib/clock

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Adding and removing members, and replicas that need a snapshot, with real processes and disks
-# (docs/consensus.md, "Members" and "Snapshots").
+# (docs/internals/consensus.md, "Members" and "Snapshots").
 
 load ../lib/cluster
 load ../lib/load

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Each test causes one kind of network fault between the replicas, while clients write through all replicas. The history
-# must be linearizable, no session may expire, and writes must never stop (docs/consensus.md, "Elections").
+# must be linearizable, no session may expire, and writes must never stop (docs/internals/consensus.md, "Elections").
 
 load ../lib/cluster
 load ../lib/netns

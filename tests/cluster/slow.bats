@@ -1,8 +1,8 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Slow syncs, hanging disks and slow links make an ensemble slow, but do not stop it (docs/consensus.md, "Slow disks and
-# links"). The simulator's scenes try many more speeds. These tests cover what only real processes have.
+# Slow syncs, hanging disks and slow links make an ensemble slow, but do not stop it (docs/internals/consensus.md, "Slow
+# disks and links"). The simulator's scenes try many more speeds. These tests cover what only real processes have.
 
 load ../lib/cluster
 load ../lib/netns

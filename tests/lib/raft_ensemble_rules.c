@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of Raft (dissertation, figure 3.2, and docs/consensus.md), checked on an ensemble of
+ * The rules of Raft (dissertation, figure 3.2, and docs/internals/consensus.md), checked on an ensemble of
  * cores. They are checked at every turn and for every message.
  */
 #include "tests/lib/raft_ensemble.h"

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Tests the errors in the ERRORS section of quorumfs(8) that no other test causes: exceeded limits, and outages of the
+# Tests the errors in docs/using/troubleshooting.md that no other test causes: exceeded limits, and outages of the
 # replicas.
 
 load ../lib/mounts

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Hosts without quorumfs access the tree through NFS and Samba servers, as described in docs/operations.md.
+# Hosts without quorumfs access the tree through NFS and Samba servers, as described in docs/using/hosts.md.
 
 load ../lib/mounts
 load ../lib/samba

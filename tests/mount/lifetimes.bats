@@ -156,7 +156,7 @@ PYTHON
     wait_for 2 is_figure "$A" kept_nodes 0
 }
 
-# check_owners SHELL: a script in SHELL creates nodes in each way that the table in quorumfs(8) lists. Checks the owner
+# check_owners SHELL: a script in SHELL creates nodes in each way that docs/reference/locks.md lists. Checks the owner
 # of each node. The script is not the leader of its process group.
 check_owners()
 {

@@ -13,7 +13,7 @@ from errno import EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, EST
 
 from mounts import exchange, may_fail, read, sync, write
 
-# On a busy host any call can give ESTALE while another host moves directories (docs/filesystem.md).
+# On a busy host any call can give ESTALE while another host moves directories (docs/reference/filesystem.md).
 REFUSALS = (EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, ESTALE, EXDEV)
 
 

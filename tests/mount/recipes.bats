@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The recipes of docs/recipes.md. Their commands and settings are read from that page.
+# The recipes of docs/using/recipes.md. Their commands and settings are read from that page.
 
 load ../lib/mounts
 load ../lib/recipes

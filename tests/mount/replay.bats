@@ -154,7 +154,7 @@ def keep_writing():
         shared[0] = min(shared[0] + 1, 255)
         time.sleep(0.005)
 
-# The kernel can give ESTALE while a replay has the directory locked (docs/filesystem.md).
+# The kernel can give ESTALE while a replay has the directory locked (docs/reference/filesystem.md).
 def move(old, new):
     wait_until(lambda: error_of(os.rename, old, new) != ESTALE)
 
@@ -170,7 +170,7 @@ try:
     for _ in range(20):
         libc('mount', f'{T}/victim', f'{B}/d', None, MS_BIND, None)
         time.sleep(0.02)
-        error_of(libc, 'umount', f'{B}/d')  # The bind mount may have vanished; see quorumfs(8).
+        error_of(libc, 'umount', f'{B}/d')  # The bind mount may have vanished; see docs/reference/filesystem.md.
 finally:
     shared[1] = 1
 join(writer)

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Tests the recipes of docs/recipes.md in which hosts report the result of a rollout. The commands and scripts are read
-# from that page. Each host has a folder $T/webN for its /etc, /run and /var.
+# Tests the recipes of docs/using/recipes.md in which hosts report the result of a rollout. The commands and scripts are
+# read from that page. Each host has a folder $T/webN for its /etc, /run and /var.
 
 load ../lib/mounts
 load ../lib/netns

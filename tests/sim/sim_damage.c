@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Damages the disk of one replica, the victim, so that it returns other bytes than were written (docs/consensus.md,
- * "Damaged and old disks"). The damage often happens at the worst time, in these steps:
+ * Damages the disk of one replica, the victim, so that it returns other bytes than were written
+ * (docs/internals/consensus.md, "Damaged and old disks"). The damage often happens at the worst time, in these steps:
  *
  *     begin     a minority is switched off and falls behind; the victim's folder may be copied
  *     strike    the victim gets a bad sector, loses the end of its log, or has its folder replaced by the older copy

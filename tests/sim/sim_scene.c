@@ -2,7 +2,7 @@
  *
  * Scenes. Most seeds mix many faults, so they can demand progress only after the faults have ended. Every seventh seed
  * instead plays one scene in an otherwise healthy ensemble, and demands progress all the time
- * (docs/consensus.md, "Slow disks and links").
+ * (docs/internals/consensus.md, "Slow disks and links").
  *
  * Checks (a violation calls sim_failed):
  *   1. Every healthy client completes a write and a read within the scene's patience, again and again.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl setup: makes this host a replica of a new ensemble. The same command runs on each host. It writes the
- * configuration and the key (docs/operations.md, "A first ensemble"). It never replaces a file. setup_key.c distributes
- * the first host's key to the others.
+ * configuration and the key (docs/using/operations.md, "A first ensemble"). It never replaces a file. setup_key.c
+ * distributes the first host's key to the others.
  */
 #include <errno.h>
 #include <fcntl.h>

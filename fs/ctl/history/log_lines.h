@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Turns the changes of a journal into the lines of `quorumctl log`. A program often saves a file in several steps.
- * These steps become one line (docs/history.md, "Who changed a file"). This module does no I/O.
+ * These steps become one line (docs/using/history.md, "Who changed a file"). This module does no I/O.
  */
 #pragma once
 

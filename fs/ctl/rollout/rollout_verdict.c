@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Judges a table of rollouts: whether the hosts run a change (docs/rollout.md, "Waiting"), and how far an undo may go
- * back. No function here does I/O.
+ * Judges a table of rollouts: whether the hosts run a change (docs/using/rollout.md, "Waiting"), and how far an undo
+ * may go back. No function here does I/O.
  */
 #include "common/path.h"
 #include "fs/ctl/rollout/rollout.h"

@@ -17,8 +17,8 @@
  * `commit`, `abort` or the last close. Each command is checked against the caller's permissions.
  *
  * Every change is a transaction: a single line, or the lines between `multi` and `commit`. A new node gets the lifetime
- * policy of its directory, as if the writer had created it there (docs/filesystem.md, "Lifetimes"). The policies are
- * fetched before the transaction is sent.
+ * policy of its directory, as if the writer had created it there (docs/reference/locks.md, "Lifetimes"). The policies
+ * are fetched before the transaction is sent.
  *
  * Invariant: an open file has at most one write in progress (ctl->task).
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The mount's own files. They are in the directory OWN_NAME in the mount's root. That directory does not appear in
- * listings (docs/filesystem.md, "The mount's own files").
+ * listings (quorumfs(8), "The mount's own files").
  */
 #pragma once
 

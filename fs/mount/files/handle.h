@@ -136,8 +136,8 @@ struct flush_facts {
 /* Collects the facts about a FLUSH by thread `tid`. */
 struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *handle, pid_t tid);
 
-/* Decides whether a FLUSH publishes the file (docs/filesystem.md, "When a file is published"). If the result is false,
- * the file is published at RELEASE at the latest. This function has no side effects.
+/* Decides whether a FLUSH publishes the file (docs/reference/filesystem.md, "When a file is published"). If the result
+ * is false, the file is published at RELEASE at the latest. This function has no side effects.
  *
  * The kernel sends a FLUSH whenever any copy of a descriptor is closed. Publishing each time would expose half-written
  * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So a

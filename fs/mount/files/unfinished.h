@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * New files whose first content is still being written (docs/filesystem.md, "New files").
+ * New files whose first content is still being written (docs/reference/filesystem.md, "New files").
  *
  * open(2) creates the name at once, and the program writes afterwards. The tree marks such a file as unfinished, and
  * readers on other hosts wait for it. The first publish clears the mark. If nothing is published, the mount that

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Removes ephemeral nodes before their session ends. Such a node has an owner (docs/filesystem.md, "Lifetimes"). The
- * owner is either the open file that created the node, or a process. That process is the creator, or the creator's
+ * Removes ephemeral nodes before their session ends. Such a node has an owner (docs/reference/locks.md, "Lifetimes").
+ * The owner is either the open file that created the node, or a process. That process is the creator, or the creator's
  * parent or group leader. The node is removed when that file is closed or that process exits. The policy of the
  * directory selects the owner (wire.proto, Lifetime).
  *

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Implements flock and fcntl locks for the programs of this host. The locks apply on all hosts and belong to the
- * mount's session (docs/filesystem.md, "Locks"). lease.h says what happens to locked descriptors when the session ends.
+ * mount's session (docs/reference/locks.md, "Locks"). lease.h says what happens to locked descriptors when the session
+ * ends.
  */
 #pragma once
 

@@ -2,7 +2,7 @@
  *
  * GETXATTR, LISTXATTR, SETXATTR, REMOVEXATTR. `user.znode` and `user.znode.*` are virtual (virtual.h), and some of
  * them can be set. All other `user.*`, `trusted.*` and `security.*` attributes, and ACLs, are stored with the node
- * (docs/filesystem.md, "Attributes").
+ * (docs/reference/filesystem.md, "Attributes").
  *
  * The kernel asks for a node's ACL at every permission check. So the mount caches stored attributes until the node
  * changes.

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Replay turns changes made on other hosts into kernel events for the watchers on this host
- * (docs/filesystem.md, "Watching files"). If a change may have watchers, its replay is queued and runs after the
- * kernel's caches are invalidated. A worker process (replayer.h) repeats the change on the mount, and ops_replay.c
+ * (docs/reference/filesystem.md, "Watching files"). If a change may have watchers, its replay is queued and runs after
+ * the kernel's caches are invalidated. A worker process (replayer.h) repeats the change on the mount, and ops_replay.c
  * answers from the state that is already committed.
  *
  * A node's "face" is how the kernel sees it: as a file or as a directory. The kernel references a node while its

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Worker processes that repeat the changes of other hosts, so that the kernel notifies the watchers on this host
- * (docs/filesystem.md, "Watching files"). Before it mounts, the daemon forks one process, the zygote, which in turn
- * forks the workers. So neither the zygote nor a worker ever holds the FUSE device. Workers are not threads of the
- * daemon. Such a thread could be waiting for a reply from the mount when the daemon is killed. Nobody would send that
- * reply, so the thread could never exit. The zygote and the workers exit with the daemon.
+ * (docs/reference/filesystem.md, "Watching files"). Before it mounts, the daemon forks one process, the zygote, which
+ * in turn forks the workers. So neither the zygote nor a worker ever holds the FUSE device. Workers are not threads of
+ * the daemon. Such a thread could be waiting for a reply from the mount when the daemon is killed. Nobody would send
+ * that reply, so the thread could never exit. The zygote and the workers exit with the daemon.
  */
 #pragma once
 

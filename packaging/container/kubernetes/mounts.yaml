@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# The tree at /mnt/quorumfs/tree of every node, for all its pods: docs/containers.md, "Kubernetes".
+# The tree at /mnt/quorumfs/tree of every node, for all its pods: docs/using/containers.md, "Kubernetes".
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

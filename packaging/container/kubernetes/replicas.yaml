@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Three replicas: docs/containers.md, "Kubernetes".
+# Three replicas: docs/using/containers.md, "Kubernetes".
 
 # The names of the replicas: quorumfs-0.quorumfs and so on.
 apiVersion: v1

@@ -368,7 +368,7 @@ struct standing {
     Wire__Stuck stuck;
 };
 
-/* Implements the rule of docs/rollout.md, "Waiting". */
+/* Implements the rule of docs/using/rollout.md, "Waiting". */
 static struct standing standing_of(struct page *page, const struct group *group,
                                    const struct report *report)
 {

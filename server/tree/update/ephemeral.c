@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Nodes that end with a session: those that it owns, and the contents of its ephemeral directories (docs/filesystem.md,
- * "Lifetimes").
+ * Nodes that end with a session: those that it owns, and the contents of its ephemeral directories
+ * (docs/reference/locks.md, "Lifetimes").
  *
  * This applies from FEATURE_ZOOKEEPER on. Below that level only a node's owner determines its session.
  *

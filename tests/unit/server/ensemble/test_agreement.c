@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the verdict on differing digests, and of the feature level that all members know (docs/consensus.md,
- * "Digests" and "Feature levels").
+ * Tests of the verdict on differing digests, and of the feature level that all members know
+ * (docs/internals/consensus.md, "Digests" and "Feature levels").
  *
  * The replica under test is number 1 of an ensemble whose core does not run. The test sets its applied entries and
  * the messages of the others. Its tree is empty, so its own digest is world.own at every index; any other number is a

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of starting a log with damaged files. A torn write is dropped; an entry that was durable is never dropped
- * silently (docs/consensus.md, "The log on disk").
+ * silently (docs/internals/consensus.md, "The log on disk").
  */
 #include <xxhash.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes of the members, and snapshots: dissertation 4; docs/consensus.md, "Members" and "Snapshots".
+ * Changes of the members, and snapshots: dissertation 4; docs/internals/consensus.md, "Members" and "Snapshots".
  *
  * A set of nodes is written as a string of their ids: "145" is nodes 1, 4 and 5.
  */

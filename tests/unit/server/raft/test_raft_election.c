@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of elections: dissertation 3.4, 3.6.1, 4.2.3, 6.2, 9.6; docs/consensus.md, "Terms and votes" and
+ * The rules of elections: dissertation 3.4, 3.6.1, 4.2.3, 6.2, 9.6; docs/internals/consensus.md, "Terms and votes" and
  * "Elections". In most tests node 1 is real and the test plays the others.
  */
 #include "tests/lib/raft_steps.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of replication, seen from the follower: dissertation 3.5 (log matching), 3.6; docs/consensus.md,
+ * The rules of replication, seen from the follower: dissertation 3.5 (log matching), 3.6; docs/internals/consensus.md,
  * "Replication". Node 1 is real, and the test plays its leader.
  */
 #include "tests/lib/raft_steps.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Lists of members: their encoding, their majorities, and which list may follow another (dissertation 4.1, 4.3;
- * docs/consensus.md, "Members"). The last test runs the core out of memory.
+ * docs/internals/consensus.md, "Members"). The last test runs the core out of memory.
  *
  * link: -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
  */

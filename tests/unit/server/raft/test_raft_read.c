@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of linearizable reads: dissertation 6.4; docs/consensus.md, "Reads".
+ * The rules of linearizable reads: dissertation 6.4; docs/internals/consensus.md, "Reads".
  */
 #include "tests/lib/raft_steps.h"
 

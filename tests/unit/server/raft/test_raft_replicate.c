@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The rules of replication, seen from the leader: dissertation 3.5, 3.6.2; docs/consensus.md, "Committing entries"
- * and "Replication". In most tests node 1 leads and the test plays the others.
+ * The rules of replication, seen from the leader: dissertation 3.5, 3.6.2; docs/internals/consensus.md, "Committing
+ * entries" and "Replication". In most tests node 1 leads and the test plays the others.
  */
 #include "tests/lib/raft_steps.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The tree stores the feature level, and refuses commands that need a higher one (docs/consensus.md, "Feature
+ * The tree stores the feature level, and refuses commands that need a higher one (docs/internals/consensus.md, "Feature
  * levels").
  */
 #include "server/tree/nodes/node.h"

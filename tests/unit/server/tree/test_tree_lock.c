@@ -285,7 +285,7 @@ static enum err flock_node(size_t session, uint64_t ino, enum lock_type type, bo
     return lock_with(LOCK_FLOCK, type, .ino = ino, .owner = 1, .end = END, .wait = wait);
 }
 
-/* quorumfs(8) documents this limit under ENOLCK. */
+/* docs/reference/locks.md names this limit. */
 TEST_F(the_number_of_locks_of_a_session_is_limited)
 {
     const uint64_t last = LOCKS_PER_SESSION_MAX + 1;
