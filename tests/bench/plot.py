@@ -1,12 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# `plot.py FOLDER`: plots the tables that sweep.sh has written to FOLDER, and prints them with ratios. If FOLDER is
-# docs/performance, also inserts the tables into docs/performance.md, between `<!-- NAME -->` and `<!-- end -->`.
+# `plot.py FOLDER`: plots the tables that sweep.sh has written to FOLDER, and prints them with ratios.
 #
 # The pictures have their own background, so that they are legible on any page. Its colour follows the reader's theme.
 import math
 import os
-import re
 import sys
 
 WIDTH, HEIGHT, LEFT, TOP, PLOT_WIDTH, PLOT_HEIGHT = 800, 270, 62, 44, 320, 170
@@ -139,19 +137,9 @@ def text_of_memory(table):
     return out
 
 
-def put_in_page(path, name, text):
-    with open(path, encoding='utf-8') as file:
-        page = file.read()
-    page, count = re.subn(f'(?s)(<!-- {name} -->\n).*?(<!-- end -->)', lambda found: found[1] + text + found[2], page)
-    assert count == 1, name
-    with open(path, 'w', encoding='utf-8') as file:
-        file.write(page)
-
-
 def main():
     folder = sys.argv[1].rstrip('/')
-    page = folder + '.md'
-    for name, x_title, name_of_x in (('nodes', 'nodes', short), ('cache', 'nodes', short), ('sessions', 'sessions', short),
+    for name, x_title, name_of_x in (('nodes', 'nodes', short), ('sessions', 'sessions', short),
                                      ('values', 'value', size), ('replicas', 'replicas', str)):
         if not os.path.exists(f'{folder}/{name}.tsv'):
             continue
@@ -166,8 +154,6 @@ def main():
                  name_of_x)
         for key, text in texts.items():
             print(f'\n{key}\n' + '\n'.join(text))
-            if os.path.exists(page):
-                put_in_page(page, key, '\n'.join(text) + '\n')
 
 
 main()

@@ -4,28 +4,28 @@
 # `tests/bench/sweep.sh` measures how throughput and p99 change with the size of the tree, the number of sessions, the
 # size of values and the number of replicas. It alternates between quorumfs and Apache ZooKeeper, or measures only
 # quorumfs if the package zookeeper is missing. It writes a table for each series into docs/performance. plot.py then
-# draws the tables and updates docs/performance.md. Takes about ten minutes on two processors. Part of `make bench`.
+# draws the charts of docs/performance.md. Takes about six minutes on two processors. Part of `make bench`.
 #
-# ONLY="cache replicas" selects series. NODES and REPLICAS select sizes. QUICK=1 uses small numbers for a trial run and
+# ONLY="nodes replicas" selects series. NODES and REPLICAS select sizes. QUICK=1 uses small numbers for a trial run and
 # leaves docs/ unchanged. FOLDER names another folder for the results.
 set -eu
 
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 . tests/lib/zookeeper.bash
-TIME=2
-: "${REPLICAS:=1 3 5 7}"
-: "${NODES:=1000 100000 1000000 5000000}"
-CACHED="14000 56000 224000 896000"
+TIME=1
+WARM_UP_S=10 # for each kind of request; a cold JVM is half as fast
+: "${REPLICAS:=1 3 5}"
+: "${NODES:=1000 100000 1000000}"
 SESSIONS="1 100 10000"
 if [ -n "${QUICK:-}" ]; then
     : "${FOLDER:=$(mktemp -d)}"
-    TIME=1 NODES="1000 20000" CACHED="14000 56000" SESSIONS="1 100" REPLICAS="1 3"
+    WARM_UP_S=1 NODES="1000 20000" SESSIONS="1 100" REPLICAS="1 3"
 fi
 : "${FOLDER:=docs/performance}"
 
 # ZooKeeper runs as installed: Java's optimising compiler is on, and every write is synced. Only two limits are raised:
-# the heap, for 5 million nodes, and the packet size, for values of 1 MiB.
+# the heap, for millions of nodes, and the packet size, for values of 1 MiB.
 JAVA=(java)
 ZOOKEEPER_OPTIONS=(-Xmx8g -Djute.maxbuffer=4194304 -Dzookeeper.jmx.log4j.disable=true
     -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
@@ -33,7 +33,7 @@ ZOOKEEPER_OPTIONS=(-Xmx8g -Djute.maxbuffer=4194304 -Dzookeeper.jmx.log4j.disable
 # ask ADDRESSES ARGUMENTS...: runs bench_zookeeper and prints its last line. Does nothing if ADDRESSES is empty.
 ask()
 {
-    [ -z "$1" ] || "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$1" --seconds $TIME "${@:2}" | tail -n 1
+    [ -z "$1" ] || "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$1" --seconds "$TIME" "${@:2}" | tail -n 1
 }
 
 # start N: replaces the servers with N new quorumfs replicas and N new ZooKeeper servers. Sets OURS and THEIRS to their
@@ -48,9 +48,8 @@ start()
     [ -e /usr/share/java/zookeeper.jar ] || return 0
     start_zookeeper "$1"
     THEIRS=$ZOOKEEPER
-    # Warm up Java's JIT compiler, which takes tens of thousands of requests.
     for what in set get; do
-        ask "$THEIRS" --sessions 16 --in-flight 16 $what >/dev/null
+        TIME=$WARM_UP_S ask "$THEIRS" --sessions 16 --in-flight 16 $what >/dev/null
     done
 }
 
@@ -88,16 +87,6 @@ nodes()
     done
 }
 
-# Grows the tree from a quarter of the block cache (16 MiB) to sixteen times the cache. A node takes 300 bytes.
-cache()
-{
-    local count
-    start 1
-    for count in $CACHED; do
-        compare "$count" --nodes "$count" --sessions 8 --in-flight 8
-    done
-}
-
 sessions()
 {
     local count
@@ -126,7 +115,7 @@ replicas()
 }
 
 mkdir -p "$FOLDER"
-for SERIES in ${ONLY:-nodes cache sessions values replicas}; do
+for SERIES in ${ONLY:-nodes sessions values replicas}; do
     echo "$SERIES: what, quorumfs and ZooKeeper per second, p99 of both in us ($SECONDS s)"
     rm -f "$FOLDER/$SERIES.tsv"
     $SERIES
