@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Polls the FUSE device on the loop and passes each request to libfuse, which calls the operations.
+ * Reads the FUSE device on the loop and passes each request to libfuse, which calls the operations.
  *
- * libfuse 3.14 predates some kernel features that we need. Its custom I/O hooks let us see each message. In those hooks
- * we add flags to the INIT reply, read request flags that libfuse drops, and write notifications of our own
- * (docs/decisions.md, "Own FUSE transport").
+ * libfuse 3.14 predates some kernel features that we need. So this module reads the requests itself, and intercepts the
+ * replies (intercept.h). It adds flags to the INIT reply, reads request flags that libfuse drops, and writes
+ * notifications of its own (docs/decisions.md, "Own FUSE transport").
  *
  * The kernel sends INIT only once per connection. But the libfuse of each new mount process needs an INIT too. So the
  * handover memory keeps a copy with the negotiated flags, and a process that inherits the connection feeds that copy to
@@ -28,6 +28,7 @@
 #include "common/check.h"
 #include "common/logging.h"
 #include "fs/mount/base/process.h"
+#include "fs/mount/kernel/intercept.h"
 #include "fs/mount/kernel/latency.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/kernel/opened.h"
@@ -53,7 +54,7 @@ struct device {
     bool ready;     /* INIT has just been answered */
     unsigned minor; /* minor device number of the mount */
     uv_poll_t poll;
-    struct fuse_buf buffer;
+    struct fuse_in_header *request; /* the current request; has DEVICE_REQUEST_BYTES */
 
     /* The kernel's INIT request. */
     uint64_t init_unique;
@@ -63,7 +64,6 @@ struct device {
 
     /* True if the FUSE connection was inherited from the previous process. */
     bool is_inherited;
-    bool repeats_init; /* the next read gives libfuse the saved INIT */
     bool init_differs; /* our INIT reply differs from that of the previous process */
     struct process old_workers[HANDOVER_WORKERS_MAX];
 
@@ -152,53 +152,42 @@ static bool is_old_worker(const struct device *device, pid_t pid)
 
 /* Like read(2). Some requests must not reach libfuse. This function answers such a request itself and then fails with
  * EINTR. */
-static ssize_t read_request(struct device *device, int fd, void *bytes, size_t len)
+static ssize_t read_request(struct device *device)
 {
-    if (device->repeats_init) {
-        const struct handover_head *head = device->mount->handover->head;
-        size_t init_bytes = head->init_bytes <= len ? head->init_bytes : 0;
-        device->repeats_init = false;
-        memcpy(bytes, head->init, init_bytes);
-        return (ssize_t)init_bytes;
-    }
-    const struct fuse_in_header *header = bytes;
-    ssize_t got = read(fd, bytes, len);
+    const struct fuse_in_header *header = device->request;
+    ssize_t got = read(device->fd, device->request, DEVICE_REQUEST_BYTES);
     if (got < (ssize_t)sizeof *header) {
         return got;
     }
     int result = is_old_worker(device, (pid_t)header->pid)
                      ? -EIO
-                     : opened_request(device->opened, bytes, (size_t)got);
+                     : opened_request(device->opened, device->request, (size_t)got);
     if (result == OPENED_PASS) {
         return got;
     }
     const struct fuse_out_header reply = {
         .len = sizeof reply, .error = result, .unique = header->unique};
-    (void)!write(fd, &reply, sizeof reply);
+    (void)!write(device->fd, &reply, sizeof reply);
     errno = EINTR;
     return -1;
 }
 
 /* Converts SETXATTR to the older, shorter header that libfuse expects. Returns the new length. */
-static ssize_t shorten_setxattr(struct fuse_in_header *header, size_t body_len)
+static size_t shorten_setxattr(struct fuse_in_header *header, size_t body_len)
 {
     const size_t more = sizeof(struct fuse_setxattr_in) - FUSE_COMPAT_SETXATTR_IN_SIZE;
     char *body = (char *)(header + 1);
     memmove(body + FUSE_COMPAT_SETXATTR_IN_SIZE, body + sizeof(struct fuse_setxattr_in),
             body_len - sizeof(struct fuse_setxattr_in));
     header->len -= (uint32_t)more;
-    return (ssize_t)header->len;
+    return header->len;
 }
 
-static ssize_t device_read(int fd, void *bytes, size_t len, void *userdata)
+/* Passes the current request, which has `len` bytes, to libfuse. */
+static void process_request(struct device *device, size_t len)
 {
-    struct device *device = ((struct mount *)userdata)->device;
-    ssize_t got = read_request(device, fd, bytes, len);
-    struct fuse_in_header *header = bytes;
-    if (got < (ssize_t)sizeof *header) {
-        return got;
-    }
-    size_t body_len = (size_t)got - sizeof *header;
+    struct fuse_in_header *header = device->request;
+    size_t body_len = len - sizeof *header;
     if (header->opcode == FUSE_INIT) {
         note_init(device, header, body_len);
     } else if (header->opcode == FUSE_TMPFILE) {
@@ -214,13 +203,14 @@ static ssize_t device_read(int fd, void *bytes, size_t len, void *userdata)
                                header->opcode != FUSE_BATCH_FORGET &&
                                header->opcode != FUSE_INTERRUPT;
     if (header->opcode == FUSE_SETXATTR && (device->init_flags & FUSE_SETXATTR_EXT) != 0) {
-        got = shorten_setxattr(header, body_len);
+        len = shorten_setxattr(header, body_len);
     }
-    return got;
+    fuse_session_process_buf(device->session, &(struct fuse_buf){.mem = header, .size = len});
+    latency_end(&device->latency);
 }
 
 /* Writes the INIT reply, adding those of our flags that the kernel has offered. */
-static ssize_t write_init(struct device *device, int fd, const struct iovec *iov)
+static ssize_t write_init(struct device *device, const struct iovec *iov)
 {
     struct fuse_init_out out;
     struct iovec patched[2] = {iov[0], {.iov_base = &out, .iov_len = iov[1].iov_len}};
@@ -238,15 +228,15 @@ static ssize_t write_init(struct device *device, int fd, const struct iovec *iov
     /* Save the negotiated flags in the copy of INIT, so that the next process negotiates the same flags. */
     saved->flags = out.flags;
     saved->flags2 = out.flags2 | (saved->flags2 & FUSE_2_HAS_RESEND);
-    return writev(fd, patched, 2);
+    return intercept_bypass(device->fd, patched, 2);
 }
 
-static ssize_t write_answer(struct device *device, int fd, struct iovec *iov, int count)
+static ssize_t write_answer(struct device *device, const struct iovec *iov, int count)
 {
     const struct fuse_out_header *header = iov[0].iov_base;
     size_t body_len = count == 2 ? iov[1].iov_len : 0;
     ssize_t written = 0;
-    if (statx_answer(&device->statx, fd, iov, count, &written)) {
+    if (statx_answer(&device->statx, device->fd, iov, count, &written)) {
         return written;
     }
     if (header->unique == device->stream_unique && body_len == sizeof(struct fuse_open_out)) {
@@ -258,24 +248,24 @@ static ssize_t write_answer(struct device *device, int fd, struct iovec *iov, in
         body_len == sizeof(struct fuse_init_out)) {
         device->init_answered = true;
         device->ready = true;
-        return write_init(device, fd, iov);
+        return write_init(device, iov);
     }
-    return writev(fd, iov, count);
+    return intercept_bypass(device->fd, iov, count);
 }
 
 /* Notifications (`unique` is 0) may be written from any thread. Replies are written only from the event loop thread. */
-static ssize_t device_writev(int fd, struct iovec *iov, int count, void *userdata)
+static ssize_t on_write(void *arg, const struct iovec *iov, int count)
 {
-    struct device *device = ((struct mount *)userdata)->device;
+    struct device *device = arg;
     uint64_t unique = ((const struct fuse_out_header *)iov[0].iov_base)->unique;
     if (unique == 0) {
-        return writev(fd, iov, count);
+        return intercept_bypass(device->fd, iov, count);
     }
     if (device->mount->client != NULL) {
         device->mount->handover->head->zxid_seen = client_zxid_seen(device->mount->client);
     }
     opened_answer(device->opened, iov, count);
-    ssize_t written = write_answer(device, fd, iov, count);
+    ssize_t written = write_answer(device, iov, count);
     int error = errno;
     opened_answered(device->opened, unique, written >= 0);
     latency_answered(&device->latency, unique);
@@ -294,24 +284,47 @@ void device_stop(struct device *device)
     }
 }
 
+/* Stops after a read that failed with `error`. */
+static void end_reading(struct device *device, int error)
+{
+    /* ENODEV means that the filesystem was unmounted. So does EAGAIN after the poll has reported an error. */
+    if (error != ENODEV && error != EAGAIN) {
+        log_error("device", "read_failed", "error=\"%s\"", strerror(error));
+    }
+    fuse_session_exit(device->session); /* keeps libfuse from reporting each reply that fails now */
+    device_stop(device);
+}
+
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct device *device = poll->data;
     (void)events;
     for (int i = 0; i < REQUESTS_PER_TURN && device->polled; i++) {
-        int result = fuse_session_receive_buf(device->session, &device->buffer);
-        if (result == -EINTR) {
+        ssize_t got = read_request(device);
+        int error = got < 0 ? errno : EIO;
+        /* ENOENT means that the request was interrupted. */
+        if (error == EINTR || error == ENOENT) {
             continue;
         }
-        if (result == -EAGAIN && status == 0) {
+        if (error == EAGAIN && status == 0) {
             return;
         }
-        if (result <= 0 || fuse_session_exited(device->session)) {
+        if (got < (ssize_t)sizeof *device->request) {
+            end_reading(device, error);
+            return;
+        }
+        process_request(device, (size_t)got);
+        /* The first request is INIT. A mount that has not seen its reply would miss all other replies too. */
+        if (!device->init_answered) {
+            log_error("device", "init_failed",
+                      "libfuse=%s reason=\"libfuse did not accept INIT with a call of writev\" "
+                      "action=\"install another version of libfuse\"",
+                      fuse_pkgversion());
+        }
+        if (!device->init_answered || fuse_session_exited(device->session)) {
             device_stop(device);
             return;
         }
-        fuse_session_process_buf(device->session, &device->buffer);
-        latency_end(&device->latency);
         if (device->ready) {
             device->ready = false;
             device->users.serving(device->users.arg);
@@ -365,9 +378,10 @@ static bool notify(const struct device *device, int code)
 /* Gives libfuse the INIT that the previous process negotiated with the kernel. */
 static enum err repeat_init(struct device *device)
 {
-    device->repeats_init = true;
-    if (fuse_session_receive_buf(device->session, &device->buffer) > 0) {
-        fuse_session_process_buf(device->session, &device->buffer);
+    const struct handover_head *head = device->mount->handover->head;
+    if (head->init_bytes >= sizeof *device->request && head->init_bytes <= sizeof head->init) {
+        memcpy(device->request, head->init, head->init_bytes);
+        process_request(device, head->init_bytes);
     }
     if (!device->ready || device->init_differs) {
         log_warn("device", "disagrees", "%s",
@@ -377,20 +391,15 @@ static enum err repeat_init(struct device *device)
     return ERR_OK;
 }
 
-static enum err start_polling(struct device *device, struct buffer *error)
+static enum err start_polling(struct device *device)
 {
-    struct fuse_custom_io io = {.read = device_read, .writev = device_writev};
     device->fd = fuse_session_fd(device->session);
     int flags = fcntl(device->fd, F_GETFL);
     if (flags < 0 || fcntl(device->fd, F_SETFL, flags | O_NONBLOCK) != 0 ||
         fcntl(device->fd, F_SETFD, FD_CLOEXEC) != 0) {
         return ERR_IO;
     }
-    if (fuse_session_custom_io(device->session, &io, device->fd) != 0) {
-        (void)buffer_printf(error, "libfuse was built without custom I/O, which quorumfs needs: "
-                                   "install a build that has it");
-        return ERR_IO;
-    }
+    intercept_begin(device->fd, on_write, device);
     if (device->is_inherited && repeat_init(device) != ERR_OK) {
         return ERR_INVALID;
     }
@@ -445,6 +454,13 @@ static bool connect_kernel(struct device *device, struct buffer *error)
     return is_connected;
 }
 
+/* Unmounts if still mounted. libfuse closes the descriptor. */
+static void disconnect_kernel(struct device *device)
+{
+    intercept_end();
+    fuse_session_unmount(device->session);
+}
+
 static enum err open_session(struct device *device, struct buffer *error)
 {
     struct mount *mount = device->mount;
@@ -461,9 +477,9 @@ static enum err open_session(struct device *device, struct buffer *error)
     if (!connect_kernel(device, error)) {
         return ERR_IO;
     }
-    err = start_polling(device, error);
+    err = start_polling(device);
     if (err != ERR_OK) {
-        fuse_session_unmount(device->session);
+        disconnect_kernel(device);
     }
     return err;
 }
@@ -479,7 +495,7 @@ static void device_free(struct device *device)
     opened_free(device->opened);
     latency_done(&device->latency);
     statx_done(&device->statx);
-    free(device->buffer.mem);
+    free(device->request);
     free(device);
 }
 
@@ -496,7 +512,9 @@ enum err device_open(struct mount *mount, const struct device_users *users, stru
         device->old_workers[i] = process_open(mount->handover->head->workers[i]);
     }
     mount->device = device;
-    enum err err = opened_new(mount->handover, &device->opened);
+    device->request = malloc(DEVICE_REQUEST_BYTES);
+    enum err err =
+        device->request != NULL ? opened_new(mount->handover, &device->opened) : ERR_MEMORY;
     if (err == ERR_OK) {
         err = open_session(device, error);
     }
@@ -556,7 +574,7 @@ static void on_closed(uv_handle_t *handle)
     struct device *device = handle->data;
     void (*closed)(void *arg) = device->closed;
     void *arg = device->closed_arg;
-    fuse_session_unmount(device->session);
+    disconnect_kernel(device);
     device_free(device);
     closed(arg);
 }

@@ -8,9 +8,14 @@
 #include <sys/types.h>
 
 #include "common/buffer.h"
+#include "common/limits.h"
 #include "fs/mount/base/mount.h"
 
 #define DEVICE_NOTIFY_RESEND 7 /* FUSE_NOTIFY_RESEND, which <linux/fuse.h> of Debian 12 lacks */
+
+/* The size of a buffer for a request. The kernel wants room for the largest WRITE with its headers. */
+#define DEVICE_WRITE_BYTES_MAX MIB
+#define DEVICE_REQUEST_BYTES   (DEVICE_WRITE_BYTES_MAX + 4u * KIB)
 
 struct fuse_lowlevel_ops;
 struct fuse_session;

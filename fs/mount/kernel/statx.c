@@ -10,6 +10,7 @@
 #include <sys/sysmacros.h>
 
 #include "common/table.h"
+#include "fs/mount/kernel/intercept.h"
 
 #define NS_PER_S 1000000000
 
@@ -101,7 +102,7 @@ bool statx_answer(struct statx_asked **asked, int fd, const struct iovec *iov, i
     longer.len = (uint32_t)(sizeof longer + sizeof out);
     const struct iovec parts[] = {{.iov_base = &longer, .iov_len = sizeof longer},
                                   {.iov_base = &out, .iov_len = sizeof out}};
-    *out_written = writev(fd, parts, 2);
+    *out_written = intercept_bypass(fd, parts, 2);
     return true;
 }
 

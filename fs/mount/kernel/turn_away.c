@@ -11,10 +11,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "common/limits.h"
 #include "fs/mount/kernel/device.h"
 
-#define REQUEST_BYTES (2u * MIB) /* the kernel wants room for the largest WRITE */
 #define REQUESTS_MAX  1024u      /* for one call, so that the search for a replica goes on */
 
 static void reply(int device, uint64_t unique, int error)
@@ -40,12 +38,12 @@ static void answer(int device, struct handover *handover, const struct fuse_in_h
 
 bool turn_away(int device, struct handover *handover)
 {
-    struct fuse_in_header *request = malloc(REQUEST_BYTES);
+    struct fuse_in_header *request = malloc(DEVICE_REQUEST_BYTES);
     bool is_mounted = true;
     reply(device, 0,
           DEVICE_NOTIFY_RESEND); /* for the requests that the previous process had read */
     for (unsigned i = 0; request != NULL && i < REQUESTS_MAX; i++) {
-        if (read(device, request, REQUEST_BYTES) < (ssize_t)sizeof *request) {
+        if (read(device, request, DEVICE_REQUEST_BYTES) < (ssize_t)sizeof *request) {
             is_mounted = errno != ENODEV;
             break;
         }

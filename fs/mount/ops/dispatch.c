@@ -44,7 +44,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
     /* HANDLE_KILLPRIV is left out because device.c requests HANDLE_KILLPRIV_V2. The writeback cache is left out because
      * the mount must see every write at once. */
     conn->want = wanted & conn->capable;
-    conn->max_write = MIB;
+    conn->max_write = DEVICE_WRITE_BYTES_MAX;
     conn->max_background = BACKGROUND_MAX;
     conn->congestion_threshold = BACKGROUND_MAX * 3 / 4;
     conn->time_gran = 1;
