@@ -137,10 +137,9 @@ static void set_file_options(rocksdb_options_t *options, const char *folder)
     rocksdb_options_set_enable_blob_gc(options, 1);
     rocksdb_options_set_blob_gc_age_cutoff(options, 0); /* see database_compact.c */
     rocksdb_options_set_bytes_per_sync(options, SYNC_STEP_BYTES);
-    /* By default, RocksDB visits the table files twice when it opens. Skip both steps, so that the start time does not
-     * depend on the number of files. */
+    /* By default, RocksDB visits the table files twice when it opens. Skip both steps (the other one in
+     * with_text_options), so that the start time does not depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
-    rocksdb_options_set_skip_checking_sst_file_sizes_on_db_open(options, 1);
     /* Make RocksDB write only the header of its info log. Otherwise a full disk could abort the process: after a failed
      * write to that log, the next write fails an assertion. Debian builds RocksDB with assertions. We lose nothing,
      * because errors appear in our own log. */
@@ -149,7 +148,7 @@ static void set_file_options(rocksdb_options_t *options, const char *folder)
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);
 }
 
-/* Adds the options that the C API accepts only as text. */
+/* Adds the options that the C API of some version accepts only as text. */
 static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
 {
     static const char text[] =
@@ -159,6 +158,7 @@ static rocksdb_options_t *with_text_options(rocksdb_options_t *options)
         /* Turn off preallocation. RocksDB would reserve megabytes for each new file, which could take all the space
          * left on a nearly full disk. */
         "allow_fallocate=false;"
+        "skip_checking_sst_file_sizes_on_db_open=true;"
         /* Nothing reads the file OPTIONS, so ignore a failure to write it. By default, RocksDB 8.8 and newer fail to
          * start if there is no space for that file. */
         "fail_if_options_file_error=false";
