@@ -4,7 +4,8 @@
 #   upgrade.sh [COMMIT]
 #
 # Builds an earlier commit outside the repository, starts an ensemble with it, and upgrades that ensemble while clients
-# write (tests/upgrade/rolling.bats). COMMIT defaults to the last release. Set OLD_BIN to use an existing old build.
+# write (tests/upgrade/rolling.bats). Then the new program takes over mounts of the old one. COMMIT defaults to the last
+# release. Set OLD_BIN to use an existing old build.
 set -eu
 
 cd "$(dirname "$0")/.."
@@ -19,3 +20,4 @@ fi
 make -s -j"$(nproc)" all build/release/tests/cluster/free_ports build/release/tests/cluster/write_load
 export OLD_BIN QUORUMFS_BIN="$PWD/build/release/bin" QUORUMFS_TESTS="$PWD/build/release/tests"
 tests/bats.bash tests/upgrade/rolling.bats
+OTHER_QUORUMFS=$OLD_BIN/quorumfs tests/bats.bash tests/mount/recover.bats

@@ -274,6 +274,11 @@ static void on_serving(void *arg)
     }
 }
 
+static void on_init_failed(void *arg)
+{
+    fail_start(arg);
+}
+
 static void on_invalidated(void *arg)
 {
     order_progress(arg);
@@ -287,6 +292,7 @@ static enum err mount_now(struct life *life)
     const struct device_users users = {.operations = &dispatch_table,
                                        .birth_ns = dispatch_birth_ns,
                                        .serving = on_serving,
+                                       .failed = on_init_failed,
                                        .ended = on_ended,
                                        .arg = life,
                                        .descriptor = holder_device()};

@@ -5,6 +5,8 @@
 load ../lib/mounts
 
 : "${REPLICAS:=1}"
+# The program that an upgrade replaces. tests/upgrade.sh and tests/libfuse.sh name another build.
+: "${OTHER_QUORUMFS:=$QUORUMFS_BIN/quorumfs}"
 
 # Prints the pid of the process that now serves $T/NAME; it changes with each restart. A later child is a trial run.
 server_of() { cut -d ' ' -f 1 "/proc/${HOLDERS[$1]}/task/${HOLDERS[$1]}/children"; }
@@ -35,20 +37,23 @@ kill_server() { kill -9 "$(server_of "$1")"; }
 }
 
 @test "a mount that recovers runs the program that is on the disk then" {
-    cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
+    cp "$OTHER_QUORUMFS" "$T/quorumfs"
     PROGRAM=$T/quorumfs mount_with c "$(servers)"
     echo x >"$T/c/f"
+    exec 7<"$T/c/f"
     cp "$QUORUMFS_BIN/quorumfs" "$T/new"
     mv "$T/new" "$T/quorumfs"
     kill_server c
     wait_for 10 grep -qx x "$T/c/f"
+    [ "$(cat <&7)" = x ]
+    exec 7<&-
     [ "$(readlink "/proc/$(server_of c)/exe")" = "$T/quorumfs" ]
     [ "$(readlink "/proc/${HOLDERS[c]}/exe")" = "$T/quorumfs" ]
 }
 
 @test "after SIGHUP the new program takes over as soon as no lock is held, and open files keep working" {
     local old lock
-    cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
+    cp "$OTHER_QUORUMFS" "$T/quorumfs"
     PROGRAM=$T/quorumfs mount_with c "$(servers)"
     exec 7>>"$T/c/log"
     echo before >&7

@@ -48,6 +48,7 @@
 struct device {
     struct mount *mount;
     struct device_users users;
+    struct buffer *error; /* for users.failed */
     struct fuse_session *session;
     int fd;
     bool polled;
@@ -295,6 +296,17 @@ static void end_reading(struct device *device, int error)
     device_stop(device);
 }
 
+static void refuse_libfuse(struct device *device)
+{
+    device->polled = false;
+    CHECK(uv_poll_stop(&device->poll) == 0);
+    (void)buffer_printf(device->error,
+                        "libfuse %s did not accept the kernel's INIT in a way that quorumfs can "
+                        "see: install another version of libfuse",
+                        fuse_pkgversion());
+    device->users.failed(device->users.arg);
+}
+
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct device *device = poll->data;
@@ -316,12 +328,10 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         process_request(device, (size_t)got);
         /* The first request is INIT. A mount that has not seen its reply would miss all other replies too. */
         if (!device->init_answered) {
-            log_error("device", "init_failed",
-                      "libfuse=%s reason=\"libfuse did not accept INIT with a call of writev\" "
-                      "action=\"install another version of libfuse\"",
-                      fuse_pkgversion());
+            refuse_libfuse(device);
+            return;
         }
-        if (!device->init_answered || fuse_session_exited(device->session)) {
+        if (fuse_session_exited(device->session)) {
             device_stop(device);
             return;
         }
@@ -507,6 +517,7 @@ enum err device_open(struct mount *mount, const struct device_users *users, stru
     }
     device->mount = mount;
     device->users = *users;
+    device->error = error;
     device->is_inherited = users->descriptor >= 0;
     for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
         device->old_workers[i] = process_open(mount->handover->head->workers[i]);

@@ -31,6 +31,7 @@ struct device_users {
     /* Returns the birth time of the node with this nodeid, or 0 if it is unknown. */
     int64_t (*birth_ns)(struct mount *mount, uint64_t nodeid);
     void (*serving)(void *arg); /* INIT is done: requests are served */
+    void (*failed)(void *arg);  /* INIT has failed; the `error` of device_open says why */
     void (*ended)(void *arg);   /* the kernel has released the mount */
     void *arg;
     /* The FUSE connection inherited from the previous process (device_resume), or -1. */

@@ -13,7 +13,7 @@
 
 #include "fs/mount/kernel/device.h"
 
-#define REQUESTS_MAX  1024u      /* for one call, so that the search for a replica goes on */
+#define REQUESTS_MAX 1024u /* for one call, so that the search for a replica goes on */
 
 static void reply(int device, uint64_t unique, int error)
 {
