@@ -26,7 +26,6 @@
 
 #define TASKS_MAX          768u
 #define BUFFERED_BYTES_MAX (32u * MIB)
-#define NS_PER_MS          1000000
 
 #define SYSTEM_NAME "zookeeper" /* every ensemble has its own node with this name in its root */
 #define SYSTEM_PATH "/" SYSTEM_NAME
@@ -68,43 +67,7 @@ static bool is_same(const struct buffer *a, const struct buffer *b)
     return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
 }
 
-/* ---- nodes ---- */
-
-enum err migrate_add_name(struct migrate_node *node, const void *name, size_t len)
-{
-    enum err err = buffer_append_be16(&node->names, (uint16_t)len);
-
-    return err == ERR_OK ? buffer_append(&node->names, name, len) : err;
-}
-
-const char *migrate_next_name(const struct buffer *names, size_t *at, size_t *out_len)
-{
-    const uint8_t *entry = names->data + *at;
-
-    *out_len = get_be16(entry);
-    *at += 2 + *out_len;
-    return (const char *)entry + 2;
-}
-
-/* Converts milliseconds to nanoseconds. Returns 0 on overflow. */
-static int64_t ns_of_ms(int64_t ms)
-{
-    int64_t ns = 0;
-
-    return __builtin_mul_overflow(ms, NS_PER_MS, &ns) ? 0 : ns;
-}
-
-struct migrate_stamp migrate_stamp(int32_t version, int32_t aversion, int64_t ctime_ms,
-                                   int64_t mtime_ms)
-{
-    /* Negative versions become 0. For example, /zookeeper/config has -1, because no client has set it. */
-    return (struct migrate_stamp){.version = version > 0 ? (uint32_t)version : 0,
-                                  .aversion = aversion > 0 ? (uint32_t)aversion : 0,
-                                  .birth_ns = ns_of_ms(ctime_ms),
-                                  .mtime_ns = ns_of_ms(mtime_ms)};
-}
-
-/* ---- ZooKeeper's system nodes ---- */
+/* ---- system nodes ---- */
 
 static bool is_quota(const struct buffer *path)
 {
@@ -139,10 +102,21 @@ static bool is_in_other_pass(const struct migrate_task *task)
     return task->migration->dry && is_open_quota(task);
 }
 
-/* True for /zookeeper and its descendants. These nodes are not copied, because each ensemble maintains its own. Quotas
- * are an exception: an import copies them if its source and target paths are the same. */
+/* True for the nodes in which ClickHouse Keeper describes itself. ClickHouse reads them when it connects, and then sends
+ * requests that only Keeper knows. */
+static bool describes_keeper(const char *path)
+{
+    return strcmp(path, "/keeper/api_version") == 0 || strcmp(path, "/keeper/feature_flags") == 0 ||
+           strcmp(path, "/keeper/availability_zone") == 0;
+}
+
+/* True for /zookeeper and its descendants, and for Keeper's nodes. These nodes are not copied, because each ensemble
+ * maintains its own. Quotas are an exception: an import copies them if its source and target paths are the same. */
 static bool is_per_ensemble(const struct migration *migration, const char *from, const char *to)
 {
+    if (describes_keeper(from) || describes_keeper(to)) {
+        return true;
+    }
     if (migration->imports && strcmp(from, to) == 0) {
         return strncmp(from, SYSTEM_PATH "/", sizeof SYSTEM_PATH) == 0 &&
                strncmp(from, QUOTA_PATH, sizeof QUOTA_PATH - 1) != 0;

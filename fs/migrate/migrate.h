@@ -134,7 +134,7 @@ enum migrate_loss {
     LOST_EPHEMERALS,
     LOST_SPECIAL,
     LOST_NODES,  /* nodes that the target cannot store; each is reported on stderr */
-    LOST_SYSTEM, /* nodes below /zookeeper */
+    LOST_SYSTEM, /* nodes below /zookeeper, and those that describe ClickHouse Keeper */
     LOST_NUMBERS,
     LOST_VERSIONS,
     LOST_MODES,

@@ -176,7 +176,8 @@ const struct command command_import = {
     .help = "Copy all nodes at and below PATH from a running ZooKeeper or from its data files\n"
             "to TARGET (default: the same path), with their data, ACLs, versions, times and\n"
             "sequence numbers. Ephemeral nodes are skipped and counted. Below /zookeeper only\n"
-            "quotas are copied. Containers and times to live are recognized only with the\n"
+            "quotas are copied. The nodes in /keeper that describe ClickHouse Keeper are\n"
+            "skipped too. Containers and times to live are recognized only with the\n"
             "option --files. After the import, ZooKeeper clients see zxids above those of the\n"
             "source. Needs root on the host of a replica.\n"
             "\n" COMMON_OPTIONS

@@ -46,6 +46,17 @@ zxid() { field "$1" ctl 2 --json stat "$2"; }
     is_true '.links_lost == 2 and [.examples.links_lost[].path] == ["/x/one", "/x/two"]' "$T/out"
 }
 
+@test "an import leaves out the nodes that describe ClickHouse Keeper, and says so" {
+    for name in api_version feature_flags of_a_user; do
+        ctl 1 create -p --plain "/keeper/$name" x
+    done
+    for target in / /chroot; do
+        ctl 2 --json import "zk://127.0.0.1:${CLIENT_PORTS[1]}/" "$target" >"$T/out"
+        is_true 'any(.examples.skipped_own[]; .path == "/keeper/feature_flags")' "$T/out"
+        [ "$(ctl 2 ls "${target%/}/keeper")" = of_a_user ]
+    done
+}
+
 @test "a dry run without a replica names the server and the reason, and reports no unknown outcome" {
     fails 1 "*no replica answers*$T/none: *" \
         quorumctl --server "unix:$T/none" --timeout 1 import --dry-run "zk://127.0.0.1:${CLIENT_PORTS[1]}/"
