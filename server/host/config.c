@@ -105,7 +105,9 @@ static enum err take_line(struct reading *reading, const struct ini_line *line)
     const char *why = NULL;
     char memory[CONFIG_WHY_BYTES];
 
-    if (reading->in_members) {
+    if (reading->in_members && at != CONFIG_KEYS) {
+        why = "only members may follow [members]: move this line above it";
+    } else if (reading->in_members) {
         why = config_take_member(name, value, reading->config);
     } else if (at == CONFIG_KEYS) {
         why = "unknown key";

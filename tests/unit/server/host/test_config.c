@@ -490,6 +490,8 @@ TEST_F(a_bad_address_is_refused)
 TEST_F(a_bad_member_is_refused)
 {
     expect_bad_line("[members]\none = a", "a member's id must be a number from 1 to 65535");
+    expect_bad_line("[members]\n1 = a\nLog_Level = warn",
+                    "only members may follow [members]: move this line above it");
     expect_bad_line("[members]\n0 = a", "a member's id must be a number from 1 to 65535");
     expect_bad_line("[members]\n1 = a:b", NO_ADDRESS);
     expect_refused("[members]\n1 =\n", 2, "1 = : must be HOST, HOST:PORT or [IPV6]:PORT");
