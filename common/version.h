@@ -48,4 +48,5 @@ extern const char version_text[];
 #define FEATURE_ROLLOUTS 13u
 /* Native clients stage chunks and transactions, a node can succeed a past node, and its data can have its own id. */
 #define FEATURE_RESTORES  13u
-#define FEATURE_LEVEL_MAX FEATURE_IN_PLACE
+#define FEATURE_RECONFIGS 14u /* a reconfig that changes no member makes a new version too */
+#define FEATURE_LEVEL_MAX FEATURE_RECONFIGS

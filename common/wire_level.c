@@ -170,6 +170,7 @@ static const struct row rows[] = {
     {&wire__feature_level_op__descriptor, 1, 1, FEATURE_BASE, NEEDED},
     {&wire__zxid_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__config_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
+    {&wire__config_op__descriptor, 2, 2, FEATURE_RECONFIGS, NEEDED},
     {&wire__key_op__descriptor, 1, 7, FEATURE_KEYS, NEEDED},
 };
 

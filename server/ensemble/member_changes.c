@@ -264,6 +264,35 @@ static bool was_removed(const struct replica *replica, uint64_t id)
     return id != 0 && id <= members->last_id && raft_members_find(members, id) == NULL;
 }
 
+/* True if the reconfig leaves each member in the role that ZooKeeper clients see. */
+static bool keeps_roles(const struct replica *replica, const Wire__Reconfig *reconfig)
+{
+    for (size_t i = 0; i < reconfig->n_changes; i++) {
+        const Wire__MembersChange *part = reconfig->changes[i];
+        const struct raft_member *member = raft_members_find(members_now(replica), part->id);
+        if (part->action != WIRE__MEMBERS_ACTION__MEMBERS_DEMOTE || member == NULL ||
+            member->voter) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static enum err execute_reconfig(const struct replica *replica, const Wire__Reconfig *reconfig)
+{
+    uint64_t version = 0;
+
+    if (!reconfig_is_published(replica, &version)) {
+        return ERR_MEMBERS_BUSY; /* The tree does not show the newest members yet. */
+    }
+    if (version != reconfig->version) {
+        return ERR_BAD_VERSION;
+    }
+    bool renews = keeps_roles(replica, reconfig);
+    enum err err = execute_parts(replica, reconfig->changes, reconfig->n_changes);
+    return err == ERR_OK && renews ? reconfig_renew(replica) : err;
+}
+
 enum err member_changes_execute(const struct replica *replica, Wire__MembersChange *change,
                                 const Wire__Reconfig *reconfig)
 {
@@ -274,14 +303,8 @@ enum err member_changes_execute(const struct replica *replica, Wire__MembersChan
         return ERR_NO_LEADER;
     }
     if (change == NULL) {
-        uint64_t version = 0;
         CHECK(reconfig != NULL);
-        if (!reconfig_is_published(replica, &version)) {
-            return ERR_MEMBERS_BUSY; /* The tree does not show the newest members yet. */
-        }
-        return version == reconfig->version
-                   ? execute_parts(replica, reconfig->changes, reconfig->n_changes)
-                   : ERR_BAD_VERSION;
+        return execute_reconfig(replica, reconfig);
     }
     if (change->action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER) {
         return transfer(replica, change->id);

@@ -136,6 +136,14 @@ static enum err compare(const struct replica *replica, struct buffer *wanted, bo
     return err;
 }
 
+static enum err propose(const struct replica *replica, const struct buffer *members, bool renews)
+{
+    Wire__ConfigOp *config = WIRE(
+        ConfigOp, config_op, .members = wire_bytes(members->data, members->len), .renews = renews);
+
+    return replica_propose_op(replica, WIRE_OP(CONFIG, .config = config));
+}
+
 void reconfig_turn(struct replica *replica)
 {
     struct buffer wanted = {.max = CONFIG_BYTES_MAX};
@@ -154,11 +162,21 @@ void reconfig_turn(struct replica *replica)
     replica->reconfig.due_ms = replica->now_ms + CHECK_MS;
     replica->reconfig.index = index;
     if (compare(replica, &wanted, &same, &version) == ERR_OK && !same) {
-        Wire__ConfigOp *config =
-            WIRE(ConfigOp, config_op, .members = wire_bytes(wanted.data, wanted.len));
-        (void)replica_propose_op(replica, WIRE_OP(CONFIG, .config = config));
+        (void)propose(replica, &wanted, /* renews */ false);
     }
     buffer_done(&wanted);
+}
+
+enum err reconfig_renew(const struct replica *replica)
+{
+    struct buffer members = {0};
+    uint64_t version = 0;
+    bool can_renew = tree_feature_level(replica->tree) >= FEATURE_RECONFIGS &&
+                     tree_config_get(replica->tree, &version, &members);
+    enum err err = can_renew ? propose(replica, &members, /* renews */ true) : ERR_OK;
+
+    buffer_done(&members);
+    return err;
 }
 
 bool reconfig_is_published(const struct replica *replica, uint64_t *out_version)

@@ -22,6 +22,10 @@ enum err reconfig_servers(const struct replica *replica, const struct raft_membe
 
 void reconfig_turn(struct replica *replica);
 
+/* On the leader: gives the text a new version, although the members stay the same. This fires the watches on the text,
+ * as each reconfig does in ZooKeeper. Does nothing below FEATURE_RECONFIGS. Fails like replica_propose_op. */
+enum err reconfig_renew(const struct replica *replica);
+
 /* On the leader: true if the text in the tree matches the current members. *out_version is the version of that
  * text. */
 bool reconfig_is_published(const struct replica *replica, uint64_t *out_version);

@@ -21,6 +21,7 @@
 
 #include "common/check.h"
 #include "common/logging.h"
+#include "common/version.h"
 #include "server/ensemble/quorum_text.h"
 #include "server/zk/zk_internal.h"
 
@@ -49,7 +50,8 @@ struct zk_reconfig {
     struct client *client;
     struct zk_call *call;
     enum reconfig_state state;
-    enum err err; /* why the last attempt failed, or ERR_OK before the first attempt */
+    enum err err;         /* why the last attempt failed, or ERR_OK before the first attempt */
+    uint64_t old_version; /* of the text that the last attempt started from */
     uint64_t retry_ms;
     uint64_t deadline_ms;
     struct request request;
@@ -270,6 +272,7 @@ static void send_to_leader(struct replica *replica, struct zk_reconfig *reconfig
         if (reconfig->request.version != ZK_ANY_VERSION) {
             message.version = (uint64_t)reconfig->request.version;
         }
+        reconfig->old_version = message.version;
         message.changes = plan.pointers;
         message.n_changes = plan.count;
         /* Set the state first, because member_requests_begin may invoke the callback before it returns. */
@@ -393,8 +396,12 @@ static void answer_if_done(struct replica *replica, struct zk_reconfig *reconfig
     struct quorum_servers now;
     uint64_t version = 0;
     enum err err = read_config(replica, &now, &version);
+    /* Even a request that changes no member makes a new version (reconfig_renew). */
+    bool is_applied =
+        version > reconfig->old_version || tree_feature_level(replica->tree) < FEATURE_RECONFIGS;
 
-    if (err != ERR_OK || is_fulfilled(&reconfig->request, &now, /* is_exact */ true)) {
+    if (err != ERR_OK ||
+        (is_applied && is_fulfilled(&reconfig->request, &now, /* is_exact */ true))) {
         end(replica, reconfig, err);
     } else if (is_late && is_fulfilled(&reconfig->request, &now, /* is_exact */ false)) {
         log_warn("zk", "reconfig_late",

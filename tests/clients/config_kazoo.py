@@ -53,9 +53,12 @@ newest = kazoo(fourth_clients, SUPER)
 assert newest.get(CONFIG)[0] == text
 newest.stop()
 
-# Repeating the request changes nothing.
-again, again_stat = client.reconfig(fourth, None, None)
-assert again == text and again_stat.mzxid == stat.mzxid, again
+# A request that changes no member makes a new version and fires the watches, as in ZooKeeper.
+for request in (fourth, None, None), ('', '', None):
+    old_version = version(text)
+    text, stat = client.reconfig(*request, from_config=old_version)
+    assert members(text) == three + [fourth] and version(text) == stat.mzxid > old_version, (text, stat)
+    all_see(three + [fourth])
 
 refused(BadVersionError, client.reconfig, None, '4', None, from_config=1)
 refused(BadArgumentsError, client.reconfig, 'server.4=127.0.0.1:9:9;9', None, None)  # another address

@@ -163,12 +163,13 @@ enum err tree_config_set(struct apply *apply, const void *message)
 {
     static const struct tree_address at = {.path = (const uint8_t *)ZOOKEEPER_CONFIG_PATH,
                                            .path_len = sizeof(ZOOKEEPER_CONFIG_PATH) - 1};
-    const struct node_name members = name_from_wire(((const Wire__ConfigOp *)message)->members);
+    const Wire__ConfigOp *op = message;
+    const struct node_name members = name_from_wire(op->members);
     struct tree *tree = apply->tree;
     struct buffer *old = &tree->scratch.value;
     uint64_t entry = 0;
 
-    if (row_get_numbered(tree, CONFIG_KEY, &entry, old) &&
+    if (!op->renews && row_get_numbered(tree, CONFIG_KEY, &entry, old) &&
         name_equals(name_of(old->data, old->len), members)) {
         return ERR_OK; /* The list is unchanged, because a leader proposed it twice. */
     }

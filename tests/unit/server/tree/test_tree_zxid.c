@@ -251,6 +251,19 @@ TEST_F(setting_the_same_members_again_changes_nothing)
     expect_config(ONE, last_zxid() - 1);
 }
 
+TEST_F(a_renewal_gives_the_same_members_a_new_version)
+{
+    Wire__ConfigOp *renewal = WIRE(ConfigOp, config_op, .members = wire_text(ONE), .renews = true);
+
+    make_config_node();
+    assert_ok(set_members(ONE));
+    assert_int_not_equal(apply_as_leader(REQUEST_OP(CONFIG, config, renewal)), ERR_OK);
+    raise_level(FEATURE_RECONFIGS);
+    assert_ok(apply_as_leader(REQUEST_OP(CONFIG, config, renewal)));
+    expect_result(.change_count == 1, .changes[0].kind == CHANGE_DATA);
+    expect_config(ONE, last_zxid());
+}
+
 TEST_F(the_version_of_the_members_is_a_shown_zxid)
 {
     make_config_node();
