@@ -144,7 +144,8 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
         /* Allow only the cipher suites with SHA-256, which is the digest of our pre-shared keys. */
         SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") !=
             1 ||
-        SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384") != 1 ||
+        /* In TLS 1.2, this list also limits the curves of certificates. */
+        SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384:P-521") != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1) {
         SSL_CTX_free(context);
         return NULL;

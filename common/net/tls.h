@@ -19,6 +19,7 @@
 #include "common/buffer.h"
 #include "common/err.h"
 #include "common/limits.h"
+#include "common/validity.h"
 
 /* The first byte of each TLS connection; no other protocol of ours begins with it. */
 #define TLS_FIRST_BYTE 0x16u
@@ -44,13 +45,19 @@ struct tls_server {
 void tls_prepare(void);
 
 struct tls_certificates;
+struct x509_st; /* X509 of OpenSSL */
+
+struct validity tls_validity_of(const struct x509_st *certificate);
 
 /* Reads three PEM files. `certificate` holds the server's certificate, followed by its intermediates. `key` holds the
  * private key. `authorities` holds the trusted issuers of client certificates; an issuer need not be a root. On
  * failure, returns ERR_CONFIG and writes a sentence with the file name to `error`. A key that needs a pass phrase is
- * such a failure. */
+ * such a failure. An expired certificate is none, because clients with keys can still connect. The function logs a
+ * warning for each certificate that needs attention (validity.h). */
 enum err tls_certificates_read(const char *certificate, const char *key, const char *authorities,
                                struct tls_certificates **out, struct buffer *error);
+/* Returns the period in which all of these certificates are valid. Accepts NULL. */
+struct validity tls_certificates_validity(const struct tls_certificates *certificates);
 /* Moves the content of `from` into `certificates`, and frees `from`. Only new connections use the new certificates. */
 void tls_certificates_replace(struct tls_certificates *certificates, struct tls_certificates *from);
 void tls_certificates_free(struct tls_certificates *certificates); /* accepts NULL */

@@ -1,14 +1,104 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Loads a server's certificates, and formats the names in client certificates.
+ * Loads a server's certificates, checks their dates, and formats the names in client certificates.
  */
 #include <ctype.h>
 #include <errno.h>
 #include <openssl/err.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <time.h>
 
+#include "common/clock.h"
+#include "common/logging.h"
 #include "common/net/tls_internal.h"
+#include "common/text.h"
+
+/* ---- dates ---- */
+
+static int64_t seconds_of(const ASN1_TIME *time)
+{
+    struct tm date = {.tm_year = 0};
+
+    /* An unreadable or ancient date counts as long past. 0 would mean that there is no certificate. */
+    return ASN1_TIME_to_tm(time, &date) == 1 ? MAX(timegm(&date), 1) : 1;
+}
+
+struct validity tls_validity_of(const X509 *certificate)
+{
+    return (struct validity){.from_s = seconds_of(X509_get0_notBefore(certificate)),
+                             .until_s = seconds_of(X509_get0_notAfter(certificate))};
+}
+
+static void warn(const X509 *certificate, const char *file, const char *reason)
+{
+    struct buffer name = {0};
+    char subject[128];
+
+    (void)tls_append_name(X509_get_subject_name(certificate), &name);
+    text_plain(subject, sizeof subject, name.data, name.len);
+    buffer_done(&name);
+    log_warn("config", "certificate_dates",
+             "path=\"%s\" subject=\"%s\" reason=\"the certificate %s\" "
+             "action=\"replace it in this file, and reload\"",
+             file, subject, reason);
+}
+
+/* Narrows `all` to the validity of the certificate. An authority may begin later: it is added ahead of its use. */
+static void check_dates(const X509 *certificate, const char *file, bool is_authority,
+                        struct validity *all)
+{
+    const int64_t now_s = clock_realtime_ns() / 1000000000;
+    struct validity own = tls_validity_of(certificate);
+
+    own.from_s = is_authority ? 0 : own.from_s;
+    if (validity_needs_attention(&own, now_s)) {
+        warn(certificate, file, validity_text(&own, now_s).text);
+    }
+    all->from_s = MAX(all->from_s, own.from_s);
+    if (all->until_s == 0 || own.until_s < all->until_s) {
+        all->until_s = own.until_s;
+        all->is_of_authority = is_authority;
+    }
+}
+
+/* True if the list has a later certificate with the same name and key. That one verifies the same clients. */
+static bool is_renewed(const X509 *authority, const STACK_OF(X509) * list)
+{
+    for (int i = 0; i < sk_X509_num(list); i++) {
+        const X509 *other = sk_X509_value(list, i);
+        if (X509_subject_name_cmp(other, authority) == 0 &&
+            EVP_PKEY_eq(X509_get0_pubkey(other), X509_get0_pubkey(authority)) == 1 &&
+            ASN1_TIME_compare(X509_get0_notAfter(other), X509_get0_notAfter(authority)) > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum err check_all_dates(SSL_CTX *context, const char *certificate, const char *authorities,
+                                struct validity *out)
+{
+    STACK_OF(X509) *trusted = X509_STORE_get1_all_certs(SSL_CTX_get_cert_store(context));
+    STACK_OF(X509) *chain = NULL;
+
+    if (trusted == NULL) {
+        return ERR_MEMORY;
+    }
+    check_dates(SSL_CTX_get0_certificate(context), certificate, /* is_authority */ false, out);
+    (void)SSL_CTX_get0_chain_certs(context, &chain);
+    for (int i = 0; i < sk_X509_num(chain); i++) {
+        check_dates(sk_X509_value(chain, i), certificate, /* is_authority */ false, out);
+    }
+    for (int i = 0; i < sk_X509_num(trusted); i++) {
+        if (!is_renewed(sk_X509_value(trusted, i), trusted)) {
+            check_dates(sk_X509_value(trusted, i), authorities, /* is_authority */ true, out);
+        }
+    }
+    sk_X509_pop_free(trusted, X509_free);
+    return ERR_OK;
+}
 
 /* ---- files ---- */
 
@@ -106,6 +196,9 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
     /* As in a Java truststore, an authority is trusted even without its root certificate. */
     (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     err = read_files(context, certificate, key, authorities, error);
+    if (err == ERR_OK) {
+        err = check_all_dates(context, certificate, authorities, &certificates->validity);
+    }
 
 out:
     if (err != ERR_OK) {
@@ -118,12 +211,18 @@ out:
     return ERR_OK;
 }
 
+struct validity tls_certificates_validity(const struct tls_certificates *certificates)
+{
+    return certificates != NULL ? certificates->validity : (struct validity){.until_s = 0};
+}
+
 void tls_certificates_replace(struct tls_certificates *certificates, struct tls_certificates *from)
 {
-    SSL_CTX *old = certificates->context; /* connections that use it hold a reference */
+    const struct tls_certificates old =
+        *certificates; /* connections hold a reference to its context */
 
-    certificates->context = from->context;
-    from->context = old;
+    *certificates = *from;
+    *from = old;
     tls_certificates_free(from);
 }
 

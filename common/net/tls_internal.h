@@ -10,6 +10,7 @@
 
 struct tls_certificates {
     SSL_CTX *context;
+    struct validity validity;
 };
 
 /* Returns a server context for pre-shared keys, or NULL if there is no memory. Free it with SSL_CTX_free. */

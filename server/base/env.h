@@ -11,6 +11,7 @@
 
 #include "common/err.h"
 #include "common/limits.h"
+#include "common/validity.h"
 #include "common/wire.h"
 #include "server/log/log.h"
 #include "server/raft/raft.h"
@@ -151,6 +152,8 @@ struct replica_env {
     void (*store_poll)(void *context, uint64_t now_ms, uint64_t log_bytes);
     void (*disk_use)(void *context, struct disk_use *out);
     bool (*reclaim)(void *context, const struct reclaim_request *request);
+    /* Returns the validity of the certificates for ZooKeeper clients. May be NULL. */
+    struct validity (*certificates)(void *context);
     /* Called when the ensemble has formed. The environment must take three steps in order. First it durably appends log
      * entry 1 (term 1, type MEMBERS, identity->founders, founded_ns). Then it makes `identity` durable. Finally, in a
      * later turn, it calls replica_start. */

@@ -45,6 +45,11 @@ __attribute__((format(printf, 3, 4))) static void append(char *text, size_t byte
 
 /* ---- members ---- */
 
+static int64_t now_s(const struct replica *replica)
+{
+    return replica->time_ns / 1000000000;
+}
+
 static const struct raft_members *known_members(const struct replica *replica)
 {
     return replica->identity.formed ? members_now(replica) : &replica->options.configured;
@@ -133,6 +138,12 @@ static void check_member(const struct replica *replica, const struct raft_member
         agreed_time_ahead(replica->agreed_time, member->id, replica->now_ms, &out->clock_ahead_ms);
     out->has[RISK_CLOCK] = out->has_clock && imaxabs(out->clock_ahead_ms) > CLOCK_TOLERANCE_MS;
     out->has[RISK_BEHIND] = progress.is_behind || member->joining;
+    if (out->is_self) {
+        out->certificates = reports_certificates(replica);
+    } else if (peer != NULL) {
+        out->certificates = peer->certificates;
+    }
+    out->has[RISK_CERTIFICATE] = validity_needs_attention(&out->certificates, now_s(replica));
 }
 
 static void check_members(const struct replica *replica, struct health *health)
@@ -164,7 +175,7 @@ static void say_unreachable(const struct replica *replica, const struct health_m
 
     (void)gmtime_r(&since, &date);
     SAY(text, "member %" PRIu64 " has been unreachable since ", member->id);
-    if (replica->time_ns / 1000000000 - since >= DAY_S) {
+    if (now_s(replica) - since >= DAY_S) {
         SAY(text, "%04d-%02d-%02d ", date.tm_year + 1900, date.tm_mon + 1, date.tm_mday);
     }
     SAY(text, "%02d:%02d UTC", date.tm_hour, date.tm_min);
@@ -198,6 +209,11 @@ static void say_risk(const struct replica *replica, const struct health_member *
         SAY(text, "the clock of member %" PRIu64 " is %s %s", member->id,
             text_of_ms((uint64_t)imaxabs(member->clock_ahead_ms)).text,
             member->clock_ahead_ms > 0 ? "ahead" : "behind");
+        break;
+    case RISK_CERTIFICATE:
+        SAY(text, "a certificate in %s of member %" PRIu64 " %s",
+            validity_key(&member->certificates, now_s(replica)), member->id,
+            validity_text(&member->certificates, now_s(replica)).text);
         break;
     }
 }
@@ -235,6 +251,7 @@ static void list_reasons(const struct replica *replica, struct health *health)
     }
     (void)add_reasons(replica, RISK_DISK, health);
     (void)add_reasons(replica, RISK_CLOCK, health);
+    (void)add_reasons(replica, RISK_CERTIFICATE, health);
 }
 
 /* ---- why changes are refused ---- */
@@ -486,7 +503,8 @@ const char *health_risk_name(enum health_risk risk)
     static const char *const names[HEALTH_RISKS] = {[RISK_UNREACHABLE] = "unreachable",
                                                     [RISK_BEHIND] = "behind",
                                                     [RISK_DISK] = "disk",
-                                                    [RISK_CLOCK] = "clock"};
+                                                    [RISK_CLOCK] = "clock",
+                                                    [RISK_CERTIFICATE] = "certificate"};
 
     return names[risk];
 }

@@ -23,8 +23,9 @@ enum health_risk {
     RISK_BEHIND, /* the member is late in saving the leader's entries, or does not vote yet */
     RISK_DISK,
     RISK_CLOCK,
+    RISK_CERTIFICATE,
 };
-#define HEALTH_RISKS 4u
+#define HEALTH_RISKS 5u
 
 struct health_member {
     uint64_t id;
@@ -43,6 +44,7 @@ struct health_member {
     int64_t clock_ahead_ms; /* relative to the agreed time */
     bool has_lag;
     uint64_t lag_entries;
+    struct validity certificates;
 };
 
 struct health_reason {

@@ -69,6 +69,7 @@ struct peer {
     char version[VERSION_BYTES];
     uint64_t disk_bytes;
     uint64_t disk_free_bytes;
+    struct validity certificates;
     bool lacks_entries;     /* its disk has lost log entries, and it has not caught up yet */
     uint64_t applied_index; /* 0 while the peer is disconnected */
     bool is_behind;         /* it serves no clients, because it has not caught up */

@@ -131,6 +131,7 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     Wire__Progress rows[MEMBERS_MAX];
     Wire__Progress *pointers[MEMBERS_MAX];
     const struct entry_name applied = pasts_applied(replica);
+    const struct validity certificates = reports_certificates(replica);
     uint64_t contradicted[MEMBERS_MAX];
     struct disk_use use;
     struct raft_status raft;
@@ -141,7 +142,9 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
         .low = upkeep_is_low(replica, replica->identity.id), .version = wire_text(version_text),
         .clock_ns = clock_ns, .applied = WIRE_ENTRY_NAME(applied), .contradicted = contradicted,
         .is_behind = !replica->serving, .is_slow = leadership_disk_is_slow(replica),
-        .priority = replica->options.priority);
+        .priority = replica->options.priority, .certificates_from_s = certificates.from_s,
+        .certificates_until_s = certificates.until_s,
+        .authority_ends_first = certificates.is_of_authority);
     for (size_t i = 0; i < replica->peers->count; i++) {
         if (replica->peers->peer[i].past.is_other) {
             contradicted[report.n_contradicted++] = replica->peers->peer[i].id;
@@ -239,6 +242,8 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     pasts_take_report(replica, from, report);
     from->disk_bytes = report->disk_bytes;
     from->disk_free_bytes = report->disk_free_bytes;
+    from->certificates = (struct validity){
+        report->certificates_from_s, report->certificates_until_s, report->authority_ends_first};
     if (report->clock_ns > 0 && members_is_member(replica, from)) {
         agreed_time_heard(replica->agreed_time, from->id, report->clock_ns, replica->now_ms);
     }
@@ -249,6 +254,14 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
 }
 
 /* ---- queries ---- */
+
+struct validity reports_certificates(const struct replica *replica)
+{
+    const struct replica_env *env = &replica->env;
+
+    return env->certificates != NULL ? env->certificates(env->context)
+                                     : (struct validity){.until_s = 0};
+}
 
 struct absence reports_absence(const struct replica *replica, const struct peer *peer)
 {

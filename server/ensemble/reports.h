@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replicas send each other a report once a second, with their version, disk space and clock. The leader's report also
- * contains the progress of each member. health.h evaluates the reports. Event loop thread only.
+ * Replicas send each other a report once a second, with their version, disk space, clock and the validity of their
+ * certificates. The leader's report also contains the progress of each member. health.h evaluates the reports. Event loop thread only.
  */
 #pragma once
 
@@ -44,6 +44,8 @@ void reports_heard(const struct replica *replica, struct peer *peer);
 /* Handles a peer's report. Fails with ERR_MALFORMED if the report lists too many members. */
 enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report);
 
+/* Returns the validity of this replica's certificates. */
+struct validity reports_certificates(const struct replica *replica);
 /* Returns the peer's reachability as this replica sees it. */
 struct absence reports_absence(const struct replica *replica, const struct peer *peer);
 /* Returns the leader's view of a member. Only `id` is set if there is no leader, or if the leader runs an older release

@@ -233,6 +233,11 @@ static void env_host(void *context, struct replica_host *out)
     host_describe(((struct daemon *)context)->config, out);
 }
 
+static struct validity env_certificates(void *context)
+{
+    return tls_certificates_validity(((struct daemon *)context)->certificates);
+}
+
 static void env_random(void *context, void *to, size_t count)
 {
     if (RAND_bytes(to, (int)count) != 1) {
@@ -529,6 +534,7 @@ static enum err open_replica(struct daemon *daemon)
         .store_poll = env_store_poll,
         .disk_use = env_disk_use,
         .reclaim = env_reclaim,
+        .certificates = env_certificates,
         .formed = env_formed,
         .host = env_host,
         .random = env_random,

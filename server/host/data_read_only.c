@@ -2,16 +2,23 @@
  *
  * File operations that change no file. With these operations, the log recovers in memory only.
  */
+#include <errno.h>
 #include <fcntl.h>
+#include <unistd.h>
 
 #include "server/host/data.h"
 
 /* Opens a file read-only. Log recovery might try to create or truncate a file, in order to rewrite the end of the log.
- * In that case this function opens /dev/null instead, so that nothing changes. */
+ * In that case this function opens /dev/null instead, so that nothing changes. Fails if the caller could not open an
+ * existing file for writing as it has asked to. */
 static int pretend_open(void *context, const char *path, int flags, mode_t mode)
 {
     bool is_written = (flags & (O_CREAT | O_TRUNC)) != 0;
 
+    if ((flags & O_ACCMODE) != O_RDONLY && faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) != 0 &&
+        errno != ENOENT) {
+        return -1;
+    }
     return log_io_system.open(context, is_written ? "/dev/null" : path,
                               is_written ? O_RDWR : O_RDONLY, mode);
 }

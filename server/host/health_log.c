@@ -20,6 +20,10 @@ static uint64_t fingerprint(const struct health *health)
     for (size_t i = 0; i < health->reason_count; i++) {
         const uint64_t reason[] = {health->reason[i].risk, health->reason[i].member};
         hash = XXH3_64bits_withSeed(reason, sizeof reason, hash);
+        if (health->reason[i].risk == RISK_CERTIFICATE) { /* The text changes at the expiry. */
+            const char *text = health->reason[i].text;
+            hash = XXH3_64bits_withSeed(text, strlen(text), hash);
+        }
     }
     return health->state == HEALTH_WORKS ? 0 : hash;
 }

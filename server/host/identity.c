@@ -64,6 +64,40 @@ static enum err sync_folder(const char *folder, struct buffer *error)
 
 /* ---- the lock ---- */
 
+/* Refuses a symbolic link whose target is missing. Its disk is probably not mounted, so the target must not be made. */
+static enum err refuse_dead_link(const char *path, struct buffer *error)
+{
+    char link[DATA_PATH_BYTES];
+    char target[PATH_MAX];
+    size_t end = strlen(path);
+
+    while (end > 1 && path[end - 1] == '/') { /* A slash would make readlink follow the link. */
+        end--;
+    }
+    (void)snprintf(link, sizeof link, "%.*s", (int)end, path);
+    ssize_t len = readlink(link, target, sizeof target);
+    if (len < 0 || access(path, F_OK) == 0 || errno != ENOENT) {
+        return ERR_OK;
+    }
+    return EXPLAIN(
+        error, ERR_NO_NODE,
+        "%s is a link to %.*s, which does not exist: mount its disk, or correct the link", path,
+        (int)len, target);
+}
+
+static enum err refuse_dead_links(const char *data, struct buffer *error)
+{
+    enum err err = refuse_dead_link(data, error);
+
+    if (err == ERR_OK) {
+        err = refuse_dead_link(data_path(data, "log").text, error);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    return refuse_dead_link(data_path(data, "store").text, error);
+}
+
 static enum err make_folder(const char *path, struct buffer *error)
 {
     return mkdir(path, 0700) == 0 || errno == EEXIST ? ERR_OK : failed(error, "make", path, errno);
@@ -90,8 +124,11 @@ static enum err take_lock(int fd, const char *path, struct buffer *error)
 enum err identity_lock(const char *data, int *out_lock_fd, struct buffer *error)
 {
     const struct data_path path = data_path(data, "lock");
-    enum err err = make_folder(data, error);
+    enum err err = refuse_dead_links(data, error);
 
+    if (err == ERR_OK) {
+        err = make_folder(data, error);
+    }
     if (err != ERR_OK) {
         return err;
     }
@@ -480,6 +517,32 @@ static enum err try_writing(const char *path, const char *folder, const char *wh
     return may ? ERR_OK : failed(error, what, path, errno);
 }
 
+/* Checks that a start could write each file and folder that it must write. The log checks its own files. */
+static enum err try_contents(const char *data, struct buffer *error)
+{
+    const struct data_path lock = data_path(data, "lock");
+    const struct data_path store_lock = data_path(data, "store/LOCK");
+    struct stat attr;
+    enum err err = try_writing(lock.text, data, "write", error);
+
+    if (err == ERR_OK && stat(lock.text, &attr) == 0 && S_ISDIR(attr.st_mode)) {
+        err = failed(error, "write", lock.text, EISDIR);
+    }
+    if (err == ERR_OK) {
+        err = try_writing(data_path(data, "log").text, data, "make", error);
+    }
+    if (err == ERR_OK) {
+        err = try_writing(data_path(data, "store").text, data, "write", error);
+    }
+    if (err == ERR_OK && data_has(data, "store")) {
+        err = try_writing(store_lock.text, data_path(data, "store").text, "write", error);
+    }
+    if (err == ERR_OK && !data_has(data, "identity")) {
+        err = try_writing(data_path(data, "identity.new").text, data, "write", error);
+    }
+    return err;
+}
+
 /* Finds out whether the lock is held, and reads the pid and the ports from the lock file. */
 static void inspect_lock(const char *data, struct identity_found *out)
 {
@@ -506,20 +569,21 @@ enum err identity_inspect(const char *data, uint64_t id, struct identity_found *
     struct stat attr;
 
     *out = (struct identity_found){.is_used = false};
+    enum err err = refuse_dead_links(data, error);
+    if (err != ERR_OK) {
+        return err;
+    }
     if (stat(data, &attr) != 0) {
         char parent[DATA_PATH_BYTES];
         char name[DATA_PATH_BYTES];
         split(data, parent, name);
-        enum err err = try_writing(data, parent, "make", error);
+        err = try_writing(data, parent, "make", error);
         if (err != ERR_OK) {
             return err;
         }
         return refuse_commented_name(data, error);
     }
-    enum err err = try_writing(data_path(data, "lock").text, data, "write", error);
-    if (err == ERR_OK) {
-        err = try_writing(data_path(data, "log").text, data, "make", error);
-    }
+    err = try_contents(data, error);
     if (err != ERR_OK) {
         return err;
     }

@@ -34,8 +34,8 @@ bool data_has(const char *data, const char *name);
 
 /* Creates the data folder (mode 0700, without its parents) and DATA/log if they are missing. Then takes the lock and
  * checks that the folder is writable. The caller keeps *out_lock_fd open for the life of the process. Fails with
- * ERR_BUSY if another replica uses the folder, or with an I/O error such as ERR_IO or ERR_NO_SPACE. On failure, `error`
- * gets one sentence with the path. */
+ * ERR_BUSY if another replica uses the folder, with ERR_NO_NODE if the folder, its log or its store is a link to
+ * nothing, or with an I/O error such as ERR_IO or ERR_NO_SPACE. On failure, `error` gets one sentence with the path. */
 enum err identity_lock(const char *data, int *out_lock_fd, struct buffer *error);
 
 /* Records the replica's TCP ports in the lock file, for identity_inspect. */

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/version.h"
 #include "server/host/as_service.h"
 #include "server/host/config.h"
@@ -135,17 +136,31 @@ static bool parse_arguments(int argc, char **argv, struct arguments *out, int *o
     return check_arguments(out);
 }
 
+/* The dates of a certificate are no error, because the replica starts and serves all clients that have keys. */
+static void print_verdict(const struct preflight_result *result)
+{
+    const struct validity *certificates = &result->certificates;
+    const int64_t now_s = clock_realtime_ns() / 1000000000;
+
+    if (validity_needs_attention(certificates, now_s)) {
+        (void)printf("configuration is usable, but a certificate in %s %s",
+                     validity_key(certificates, now_s), validity_text(certificates, now_s).text);
+    } else {
+        (void)fputs("configuration is good", stdout);
+    }
+    (void)puts(result->is_running ? "; the replica runs" : "");
+}
+
 static enum err check(const struct config *config, const char *path, struct buffer *error)
 {
-    bool is_running = false;
-    enum err err = preflight(config, &is_running, error);
+    struct preflight_result result;
+    enum err err = preflight(config, &result, error);
 
     if (err == ERR_OK) {
         err = as_service_check(config, path, error);
     }
     if (err == ERR_OK) {
-        (void)puts(is_running ? "configuration is good; the replica runs"
-                              : "configuration is good");
+        print_verdict(&result);
     }
     return err;
 }

@@ -15,6 +15,7 @@
 #include "server/host/config_keys.h"
 #include "server/host/data.h"
 #include "server/host/ports.h"
+#include "server/host/preflight_space.h"
 #include "server/net/listener.h"
 
 /* <fcntl.h> defines unused macros with these names. */
@@ -117,7 +118,8 @@ static enum err try_members(const struct config *config, const struct identity_f
     return err;
 }
 
-static enum err try_certificates(const struct config *config, struct buffer *error)
+static enum err try_certificates(const struct config *config, struct validity *out,
+                                 struct buffer *error)
 {
     struct tls_certificates *certificates = NULL;
     enum err err = config->tls_cert[0] == '\0'
@@ -125,6 +127,7 @@ static enum err try_certificates(const struct config *config, struct buffer *err
                        : tls_certificates_read(config->tls_cert, config->tls_key, config->tls_ca,
                                                &certificates, error);
 
+    *out = tls_certificates_validity(certificates);
     tls_certificates_free(certificates);
     return err;
 }
@@ -153,12 +156,16 @@ static enum err check_tree(const struct config *config, const struct data *data,
     return ERR_OK;
 }
 
-/* Checks the store. Skips the check if there is no store yet, because a start would create the store. Also skips the
- * check if a pending snapshot will replace the store. */
+/* Checks the store, unless a pending snapshot will replace it. A start rebuilds a missing store from the log, which
+ * must then begin with entry 1. */
 static enum err try_store(const struct config *config, struct data *data, struct buffer *error)
 {
-    if (!data_has(data->folder, "store") || data_has(data->folder, "incoming.complete")) {
+    if (data_has(data->folder, "incoming.complete")) {
         return ERR_OK;
+    }
+    if (!data_has(data->folder, "store")) {
+        return data->log_state.first_index > 1 ? data_explain_mismatch(data, /* applied */ 0, error)
+                                               : ERR_OK;
     }
     enum err err = data_open_store(data->folder, (struct store_options){.read_only = true},
                                    &data->store, error);
@@ -194,22 +201,24 @@ static enum err try_data(const struct config *config, const struct replica_ident
     return err;
 }
 
-enum err preflight(const struct config *config, bool *out_is_running, struct buffer *error)
+enum err preflight(const struct config *config, struct preflight_result *out, struct buffer *error)
 {
     struct identity_found found;
     enum err err = identity_inspect(config->data, config->id, &found, error);
 
-    *out_is_running = found.is_used;
+    *out = (struct preflight_result){.is_running = found.is_used};
     if (err == ERR_OK) {
         err = try_addresses(config, &found, error);
     }
     if (err == ERR_OK) {
-        err = try_certificates(config, error);
+        err = try_certificates(config, &out->certificates, error);
     }
     if (err == ERR_OK) {
         err = try_members(config, &found, error);
     }
-    return err == ERR_OK && found.has_identity && !found.is_used
-               ? try_data(config, &found.identity, error)
-               : err;
+    if (err != ERR_OK || found.is_used) {
+        return err;
+    }
+    err = preflight_space(config->data, error);
+    return err == ERR_OK && found.has_identity ? try_data(config, &found.identity, error) : err;
 }

@@ -6,11 +6,17 @@
 
 #include <stdbool.h>
 
+#include "common/validity.h"
 #include "server/host/config.h"
 
-/* Checks the addresses and the data folder, without changing anything. The folder must be writable and have the right
- * identity. Its log and tree must be intact and must match. Sets *out_is_running if a replica is running on the folder.
- * In that case the log and the tree are not checked. The ports and the lock of that replica cause no error, because a
- * restart would release them. The errors and messages are the same as at a start. Before the ensemble has formed, an
- * unresolvable member name is an error too. */
-enum err preflight(const struct config *config, bool *out_is_running, struct buffer *error);
+struct preflight_result {
+    bool is_running; /* a replica is running on the data folder */
+    struct validity certificates;
+};
+
+/* Checks the addresses, the certificates and the data folder, without changing anything. The folder must be writable,
+ * and have the right identity and enough space. Its log and tree must be intact and must match. If a replica is running
+ * on the folder, the space, the log and the tree are not checked. The ports and the lock of that replica cause no
+ * error, because a restart would release them. Before the ensemble has formed, an unresolvable member name is an error
+ * too. */
+enum err preflight(const struct config *config, struct preflight_result *out, struct buffer *error);

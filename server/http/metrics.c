@@ -146,7 +146,7 @@ static void put_latencies(struct output *out, const struct stats *stats)
 /* ---- the members ----
  * Every replica shows all members, so one scrape target is enough for the alerts. */
 
-#define MEMBER_GAUGES 5u
+#define MEMBER_GAUGES 6u
 
 struct member_gauge {
     const char *name;
@@ -168,6 +168,9 @@ static struct member_gauge member_gauge(const struct health_member *member, size
          member->has_clock, (double)member->clock_ahead_ms / 1000},
         {"member_lag_entries", "log entries that the member lacks, according to the leader",
          member->has_lag, (double)member->lag_entries},
+        {"member_certificate_expiry_seconds",
+         "Unix time at which the first of the member's certificates expires",
+         member->certificates.until_s != 0, (double)member->certificates.until_s},
     };
 
     return gauges[index];

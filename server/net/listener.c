@@ -307,6 +307,9 @@ static int try_folder_of(const char *path)
     if (errno != ENOENT || !has_folder) {
         return errno;
     }
+    if (lstat(folder, &(struct stat){0}) == 0) {
+        return ENOENT; /* a link to nothing, which mkdir does not replace */
+    }
     return faccessat(AT_FDCWD, to_folder(folder) ? folder : top, W_OK | X_OK, AT_EACCESS) == 0
                ? 0
                : errno;

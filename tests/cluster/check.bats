@@ -76,6 +76,51 @@ undo_damage() { rm -rf "$data" && cp -a "$T/good" "$data"; }
     check "$T/bad"
 }
 
+@test "--check refuses a data folder, a log or a store that is a link to nothing" {
+    write_configs 1
+    ln -s "$T/disk" "$T/1/data"
+    both_refuse "data is a link to $T/disk, which does not exist: mount its disk"
+    both_refuse_value data "$T/1/data/" "data/ is a link to $T/disk"
+    mkdir "$T/disk"
+    check
+    for name in log store; do
+        ln -s "$T/none" "$T/disk/$name"
+        both_refuse "data/$name is a link to $T/none"
+        rm "$T/disk/$name"
+    done
+    mkdir "$T/disk/lock"
+    both_refuse "lock: Is a directory"
+}
+
+# both_lack WORDS: checks that --check fails with these words, and that a start fails for lack of space.
+both_lack()
+{
+    fails 1 "*$1*" check
+    run -1 run_daemon "$T/1/conf"
+    [[ $output == *"No space left"* || $output == *"disk is full"* ]]
+}
+
+@test "--check refuses a disk without the space or the inodes for a start" {
+    write_configs 1
+    mkdir "$T/disk"
+    mount -t tmpfs -o size=64k,nr_inodes=100 tmpfs "$T/disk" || skip "no tmpfs can be mounted here"
+    DISKS+=("$T/disk")
+    configure 1 data "$T/disk/data"
+    both_lack "the disk of $T/disk is full"
+    both_lack "the disk of $T/disk/data/store is full" # The failed start has made this folder.
+    rm -r "$T/disk/data"
+    mount -o remount,size=32m,nr_inodes=6 "$T/disk"
+    both_lack "too few free inodes"
+    mount -o remount,nr_inodes=100 "$T/disk"
+    check
+    start_replicas
+    stop_replica 1
+    fill_folder "$T/disk"
+    check # A replica that has run has a reserve for its next start.
+    mount -o "remount,nr_inodes=$(($(df --output=iused "$T/disk" | tail -n 1)))" "$T/disk"
+    both_lack "too few free inodes"
+}
+
 @test "--check finds damage in the identity, the vote and the log" {
     run_and_stop
     echo x >>"$data/identity"
@@ -141,6 +186,8 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
     both_refuse_value socket "$T/taken" "taken: Address already in use"
     both_refuse_value socket "$T/key" "key: File exists"
     both_refuse_value socket "$T/none/none/sock" "sock: No such file or directory"
+    ln -s none "$T/link"
+    both_refuse_value socket "$T/link/sock" "sock: No such file or directory"
     AS=(unshare -n) # Without a network, the daemon queries no name server.
     both_refuse_value peer_listen no-such-host.invalid "cannot listen on no-such-host.invalid:2888: "
 }
@@ -187,6 +234,17 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - quorumd --
     both_refuse "cannot listen on $T/1/sock: Permission denied"
     with socket none
     check "$T/bad"
+    rm -r "${T:?}/1/data"
+    start_replicas
+    stop_replica 1
+    data=$T/1/data
+    for name in log/end store/LOCK store; do # as root leaves them behind
+        chown -R 65534 "$data"
+        chown root "$data/$name"
+        fails 1 "*${name#log/}*Permission denied*" check "$T/bad"
+        run -1 run_daemon "$T/bad"
+    done
+    chown -R 65534 "$data"
     quorumctl ca server db1 -d "$T" | cat - "$T/bad" >"$T/tls"
     both_refuse "db1.key: cannot read a private key that matches the certificate: Permission denied" "$T/tls"
     rm "$T/ca.pem"

@@ -15,7 +15,9 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
+#include "common/clock.h"
 #include "common/limits.h"
+#include "common/net/tls.h"
 #include "common/service.h"
 #include "fs/ctl/core/ctl.h"
 
@@ -253,6 +255,21 @@ static bool give_to_service(const char *name)
            complain(key.text, strerror(errno));
 }
 
+/* Warns of an authority that expires soon, because its certificates end with it. Returns false if it has expired. */
+static bool check_authority(const struct identity *authority)
+{
+    const struct validity validity = tls_validity_of(authority->certificate);
+    const int64_t now_s = clock_realtime_ns() / 1000000000;
+
+    if (validity_needs_attention(&validity, now_s)) {
+        (void)fprintf(stderr,
+                      "quorumctl: ca: " AUTHORITY ".pem: the authority %s; "
+                      "make a new authority in another --directory, and new certificates with it\n",
+                      validity_text(&validity, now_s).text);
+    }
+    return now_s <= validity.until_s;
+}
+
 /* Creates a key and its certificate. On failure, prints an error and returns false. */
 static bool make(const char *name, const char *names)
 {
@@ -262,7 +279,8 @@ static bool make(const char *name, const char *names)
     bool has_authority = access(AUTHORITY ".key", F_OK) == 0
                              ? read_identity(AUTHORITY, &authority)
                              : create(AUTHORITY, NULL, NULL, &authority);
-    bool is_made = has_authority && create(name, &authority, names, &identity);
+    bool is_made =
+        has_authority && check_authority(&authority) && create(name, &authority, names, &identity);
 
     identity_done(&identity);
     identity_done(&authority);

@@ -3,6 +3,7 @@
  * Tests of TLS with keys and with certificates. Both sides of a connection run in this process. OpenSSL's own client
  * shows that other programs can connect.
  */
+#include "common/logging.h"
 #include "common/net/tls.h"
 
 #include <fcntl.h>
@@ -312,6 +313,7 @@ static const struct identity *authority;
 static const struct identity *replica;
 static const struct identity *user;
 static struct tls_certificates *certificates;
+static const char *curve; /* of the next certificate */
 static const int versions[] = {TLS1_2_VERSION, TLS1_3_VERSION};
 
 static void add_name(X509_NAME *name, const char *what, const char *value, int set)
@@ -342,7 +344,7 @@ static const struct identity *issue(const char *name, long from, const struct id
     X509_EXTENSION *basic = X509V3_EXT_conf_nid(NULL, NULL, NID_basic_constraints,
                                                 is_authority ? "critical,CA:TRUE" : "CA:FALSE");
 
-    *made = (struct identity){.certificate = x509, .key = EVP_EC_gen("P-256")};
+    *made = (struct identity){.certificate = x509, .key = EVP_EC_gen(curve)};
     add_name(subject, "C", "DE", 0);
     add_name(subject, "O", "Example, Inc.", 0);
     add_name(subject, "emailAddress", "a@b", 0);
@@ -379,6 +381,7 @@ static void trust(const struct identity *trusted)
 
 static int setup_certificates(UNUSED void **state)
 {
+    curve = "P-256";
     authority = issue("authority", 0, NULL);
     replica = issue("replica", 0, authority);
     user = issue("client", 0, authority);
@@ -467,6 +470,36 @@ TEST_CERTIFICATES(a_client_with_a_certificate_of_the_authority_is_known_by_its_n
         assert_text(subject, name);
         buffer_done(&subject);
     }
+}
+
+TEST_CERTIFICATES(certificates_on_both_sides_may_use_the_larger_curves)
+{
+    static const char *const curves[] = {"P-384", "P-521"};
+
+    for (size_t i = 0; i < COUNT(curves); i++) {
+        curve = curves[i];
+        replica = issue("replica", 0, authority);
+        user = issue("client", 0, authority);
+        trust(authority);
+        for (size_t j = 0; j < COUNT(versions); j++) {
+            expect_accepted(user, versions[j], NULL);
+        }
+    }
+}
+
+TEST_CERTIFICATES(the_validity_is_that_of_all_certificates_but_an_authority_may_begin_later)
+{
+    const struct validity first = tls_validity_of(replica->certificate);
+    const struct identity *old = issue("old authority", -2, NULL);
+
+    trust(issue("next authority", 5, NULL));
+    assert_int_equal(tls_certificates_validity(certificates).from_s, first.from_s);
+    assert_int_equal(tls_certificates_validity(certificates).until_s, first.until_s);
+    assert_false(tls_certificates_validity(certificates).is_of_authority);
+    trust(old);
+    assert_int_equal(tls_certificates_validity(certificates).until_s,
+                     tls_validity_of(old->certificate).until_s);
+    assert_true(tls_certificates_validity(certificates).is_of_authority);
 }
 
 TEST_CERTIFICATES(other_clients_are_refused_with_the_reason)
@@ -579,6 +612,7 @@ TEST_CERTIFICATES(a_file_that_cannot_be_used_is_named)
 
 int main(void)
 {
+    logging_set_level(LOG_LEVEL_ERROR); /* All certificates here expire soon. */
     (void)temp_folder_make();
     int status = test_run_all(NULL, NULL);
     test_folder_remove(temp_folder);

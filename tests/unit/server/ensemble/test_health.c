@@ -120,6 +120,26 @@ TEST_F(a_member_of_an_older_release_has_no_figures_and_may_be_silent)
     assert_string_equal(summary(), "at risk: the disk of member 3 is nearly full");
 }
 
+TEST_F(a_certificate_is_a_risk_before_it_begins_and_from_30_days_before_its_end)
+{
+    const uint32_t day_s = 86400;
+    Wire__Report *dates =
+        WIRE(Report, report, .certificates_from_s = BEGIN_S + 60,
+             .certificates_until_s = BEGIN_S + 31 * day_s, .authority_ends_first = true);
+
+    assert_ok(report(3, dates));
+    assert_string_equal(
+        summary(),
+        "at risk: a certificate in tls_cert of member 3 is not valid before 2026-12-23 07:47 UTC");
+    turn_at(day_s - 1);
+    assert_string_equal(summary(), "works");
+    turn_at(day_s);
+    assert_string_equal(
+        summary(), "at risk: a certificate in tls_ca of member 3 expires on 2027-01-23 07:46 UTC");
+    turn_at(31 * day_s + 1);
+    assert_contains(summary(), "member 3 expired on 2027-01-23 07:46 UTC");
+}
+
 static void report_capacity(uint64_t from, uint64_t capacity, bool is_own_disk)
 {
     assert_ok(report(from, WIRE(Report, report, .capacity = capacity, .own_disk = is_own_disk)));
