@@ -2,19 +2,38 @@
 #
 # Alerts for Prometheus. Each replica is a target: HOST:8080, with `http = HOST:8080` in its configuration. The metrics
 # of mounts come through node_exporter: docs/using/monitoring.md, "Monitoring".
+#
+# The targets of two ensembles must differ in one of the labels job, namespace and ensemble.
 groups:
   - name: quorumfs
     rules:
+      # A program that has died has no metrics. So the two rules that read themselves remember a replica or a mount for
+      # as long as its target exists. last_over_time() covers a restart of Prometheus, and targets that vanish.
+      - record: quorumfs:replica_up
+        expr: |
+          up{job="quorumfs"}
+          or (up and on (job, instance) (quorumfs_ready or last_over_time(quorumfs:replica_up[1h])))
+      - record: quorumfs:ensemble_ready
+        expr: |
+          max by (job, namespace, ensemble) (
+            quorumfs_ready or 0 * last_over_time(quorumfs_ready[1h]) or 0 * quorumfs:replica_up)
+      # node_exporter reports an error for the link to a dead mount. Without that error, the operator has removed the link.
+      - record: quorumfs:mount_missing
+        expr: |
+          (0 * last_over_time(quorumfs_mount_connected[1h]) + 1
+            or (last_over_time(quorumfs:mount_missing[1h]) and on (instance) up))
+          unless quorumfs_mount_connected
+          unless on (instance) node_textfile_scrape_error == 0
       - alert: QuorumfsTakesNoChanges
-        # absent() covers the case that no replica answers, in which max() returns nothing.
-        expr: max(quorumfs_ready) == 0 or absent(quorumfs_ready)
+        # absent() covers the case that Prometheus knows no replica at all.
+        expr: quorumfs:ensemble_ready == 0 or absent(quorumfs:ensemble_ready)
         for: 10s
         labels: {severity: critical}
         annotations:
           summary: No replica accepts changes
           description: No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/using/monitoring.md, "Health".
       - alert: QuorumfsReplicaDown
-        expr: up{job="quorumfs"} == 0 or quorumfs_up == 0
+        expr: quorumfs:replica_up == 0 or quorumfs_up == 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -22,35 +41,49 @@ groups:
           description: One more lost replica may stop all changes. Look at its log.
       # Every replica reports on all members, so these rules also cover a member that Prometheus does not scrape.
       - alert: QuorumfsMemberUnreachable
-        expr: max by (job, member) (quorumfs_member_risk{reason="unreachable"} and on (job, instance) quorumfs_ready == 1) == 1
+        expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="unreachable"} and on (job, instance) quorumfs_ready == 1) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.member }} is unreachable
           description: '`quorumctl status` says since when, why, and whether one more failure stops all changes.'
       - alert: QuorumfsReplicaBehind
-        expr: max by (job, member) (quorumfs_member_lag_entries > 10000 or quorumfs_member_risk{reason="behind"} == 1)
+        expr: max by (job, namespace, ensemble, member) (quorumfs_member_lag_entries > 10000 or quorumfs_member_risk{reason="behind"} == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.member }} is behind the leader
           description: Its disk is full, or its disk or its network is too slow.
       - alert: QuorumfsMemberOutOfSpace
-        expr: max by (job, member) (quorumfs_member_risk{reason="disk"}) == 1
+        expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="disk"}) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The disk of member {{ $labels.member }} is nearly full
           description: A member with a full disk saves no changes. Make space; no restart is needed.
       - alert: QuorumfsClockWrong
-        expr: max by (job, member) (quorumfs_member_risk{reason="clock"}) == 1
+        expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="clock"}) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: The clock of member {{ $labels.member }} is more than 10 s off
           description: Files keep correct times while a majority of the clocks agrees. Run a time service.
+      - alert: QuorumfsCertificateExpires
+        expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="certificate"}) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate of member {{ $labels.member }} expires within 30 days, or is not valid now
+          description: '`quorumd --check` on that host names it. Replace it in tls_cert or tls_ca, and reload.'
+      - alert: QuorumfsCertificateExpired
+        expr: min by (job, namespace, ensemble, member) (quorumfs_member_certificate_expiry_seconds) < time()
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A certificate of member {{ $labels.member }} has expired
+          description: ZooKeeper clients that depend on it cannot connect. Replace it in tls_cert or tls_ca, and reload.
       - alert: QuorumfsVersionsDiffer
-        expr: count by (job) (count by (job, version) (quorumfs_member_info)) > 1
+        expr: count by (job, namespace, ensemble) (count by (job, namespace, ensemble, version) (quorumfs_member_info)) > 1
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -76,6 +109,13 @@ groups:
         annotations:
           summary: The leader changes often
           description: Look for hosts that are paused or overloaded, or for a network that loses packets.
+      - alert: QuorumfsMountDead
+        expr: quorumfs:mount_missing
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The mount {{ $labels.mountpoint }} of {{ $labels.instance }} has stopped giving metrics
+          description: It has died, hangs or is unmounted, or its host is down. If it is gone on purpose, remove the link to its metrics.
       - alert: QuorumfsMountCutOff
         expr: quorumfs_mount_connected == 0
         for: 1m
@@ -90,14 +130,14 @@ groups:
           summary: Programs below {{ $labels.mountpoint }} of {{ $labels.instance }} lost locks, nodes or the content of a file
           description: The host was paused or cut off for longer than its session timeout. The programs got EIO. See the log of the mount.
       - alert: QuorumfsHostRefuses
-        expr: max by (path) (quorumfs_hosts{state="refused"}) > 0
+        expr: max by (job, namespace, ensemble, path) (quorumfs_hosts{state="refused"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} of the hosts refused the newest change of {{ $labels.path }}"
           description: They keep the last state that worked. `quorumctl rollout status /` shows the hosts and their reasons.
       - alert: QuorumfsHostsPinned
-        expr: time() - min by (path) (quorumfs_pinned_since_seconds) > 86400
+        expr: time() - min by (job, namespace, ensemble, path) (quorumfs_pinned_since_seconds) > 86400
         labels: {severity: warning}
         annotations:
           summary: For more than a day, only some hosts have taken the changes of {{ $labels.path }}

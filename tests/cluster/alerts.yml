@@ -9,28 +9,28 @@ tests:
     input_series:
       - {series: 'up{job="quorumfs",instance="host1:8080"}', values: '1x3 0x20'}
       - {series: 'up{job="quorumfs",instance="host2:8080"}', values: '1x3 0x20'}
-      - {series: 'quorumfs_ready{instance="host1:8080"}', values: '1x3 stale'}
-      - {series: 'quorumfs_ready{instance="host2:8080"}', values: '1x3 stale'}
+      - {series: 'quorumfs_ready{job="quorumfs",instance="host1:8080"}', values: '1x3 stale'}
+      - {series: 'quorumfs_ready{job="quorumfs",instance="host2:8080"}', values: '1x3 stale'}
     alert_rule_test:
       - {eval_time: 30s, alertname: QuorumfsTakesNoChanges}
       - eval_time: 1m
         alertname: QuorumfsTakesNoChanges
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: &none
+        exp_alerts: [{exp_labels: {severity: critical, job: quorumfs}, exp_annotations: &none
           {summary: No replica accepts changes, description: 'No majority of the members is connected, or their disks are full. `quorumctl status` says which; see docs/using/monitoring.md, "Health".'}}]
   - name: they run, and no majority reaches each other
     interval: 10s
     input_series:
-      - {series: 'quorumfs_ready{instance="host1:8080"}', values: '1x3 0x20'}
+      - {series: 'quorumfs_ready{job="quorumfs",instance="host1:8080"}', values: '1x3 0x20'}
     alert_rule_test:
       - eval_time: 1m
         alertname: QuorumfsTakesNoChanges
-        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: *none}]
+        exp_alerts: [{exp_labels: {severity: critical, job: quorumfs}, exp_annotations: *none}]
   - name: one of three is down
     interval: 10s
     input_series:
       - {series: 'up{job="quorumfs",instance="host1:8080"}', values: '0x30'}
-      - {series: 'quorumfs_ready{instance="host2:8080"}', values: '1x30'}
-      - {series: 'quorumfs_ready{instance="host3:8080"}', values: '1x30'}
+      - {series: 'quorumfs_ready{job="quorumfs",instance="host2:8080"}', values: '1x30'}
+      - {series: 'quorumfs_ready{job="quorumfs",instance="host3:8080"}', values: '1x30'}
     alert_rule_test:
       - {eval_time: 3m, alertname: QuorumfsTakesNoChanges}
       - eval_time: 3m
@@ -93,3 +93,75 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, path: /config}
             exp_annotations: {summary: 'For more than a day, only some hosts have taken the changes of /config', description: 'End the trial with `quorumctl rollout all`. `quorumctl rollout status /` shows the pinned path.'}
+  - name: Prometheus knows no replica
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: QuorumfsTakesNoChanges
+        exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: *none}]
+  - name: a healthy ensemble hides no other, whichever label tells them apart
+    interval: 1m
+    input_series:
+      - {series: 'quorumfs_ready{job="j",instance="healthy"}', values: '1x70'}
+      - {series: 'quorumfs_member_info{job="j",instance="healthy",version="1"}', values: '1x70'}
+      - {series: 'quorumfs_ready{job="other",instance="a"}', values: '0x70'}
+      - {series: 'quorumfs_ready{job="j",namespace="n",instance="b"}', values: '0x70'}
+      - {series: 'quorumfs_member_info{job="j",namespace="n",instance="b",version="2"}', values: '1x70'}
+      - {series: 'quorumfs_ready{job="j",ensemble="e",instance="c"}', values: '0x70'}
+      # This replica has died. The next one has lost its target too, as a deleted pod does.
+      - {series: 'quorumfs_ready{job="dead",instance="d"}', values: '1 stale'}
+      - {series: 'up{job="dead",instance="d"}', values: '1 0x70'}
+      - {series: 'quorumfs_ready{job="gone",instance="e"}', values: '1 stale'}
+      - {series: 'up{job="gone",instance="e"}', values: '1 stale'}
+      - {series: 'up{job="unrelated",instance="f"}', values: '0x70'}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{job="other"}', value: 1}
+          - {labels: '{job="j"}', value: 2}
+          - {labels: '{job="dead"}', value: 1}
+          - {labels: '{job="gone"}', value: 1}
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="QuorumfsTakesNoChanges",job="other"}', value: 1}
+          - {labels: '{alertname="QuorumfsTakesNoChanges",job="j"}', value: 2}
+          - {labels: '{alertname="QuorumfsTakesNoChanges",job="dead"}', value: 1}
+          - {labels: '{alertname="QuorumfsReplicaDown",job="dead"}', value: 1}
+  - name: a dead mount sounds until it is back or its link is removed
+    interval: 1m
+    input_series:
+      - {series: 'quorumfs_mount_connected{instance="dead",mountpoint="/q"}', values: '1 stale'}
+      - {series: 'quorumfs_mount_connected{instance="dead",mountpoint="/healthy"}', values: '1x70'}
+      - {series: 'node_textfile_scrape_error{instance="dead"}', values: '0 1x70'}
+      - {series: 'up{instance="dead"}', values: '1x70'}
+      # node_exporter waits for this mount until the scrape times out.
+      - {series: 'quorumfs_mount_connected{instance="hangs",mountpoint="/q"}', values: '1 stale'}
+      - {series: 'node_textfile_scrape_error{instance="hangs"}', values: '0 stale'}
+      - {series: 'up{instance="hangs"}', values: '1 0x70'}
+      - {series: 'quorumfs_mount_connected{instance="back",mountpoint="/q"}', values: '1 stale _x8 1x60'}
+      - {series: 'up{instance="back"}', values: '1x70'}
+      - {series: 'quorumfs_mount_connected{instance="removed",mountpoint="/q"}', values: '1 stale'}
+      - {series: 'node_textfile_scrape_error{instance="removed"}', values: '0 1x8 0x60'}
+      - {series: 'up{instance="removed"}', values: '1x70'}
+    promql_expr_test:
+      - expr: count by (mountpoint) (ALERTS{alertname="QuorumfsMountDead",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{mountpoint="/q"}', value: 4}]
+      - expr: count by (instance) (ALERTS{alertname="QuorumfsMountDead",alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{instance="dead"}', value: 1}, {labels: '{instance="hangs"}', value: 1}]
+  - name: a certificate warns before it expires, and is critical afterwards
+    interval: 1m
+    input_series:
+      - {series: 'quorumfs_member_risk{instance="a",member="1",reason="certificate"}', values: '1x10'}
+      - {series: 'quorumfs_member_certificate_expiry_seconds{instance="a",member="1"}', values: '300x10'}
+      - {series: 'quorumfs_member_risk{instance="a",member="2",reason="certificate"}', values: '0x10'}
+      - {series: 'quorumfs_member_certificate_expiry_seconds{instance="a",member="2"}', values: '9000000x10'}
+    promql_expr_test:
+      - expr: count by (member, severity) (ALERTS{alertname=~"QuorumfsCertificate.*",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{member="1",severity="warning"}', value: 1}]
+      - expr: count by (member) (ALERTS{alertname="QuorumfsCertificateExpired",alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{member="1"}', value: 1}]
