@@ -1,11 +1,12 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-#   deps.sh [run|build|package|test|soak]
+#   deps.sh [run|build|package|test|soak|peers]
 #
 # Installs the dependencies of quorumfs on Debian 12 or 13. Each level includes the ones before it; the default is
-# `test`, and `soak` is for `make soak`. With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that
-# architecture and unpacks its libraries in QUORUMFS_SYSROOT.
+# `test`, and `soak` is for `make soak`. `peers` adds only the filesystems of tests/bench/peers.sh to `build`.
+# With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that architecture and
+# unpacks its libraries in QUORUMFS_SYSROOT.
 # Prints and changes nothing if everything is installed. Installed servers are not started: tests start their own.
 set -eu
 here=$(dirname "$0")
@@ -39,6 +40,8 @@ to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellch
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
     dnsmasq-base haproxy gnupg ansible-core plocate ${cross:+qemu-user}"
 to_soak="debootstrap qemu-user"
+peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
+    ceph-mon ceph-osd ceph-mds ceph-fuse"
 
 case ${1:-test} in
 run) packages=$tools ;;
@@ -46,8 +49,9 @@ build) packages="$tools $to_build" ;;
 package) packages="$tools $to_build $to_package" ;;
 test) packages="$tools $to_build $to_package $to_test" ;;
 soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
+peers) packages="$tools $to_build $peers" ;;
 *)
-    echo "deps.sh: '$1' is not one of run, build, package, test, soak" >&2
+    echo "deps.sh: '$1' is not one of run, build, package, test, soak, peers" >&2
     exit 2
     ;;
 esac
