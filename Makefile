@@ -45,6 +45,8 @@ dash_san := $(subst $(comma),-,$(SAN))
 compiler := $(or $(QUORUMFS_CROSS),$(filter-out gcc,$(notdir $(CC))))
 ifdef FUZZ
 BUILD := build/fuzz
+else ifdef COVERAGE
+BUILD := build/coverage
 else ifdef PLANTS
 BUILD := build/plants
 else ifdef PGO
@@ -91,6 +93,11 @@ HARDENING += -fprofile-use -fprofile-partial-training -fprofile-correction -Wno-
 endif
 ifdef FUZZ
 HARDENING += -fsanitize=fuzzer-no-link
+endif
+# With %c the counters are in a mapped file, so they survive the kill -9 with which many tests end a program.
+ifdef COVERAGE
+LINKING += -fprofile-instr-generate=$(abspath $(BUILD))/counts/%m%c.profraw
+HARDENING := -O1 $(lastword $(LINKING)) -fcoverage-mapping -mllvm -runtime-counter-relocation
 endif
 # Deliberate bugs for the simulator to find (common/plant.h). No other build contains them.
 ifdef PLANTS
@@ -176,7 +183,7 @@ parallel = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))
 .SECONDARY:
 .SUFFIXES:
 .PHONY: all everything unit-programs objects fuzzers deps up down check unit sim sim-teeth \
-	mount-tests cluster-tests mixed-tests soak soak-faults format tidy analyze bench fuzz install uninstall deb image \
+	mount-tests cluster-tests mixed-tests soak soak-faults coverage format tidy analyze bench fuzz install uninstall deb image \
 	help clean rocksdb-version FORCE
 
 all: $(PROGRAMS) ## build quorumd, quorumfs and quorumctl
@@ -239,6 +246,11 @@ soak-faults: ## inject random faults into real replicas (SECONDS=300, SEED=n)
 	@packaging/deps.sh test
 	@$(parallel) everything
 	@tests/cluster/soak.sh $(or $(SECONDS),300) $(SEED)
+
+coverage: ## run the tests, and show the lines of the programs that none reaches
+	@packaging/deps.sh soak
+	@$(parallel) CC=clang COVERAGE=1 everything
+	@tests/coverage.sh
 
 mount-tests: ## run the tests that mount the tree
 	$(call run_tests,everything,mount)

@@ -39,7 +39,7 @@ to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellch
     $uml kmod lintian rpm rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
     dnsmasq-base haproxy gnupg ansible-core plocate ${cross:+qemu-user}"
-to_soak="debootstrap qemu-user"
+to_soak="llvm debootstrap qemu-user"
 peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
     ceph-mon ceph-osd ceph-mds ceph-fuse"
 
