@@ -22,7 +22,7 @@ tests/run.sh unit raft fuzz sim clients cluster mount || status=$?
 llvm-profdata merge --sparse -o "$BUILD/merged" "$BUILD"/counts/*.profraw
 llvm-cov export --format=lcov --skip-functions --instr-profile "$BUILD/merged" \
     "$QUORUMFS_BIN/quorumd" --object "$QUORUMFS_BIN/quorumfs" --object "$QUORUMFS_BIN/quorumctl" \
-    common fs server >"$BUILD/lcov.info"
+    --ignore-filename-regex="[.]h$" common fs server >"$BUILD/lcov.info"
 
 awk -F '[:,]' -v top="$PWD/" '
     function end_run() {
