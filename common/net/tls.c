@@ -137,6 +137,8 @@ static struct {
 
 static SSL_CTX *make_context(const SSL_METHOD *method)
 {
+    /* In TLS 1.2, this list also limits the curves of certificates. OpenSSL's macro casts away const. */
+    char groups[] = "X25519:P-256:P-384:P-521";
     SSL_CTX *context = SSL_CTX_new(method);
 
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
@@ -144,8 +146,7 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
         /* Allow only the cipher suites with SHA-256, which is the digest of our pre-shared keys. */
         SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") !=
             1 ||
-        /* In TLS 1.2, this list also limits the curves of certificates. */
-        SSL_CTX_set1_groups_list(context, "X25519:P-256:P-384:P-521") != 1 ||
+        SSL_CTX_set1_groups_list(context, groups) != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1) {
         SSL_CTX_free(context);
         return NULL;

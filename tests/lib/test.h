@@ -23,7 +23,7 @@
 /* Names the fixture of a file's TEST_F tests: its type, and the cmocka functions that run before and after each test.
  * Either function may be NULL. The type is `void` if `setup` stores no state. */
 #define FIXTURE(type, setup, teardown)                   \
-    typedef typeof(type) test_fixture;                   \
+    typedef __typeof__(type) test_fixture;               \
     static const CMFixtureFunction test_setup = (setup); \
     static const CMFixtureFunction test_teardown = (teardown)
 
