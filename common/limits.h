@@ -117,6 +117,10 @@
 #define FORWARD_UNSENT_BYTES_MAX (4u * MIB)
 /* Unsent bytes of one connection. Above this, the connection is closed. */
 #define SEND_QUEUE_BYTES_MAX (16u * MIB)
+/* Open relay files of a mount; each has a connection to a replica. */
+#define RELAYS_MAX 1024u
+/* Bytes that wait in one relay: room for a request and an answer with the largest data. */
+#define RELAY_BYTES_MAX (2u * COMMAND_BYTES_MAX)
 /* Unsent bytes of all clients together, besides large answers. Above this, the replica closes connections of clients
  * that do not keep up with reading. */
 #define SEND_QUEUES_BYTES_MAX (64u * MIB)

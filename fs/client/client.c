@@ -233,6 +233,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     client->replica_level = FEATURE_LEVEL_MAX;
     client->options = *options;
     client->options.servers = NULL;
+    client->options.relay = NULL;
     client->options.resume = NULL;
     if (options->key != NULL) {
         client->key = *options->key;
@@ -243,9 +244,13 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
         memcpy(client->password, options->resume->password, sizeof client->password);
     }
     client->options.program = strdup(options->program);
-    enum err err = client->options.program == NULL
-                       ? ERR_MEMORY
-                       : servers_parse(options->servers, &client->servers, error);
+    enum err err = client->options.program != NULL ? ERR_OK : ERR_MEMORY;
+    if (err == ERR_OK && options->servers != NULL) {
+        err = servers_parse(options->servers, &client->servers, error);
+    }
+    if (err == ERR_OK && options->relay != NULL) {
+        err = servers_add_relay(&client->servers, options->relay);
+    }
     if (err == ERR_OK) {
         err = stream_hub_init(&client->hub, loop);
         client->hub.turn_ns = DELIVERY_NS;

@@ -30,6 +30,8 @@
 
 struct client;
 struct call;
+struct stream;
+struct stream_events;
 
 enum client_state {
     CLIENT_CONNECTING, /* no replica is connected; the client tries the servers in turn */
@@ -50,6 +52,9 @@ struct client_key {
 struct client_options {
     /* "unix:/path,host:port,...", tried round-robin in this order. A mount reorders them (servers_spread). */
     const char *servers;
+    /* NULL, or the path of a mount's relay file (relay_socket.h), which is then the last server. `servers` may then be
+     * NULL. A relay passes on only the requests of locks and ephemeral nodes, and no watches. */
+    const char *relay;
     const char *program; /* program name, shown in the replica's status */
     /* The host name shown in the replica's status, or NULL for the system's host name. The string must outlive the
      * client. */
@@ -152,6 +157,12 @@ enum err client_reclaim(struct client *client, const struct client_promise *prom
 
 /* False if client_reclaim would fail with ERR_CLOSED. */
 bool client_may_reclaim(const struct client *client);
+
+/* Opens another connection to the client's replica, with the client's key (common/net/stream.h). Returns NULL if no
+ * replica is connected or memory runs out. The stream's `closed` callback must end with client_dial_closed, for which
+ * client_close waits. */
+struct stream *client_dial(struct client *client, const struct stream_events *events, void *arg);
+void client_dial_closed(struct client *client);
 
 struct client_status {
     enum client_state state;

@@ -11,6 +11,7 @@
 #include "common/check.h"
 #include "common/logging.h"
 #include "fs/client/client_internal.h"
+#include "fs/client/relay_socket.h"
 
 #define LINK_FULL_BYTES (4u * MIB) /* calls wait while more than this many bytes are unsent */
 #define KEY_REFUSED_MS  2000u      /* a key counts as removed if replicas refuse it for this long */
@@ -110,6 +111,37 @@ static void on_closed(void *arg)
     client_handle_closed(client);
 }
 
+static struct stream *dial(struct client *client, const struct server *server,
+                           const struct stream_events *events, void *arg)
+{
+    const struct stream_target target = {
+        .host = server->host, .port = server->port, .key = client->options.key};
+
+    return stream_dial(&client->hub, &target, events, arg);
+}
+
+static struct stream *open_relay(struct client *client, const struct server *server,
+                                 const struct stream_events *events, void *arg)
+{
+    int fd = relay_socket_open(server->address);
+
+    return fd >= 0 ? stream_accept(&client->hub, fd, events, arg) : NULL;
+}
+
+struct stream *client_dial(struct client *client, const struct stream_events *events, void *arg)
+{
+    bool is_connected = client->phase >= PHASE_WELCOMED && !client->closing;
+    struct stream *stream = is_connected ? dial(client, client_server(client), events, arg) : NULL;
+
+    client->handles += stream != NULL ? 1 : 0;
+    return stream;
+}
+
+void client_dial_closed(struct client *client)
+{
+    client_handle_closed(client);
+}
+
 struct link *link_open(struct client *client, size_t server)
 {
     static const struct stream_events events = {.is_asking = true,
@@ -118,21 +150,22 @@ struct link *link_open(struct client *client, size_t server)
                                                 .frame = on_frame,
                                                 .broken = on_broken,
                                                 .closed = on_closed};
-    const struct stream_target target = {.host = client->servers.list[server].host,
-                                         .port = client->servers.list[server].port,
-                                         .key = client->options.key};
+    const struct server *to = &client->servers.list[server];
     struct link *link = calloc(1, sizeof *link);
 
     if (link == NULL) {
         return NULL;
     }
     link->client = client;
-    link->stream = stream_dial(&client->hub, &target, &events, link);
+    link->stream = (to->is_relay ? open_relay : dial)(client, to, &events, link);
     if (link->stream == NULL) {
         free(link);
         return NULL;
     }
     client->handles++;
+    if (to->is_relay) {
+        on_connected(link);
+    }
     return link;
 }
 

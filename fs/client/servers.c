@@ -78,6 +78,18 @@ enum err servers_parse(const char *text, struct servers *out, struct buffer *err
     return ERR_INVALID;
 }
 
+enum err servers_add_relay(struct servers *servers, const char *path)
+{
+    char *address = strdup(path);
+
+    if (address == NULL) {
+        return ERR_MEMORY;
+    }
+    servers->list[servers->count++] =
+        (struct server){.address = address, .is_relay = true, .is_preferred = true};
+    return ERR_OK;
+}
+
 void servers_done(struct servers *servers)
 {
     for (size_t i = 0; i < servers->count; i++) {

@@ -22,6 +22,7 @@ struct server {
     char *address;                /* as it was given: HOST, HOST:PORT or unix:/PATH; owned */
     char host[SERVER_HOST_BYTES]; /* a DNS name, an IP address or the path of a socket */
     uint16_t port;
+    bool is_relay;                    /* `address` is the path of a mount's relay file */
     bool is_preferred;                /* the user has named the server, or it has worked */
     bool is_tried;                    /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
@@ -38,6 +39,8 @@ struct servers {
 
 /* Parses "unix:/path,host:port,...". Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error`. */
 enum err servers_parse(const char *text, struct servers *out, struct buffer *error);
+/* Appends a relay file to a parsed or empty list. Fails with ERR_MEMORY. */
+enum err servers_add_relay(struct servers *servers, const char *path);
 void servers_done(struct servers *servers);
 
 /* Moves the servers on this host to the front and keeps their order. Shuffles the remaining servers, so that clients

@@ -239,6 +239,7 @@ int ctl_main(int argc, char **argv)
     }
     buffer_done(&ctl.servers_found);
     buffer_done(&ctl.key_found);
+    buffer_done(&ctl.relay_found);
     buffer_done(&ctl.mountpoint);
     buffer_done(&ctl.subtree);
     buffer_done(&ctl.path);

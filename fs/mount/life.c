@@ -134,6 +134,7 @@ static void begin_close(struct life *life)
         mirroring_stop(&life->mount);
         client_close(life->mount.client, on_client_closed, life);
         stream_end_all(&life->mount);
+        relay_end_all(&life->mount);
     }
 }
 
@@ -472,6 +473,7 @@ static void on_state(void *arg, enum client_state state)
     if (state != CLIENT_READY) {
         changes_detached(mount);
         mirroring_detached(mount);
+        relay_end_all(mount);
         if (state == CLIENT_LOST) {
             log_warn("life", "session_lost", "%s", "");
             lease_session_lost(mount);

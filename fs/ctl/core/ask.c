@@ -33,6 +33,7 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
     }
     options.key = ctl->key_file != NULL ? &key : NULL;
     options.servers = ctl->servers;
+    options.relay = ctl->relay;
     options.program = "quorumctl";
     enum err err = client_new(&ctl->loop, &options, out, &error);
     /* The list of servers can be invalid here only if it came from a mount. All other lists were checked earlier. */

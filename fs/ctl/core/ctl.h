@@ -77,6 +77,8 @@ struct ctl {
     struct buffer named_mountpoint; /* the mountpoint that --mount has chosen */
     struct buffer path;             /* the path in the tree that the command works on */
     bool is_ensemble_chosen;        /* --server or --mount has chosen the ensemble */
+    struct buffer relay_found; /* the relay file of the mount that the user named; may be empty */
+    const char *relay;         /* see client_options.relay; set by ctl_allow_relay */
     uv_loop_t loop;
     bool loop_open;
     uv_timer_t timer; /* ends a ctl_wait */
@@ -243,6 +245,11 @@ bool ctl_use_mount(struct ctl *ctl, const char *path);
  * Without --server and --mount, a path inside a quorumfs mount also selects the ensemble of that mount. Fails with
  * ERR_BAD_NAME or ERR_NAME_TOO_LONG. Fails with ERR_INVALID if an earlier argument was in a different mount. */
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
+
+/* Lets a command that needs only locks and ephemeral nodes go through the mount that the user named. The command does
+ * so if it cannot read the mount's key, or if the mount has none and its servers do not answer. Call after ctl_path and
+ * before ctl_connect. If there is no way to the ensemble, prints an error and returns false. */
+bool ctl_allow_relay(struct ctl *ctl);
 
 /* Returns $TMPDIR, or `fallback` if that is unset or empty. */
 const char *ctl_temporary_folder(const char *fallback);

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Converts a local path inside a mount, or the value of --mount, to an ensemble and a path in its tree. No file inside
+ * Converts a local path inside a mount, or the value of --mount, to an ensemble and a path in its tree. No node inside
  * a quorumfs mount is accessed, because the access would hang if the mount's ensemble is gone.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -12,6 +13,7 @@
 #include "common/mounted.h"
 #include "common/parse.h"
 #include "common/path.h"
+#include "fs/client/relay_socket.h"
 #include "fs/ctl/core/ctl.h"
 
 #define LINKS_MAX 40 /* as in the kernel */
@@ -124,6 +126,7 @@ static enum err take_source(struct ctl *ctl, const struct mounted *found)
     if (buffer_printf(&ctl->servers_found, "%.*s", (int)source.servers_len, found->source) !=
             ERR_OK ||
         buffer_printf(&ctl->mountpoint, "%s", found->path) != ERR_OK ||
+        buffer_printf(&ctl->relay_found, "%s/" RELAY_NAME, found->path) != ERR_OK ||
         (source.subtree != NULL && append_clean(source.subtree, &ctl->subtree) != ERR_OK) ||
         append_clean(found->root, &ctl->subtree) != ERR_OK ||
         (source.key != NULL &&
@@ -227,6 +230,38 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
     }
     buffer_done(&real);
     return err == ERR_OK ? path_check((const char *)out->data, out->len, NAME_BYTES_MAX) : err;
+}
+
+static const char *why_no_relay(int errno_value)
+{
+    if (errno_value == ENOENT) {
+        return "the mount's program is too old to pass on requests";
+    }
+    return errno_value == EROFS ? "the mount is read-only" : strerror(errno_value);
+}
+
+bool ctl_allow_relay(struct ctl *ctl)
+{
+    if (ctl->relay_found.len == 0 || ctl->key_given ||
+        (ctl->key_file != NULL && faccessat(AT_FDCWD, ctl->key_file, R_OK, AT_EACCESS) == 0)) {
+        return true;
+    }
+    ctl->relay = (const char *)ctl->relay_found.data;
+    if (ctl->key_file == NULL) {
+        return true;
+    }
+    int fd = open(ctl->relay, O_RDWR | O_CLOEXEC);
+    if (fd < 0) {
+        (void)fprintf(stderr,
+                      "quorumctl: %s: cannot read the mount's key %s, and cannot open %s: %s; "
+                      "use --key, or flock(1)\n",
+                      ctl->command->name, ctl->key_file, ctl->relay, why_no_relay(errno));
+        return false;
+    }
+    (void)close(fd);
+    ctl->servers = NULL;
+    ctl->key_file = NULL;
+    return true;
 }
 
 const char *ctl_temporary_folder(const char *fallback)

@@ -69,7 +69,7 @@ static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
     struct buffer data = {0};
     struct node_version version;
 
-    if (!ctl_connect(ctl, /* session */ false)) {
+    if (!ctl_allow_relay(ctl) || !ctl_connect(ctl, /* session */ false)) {
         return CTL_BROKEN;
     }
     enum err err = node_read(ctl, AT_PATH(path->data, path->len), &data, &version);

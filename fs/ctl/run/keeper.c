@@ -442,5 +442,6 @@ static enum ctl_exit keeper_main(const struct launcher *launcher, void *arg)
 
 enum ctl_exit keeper_launch(struct keeper *keeper, bool again)
 {
-    return launcher_run(keeper->ctl, keeper_main, keeper, again);
+    return ctl_allow_relay(keeper->ctl) ? launcher_run(keeper->ctl, keeper_main, keeper, again)
+                                        : CTL_BROKEN;
 }

@@ -98,6 +98,7 @@ const struct command command_lock = {
             "                         how long a disconnected host keeps the lock\n"
             "                         (default 10)\n"
             "\n"
+            "A PATH in a mount needs no key: the mount then acts with the caller's rights.\n"
             "The lock is free as soon as the program has ended. If quorumctl is killed, the\n"
             "program is killed too. If quorumctl is about to lose the lock, it terminates the\n"
             "program before anybody else can get the lock.\n"

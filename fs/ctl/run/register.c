@@ -108,19 +108,38 @@ static enum err make_once(struct keeper *keeper, struct registration *registrati
     return err;
 }
 
+/* Waits until the path is free or has a persistent node. A relay passes on no watches. */
+static enum err poll_for_change(struct keeper *keeper, const struct buffer *path)
+{
+    Wire__Attr attr;
+    enum err err = ERR_OK;
+
+    do {
+        ctl_pause(keeper->ctl);
+        err = keeper->ctl->interrupted
+                  ? ERR_CANCELED
+                  : node_stat(keeper->ctl, AT_PATH(path->data, path->len), &attr);
+    } while (err == ERR_OK && attr.owner != 0);
+    return err == ERR_NO_NODE ? ERR_OK : err;
+}
+
 enum err register_make(struct keeper *keeper, struct registration *registration)
 {
     struct waiting waiting = {0};
+    bool has_waited = false;
     enum err err = ERR_OK;
 
     registration->ino = 0;
     while ((err = make_once(keeper, registration)) == ERR_EXISTS) {
         err = check_ephemeral(keeper->ctl, &registration->path);
-        if (waiting.watch == NULL && registration->wait_ms_max != 0 && !keeper->running) {
+        if (!has_waited && registration->wait_ms_max != 0 && !keeper->running) {
             keeper_limit_wait(keeper, registration->wait_ms_max);
         }
+        has_waited = true;
         if (err == ERR_OK) {
-            err = wait_for_change(keeper, &waiting, &registration->path);
+            err = keeper->ctl->relay != NULL
+                      ? poll_for_change(keeper, &registration->path)
+                      : wait_for_change(keeper, &waiting, &registration->path);
         }
         if (err != ERR_OK) {
             break;

@@ -146,6 +146,7 @@ const struct command command_run = {
             "                         how long the nodes of a disconnected host stay\n"
             "                         (default 10)\n"
             "\n"
+            "A PATH in a mount needs no key: the mount then acts with the caller's rights.\n"
             "If quorumctl is killed, the program is killed too. Exit status: that of the\n"
             "program (128+N: signal N), 125 quorumctl failed, 126 the program cannot be run,\n"
             "127 there is no such program.\n",

@@ -62,6 +62,7 @@ struct mount {
     struct condition *conditions;  /* set by user.znode.if-version; the newest first */
     struct watched *watched;       /* processes watched for their exit, by pid */
     struct stream *streams;        /* the open `.quorumfs/events` files */
+    struct relay *relays;          /* the open relay files */
     struct renumbered *renumbered; /* maps temporary nodeids to inos (kinode.c) */
     struct retry *retries;         /* threads whose system call the kernel will retry once */
     struct listing *listings;      /* pages of directories that are being listed */

@@ -35,9 +35,11 @@ static const struct own_file files[] = {
      * during a write, and a write to this file lasts until its command is done. So each lookup gets its own inode, and
      * writers do not block each other. */
     {.name = "ctl", .mode = S_IFREG | 0666, .operations = &ctl_operations, .is_private = true},
+    /* This file is in every directory instead, because a container may see only a part of the mount. */
+    {.name = RELAY_NAME, .mode = S_IFREG | 0666, .operations = &relay_operations},
 };
 
-#define FILE_COUNT (sizeof files / sizeof files[0])
+#define FILE_COUNT (sizeof files / sizeof files[0] - 1) /* the rows before the relay */
 
 /* A program can append a zxid to this name. It then gets an `events` stream that starts after that zxid. */
 #define SINCE_NAME "events?since="
@@ -106,6 +108,20 @@ static void own_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct fuse_entry_param entry = {.ino = nodeid_of(file, number),
                                      .attr_timeout = CACHE_SECONDS,
                                      .entry_timeout = number == 0 ? CACHE_SECONDS : 0.0};
+    entry.attr = stat_of(entry.ino);
+    (void)fuse_reply_entry(req, &entry);
+}
+
+void own_lookup_relay(fuse_req_t req, fuse_ino_t parent)
+{
+    enum face face = FACE_DIR;
+    const struct inode *dir = inode_of_nodeid(task_mount(req), parent, &face);
+    if (dir == NULL) {
+        (void)fuse_reply_err(req, ESTALE);
+        return;
+    }
+    struct fuse_entry_param entry = {.ino = nodeid_of(&files[FILE_COUNT], dir->ino + 1),
+                                     .attr_timeout = CACHE_SECONDS};
     entry.attr = stat_of(entry.ino);
     (void)fuse_reply_entry(req, &entry);
 }

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "fs/client/relay_socket.h"
 #include "fs/mount/tasks/task.h"
 
 /* The operations on the nodeids that satisfy inode_is_own(). An operation is looked up in two tables. The first is the
@@ -14,11 +15,15 @@ const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid);
 extern const struct fuse_lowlevel_ops own_files;
 
 /* The nodeid of an own file says which file it is, and can carry an extra number. Returns that number, or 0 if there is
- * none. For `events?since=ZXID` it is ZXID + 1. For `ctl` and stand-in directories it only tells inodes apart. */
+ * none. For `events?since=ZXID` it is ZXID + 1, and for a relay its directory's ino + 1. For `ctl` and stand-in
+ * directories it only tells inodes apart. */
 uint64_t own_number(fuse_ino_t nodeid);
 
 /* Returns the nodeid of an empty stand-in directory that `number` identifies (replay.h). `number` must not be 0. */
 fuse_ino_t own_folder(uint64_t number);
+
+/* Replies to the LOOKUP of RELAY_NAME in a directory of the tree. */
+void own_lookup_relay(fuse_req_t req, fuse_ino_t parent);
 
 /* Replies to the OPEN of a text file with this text, or with the error. Takes ownership of the text. */
 void own_reply_text(struct task *task, struct buffer *text, enum err err);
@@ -39,8 +44,13 @@ void members_text(struct task *task);
 uint64_t status_unpublished(const struct mount *mount);
 
 extern const struct fuse_lowlevel_ops ctl_operations;
+extern const struct fuse_lowlevel_ops relay_operations;
 extern const struct fuse_lowlevel_ops stream_operations;
 
 /* Ends the watches of all streams. Readers that are waiting are failed separately, by task_fail_all. Call after
  * client_close and before its `done` callback. */
 void stream_end_all(struct mount *mount);
+
+/* Ends the connections of all relays. Call when the mount leaves its replica, so that their callers follow it, and
+ * after client_close. */
+void relay_end_all(struct mount *mount);

@@ -186,6 +186,8 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         own_files.lookup(req, parent, name);
     } else if (is_folder) {
         view_enter(req, parent);
+    } else if (strcmp(name, RELAY_NAME) == 0) {
+        own_lookup_relay(req, parent);
     } else {
         ops_lookup(req, parent, name);
     }

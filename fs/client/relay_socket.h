@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Makes the relay file of a mount usable as a socket (docs/filesystem.md, "The mount's own files"). Each call on that
+ * file waits for the mount's process, which may be frozen. So a thread makes these calls, and the event loop stays free
+ * to end a program whose lease runs out.
+ */
+#pragma once
+
+/* The name of the relay file in every directory of a mount. */
+#define RELAY_NAME ".quorumfs?relay"
+
+/* Returns a socket whose bytes pass through the file `path`; the caller closes it. The socket reports the end of the
+ * stream if the file cannot be opened or fails. Returns -1 if descriptors, threads or memory run out. */
+int relay_socket_open(const char *path);

@@ -1,0 +1,299 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Implements RELAY_NAME, through which quorumctl reaches the ensemble without a key or a network of its own. Each open
+ * file is a connection to the mount's replica, made with the mount's key. The caller writes and reads the frames of the
+ * native protocol, and has a session and a lease of its own. So a lost relay is only a lost connection to it.
+ *
+ *     open --first write--> asks for the directory's path --> connected --> ended
+ *
+ * No call waits: a read fails with EAGAIN, and the caller polls.
+ *
+ * Invariant 1: bytes of the caller reach the replica only through relay_filter.
+ * Invariant 2: a relay is freed once its file is closed, its question is answered and its stream is gone.
+ */
+#include "fs/mount/control/own.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <utlist.h>
+
+#include "common/net/stream.h"
+#include "fs/mount/control/relay_filter.h"
+
+struct relay {
+    struct mount *mount;
+    struct relay *prev; /* in mount->relays */
+    struct relay *next;
+    struct caller *caller;
+    uint64_t dir_ino;
+    struct buffer dir_path;
+    uint64_t lockable_ino; /* see struct relay_scope */
+    struct stream *stream; /* NULL before the path is known, and after the stream is gone */
+    bool asks;             /* the request for the directory's path is in flight */
+    bool is_connected;
+    bool has_ended;
+    bool is_closed;
+    struct buffer input;  /* bytes of the caller that have not been passed on */
+    struct buffer output; /* frames that the caller has not read */
+    struct fuse_pollhandle *poll;
+};
+
+static struct relay *relay_of(const struct fuse_file_info *fi)
+{
+    return (struct relay *)(uintptr_t)fi->fh;
+}
+
+static void free_if_unused(struct relay *relay)
+{
+    if (relay->is_closed && !relay->asks && relay->stream == NULL) {
+        DL_DELETE(relay->mount->relays, relay);
+        caller_unref(relay->caller);
+        buffer_done(&relay->dir_path);
+        buffer_done(&relay->input);
+        buffer_done(&relay->output);
+        free(relay);
+    }
+}
+
+static void wake(struct relay *relay)
+{
+    if (relay->poll != NULL) {
+        (void)fuse_lowlevel_notify_poll(relay->poll);
+        fuse_pollhandle_destroy(relay->poll);
+        relay->poll = NULL;
+    }
+}
+
+/* The caller reads the remaining output, and then the end of the file. */
+static void end(struct relay *relay)
+{
+    relay->has_ended = true;
+    if (relay->stream != NULL) {
+        stream_close(relay->stream);
+    }
+    wake(relay);
+}
+
+/* Ends the relay after an error, or if one side does not take what the other sends. */
+static void settle(struct relay *relay, enum err err)
+{
+    size_t unsent = relay->stream != NULL ? stream_unsent_bytes(relay->stream) : 0;
+    if (err != ERR_OK || relay->input.len + relay->output.len + unsent > RELAY_BYTES_MAX) {
+        end(relay);
+    } else if (relay->output.len != 0) {
+        wake(relay);
+    }
+}
+
+/* ---- from the caller ---- */
+
+static enum err pass_frame(struct relay *relay, const struct frame *frame)
+{
+    const struct mount_options *options = relay->mount->options;
+    char host[HOST_NAME_MAX + 1] = "";
+    (void)gethostname(host, sizeof host - 1);
+    const struct relay_scope scope = {.identity = &relay->caller->identity,
+                                      .host = options->name != NULL ? options->name : host,
+                                      .top = wire_bytes(relay->dir_path.data, relay->dir_path.len),
+                                      .is_read_only = options->read_only,
+                                      .lockable_ino = relay->lockable_ino};
+    ProtobufCMessage *message = NULL;
+    enum err err =
+        wire_unpack(&wire__to_replica__descriptor, frame->message, frame->message_len, &message);
+    if (err != ERR_OK) {
+        return err;
+    }
+    struct buffer *out = stream_send_begin(relay->stream);
+    err = ERR_CLOSED;
+    if (out != NULL) {
+        err = relay_filter(&scope, (const Wire__ToReplica *)message, out, &relay->output);
+        stream_send_end(relay->stream, err);
+    }
+    wire_free(message);
+    return err;
+}
+
+/* Passes on the whole frames of the input. */
+static enum err pass_input(struct relay *relay)
+{
+    struct buffer *input = &relay->input;
+    struct frame frame;
+    enum frame_state state = FRAME_PARTIAL;
+    enum err err = ERR_OK;
+    size_t at = 0;
+    while (err == ERR_OK && at < input->len &&
+           (state = frame_parse(input->data + at, input->len - at, &frame)) == FRAME_WHOLE) {
+        err = pass_frame(relay, &frame);
+        at += frame.total_len;
+    }
+    buffer_consume(input, at);
+    return state == FRAME_MALFORMED ? ERR_MALFORMED : err;
+}
+
+/* ---- from the replica ---- */
+
+static void on_frame(void *arg, const struct frame *frame)
+{
+    struct relay *relay = arg;
+    ProtobufCMessage *unpacked = NULL;
+    enum err err =
+        wire_unpack(&wire__to_client__descriptor, frame->message, frame->message_len, &unpacked);
+    if (err == ERR_OK) {
+        const Wire__ToClient *message = (const Wire__ToClient *)unpacked;
+        if (message->body_case == WIRE__TO_CLIENT__BODY_ANSWER && message->answer->attr != NULL) {
+            relay->lockable_ino = message->answer->attr->ino;
+        }
+        err = buffer_append(&relay->output, frame->message - FRAME_HEADER_BYTES, frame->total_len);
+    }
+    wire_free(unpacked);
+    settle(relay, err);
+}
+
+static void on_connected(void *arg)
+{
+    struct relay *relay = arg;
+    relay->is_connected = true;
+    settle(relay, pass_input(relay));
+}
+
+static void on_broken(void *arg, enum stream_break what, const char *reason)
+{
+    (void)what, (void)reason;
+    end(arg);
+}
+
+static void on_closed(void *arg)
+{
+    struct relay *relay = arg;
+    struct client *client = relay->mount->client;
+    relay->stream = NULL;
+    free_if_unused(relay);
+    client_dial_closed(client);
+}
+
+static void path_answered(void *arg, enum err err, const Wire__Answer *answer)
+{
+    static const struct stream_events events = {.is_asking = true,
+                                                .connected = on_connected,
+                                                .frame = on_frame,
+                                                .broken = on_broken,
+                                                .closed = on_closed};
+    struct relay *relay = arg;
+    relay->asks = false;
+    if (err == ERR_OK && !relay->has_ended && answer->name.len != 0 &&
+        buffer_append(&relay->dir_path, answer->name.data, answer->name.len) == ERR_OK) {
+        relay->stream = client_dial(relay->mount->client, &events, relay);
+    }
+    if (relay->stream == NULL) {
+        end(relay);
+    }
+    free_if_unused(relay);
+}
+
+/* ---- operations ---- */
+
+static void relay_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    struct mount *mount = task_mount(req);
+    struct relay *relay = NULL;
+    size_t count = 0;
+    DL_COUNT(mount->relays, relay, count);
+    if (count >= RELAYS_MAX) {
+        (void)fuse_reply_err(req, ENFILE);
+        return;
+    }
+    struct caller *caller = task_read_caller(req);
+    relay = caller != NULL ? malloc(sizeof *relay) : NULL;
+    if (relay == NULL) {
+        caller_unref(caller);
+        (void)fuse_reply_err(req, ENOMEM);
+        return;
+    }
+    caller->identity.trusted = caller->identity.uid == 0;
+    *relay = (struct relay){.mount = mount,
+                            .caller = caller,
+                            .dir_ino = own_number(nodeid) - 1,
+                            .lockable_ino = UINT64_MAX};
+    DL_APPEND(mount->relays, relay);
+    relay->is_closed = !own_reply_stream(req, fi, relay);
+    free_if_unused(relay);
+}
+
+static void relay_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t len,
+                        off_t offset, struct fuse_file_info *fi)
+{
+    struct relay *relay = relay_of(fi);
+    (void)nodeid, (void)offset;
+    enum err err = relay->has_ended ? ERR_CLOSED : buffer_append(&relay->input, bytes, len);
+    if (err == ERR_OK && relay->is_connected) {
+        err = pass_input(relay);
+    } else if (err == ERR_OK && relay->stream == NULL && !relay->asks) {
+        err = mount_ask(relay->mount, REQUEST_STATFS(AT_INO(relay->dir_ino)), path_answered, relay);
+        relay->asks = err == ERR_OK;
+    }
+    settle(relay, err);
+    (void)(relay->has_ended ? fuse_reply_err(req, EPIPE) : fuse_reply_write(req, len));
+}
+
+static void relay_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
+                       struct fuse_file_info *fi)
+{
+    struct relay *relay = relay_of(fi);
+    size_t len = MIN(size, relay->output.len);
+    (void)nodeid, (void)offset;
+    if (len == 0 && !relay->has_ended) {
+        (void)fuse_reply_err(req, EAGAIN);
+    } else if (fuse_reply_buf(req, (const char *)relay->output.data, len) == 0) {
+        buffer_consume(&relay->output, len);
+    }
+}
+
+static void relay_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
+                       struct fuse_pollhandle *handle)
+{
+    struct relay *relay = relay_of(fi);
+    (void)nodeid;
+    if (handle != NULL) {
+        if (relay->poll != NULL) {
+            fuse_pollhandle_destroy(relay->poll);
+        }
+        relay->poll = handle;
+    }
+    bool is_ready = relay->output.len != 0 || relay->has_ended;
+    (void)fuse_reply_poll(req, is_ready ? POLLIN | POLLRDNORM : 0);
+}
+
+static void relay_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+{
+    struct relay *relay = relay_of(fi);
+    (void)nodeid;
+    relay->is_closed = true;
+    end(relay);
+    free_if_unused(relay);
+    (void)fuse_reply_err(req, 0);
+}
+
+const struct fuse_lowlevel_ops relay_operations = {
+    .open = relay_open,
+    .read = relay_read,
+    .write = relay_write,
+    .poll = relay_poll,
+    .release = relay_release,
+};
+
+void relay_end_all(struct mount *mount)
+{
+    struct relay *relay = NULL;
+    DL_FOREACH(mount->relays, relay)
+    {
+        if (relay->stream != NULL) {
+            end(relay);
+        }
+    }
+}

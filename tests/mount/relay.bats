@@ -1,0 +1,131 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016 # inner shells expand these
+#
+# quorumctl lock, run and elect for a user who sees a mount, but has neither its key nor a network.
+
+load ../lib/mounts
+load ../lib/programs
+
+# $K is a mount with a key. User 1000 owns $K/team, and can only read $K/roots.
+setup()
+{
+    join_replicas
+    export_folders
+    ctl 1 key add "host-$RANDOM" >"$T/k.key"
+    chmod 600 "$T/k.key"
+    mount_k
+    K=$T/k
+    install -d -o 1000 "$K/team" "$T/out"
+    mkdir "$K/roots"
+    cp "$QUORUMFS_BIN/quorumctl" "$T" # The user may be unable to reach the build.
+    GUEST=(unshare --net setpriv --reuid 1000 --regid 1000 --groups 77 "$T/quorumctl")
+}
+
+mount_k()
+{
+    local all
+    printf -v all '127.0.0.1:%s,' "${CLIENT_PORTS[@]:1}"
+    mount_with k -o "key=$T/k.key,name=node1" "${all%,}"
+}
+
+guest() { "${GUEST[@]}" "$@"; }
+
+# guest_holds ARGUMENT... : starts a program that runs until it is killed. $! is the launcher.
+guest_holds()
+{
+    rm -f "$T/out/pid"
+    in_background "${GUEST[@]}" "$@" -- sh -c 'echo "$$" >"$0"; exec sleep 1000' "$T/out/pid"
+    wait_for 20 test -s "$T/out/pid"
+}
+
+is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
+
+@test "a user without the key waits in the queue of a lock, and takes slots" {
+    guest_holds lock "$K/team/l"
+    local holder=$! waiter
+    is_locked "$K/team/l"
+    [ "$(stat -c %u:%g "$K/team/l")" = 1000:1000 ]
+    ctl_any locks /team/l | grep -E '^holds .* node1 '
+    in_background "${GUEST[@]}" lock "$K/team/l" -- sh -c 'test "$QUORUMFS_FENCE" -gt 0'
+    waiter=$!
+    wait_for 20 waiters 2
+    kill "$holder"
+    ends_with 0 "$waiter"
+    guest_holds lock --slots 1 "$K/team/l"
+    run -122 guest lock --slots 1 --nowait "$K/team/l" -- true
+    guest lock --slots 2 --nowait "$K/team/l" -- true
+}
+
+@test "run and elect work without the key, and run waits for the node of another session" {
+    guest_holds run --register "$K/team/web=first"
+    local first=$!
+    prints first ctl_any get /team/web
+    run -125 guest run --session-timeout 1 --register "$K/team/web" -- true
+    [[ $output == *"(EXISTS)"* ]]
+    in_background "${GUEST[@]}" run --session-timeout 60 --register "$K/team/web=second" -- sleep 1000
+    kill "$first"
+    wait_for 20 prints second ctl_any get /team/web
+    guest_holds elect "$K/team/e"
+    [[ $(guest elect "$K/team/e") == "$HOSTNAME $! "* ]]
+}
+
+@test "the caller's user and groups decide, not the mount's key" {
+    install -m 640 -g 77 /dev/null "$K/roots/of-group"
+    install -m 600 /dev/null "$K/roots/private"
+    install -D -m 666 /dev/null "$K/closed/l"
+    chmod 700 "$K/closed"
+    guest lock "$K/roots/of-group" -- true
+    fails_with "(ACCESS)" guest lock "$K/roots/private" -- true
+    fails_with "(ACCESS)" guest lock "$K/roots/new" -- true
+    fails_with "(ACCESS)" guest lock "$K/closed/l" -- true
+    fails_with "(ACCESS)" guest run --register "$K/roots/new" -- true
+    lists "$K/roots" of-group private
+}
+
+@test "a bind mount of one directory is enough and reaches nothing else; a read-only one says why not" {
+    mount_other part --bind "$K/team"
+    guest lock "$T/part/l" -- true
+    ctl_any stat /team/l
+    fails_with "(ACCESS)" guest --mount "$T/part" lock /roots -- true
+    mount -o remount,bind,ro "$T/part"
+    fails_with "the mount is read-only; use --key" guest lock "$T/part/l" -- true
+}
+
+@test "a mount without a key passes requests on when its socket is out of reach" {
+    mount_tree a
+    unshare --mount sh -ec 'for folder in "$SHARED"/[0-9]; do mount -t tmpfs tmpfs "$folder"; done; exec "$@"' - \
+        "${GUEST[@]}" lock "$A/team/l" -- true
+    ctl_any stat /team/l
+}
+
+@test "a lock and a place in its queue outlast the mount's replica and the mount itself" {
+    guest_holds lock --session-timeout 120 "$K/team/l"
+    local holder=$! waiter
+    in_background "${GUEST[@]}" lock --session-timeout 120 "$K/team/l" -- true
+    waiter=$!
+    wait_for 20 waiters 2
+    kill_replica "$(figure "$K" replica)"
+    kill_mount k
+    mount_k
+    wait_for 20 is_held /team/l
+    kill "$holder"
+    ends_with 143 "$holder"
+    ends_with 0 "$waiter"
+}
+
+# bats test_tags=timed
+@test "the program ends before its lock is free, although the mount is frozen" {
+    guest_holds lock --session-timeout 2 "$K/team/l"
+    local holder=$!
+    kill -STOP "${MOUNT_PIDS[k]}"
+    run ctl_any lock --wait 30 /team/l -- test ! -e "/proc/$(<"$T/out/pid")"
+    kill -CONT "${MOUNT_PIDS[k]}"
+    [ "$status" -eq 0 ]
+    ends_with 123 "$holder"
+}
+
+@test "other bytes than frames end the relay, and the mount goes on" {
+    fails_with "Broken pipe" bash -ec 'exec 3<>"$0"; while :; do printf nonsense >&3; done' "$K/.quorumfs?relay"
+    guest lock "$K/team/l" -- true
+}
