@@ -225,6 +225,7 @@ struct replica_options {
     uint32_t reap_ms;
     bool lacks_peer_port; /* no other replica can connect to this one */
     bool join;            /* wait to join an ensemble; do not create one */
+    bool hides_tree;      /* the HTTP port shows no names and no data of nodes */
     /* The advertised host:port for clients; "": no TCP. */
     char clients_at[ADDRESS_BYTES_MAX + 1];
     struct zk_options zookeeper;

@@ -47,6 +47,7 @@ void config_default(struct config *config)
         .socket = "quorum-data/quorumd.sock",
         .http = {.host = "127.0.0.1", .port = CONFIG_HTTP_PORT},
         .http_is_default = true,
+        .http_tree = true,
         .log_level = LOG_LEVEL_INFO,
         .heartbeat_ms = 50,
         .election_min_ms = 300,

@@ -40,6 +40,7 @@ struct config {
     struct config_address http;        /* host "": none */
     /* True if `http` was not configured. The replica then starts even if the HTTP port is in use. */
     bool http_is_default;
+    bool http_tree;                   /* the HTTP port shows the nodes that everybody may read */
     char key_file[CONFIG_PATH_BYTES]; /* "": none */
     uint8_t key[KEY_BYTES_MAX];       /* content of key_file */
     size_t key_len;

@@ -260,6 +260,7 @@ const struct config_key config_keys[CONFIG_KEYS] = {
     {"socket", take_socket, FIELD(socket)},
     {"peer_listen", take_peer_listen, FIELD(peer_listen)},
     {"http", take_http, FIELD(http)},
+    {"http_tree", take_bool, FIELD(http_tree)},
     {"key_file", take_path, FIELD(key_file), .is_live = true, .is_literal = true},
     {"old_key_file", take_path, FIELD(old_key_file), .is_live = true, .is_literal = true},
     {"log_level", take_log_level, FIELD(log_level), .is_live = true},

@@ -475,6 +475,7 @@ static void on_hup(uv_signal_t *signal, int number)
     }
     logging_set_level(daemon->config->log_level);
     set_peer_keys(daemon);
+    login_reload();
     if (daemon->certificates != NULL) {
         renew_certificates(daemon);
     }
@@ -554,6 +555,7 @@ static enum err open_replica(struct daemon *daemon)
         .log_keep_bytes = config->log_keep_bytes,
         .lacks_peer_port = config->peer_listen.host[0] == '\0',
         .join = config->join,
+        .hides_tree = !config->http_tree,
         .feature_level = config->feature_level,
         .file_bytes_max = config->file_bytes_max,
         .reap_ms = config->container_check_ms,

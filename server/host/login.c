@@ -389,3 +389,35 @@ enum err login_begin(const struct config *config, struct buffer *error)
     }
     return err;
 }
+
+static void free_users(struct user *users, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        free(users[i].name);
+        free(users[i].password);
+    }
+    free(users);
+}
+
+void login_reload(void)
+{
+    struct user *old = service.users;
+    size_t old_count = service.user_count;
+    struct buffer error = {0};
+
+    if (service.config == NULL || service.config->sasl_users[0] == '\0') {
+        return;
+    }
+    service.users = NULL;
+    service.user_count = 0;
+    if (read_users(service.config->sasl_users, &error) == ERR_OK) {
+        free_users(old, old_count);
+    } else {
+        log_error("config", "users_refused", "reason=\"%s\" action=\"the old users stay in use\"",
+                  explanation(&error, ERR_MEMORY));
+        free_users(service.users, service.user_count);
+        service.users = old;
+        service.user_count = old_count;
+    }
+    buffer_done(&error);
+}

@@ -17,6 +17,10 @@ bool login_is_wanted(const struct config *config);
  * Fails with ERR_MEMORY, or with ERR_CONFIG and a sentence in `error`. */
 enum err login_begin(const struct config *config, struct buffer *error);
 
+/* Reads the file of names and passwords again, if there is one. After an error it logs the reason, and keeps the old
+ * users. Kerberos reads the keytab for each login anyway. */
+void login_reload(void);
+
 /* These implement the callbacks of the same names in struct replica_env. */
 enum err login_step(void *context, struct login **login, const void *token, size_t len,
                     struct login_answer *out);

@@ -51,7 +51,7 @@ json_t *json_of_path(struct replica *replica, uint64_t ino)
     struct node_attr attr;
     json_t *json = NULL;
 
-    if (tree_path(replica->tree, ino, &path) == ERR_OK) {
+    if (!replica->options.hides_tree && tree_path(replica->tree, ino, &path) == ERR_OK) {
         struct tree_address at = {.path = path.data, .path_len = path.len};
         if (tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL) == ERR_OK) {
             json = json_of_name(path.data, path.len);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The handlers of the HTTP pages, one function each. Requests are anonymous, so a reply must reveal only nodes that an
- * unauthenticated client can reach. Event loop thread only; a handler blocks the replica, so it must be quick.
+ * unauthenticated client can reach, and none at all with replica->options.hides_tree. Event loop thread only; a handler
+ * blocks the replica, so it must be quick.
  */
 #pragma once
 

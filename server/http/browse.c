@@ -86,7 +86,7 @@ static enum err answer_with_error(struct answer *answer, enum err err)
     return answer_json(answer, json_pack("{s:s}", "error", err_text(err)));
 }
 
-enum err answer_tree(const struct question *question, struct answer *answer)
+static enum err answer_node(const struct question *question, struct answer *answer)
 {
     struct replica *replica = question->replica;
     const struct tree_identity who = anonymous();
@@ -123,4 +123,14 @@ enum err answer_tree(const struct question *question, struct answer *answer)
     }
     buffer_done(&path);
     return answer_json(answer, json);
+}
+
+enum err answer_tree(const struct question *question, struct answer *answer)
+{
+    if (question->replica->options.hides_tree) {
+        answer->status = 403;
+        return answer_json(
+            answer, json_pack("{s:s}", "error", "the tree is not shown: set `http_tree = true`"));
+    }
+    return answer_node(question, answer);
 }

@@ -41,10 +41,10 @@ static enum err check_listable(struct tree *tree, const uint8_t *path, size_t le
 }
 
 /* Gets the path of a directory. Returns false if an anonymous client is not allowed to list the directory. */
-static bool find_public_path(struct tree *tree, uint64_t ino, struct buffer *out)
+static bool find_public_path(struct replica *replica, uint64_t ino, struct buffer *out)
 {
-    return tree_path(tree, ino, out) == ERR_OK &&
-           check_listable(tree, out->data, out->len, 0) == ERR_OK;
+    return !replica->options.hides_tree && tree_path(replica->tree, ino, out) == ERR_OK &&
+           check_listable(replica->tree, out->data, out->len, 0) == ERR_OK;
 }
 
 /* Returns the absolute path of a change, or NULL if the path is hidden. */
@@ -111,7 +111,7 @@ static size_t add_history(struct replica *replica, const struct tree_history *hi
     struct listing listing = {.tree = replica->tree};
     struct tree_log_cursor cursor = {.zxid = UINT64_MAX};
 
-    if (find_public_path(replica->tree, history->ino, &listing.path)) {
+    if (find_public_path(replica, history->ino, &listing.path)) {
         listing.dir_len = history->ino != ROOT_INO ? listing.path.len : 0;
         listing.changes = json_array();
         json_t *path = json_of_name(listing.path.data, listing.path.len);
@@ -157,7 +157,7 @@ enum err histories_metrics(struct replica *replica, struct buffer *out)
 
     for (uint64_t ino = 0; err == ERR_OK && tree_history_next(replica->tree, ino, &history);
          ino = history.ino + 1) {
-        if (find_public_path(replica->tree, history.ino, &path)) {
+        if (find_public_path(replica, history.ino, &path)) {
             json_t *name = json_of_name(path.data, path.len);
             err = metric_of_path(out, "history_bytes", name, NULL, history.bytes);
             json_decref(name);

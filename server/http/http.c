@@ -152,6 +152,13 @@ static const char *rest_of(const struct page *page, const char *path)
     return path[len] == '\0' || (page->has_subpaths && path[len] == '/') ? path + len : NULL;
 }
 
+/* Probes and Prometheus use host names that the replica cannot know, such as that of a Kubernetes Service. */
+static bool has_any_host(const char *path)
+{
+    return strcmp(path, "/health") == 0 || strcmp(path, "/ready") == 0 ||
+           strcmp(path, "/metrics") == 0;
+}
+
 static enum err refuse(struct answer *answer, unsigned status, const char *why)
 {
     answer->status = status;
@@ -165,7 +172,7 @@ static enum err find_answer(struct http *http, struct question *question, const 
 {
     const char *host = MHD_lookup_connection_value(question->connection, MHD_HEADER_KIND, "Host");
 
-    if (host != NULL && !http_host_is_known(&http->names, host)) {
+    if (host != NULL && !has_any_host(path) && !http_host_is_known(&http->names, host)) {
         return refuse(answer, MHD_HTTP_MISDIRECTED_REQUEST,
                       "unknown host name: use an IP address, or set `http = NAME:PORT`");
     }

@@ -107,15 +107,16 @@ static void add_refusal(struct rollout_survey *survey, const Wire__HostReport *r
 }
 
 /* Returns true after the last page. */
-static bool add_page(struct rollout_survey *survey, struct tree *tree)
+static bool add_page(struct rollout_survey *survey, struct replica *replica)
 {
-    const struct tree_rollout_reader reader = {.who = anonymous(), .counts_all = true};
+    const struct tree_rollout_reader reader = {
+        .who = anonymous(), .counts_all = true, .reads_nothing = replica->options.hides_tree};
     const Wire__RolloutRead *read =
         WIRE(RolloutRead, rollout_read, .at = WIRE(Address, address, .path = wire_bytes("/", 1)),
              .after = survey->after);
     struct tree_rollout_page *page = NULL;
 
-    if (tree_rollout_read(tree, read, &reader, &page) != ERR_OK) {
+    if (tree_rollout_read(replica->tree, read, &reader, &page) != ERR_OK) {
         return true; /* There is no rollout state to read, so the survey ends. */
     }
     for (size_t i = 0; i < page->rollout_count; i++) {
@@ -140,7 +141,7 @@ uint64_t rollout_survey_step(struct rollout_survey *survey, struct replica *repl
         *survey = (struct rollout_survey){
             .result = survey->result, .partial = json_object(), .zxid = replica->applied_index};
     }
-    if (!add_page(survey, replica->tree)) {
+    if (!add_page(survey, replica)) {
         survey->page_count++;
         return PAGE_PAUSE_MS;
     }

@@ -28,7 +28,15 @@ by_password() { login org.apache.zookeeper.server.auth.DigestLoginModule "userna
     says "sasl: bob" "Created /mine" "Insufficient permission : /hers"
     [ "$(ctl 1 acl /mine)" = sasl:bob:cdrwa ]
     zk 'denied(zk.get, "/mine")'
-    by_password alice other 'get /mine'
+    # SIGHUP reads the users again, and a bad file changes nothing.
+    sed -i s/other/renewed/ "$T/users"
+    kill -HUP "${PIDS[1]}"
+    wait_for 10 grep -q event=reloaded "$T/1/log"
+    wait_for 10 serves 1
+    echo nonsense >"$T/users"
+    kill -HUP "${PIDS[1]}"
+    wait_for 10 grep -q event=users_refused "$T/1/log"
+    by_password alice renewed 'get /mine'
     grep -x m <<<"$output" # ACLs do not restrict zk_super_user
     ctl 1 acl --set sasl:bob:cdrwa,world:anyone:r /mine
     zk 'assert zk.get("/mine")[0] == b"m"'

@@ -120,6 +120,25 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     not grep -e closed -e secret "$T/body"
 }
 
+@test "with http_tree = false no page has a name, data or output of the tree" {
+    HTTP[1]=127.0.0.1:$(free_ports 1)
+    mkdir "$T/own"
+    sed "s|^http.*|http = ${HTTP[1]}\nhttp_tree = false|; s|^listen.*|listen = none|; s|$SHARED/1|$T/own|; /^[23] =/d
+        s|^1 =.*|1 = 127.0.0.1:$(free_ports 1)|" "$SHARED/1/conf" >"$T/conf"
+    in_background "$QUORUMFS_BIN/quorumd" --config "$T/conf" 2>"$T/own.log"
+    own=("$QUORUMFS_BIN/quorumctl" --server "unix:$T/own/sock" --timeout 30)
+    "${own[@]}" create --dir /public
+    "${own[@]}" history --keep 1d /public
+    "${own[@]}" create /public/file public
+    in_background "${own[@]}" lock /public/file -- sleep 1000
+    in_background "${own[@]}" watch --exec 'echo public; false' /public/file &>/dev/null
+    wait_for 20 shows /status '.rollouts[0].refused == 1 and (.locks | length) == 1'
+    responds '403 *http_tree*' '/tree?path=/public/file'
+    curl -sf "http://${HTTP[1]}/"{status,histories,metrics} >"$T/all"
+    grep -x 'quorumfs_hosts{path="(other)",state="refused"} 1' "$T/all"
+    not grep -w public "$T/all"
+}
+
 @test "the page gets the first part of a long text in whole characters, and the size of that part" {
     for i in 0 1 2; do # shifts the cut through the three bytes of a character
         { head -c "$i" /dev/zero | tr '\0' x && yes € | head -n 30000 | tr -d '\n'; } | ctl 1 create "/long$i" -
@@ -139,8 +158,15 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
 
 @test "requests for a foreign host name and requests that would change something are refused" {
     responds '421 *http = NAME:PORT*' /status -H 'Host: evil.example'
+    responds '421 *' '/tree?path=/' -H 'Host: evil.example'
     responds '405 *' /status -X POST -d x
     responds '404 *' /nosuch
+}
+
+@test "probes and metrics answer by any host name" {
+    for page in /health /ready /metrics; do
+        responds '200 *' "$page" -H 'Host: quorumfs.quorumfs.svc:8080'
+    done
 }
 
 @test "a client that sends requests without pause does not block the replica" {

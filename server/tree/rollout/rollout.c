@@ -106,7 +106,8 @@ static struct node_name absolute(struct page *page, const struct watched_path *a
 
 static bool may_read(const struct page *page, struct node_name path)
 {
-    return watched_path_check(page->tree, path, &page->reader->who, ACCESS_READ) == ERR_OK;
+    return !page->reader->reads_nothing &&
+           watched_path_check(page->tree, path, &page->reader->who, ACCESS_READ) == ERR_OK;
 }
 
 static bool is_of_other_key(const struct page *page, uint64_t key)

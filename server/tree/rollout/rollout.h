@@ -19,6 +19,7 @@ struct tree_rollout_reader {
     /* If set, the hosts of a path are counted even if the reader lacks read permission on the path. Such a rollout is
      * returned with an empty path and no reports. */
     bool counts_all;
+    bool reads_nothing; /* the reader lacks read permission on every path */
 };
 
 /* The answer to a RolloutRead; the fields are those of wire.proto's Answer. */
