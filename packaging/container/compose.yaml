@@ -37,7 +37,7 @@ services:
       QUORUMFS_SERVERS: replica1,replica2,replica3
     secrets: [mount.key]
     devices: [/dev/fuse]
-    cap_add: [SYS_ADMIN, SYS_PTRACE]
+    cap_add: [SYS_ADMIN, SYS_PTRACE, LINUX_IMMUTABLE]
     security_opt: ["apparmor=unconfined"]
     # Lifetimes need to see the processes of other containers.
     pid: host

@@ -10,6 +10,8 @@ set -euo pipefail
 
 secrets=${QUORUMFS_SECRETS:-/run/secrets}
 run=/run/quorumfs
+as_user=() # the prefix of commands that run as the program's user
+FOLLOW_SECONDS=1
 
 fail()
 {
@@ -17,17 +19,45 @@ fail()
     exit 2
 }
 
-# Copies the secrets with mode 600. Container tools make secrets readable by a group or by everybody, and quorumfs
-# refuses such keys.
+# put NAME: replaces the file $run/NAME with standard input, atomically and with mode 600.
+put()
+{
+    # shellcheck disable=SC2016 # to be expanded by the inner shell
+    "${as_user[@]}" sh -ec 'umask 077; cat >"$1.new"; mv -f "$1.new" "$1"' - "$run/$1"
+}
+
+# Prints a text that changes whenever a secret does.
+stamp_of_secrets() { stat --dereference --format '%n %i %s %z' "$secrets"/* 2>/dev/null || true; }
+
+# Copies the secrets, and sets `copied` to their stamp. Container tools make secrets readable by a group or by
+# everybody, and quorumfs refuses such keys.
 copy_secrets()
 {
     local file
     mkdir -p "$run" 2>/dev/null || true
     [ -w "$run" ] || fail "user $UID cannot write $run: mount a tmpfs or an emptyDir there"
+    copied=$(stamp_of_secrets)
     for file in "$secrets"/*; do
         [ -f "$file" ] || continue
         [ -r "$file" ] || fail "user $UID cannot read $file: give the secret to its group (fsGroup)"
-        install -m 600 "$file" "$run"
+        put "${file##*/}" <"$file" || return 1
+    done
+}
+
+# follow_secrets COMMAND...: copies the secrets whenever they change, and then runs the command. Runs in the background
+# until the program that replaces this script has ended.
+follow_secrets()
+{
+    local stamp idle
+    exec {idle}<> <(:) # `read -t` on it sleeps without a process that would outlive this one
+    while read -r -t "$FOLLOW_SECONDS" -u "$idle" || kill -0 $$ 2>/dev/null; do
+        stamp=$(stamp_of_secrets)
+        # A failed copy is tried again. So is one that the next change has overtaken, because a certificate and its key
+        # must match.
+        if [ "$stamp" != "$copied" ] && (copy_secrets) && [ "$stamp" = "$(stamp_of_secrets)" ] && "$@"; then
+            copied=$stamp
+            echo "quorumfs-entry: the secrets have changed, and were copied to $run" >&2
+        fi
     done
 }
 
@@ -73,29 +103,44 @@ default()
     grep -qiE "^[[:space:]]*$1[[:space:]]*=" <<<"${QUORUMFS_SETTINGS:-}" || echo "$1 = $2"
 }
 
+# Prints the address that stands for all addresses of the container. IPv6's includes those of IPv4, unless the kernel
+# lacks IPv6 or keeps the two apart.
+any_address()
+{
+    if grep -qsx 0 /proc/sys/net/ipv6/bindv6only; then echo '[::]'; else echo 0.0.0.0; fi
+}
+
 # configuration ID: prints the configuration of replica ID. QUORUMFS_SETTINGS comes first, so that the line numbers in
 # quorumd's errors match its lines.
 configuration()
 {
-    local id host=${members[$1]} port=2888
-    if [[ $host =~ ^(.*[^:]):([0-9]+)$ ]]; then
+    local id host=${members[$1]} port=2888 any
+    any=$(any_address)
+    if [[ $host =~ ^(\[.*\]|[^:]+):([0-9]+)$ ]]; then
         host=${BASH_REMATCH[1]} port=${BASH_REMATCH[2]}
     fi
     echo "${QUORUMFS_SETTINGS:-}"
     echo "id = $1"
     default data /var/lib/quorumfs/data # Use a subdirectory, because the root of a volume may contain lost+found.
-    default listen 0.0.0.0:2181
-    default http 0.0.0.0:8080
+    default listen "$any:2181"
+    default http "$any:8080"
+    default http_tree false # Every other container reaches this port, without a key.
     if [ -n "${QUORUMFS_MEMBERS:-}" ]; then
-        default advertise "$host" # Advertise the name, because a container's address can change.
-        default peer_listen "0.0.0.0:$port" # the name may not resolve yet
+        default advertise "${QUORUMFS_ADVERTISE:-$host}" # a name, because a container's address can change
+        default peer_listen "$any:$port" # the name may not resolve yet
         default key_file "$run/peer.key"
+        [ ! -f "$secrets/old-peer.key" ] || default old_key_file "$run/old-peer.key"
+    elif [ -n "${QUORUMFS_ADVERTISE:-}" ]; then
+        default advertise "$QUORUMFS_ADVERTISE"
     fi
     echo "[members]"
     for id in "${!members[@]}"; do
         echo "$id = ${members[id]}"
     done
 }
+
+# reload_replica ID: the configuration is written anew, because it depends on which secrets exist.
+reload_replica() { configuration "$1" | put quorumd.conf && kill -HUP $$; }
 
 run_replica()
 {
@@ -109,27 +154,44 @@ run_replica()
         [ -z "$(default key_file -)" ] || [ -f "$secrets/peer.key" ] ||
             fail "the secret $secrets/peer.key is missing; make one for all replicas: head -c 32 /dev/urandom | base64"
     fi
+    if [ "$UID" -eq 0 ]; then
+        install -d -o quorumfs -g quorumfs "$run" 2>/dev/null || true # copy_secrets explains a failure
+        as_user=(setpriv --reuid quorumfs --regid quorumfs --clear-groups --no-new-privs)
+    fi
     copy_secrets
-    configuration "$id" >"$run/quorumd.conf"
+    configuration "$id" | put quorumd.conf
     local command=(quorumd --config "$run/quorumd.conf")
     if [ "$UID" -eq 0 ]; then
         chown -R quorumfs: "$run"
         chown quorumfs: /var/lib/quorumfs
         "${command[@]}" --give-to quorumfs
-        command=(setpriv --reuid quorumfs --regid quorumfs --clear-groups --no-new-privs "${command[@]}")
     fi
-    exec "${command[@]}" "$@"
+    follow_secrets reload_replica "$id" >/dev/null &
+    exec "${as_user[@]}" "${command[@]}" "$@"
+}
+
+# prepare_mount_point PATH: makes an empty directory. Only that can be made immutable as a whole.
+prepare_mount_point()
+{
+    local aside
+    # `ls` and `mkdir` fail if a killed container has left a dead mount here. quorumfs removes that mount.
+    if [ -n "$(ls -A "$1" 2>/dev/null)" ] && ! mountpoint -q "$1"; then
+        aside=$1.local-$(date -u +%Y%m%dT%H%M%S)
+        ! mv -T "$1" "$aside" || echo "quorumfs-entry: files were written while nothing was mounted; moved to $aside" >&2
+    fi
+    mkdir -p "$1" 2>/dev/null || true
 }
 
 run_mount()
 {
-    local tree=/mnt/quorumfs/tree options=()
+    # `protect` makes writes fail while no container mounts the tree. They would otherwise land on the host's disk.
+    local tree=/mnt/quorumfs/tree options=(-o protect)
     [ -n "${QUORUMFS_SERVERS:-}" ] || fail "QUORUMFS_SERVERS is not set: name the replicas, as in host1,host2,host3"
     copy_secrets
     [ ! -f "$secrets/mount.key" ] || options+=(-o "key=$run/mount.key")
     [ -z "${QUORUMFS_OPTIONS:-}" ] || options+=(-o "$QUORUMFS_OPTIONS")
-    # mkdir fails if a killed container has left a dead mount here. quorumfs removes that mount.
-    mkdir -p "$tree" 2>/dev/null || true
+    prepare_mount_point "$tree"
+    follow_secrets kill -HUP $$ >/dev/null &
     exec quorumfs --foreground "${options[@]}" "$@" "$QUORUMFS_SERVERS" "$tree"
 }
 

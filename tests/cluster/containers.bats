@@ -60,13 +60,14 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     pin_bridge_address q_default
     compose up -d replica2 replica3
     wait_for 30 podman exec quorumfs-1 quorumctl --timeout 20 status
-    [ "$(podman top quorumfs-1 user | tail -n 1 | xargs)" = quorumfs ]
+    podman top quorumfs-1 user comm | grep -E '^quorumfs +quorumd'
     on_host curl -fsS http://127.0.0.1:8080/ready
     podman exec quorumfs-1 quorumctl key add host >mount.key
-    on_host mkdir -p /mnt/quorumfs
+    on_host mkdir -p /mnt/quorumfs/tree/too-early
     start_application
     compose up -d mount
     wait_for 30 in_application 'test -e /q/tree/.quorumfs/status'
+    in_application 'test -d /q/tree.local-*/too-early'
     in_application 'echo v1 >/q/tree/conf'
     [ "$(podman exec quorumfs-2 quorumctl get /conf)" = v1 ]
 
@@ -74,6 +75,7 @@ application_reads() { [ "$(in_application "cat /q/tree/$1")" = "$2" ]; }
     for seconds in 20 0; do
         podman rm --force --time "$seconds" quorumfs-mount
         not in_application 'cat /q/tree/conf'
+        not in_application 'echo 1 >/q/tree/heartbeat'
         compose up -d mount
         wait_for 30 application_reads conf v1
     done
@@ -138,6 +140,27 @@ make_secret()
     wait_for 10 in_application 'test -d /q/tree/services; test ! -e /q/tree/services/web'
 }
 
+# answer_in CONTAINER ADDRESS PATH: prints the answer of the container's own HTTP port.
+answer_in() { podman exec "$1" bash -ec "exec 3<>/dev/tcp/$2/8080; printf 'GET $3 HTTP/1.0\r\n\r\n' >&3; cat <&3"; }
+
+has_logged() { podman logs "$1" 2>&1 | grep -F "$2"; }
+
+@test "a replica listens on IPv4 and IPv6, keeps the tree off its page, and reads renewed secrets" {
+    mkdir secrets
+    echo 'the first key of the replicas' >secrets/peer.key
+    podman run -d --name one --network none -e QUORUMFS_MEMBERS='[::1]:2999' -e QUORUMFS_ID=1 \
+        -v "$PWD/secrets:/run/secrets:ro" "$IMAGE"
+    wait_for 30 has_logged one event=serving
+    podman exec one bash -ec 'for at in {127.0.0.1,::1}/{2181,2999,8080}; do : <>"/dev/tcp/$at"; done'
+    matches "$(answer_in one ::1 '/tree?path=/')" '* 403 *http_tree*'
+
+    # quorumd refuses this key only if the container has copied it, named it in the configuration and sent SIGHUP.
+    echo short >secrets/old-peer.key
+    wait_for 30 has_logged one 'old_key_file'
+    echo 'the previous key of the replicas' >secrets/old-peer.key
+    wait_for 30 has_logged one event=reloaded
+}
+
 # cannot_mount TEXT OPTION...: a mount beside the container `one` exits with 1, and its last line contains TEXT.
 cannot_mount()
 {
@@ -149,7 +172,7 @@ cannot_mount()
     podman run -d --name one --network none -e QUORUMFS_SETTINGS=$'listen = 127.0.0.1:2200\r\n' "$IMAGE"
     cannot_mount "there is no /dev/fuse" --cap-add SYS_ADMIN
     cannot_mount "lacks the capability SYS_ADMIN" --device /dev/fuse
-    cannot_mount "not an empty directory" --privileged -v "$FILES:/mnt/quorumfs/tree/full:ro"
+    cannot_mount "something is already mounted" --privileged -v "$FILES:/mnt/quorumfs/tree:ro"
 }
 
 @test "a container with a wrong environment says what to correct" {

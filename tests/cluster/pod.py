@@ -4,6 +4,7 @@
     pod.py MANIFEST options NAME    prints the arguments of `podman run`, each ended by a zero; a secret is /run/SECRET
     pod.py MANIFEST PROBE           prints the command of this probe, or its PORT/PATH
 """
+import re
 import shlex
 import sys
 
@@ -24,7 +25,7 @@ def volume(pod, name, mount):
 def options(spec, pod, container, name):
     yield from (f'--name={name}', f'--hostname={name}')
     if 'serviceName' in spec:
-        yield f"--network-alias={name}.{spec['serviceName']}"
+        yield from (f"--network-alias={name}.{spec['serviceName']}{suffix}" for suffix in ('', '.quorumfs.svc'))
     if pod.get('hostPID'):
         yield '--pid=host'
     if 'securityContext' in pod:
@@ -35,8 +36,10 @@ def options(spec, pod, container, name):
     if security.get('readOnlyRootFilesystem'):
         yield from ('--read-only', '--read-only-tmpfs=false')
     yield from (f'--cap-drop={each}' for each in security.get('capabilities', {}).get('drop', []))
+    known = {'NODE': 'node1', 'POD': name, 'NAMESPACE': 'quorumfs'}
     for variable in container['env']:
-        yield f"--env={variable['name']}={variable.get('value', '').replace('$(NODE)', 'node1')}"
+        value = re.sub(r'\$\((\w+)\)', lambda match: known[match[1]], variable.get('value', ''))
+        yield f"--env={variable['name']}={value}"
     yield from (volume(pod, name, mount) for mount in container['volumeMounts'])
     yield from (container['image'], *container['args'])
 

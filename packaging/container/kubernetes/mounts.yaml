@@ -6,6 +6,8 @@ kind: DaemonSet
 metadata:
   name: quorumfs-mount
 spec:
+  # A new pod ends the open files, locks and watches of its node. So drain the node, and then delete the old pod.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app: quorumfs-mount}
   template:
@@ -17,6 +19,8 @@ spec:
       # Lifetimes need to see the processes of other pods.
       hostPID: true
       priorityClassName: system-node-critical
+      # The mount must be wherever an application can be, and must not be evicted before it.
+      tolerations: [{operator: Exists}]
       containers:
         - name: mount
           image: localhost/quorumfs

@@ -16,7 +16,7 @@ spec:
     - {name: clients, port: 2181}
     - {name: peers, port: 2888}
 ---
-# Routes ZooKeeper clients and browsers to any ready replica.
+# Routes ZooKeeper clients and health checks to any ready replica.
 apiVersion: v1
 kind: Service
 metadata:
@@ -72,6 +72,15 @@ spec:
           imagePullPolicy: IfNotPresent
           args: [replica]
           env:
+            - name: POD
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
+            # Clients follow the advertised names, so these must resolve in every namespace.
+            - name: QUORUMFS_ADVERTISE
+              value: $(POD).quorumfs.$(NAMESPACE).svc
             - name: QUORUMFS_MEMBERS
               value: quorumfs-0.quorumfs,quorumfs-1.quorumfs,quorumfs-2.quorumfs
             - name: QUORUMFS_SECRETS

@@ -1,0 +1,15 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# `kubectl apply -k` installs the replicas and the mounts: docs/containers.md, "Kubernetes".
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: quorumfs
+images:
+  - name: localhost/quorumfs
+    newName: localhost/quorumfs # the image in your registry
+resources:
+  - namespace.yaml
+  - network-policy.yaml
+  - replicas.yaml
+  - mounts.yaml
+  #- team.yaml
