@@ -232,13 +232,14 @@ mixed-tests:
 	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,mixed)
 
 soak: export SOAK := 1
-soak: ## run `check` strictly and the slow tests: faults, sanitizers, upgrade, libfuse, Debian 13, arm64
+soak: ## run `check` strictly and the slow tests: faults, sanitizers, upgrade, Kubernetes, libfuse, Debian 13, arm64
 	@packaging/deps.sh soak
 	@$(MAKE) check
 	@$(MAKE) soak-faults
 	@$(MAKE) SAN=address,undefined mount-tests
 	@tests/upgrade.sh
 	@tests/libfuse.sh
+	@tests/kubernetes.sh
 	@tests/debian13.sh
 	@tests/arm64.sh
 
