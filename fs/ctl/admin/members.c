@@ -326,7 +326,7 @@ const struct command command_members = {
             "  promote ID             make a learner a voter once it has caught up\n"
             "  demote ID              make a voter a permanent learner\n"
             "  move ID HOST:PORT      change the address of a replica\n"
-            "  transfer [ID]          make ID, or the most up-to-date voter, the leader;\n"
+            "  transfer [ID]          make ID, or the best suited voter, the leader;\n"
             "                         refused if it is unreachable, behind or out of space\n"
             "\n"
             "  -w, --wait TIME        stop waiting after this time (default 1m); the change\n"

@@ -129,7 +129,7 @@ const struct command command_du = {
     .arguments = "[PATH]",
     .summary = "show how much data and how many nodes a directory holds",
     .help = "Show the data and the number of nodes below PATH (default /) and below each of\n"
-            "its directories. A file counts once for each of its names, as in a quota.\n"
+            "its directories. A file counts once for each of its names.\n"
             "\n"
             "  -d, --depth N          show directories up to N levels below PATH (default 1)\n"
             "  -b, --bytes            show exact numbers of bytes\n" MOMENT_HELP,

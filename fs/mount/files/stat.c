@@ -48,7 +48,7 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
         .st_ino = inode_nodeid(mount, inode->ino, face),
         .st_mode = inode_type(attr, face) |
                    (options->show_mode ? options->mode : mode_of(attr, &rights, face)),
-        .st_nlink = inode->gone ? 0 : MAX(attr->links, 1),
+        .st_nlink = inode->gone ? 0 : (nlink_t)MAX(attr->links, 1),
         .st_uid = options->show_uid ? options->uid : rights.uid,
         .st_gid = options->show_gid ? options->gid : rights.gid,
         .st_rdev = attr->rdev,
