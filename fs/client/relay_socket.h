@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Makes the relay file of a mount usable as a socket (docs/filesystem.md, "The mount's own files"). Each call on that
+ * Makes the relay file of a mount usable as a socket (fs/mount/control/relay.c). Each call on that
  * file waits for the mount's process, which may be frozen. So a thread makes these calls, and the event loop stays free
  * to end a program whose lease runs out.
  */

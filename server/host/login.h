@@ -18,7 +18,7 @@ bool login_is_wanted(const struct config *config);
 enum err login_begin(const struct config *config, struct buffer *error);
 
 /* Reads the file of names and passwords again, if there is one. After an error it logs the reason, and keeps the old
- * users. Kerberos reads the keytab for each login anyway. */
+ * users. */
 void login_reload(void);
 
 /* These implement the callbacks of the same names in struct replica_env. */

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # the shells of pods expand these
 #
-# The shipped manifests on the node of tests/kubernetes.sh, installed as docs/containers.md says. The team `web` is the
+# The shipped manifests on the node of tests/kubernetes.sh, installed as docs/using/containers.md says. The team `web` is the
 # shipped example, with a read-only key. The team `jobs` is a copy whose key can write.
 
 load ../lib/ensemble

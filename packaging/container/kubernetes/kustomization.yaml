@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# `kubectl apply -k` installs the replicas and the mounts: docs/containers.md, "Kubernetes".
+# `kubectl apply -k` installs the replicas and the mounts: docs/using/containers.md, "Kubernetes".
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: quorumfs
