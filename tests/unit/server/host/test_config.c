@@ -199,7 +199,7 @@ TEST_F(a_size_may_have_a_unit)
 TEST_F(a_size_out_of_bounds_is_refused)
 {
     static const char *const values[] = {
-        "1023K", "65M", "M", "-1M", "1.5M", "99999999999M", "123456789012345678901234567890"};
+        "1023K", "65M", "M", "-1M", "1,5M", "99999999999M", "123456789012345678901234567890"};
 
     for (size_t i = 0; i < COUNT(values); i++) {
         expect_bad_line(formatted(HEAD "file_bytes_max = %s", values[i]),
