@@ -63,7 +63,8 @@ enum frame_state frame_parse(const uint8_t *bytes, size_t len, struct frame *out
         !lengths_are_allowed(message_len, raw_len) || zero != 0) {
         return FRAME_MALFORMED;
     }
-    if (len < FRAME_HEADER_BYTES + message_len + raw_len) {
+    out->total_len = FRAME_HEADER_BYTES + message_len + raw_len;
+    if (len < out->total_len) {
         return FRAME_PARTIAL;
     }
     if (checksum(bytes, message_len + raw_len) != get_be64(bytes + OFFSET_CHECKSUM)) {
@@ -73,8 +74,6 @@ enum frame_state frame_parse(const uint8_t *bytes, size_t len, struct frame *out
     out->message_len = message_len;
     out->raw = out->message + message_len;
     out->raw_len = raw_len;
-    out->total_len = FRAME_HEADER_BYTES + message_len + raw_len;
-    CHECK_OP(out->total_len, <=, len);
     return FRAME_WHOLE;
 }
 

@@ -33,7 +33,7 @@ struct frame {
 
 enum frame_state {
     FRAME_WHOLE,   /* *out is set */
-    FRAME_PARTIAL, /* more bytes are needed */
+    FRAME_PARTIAL, /* more bytes are needed; only out->total_len is set, to the length known so far */
     /* the magic, zero field or checksum is wrong, or a length exceeds FRAME_BYTES_MAX or FRAME_RAW_BYTES_MAX */
     FRAME_MALFORMED,
 };

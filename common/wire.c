@@ -28,6 +28,8 @@
 #define ARENA_BYTES_MIN      ((size_t)256 * KIB)
 #define ARENA_BYTES_PER_BYTE 32u
 
+#define MOSTLY_DATA_BYTES (512u * KIB) /* A message of this size usually carries file data. */
+
 struct chunk {
     struct chunk *next;
     size_t room;
@@ -412,6 +414,33 @@ void wire_free(ProtobufCMessage *message)
     }
 }
 
+/* A ProtobufCBuffer that fills memory of sufficient size. */
+struct filler {
+    ProtobufCBuffer base;
+    uint8_t *to;
+};
+
+static void fill(ProtobufCBuffer *buffer, size_t len, const uint8_t *bytes)
+{
+    struct filler *filler = (struct filler *)buffer;
+
+    if (len != 0) {
+        filler->to = mempcpy(filler->to, bytes, len);
+    }
+}
+
+void wire_pack_to(const ProtobufCMessage *message, uint8_t *to, size_t len)
+{
+    struct filler filler = {.base.append = fill, .to = to};
+    /* protobuf_c_message_pack moves each nested message once more, to make room for its length. The other function
+     * measures each nested message first, which is quicker only if most of its bytes are file data. */
+    size_t packed = len < MOSTLY_DATA_BYTES
+                        ? protobuf_c_message_pack(message, to)
+                        : protobuf_c_message_pack_to_buffer(message, &filler.base);
+
+    CHECK_OP(packed, ==, len);
+}
+
 enum err wire_pack(const ProtobufCMessage *message, struct buffer *out)
 {
     size_t len = protobuf_c_message_get_packed_size(message);
@@ -424,7 +453,7 @@ enum err wire_pack(const ProtobufCMessage *message, struct buffer *out)
     if (to == NULL) {
         return ERR_MEMORY;
     }
-    CHECK(protobuf_c_message_pack(message, to) == len);
+    wire_pack_to(message, to, len);
     out->len += len;
     return ERR_OK;
 }

@@ -37,6 +37,9 @@ enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_
 /* Frees the result of an unpack function; accepts NULL. */
 void wire_free(ProtobufCMessage *message);
 
+/* Packs the message into `to`. `len` must be its packed size. */
+void wire_pack_to(const ProtobufCMessage *message, uint8_t *to, size_t len);
+
 /* Appends the packed message to `out`. On ERR_MEMORY or ERR_TOO_BIG, `out` is unchanged. */
 enum err wire_pack(const ProtobufCMessage *message, struct buffer *out);
 

@@ -164,11 +164,13 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
 {
     size_t offset = 0;
 
+    stream->partial_bytes = 0;
     while (offset < len && may_deliver(stream) && !stream->is_tls_next && !has_to_wait(stream)) {
         struct frame frame = {0};
 
         switch (cut(stream, bytes + offset, len - offset, &frame)) {
         case FRAME_PARTIAL:
+            stream->partial_bytes = frame.total_len;
             return offset;
         case FRAME_MALFORMED:
             stream_fail(stream, STREAM_MALFORMED, "received an invalid frame");
@@ -182,6 +184,15 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
         }
     }
     return offset;
+}
+
+/* Grows `in` in one step for the rest of a large frame, because each step copies the buffer. A header alone is not
+ * believed. A failure shows when the bytes arrive. */
+static void make_room_for_partial(struct stream *stream)
+{
+    if (stream->in.len >= READ_BYTES / 8 && stream->partial_bytes > stream->in.len) {
+        (void)buffer_reserve(&stream->in, stream->partial_bytes - stream->in.len);
+    }
 }
 
 /* Delivers frames from a buffer that all streams share, and copies the remaining bytes into the stream's own `in`. */
@@ -354,6 +365,7 @@ static void after_delivery(struct stream *stream)
     if (stream_is_over(stream)) {
         return;
     }
+    make_room_for_partial(stream);
     if (!may_read(stream)) {
         stop_reading(stream);
         stream_schedule_flush(stream); /* the flush decides whether reading may resume */

@@ -44,6 +44,7 @@ struct stream {
     struct buffer out;
     size_t out_encrypted; /* leading bytes of `out` that are already in `encrypted` */
     struct buffer in;
+    size_t partial_bytes;  /* full length of the frame that has partly arrived, or 0 if unknown */
     size_t large_bytes;    /* bytes declared with stream_send_large */
     uint64_t handed_bytes; /* total bytes passed to the kernel or to libuv */
     uint64_t seen_bytes;   /* total bytes that the kernel had accepted at the last stream_moves */

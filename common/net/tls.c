@@ -11,12 +11,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "common/net/tls_internal.h"
 #include "common/parse.h"
 
-#define RECORD_BYTES SSL3_RT_MAX_PLAIN_LENGTH
+#define RECORD_BYTES       SSL3_RT_MAX_PLAIN_LENGTH
+#define RECORD_EXTRA_BYTES 32u /* header, content type and tag of a record, rounded up */
 
 struct tls {
     SSL *ssl;
@@ -399,6 +401,8 @@ enum err tls_send(struct tls *tls, const void *bytes, size_t len, struct buffer 
     if (len == 0) {
         return ERR_OK;
     }
+    /* Grow `out` once and not for each record. A failure shows when a record is appended. */
+    (void)buffer_reserve(out, len + howmany(len, RECORD_BYTES) * RECORD_EXTRA_BYTES);
     ERR_clear_error();
     tls->to = out;
     if (SSL_write_ex(tls->ssl, bytes, len, &written) != 1) {

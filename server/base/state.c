@@ -45,7 +45,7 @@ enum err replica_pack(const Wire__Command *command, struct raft_entry **out)
     if (*out == NULL) {
         return ERR_MEMORY;
     }
-    CHECK_OP(wire__command__pack(command, (*out)->data), ==, len);
+    wire_pack_to(&command->base, (*out)->data, len);
     return ERR_OK;
 }
 

@@ -250,6 +250,19 @@ TEST(a_message_that_would_take_far_more_memory_than_its_bytes_is_refused)
     assert_int_equal(unpack(&wire__reclaim__descriptor, bytes, FRAME_BYTES_MAX + 1), ERR_MALFORMED);
 }
 
+TEST_F(a_message_with_much_data_has_the_same_bytes_as_protobuf_c_gives_it)
+{
+    static uint8_t data[FILE_BYTES_MAX] = {1, 2, 3};
+    static uint8_t wanted[COMMAND_BYTES_MAX];
+    Wire__Range *ranges[] = {WIRE(Range, range, .offset = 3, .data = wire_bytes(data, sizeof data)),
+                             WIRE(Range, range, .offset = 5)};
+    const Wire__WriteOp *write = WRITE_OP(.ranges = ranges, .n_ranges = 2, .stage = 7);
+
+    assert_ok(wire_pack(&write->base, &packed));
+    assert_int_equal(packed.len, wire__write_op__pack(write, wanted));
+    assert_memory_equal(packed.data, wanted, packed.len);
+}
+
 TEST_F(the_largest_patch_is_accepted)
 {
     static Wire__Range range[PATCH_RANGES_MAX];
