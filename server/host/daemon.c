@@ -27,6 +27,7 @@
 #include "server/host/health_log.h"
 #include "server/host/host.h"
 #include "server/host/login.h"
+#include "server/host/memory.h"
 #include "server/host/ports.h"
 #include "server/host/snapshots.h"
 #include "server/http/http.h"
@@ -66,7 +67,8 @@ struct daemon {
     bool must_start; /* consensus starts in the next turn */
     bool is_ready;   /* systemd was told that the start is complete */
     uint64_t sweep_ms;
-    uint64_t watchdog_ms; /* interval of systemd watchdog notifications; 0: none */
+    size_t free_heap_bytes; /* for memory_give_back */
+    uint64_t watchdog_ms;   /* interval of systemd watchdog notifications; 0: none */
     uint64_t watchdog_due_ms;
     uint64_t stop_ms; /* shutdown deadline, set by SIGTERM */
     bool is_stopping;
@@ -404,6 +406,7 @@ static void turn(uv_prepare_t *prepare)
     }
     if (now_ms >= daemon->sweep_ms) {
         health_log_update(&daemon->health_log, daemon->replica);
+        memory_give_back(&daemon->free_heap_bytes);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
     notify_systemd(daemon, now_ms);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the memory limit of this process.
+ * Finds the memory limit of this process, and returns free heap to the kernel.
  *
  * A cgroup is subject to its own limits and to those of all its ancestors. So the limit files are read at every level
  * of the cgroup's path. Missing levels are skipped. They occur in containers: the process might be given the host's
@@ -8,15 +8,26 @@
  */
 #include "server/host/memory.h"
 
+#include <gperftools/malloc_extension_c.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/err.h"
+#include "common/limits.h"
 #include "common/parse.h"
 
+/* Tests and builds with sanitizers are linked without tcmalloc. */
+#pragma weak MallocExtension_GetNumericProperty
+#pragma weak MallocExtension_ReleaseToSystem
+
 #define LINE_BYTES (PATH_MAX + 128)
+
+/* Free heap that is kept. Each flush of the store frees this much, and steady writes soon need it again. */
+#define KEPT_FREE_BYTES (16u * MIB)
+/* Returning this much takes a few milliseconds of the event loop. */
+#define GIVEN_BYTES_MAX (64u * MIB)
 
 /* Reads the limit from a cgroup's file. Returns UINT64_MAX if the file is missing or says "max". `mount` is the folder
  * where the cgroup's hierarchy is mounted. */
@@ -103,4 +114,18 @@ uint64_t memory_limit(const char *root)
     }
     (void)fclose(groups);
     return limit;
+}
+
+void memory_give_back(size_t *free_bytes)
+{
+    size_t before = *free_bytes;
+
+    if (MallocExtension_GetNumericProperty == NULL ||
+        !MallocExtension_GetNumericProperty("tcmalloc.pageheap_free_bytes", free_bytes)) {
+        return;
+    }
+    uint64_t unused = lower(before, *free_bytes);
+    if (unused > KEPT_FREE_BYTES) {
+        MallocExtension_ReleaseToSystem(lower(unused - KEPT_FREE_BYTES, GIVEN_BYTES_MAX));
+    }
 }
