@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "common/clock.h"
 #include "fs/mount/kernel/device.h"
@@ -287,7 +288,18 @@ static void note_write(struct fixture_call *call, const Wire__WriteOp *write)
     note_ino(text, write->at->ino);
 }
 
-/* Records a SetattrOp followed by a WriteOp, the only transaction that a mount makes by itself. */
+static void note_chunk(struct fixture_call *call, const Wire__Part *part)
+{
+    assert_int_equal(part->body_case, WIRE__PART__BODY_CHUNK);
+    const Wire__ChunkOp *chunk = part->chunk;
+    call->stage = chunk->stage;
+    call->chunk = chunk->number;
+    call->chunk_hash = XXH3_64bits(chunk->data.data, chunk->data.len);
+    NOTE(&call->text, "chunk %" PRIu32 " %c:%zuK", chunk->number, chunk->data.data[0],
+         chunk->data.len / 1024);
+}
+
+/* Records a SetattrOp followed by a WriteOp. */
 static void note_rights_and_write(struct fixture_call *call, const Wire__MultiOp *multi)
 {
     assert_int_equal(multi->n_parts, 2);
@@ -321,7 +333,8 @@ static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
     struct buffer *text = &call->text;
     if (op->body_case == WIRE__OP__BODY_STAGE) {
         call->stage = op->stage->stage;
-        NOTE(text, "part %" PRIu32, op->stage->part);
+        NOTE_IF(op->stage->drop, text, "drop");
+        NOTE_IF(!op->stage->drop, text, "part %" PRIu32, op->stage->part);
         note_ranges(text, op->stage->ranges, op->stage->n_ranges);
     } else if (op->body_case == WIRE__OP__BODY_REMOVE) {
         NOTE(text, "remove%s%s", op->remove->owned ? " owned" : "", tell_me ? " tell_me" : "");
@@ -330,6 +343,8 @@ static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
         note_lock(text, op->lock);
     } else if (op->body_case == WIRE__OP__BODY_WRITE) {
         note_write(call, op->write);
+    } else if (op->body_case == WIRE__OP__BODY_MULTI && op->multi->n_parts == 1) {
+        note_chunk(call, op->multi->parts[0]);
     } else if (op->body_case == WIRE__OP__BODY_MULTI) {
         note_rights_and_write(call, op->multi);
     } else {

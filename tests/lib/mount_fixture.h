@@ -6,7 +6,8 @@
  * events as one text, such as "write truncate 0:new; close -> OK":
  *
  *     write [truncate] [OFFSET:BYTES]... [+APPENDED] [if_version] [parts=N]    rights MODE UID:GID, write ...
- *     part N [OFFSET:BYTES]...    read [from=OFFSET]    create    rename    remove [owned] [tell_me]
+ *     part N [OFFSET:BYTES]...    chunk N FIRST_BYTE:SIZE    drop
+ *     read [from=OFFSET]    create    rename    remove [owned] [tell_me]
  *     lock|share|unlock [flock] [owner=N]    cancel TICKET    query TICKET
  *     NAME -> RESULT              the reply to a FUSE request or to another waiter, which the test has named
  *
@@ -36,8 +37,10 @@
 /* A call to the replica. */
 struct fixture_call {
     struct call_options options;
-    struct buffer text; /* its event */
-    uint64_t stage;     /* of a WriteOp or StageOp */
+    struct buffer text;  /* its event */
+    uint64_t stage;      /* of a WriteOp, StageOp or ChunkOp */
+    uint32_t chunk;      /* the number of a ChunkOp */
+    uint64_t chunk_hash; /* XXH3 of its data, or 0 for other calls */
     bool is_answered;
 };
 

@@ -27,7 +27,7 @@ random() { head -c "$1"M /dev/urandom >"$2"; }
     cp "$T/f" "$A/f"
     before=$(figure "$A" calls)
     cp "$A/f" "$A/copy"
-    [ $(($(figure "$A" calls) - before)) -lt 16 ] # Sending the data would take 16 calls.
+    [ $(($(figure "$A" calls) - before)) -lt 9 ] # Sending the data would take 9 calls.
     python <<'PYTHON'
 fd = os.open(A, O_TMPFILE | O_WRONLY, 0o600)
 with open(f'{T}/f', 'rb') as source:
@@ -66,6 +66,49 @@ PYTHON
     sync "$A" "$B"
     cmp "$T/f" "$A/f"
     cmp "$T/f" "$B/f"
+}
+
+@test "a new content is sent while it is written, and shows only at the close, whatever happens in between" {
+    start_python <<'PYTHON'
+MIB = 1 << 20
+def write_ahead(name):
+    """Writes 4 MiB to a local file and to its twin on A. Waits until chunks 1 to 3 are sent."""
+    calls = figure(A, 'calls')
+    files = [open(f'{folder}/{name}', 'wb', buffering=0) for folder in (T, A)]
+    data = os.urandom(4 * MIB)
+    for file in files:
+        file.write(data)
+    wait_until(lambda: figure(A, 'calls') >= calls + 4)
+    return files
+def fill_from_b(file):
+    if file.name.startswith(A):
+        write(f'{B}/raced', 'from B')
+write(f'{A}/old', 'old')
+endings = {
+    'old': lambda file: file.write(b'end'),
+    'header': lambda file: os.pwrite(file.fileno(), b'header', 0),
+    'middle': lambda file: os.pwrite(file.fileno(), b'middle', 2 * MIB - 3),
+    'cut': lambda file: file.truncate(2 * MIB + 5),
+    'tiny': lambda file: file.truncate(5),
+    'hole': lambda file: os.pwrite(file.fileno(), b'far', 6 * MIB),
+    'rights': lambda file: os.fchmod(file.fileno(), 0o600),
+    'raced': fill_from_b,
+}
+opened = {name: write_ahead(name) for name in endings}
+assert synced(B, 'old') == b'old'
+tell('written')
+wait_to_be_told('go')
+for name, end in endings.items():
+    for file in opened[name]:
+        end(file)
+        file.close()
+    assert synced(B, name) == read(f'{T}/{name}'), name
+PYTHON
+    writer=$!
+    wait_for 60 test -e "$T/written"
+    change_leader
+    : >"$T/go"
+    wait_all "$writer"
 }
 
 @test "a large file that is rewritten is never seen half written, while the leader dies" {
@@ -154,6 +197,16 @@ hold_and_write()
     cmp "$T/f" "$A/f"
     for pid in "${PIDS[@]}" "${MOUNT_PIDS[a]}"; do
         awk -v pid="$pid" '/^VmHWM/ { print "pid", pid, $2, "kB"; exit $2 > 900000 }' "/proc/$pid/status" >&8
+    done
+}
+
+@test "replicas give the memory that a large change has needed back to the kernel" {
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers bring their own malloc"
+    has_shrunk() { awk '{ kib[$1] = $2 } END { exit kib["VmHWM:"] - kib["VmRSS:"] < 16384 }' "/proc/$1/status"; }
+    echo old >"$A/f"
+    dd if=/dev/zero of="$A/f" bs=1M count="$LARGEST" conv=notrunc status=none
+    for pid in "${PIDS[@]}"; do
+        wait_for 30 has_shrunk "$pid"
     done
 }
 

@@ -59,6 +59,17 @@ uint64_t patch_length(const struct patch *patch, uint64_t base_bytes)
     return length_before_append(patch, base_bytes) + patch->append.len;
 }
 
+const struct buffer *patch_new_content(const struct patch *patch, uint64_t base_bytes)
+{
+    if (base_bytes > 0 && patch_needs_base(patch)) {
+        return NULL;
+    }
+    if (patch->range_count > 0) {
+        return patch->ranges[0].offset == 0 ? &patch->ranges[0].bytes : NULL;
+    }
+    return length_before_append(patch, 0) == 0 && patch->append.len > 0 ? &patch->append : NULL;
+}
+
 bool patch_last_byte(const struct patch *patch, uint64_t base_bytes, uint8_t *out_byte)
 {
     uint64_t length = patch_length(patch, base_bytes);

@@ -54,6 +54,10 @@ bool patch_needs_base(const struct patch *patch);
 /* Returns the length of the data after the patch is applied. */
 uint64_t patch_length(const struct patch *patch, uint64_t base_bytes);
 
+/* Returns the bytes at offset 0 if the patch keeps no byte of the base. Returns NULL if it keeps some, or if it has
+ * no bytes at offset 0. The result is valid until the patch changes. */
+const struct buffer *patch_new_content(const struct patch *patch, uint64_t base_bytes);
+
 /* Gets the last byte of the patched data. Returns false if that byte comes from the base, or if the data is empty. */
 bool patch_last_byte(const struct patch *patch, uint64_t base_bytes, uint8_t *out_byte);
 

@@ -25,9 +25,6 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
 
-/* Limit on the total size of the patches of all inodes. Writes that would exceed it are refused. */
-#define PATCHES_BYTES_MAX (256u * MIB)
-
 /* If a program keeps its log file open, the lines it appends are published after this delay. */
 #define APPEND_DELAY_MS 100u
 
@@ -187,6 +184,7 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
         publish->pending.replaces_ns == 0) {
         publish->pending.replaces_ns = clock_monotonic_ns();
     }
+    upload_ahead(publish, bytes, UINT64_MAX);
     return end_change(publish, length, err);
 }
 
@@ -228,6 +226,7 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
     if (err == ERR_OK) {
         refused_note_write(&publish->pending.refused, offset, len);
     }
+    upload_ahead(publish, offset, offset + len);
     return end_change(publish, length, err);
 }
 
@@ -248,6 +247,7 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
         publish->append_due_ms = uv_now(mount->loop) + APPEND_DELAY_MS;
         timer_start(mount->publishes->appends, APPEND_DELAY_MS / 2);
     }
+    upload_ahead(publish, length, length + len);
     return end_change(publish, length, err);
 }
 

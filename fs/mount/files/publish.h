@@ -11,6 +11,7 @@
 
 #include "fs/mount/base/caller.h"
 #include "fs/mount/files/patch.h"
+#include "fs/mount/files/upload.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
@@ -190,7 +191,7 @@ struct publishes {
     struct timer *appends;
     uint64_t patch_bytes; /* size of all patches */
     uint64_t lost_closes; /* number of failed publishes not reported to any program */
-    uint64_t last_stage;  /* id of the last write that was sent in parts (send.c) */
+    struct uploads uploads;
     /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */
     void (*refused)(struct mount *mount, const struct inode *inode, uint64_t fence);
     /* Called when a change of the inode is committed. Set by modules.c. */

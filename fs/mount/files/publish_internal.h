@@ -10,6 +10,9 @@
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/unnamed.h"
 
+/* Limit on the total size of the patches of all inodes. Writes that would exceed it are refused. */
+#define PATCHES_BYTES_MAX (256u * MIB)
+
 /* The data version that a conditional change requires. */
 struct precondition {
     bool is_set;
@@ -42,15 +45,9 @@ struct change {
     struct caller *caller; /* the first writer; one reference, or NULL */
     struct author author;  /* the last writer */
     struct publish_waiter *waiters;
-};
-
-/* The progress of a patch that is sent in parts (send.c). */
-struct stage {
-    uint64_t id;    /* 0 if the patch is sent as a single log entry */
-    uint32_t parts; /* number of parts sent */
-    unsigned parts_in_flight;
-    struct patch_cursor cursor;
-    enum err err; /* the first failure; no more parts are sent after it */
+    struct upload *upload;    /* fills the stage of a large patch, or NULL */
+    bool sends_nothing_ahead; /* chunks that were sent ahead of the publish had to be dropped */
+    bool needs_parts;         /* the replicas have refused the change as chunks */
 };
 
 struct publish {
@@ -64,8 +61,7 @@ struct publish {
     struct change pending;
     bool wanted; /* publish `pending` as soon as possible */
     bool in_flight;
-    struct change sent; /* in flight */
-    struct stage stage;
+    struct change sent;  /* in flight */
     uint32_t timeout_ms; /* timeout of each call that sends `sent`, or 0 for none */
 
     struct publish *queued_previous; /* links in the list publishes->queued */
@@ -99,6 +95,10 @@ enum err publish_collapse(struct publish *publish);
 enum err publish_send(struct publish *publish);
 void publish_answered(void *arg, enum err err, const Wire__Answer *answer);
 void publish_progressed(struct publish *publish);
+
+/* Like client_call, but a call with a timeout fails at once with ERR_NO_LEADER during a known outage. */
+enum err publish_call(struct mount *mount, Wire__Request *request,
+                      const struct call_options *options);
 
 /* Frees `publish` if no change is left. This may free the inode too. */
 void publish_free_if_done(struct publish *publish);

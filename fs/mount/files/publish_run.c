@@ -21,9 +21,9 @@
 /* Maximum number of bytes in flight, chosen to fit into the client's queue. Further patches wait in publishes->queued,
  * and their timeout starts only when they are sent. */
 #define SENT_BYTES_MAX (16u * MIB)
-/* Maximum size of all patches that are being sent in parts. The rest of the session's limit is for the headers of parts
- * and ranges. */
-#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - 2u * MIB)
+/* Maximum size of all patches that are being sent in parts. The rest of the session's limit is for the chunks that are
+ * sent ahead, and for the headers of parts and ranges. */
+#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - PATCHES_BYTES_MAX / STAGED_CHUNK_DIVISOR - 2u * MIB)
 
 static void publish_start(struct publish *publish);
 
@@ -31,6 +31,7 @@ static void publish_start(struct publish *publish);
 static void change_done(struct mount *mount, struct change *change)
 {
     mount->publishes->patch_bytes -= change->bytes;
+    upload_end(change, false /* is_used */);
     patch_done(&change->patch);
     caller_unref(change->caller);
     *change = (struct change){0};
@@ -487,9 +488,11 @@ static void on_append_timer(void *arg)
 enum err publishes_new(struct mount *mount)
 {
     mount->publishes = calloc(1, sizeof *mount->publishes);
-    return mount->publishes != NULL
-               ? timer_new(mount->loop, on_append_timer, mount, &mount->publishes->appends)
-               : ERR_MEMORY;
+    if (mount->publishes == NULL) {
+        return ERR_MEMORY;
+    }
+    uploads_init(&mount->publishes->uploads);
+    return timer_new(mount->loop, on_append_timer, mount, &mount->publishes->appends);
 }
 
 void publishes_free(struct publishes *publishes)
@@ -501,6 +504,7 @@ void publishes_free(struct publishes *publishes)
 void publish_done(struct mount *mount)
 {
     condition_free_all(mount);
+    uploads_done(&mount->publishes->uploads);
     struct publish *publish = NULL;
     struct publish *next = NULL;
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)

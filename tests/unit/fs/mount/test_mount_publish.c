@@ -318,9 +318,9 @@ TEST_F(a_large_patch_goes_as_parts_and_then_as_one_entry)
 {
     publish_large();
     answer_many(1, "part", ERR_OK);
-    expect_events("part 4 2097152:512K");
+    expect_events("part 4 2097152:512K; part 5 2621440:512K");
     answer_many(5, "part", ERR_OK);
-    expect_events("part 5 2621440:512K; write truncate parts=6");
+    expect_events("write truncate parts=6");
     assert_int_equal(fixture_call("write")->stage, env.call[0].stage);
     commit(30, 1, sizeof zeros);
     expect_events("close -> OK");
@@ -330,19 +330,17 @@ TEST_F(a_large_patch_goes_as_parts_and_then_as_one_entry)
 TEST_F(a_part_that_fails_ends_the_publish_and_drops_the_stage)
 {
     publish_large();
-    answer_many(1, "part", ERR_OK);
     answer_error("part", ERR_LIMIT);
     answer_many(2, "part", ERR_OK);
-    expect_events("part 4 2097152:512K");
+    expect_events("");
     answer_many(1, "part", ERR_OK);
-    expect_events("part 0; close -> LIMIT"); /* The part without data drops the stage. */
-    answer_many(1, "part", ERR_OK);
+    expect_events("drop; close -> LIMIT");
 }
 
 TEST_F(a_large_patch_waits_for_room_in_the_stages_and_small_ones_overtake_it)
 {
     mount->publishes->staged_bytes =
-        STAGED_BYTES_MAX - 7 * MIB; /* as if other files were being sent */
+        STAGED_BYTES_MAX - 15 * MIB; /* as if other files were being sent */
     publish_large();
     for (uint64_t ino = 20; ino < 22; ino++) {
         struct inode *inode = fixture_file(ino, 3);
@@ -357,8 +355,8 @@ TEST_F(a_large_patch_waits_for_room_in_the_stages_and_small_ones_overtake_it)
     commit(30, 1, sizeof zeros);
     expect_events(
         "close -> OK; part 0 0:512K; part 1 524288:512K; part 2 1048576:512K; part 3 1572864:512K");
-    answer_many(5, "part", ERR_QUOTA);
-    assert_int_equal(mount->publishes->staged_bytes, STAGED_BYTES_MAX - 7 * MIB);
+    answer_many(4, "part", ERR_QUOTA);
+    assert_int_equal(mount->publishes->staged_bytes, STAGED_BYTES_MAX - 15 * MIB);
 }
 
 TEST_F(a_publish_that_finds_the_client_full_waits_its_turn)

@@ -1,0 +1,368 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Fills stages, in one of two forms.
+ *
+ * A file's whole new content goes as chunks, which the replicas store once and then hand to the file. Chunks are sent
+ * while the program still writes. Chunk 0 goes last, because many file formats have a header that is written last. A
+ * chunk cannot be sent twice, so any other change of bytes already sent drops the stage, and the publish begins anew.
+ *
+ * Any other patch goes as parts when it is published. The replicas then read the parts back and apply them.
+ *
+ * All uploads of a mount share a window of bytes in flight. Other changes wait behind these bytes, so the window is
+ * narrow on a slow link.
+ *
+ * Invariants:
+ *   1. The chunks sent are equal to the same bytes of the change's patch.
+ *   2. A stage is dropped only when none of its parts is in flight, because a late part would create it again.
+ *   3. A publish with unsent parts has one in flight, whatever the window says. So its timeout always runs.
+ */
+#include "fs/mount/files/upload.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include <utlist.h>
+
+#include "common/check.h"
+#include "common/limits.h"
+#include "common/logging.h"
+#include "common/version.h"
+#include "fs/mount/files/publish_internal.h"
+
+#define PART_BYTES (512u * KIB)
+
+/* The window begins at WINDOW_BYTES and grows with each quick answer. Other answers narrow it again, but only slow ones
+ * take it below WINDOW_BYTES: a link that is merely long needs the bytes in flight. */
+#define WINDOW_BYTES_MIN DATA_CHUNK_BYTES
+#define WINDOW_BYTES     (2u * MIB)
+#define WINDOW_BYTES_MAX (8u * MIB)
+#define QUICK_ANSWER_MS  200u
+#define SLOW_ANSWER_MS   800u
+#define FLIGHTS_MAX      (WINDOW_BYTES_MAX / PART_BYTES)
+
+/* A part or chunk in flight. */
+struct flight {
+    struct upload *upload; /* NULL if this slot is free */
+    uint64_t sent_ms;
+    /* The publish has sent it, with its timeout. A chunk that was sent ahead has none, and so outlasts an outage. */
+    bool is_for_publish;
+};
+
+struct upload {
+    struct mount *mount;
+    struct upload *previous;
+    struct upload *next;
+    struct publish *publish; /* NULL after upload_end, while parts are still in flight */
+    upload_done_fn *done;    /* NULL while the upload is ahead of the publish */
+    struct stage stage;
+    struct patch_cursor cursor; /* the next part; not used for chunks */
+    enum err err;               /* the first failure; nothing is sent after it */
+    struct flight flights[FLIGHTS_MAX];
+};
+
+static struct uploads *uploads_of(const struct mount *mount)
+{
+    return &mount->publishes->uploads;
+}
+
+static struct change *change_of(const struct upload *upload)
+{
+    struct publish *publish = upload->publish;
+    return publish->sent.upload == upload ? &publish->sent : &publish->pending;
+}
+
+static size_t flights_count(const struct upload *upload, bool only_for_publish)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < FLIGHTS_MAX; i++) {
+        const struct flight *flight = &upload->flights[i];
+        count += flight->upload != NULL && (flight->is_for_publish || !only_for_publish) ? 1 : 0;
+    }
+    return count;
+}
+
+static uint64_t flight_bytes(const struct upload *upload)
+{
+    return upload->stage.has_chunks ? DATA_CHUNK_BYTES : PART_BYTES;
+}
+
+/* Returns the bytes with which the file begins after this change, or NULL if the change cannot go as chunks. */
+static const struct buffer *new_content(const struct publish *publish, const struct change *change)
+{
+    uint64_t base_bytes = change == &publish->sent ? publish->inode->attr.data_bytes
+                                                   : publish_base_length(publish->inode);
+    return publish->mount->feature_level >= FEATURE_RESTORES && !change->needs_parts
+               ? patch_new_content(&change->patch, base_bytes)
+               : NULL;
+}
+
+/* ---- beginning and end ---- */
+
+static enum err upload_new(struct publish *publish, struct change *change, bool has_chunks)
+{
+    struct uploads *uploads = uploads_of(publish->mount);
+    struct upload *upload = calloc(1, sizeof *upload);
+    if (upload == NULL) {
+        return ERR_MEMORY;
+    }
+    upload->mount = publish->mount;
+    upload->publish = publish;
+    upload->stage = (struct stage){.id = ++uploads->last_stage, .has_chunks = has_chunks};
+    DL_APPEND2(uploads->first, upload, previous, next);
+    change->upload = upload;
+    return ERR_OK;
+}
+
+static void upload_free(struct uploads *uploads, struct upload *upload)
+{
+    DL_DELETE2(uploads->first, upload, previous, next);
+    free(upload);
+}
+
+static void stage_dropped(void *arg, enum err err, const Wire__Answer *answer)
+{
+    (void)arg, (void)answer;
+    if (err != ERR_OK) {
+        log_warn("send", "stage_left", "error=%s", err_name(err));
+    }
+}
+
+/* Drops the stage of an ended upload, because it takes the room of later ones. The call has no timeout, so that it
+ * outlasts an outage. If it fails, the stage is dropped when the session ends. */
+static void drop_when_answered(struct upload *upload)
+{
+    enum err ignored = ERR_OK;
+    if (flights_count(upload, false /* only_for_publish */) > 0) {
+        return;
+    }
+    if (upload->stage.parts > 0) {
+        (void)client_call(upload->mount->client, REQUEST_STAGE(upload->stage.id, .drop = true),
+                          &(struct call_options){.done = stage_dropped}, &ignored);
+    }
+    upload_free(uploads_of(upload->mount), upload);
+}
+
+/* Leaves all sending to the publish. */
+static void stop_ahead(struct change *change)
+{
+    upload_end(change, false /* is_used */);
+    change->sends_nothing_ahead = true;
+}
+
+/* ---- sending ---- */
+
+static void flight_answered(void *arg, enum err err, const Wire__Answer *answer);
+
+/* Returns false if the request was not sent. */
+static bool send_request(struct upload *upload, Wire__Request *request)
+{
+    struct flight *flight = upload->flights;
+    bool is_for_publish = upload->done != NULL;
+    while (flight->upload != NULL) {
+        flight++;
+        CHECK(flight < upload->flights + FLIGHTS_MAX);
+    }
+    const struct call_options options = {
+        .timeout_ms = is_for_publish ? upload->publish->timeout_ms : 0,
+        .done = flight_answered,
+        .arg = flight,
+    };
+    upload->err = publish_call(upload->mount, request, &options);
+    if (upload->err != ERR_OK) {
+        return false;
+    }
+    *flight = (struct flight){
+        .upload = upload, .sent_ms = uv_now(upload->mount->loop), .is_for_publish = is_for_publish};
+    upload->stage.parts++;
+    uploads_of(upload->mount)->bytes_in_flight += flight_bytes(upload);
+    return true;
+}
+
+static bool send_chunk(struct upload *upload)
+{
+    const struct buffer *content = patch_new_content(&change_of(upload)->patch, 0 /* base_bytes */);
+    size_t count = howmany(content->len, DATA_CHUNK_BYTES);
+    size_t number = upload->stage.parts + 1;
+    if (upload->done == NULL ? number >= content->len / DATA_CHUNK_BYTES : number > count) {
+        return false;
+    }
+    number %= count;
+    size_t at = number * DATA_CHUNK_BYTES;
+    Wire__ChunkOp *chunk =
+        WIRE(ChunkOp, chunk_op, .stage = upload->stage.id, .number = (uint32_t)number,
+             .data = wire_bytes(content->data + at, MIN(content->len - at, DATA_CHUNK_BYTES)));
+    Wire__Part *part = WIRE(Part, part, .body_case = WIRE__PART__BODY_CHUNK, .chunk = chunk);
+    return send_request(
+        upload, REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)));
+}
+
+static bool send_part(struct upload *upload)
+{
+    Wire__Request *request = REQUEST_STAGE(upload->stage.id, .part = upload->stage.parts);
+    Wire__StageOp *part = request->op->stage;
+    upload->err = patch_part(&change_of(upload)->patch, &upload->cursor, PART_BYTES, part);
+    bool is_sent = upload->err == ERR_OK && (part->n_ranges > 0 || part->append.len > 0) &&
+                   send_request(upload, request);
+    free(part->ranges);
+    return is_sent;
+}
+
+/* Returns false if nothing was sent, because nothing is ready or the upload has failed. */
+static bool send_next(struct upload *upload)
+{
+    if (upload->publish == NULL || upload->err != ERR_OK) {
+        return false;
+    }
+    return upload->stage.has_chunks ? send_chunk(upload) : send_part(upload);
+}
+
+static void send_up_to(struct upload *upload, uint64_t window_bytes)
+{
+    while (uploads_of(upload->mount)->bytes_in_flight < window_bytes && send_next(upload)) {
+    }
+}
+
+/* Uploads that a publish waits for come first. The others leave room for the first chunk of a publish. */
+static void fill_window(struct uploads *uploads)
+{
+    uint64_t window_bytes = uploads->window_bytes;
+    struct upload *upload = NULL;
+    DL_FOREACH2(uploads->first, upload, next)
+    {
+        send_up_to(upload, upload->done != NULL ? window_bytes : 0);
+    }
+    DL_FOREACH2(uploads->first, upload, next)
+    {
+        send_up_to(upload, MAX(window_bytes - DATA_CHUNK_BYTES, WINDOW_BYTES_MIN));
+    }
+    if (uploads->bytes_in_flight == 0) {
+        uploads->window_bytes = WINDOW_BYTES; /* The link may be different next time. */
+    }
+}
+
+/* Takes an answered flight out of the window, and adapts the window to the time that the answer took. */
+static void leave_window(struct flight *flight)
+{
+    struct mount *mount = flight->upload->mount;
+    struct uploads *uploads = uploads_of(mount);
+    uint64_t bytes = flight_bytes(flight->upload);
+    uint64_t took_ms = uv_now(mount->loop) - flight->sent_ms;
+    uint64_t least = took_ms < SLOW_ANSWER_MS ? WINDOW_BYTES : WINDOW_BYTES_MIN;
+    uploads->window_bytes = took_ms < QUICK_ANSWER_MS
+                                ? MIN(uploads->window_bytes + bytes, WINDOW_BYTES_MAX)
+                                : MAX(uploads->window_bytes - bytes, least);
+    uploads->bytes_in_flight -= bytes;
+    flight->upload = NULL;
+}
+
+/* Keeps invariant 3. Returns true if the publish has nothing more to wait for. After a failure it does not wait for the
+ * chunks that were sent ahead, because they have no timeout. */
+static bool is_over(struct upload *upload)
+{
+    if (flights_count(upload, true /* only_for_publish */) > 0 || send_next(upload)) {
+        return false;
+    }
+    return upload->err != ERR_OK || flights_count(upload, false /* only_for_publish */) == 0;
+}
+
+static void flight_answered(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct flight *flight = arg;
+    struct upload *upload = flight->upload;
+    struct uploads *uploads = uploads_of(upload->mount);
+    bool is_done = false;
+    (void)answer;
+    leave_window(flight);
+    upload->err = upload->err != ERR_OK ? upload->err : err;
+    if (upload->publish == NULL) {
+        drop_when_answered(upload);
+    } else if (upload->done != NULL) {
+        if (err == ERR_OK) {
+            publish_progressed(upload->publish);
+        }
+        is_done = is_over(upload);
+    } else if (upload->err != ERR_OK) {
+        stop_ahead(change_of(upload));
+    }
+    fill_window(uploads);
+    if (is_done) {
+        upload->done(upload->publish, upload->err);
+    }
+}
+
+/* ---- public ---- */
+
+void upload_ahead(struct publish *publish, uint64_t from, uint64_t to)
+{
+    struct change *change = &publish->pending;
+    const struct buffer *content = new_content(publish, change);
+    /* The content of a removed or unnamed file may never be published. */
+    bool is_wanted = content != NULL && !publish->inode->gone && change->refused.err == ERR_OK;
+    if (change->upload != NULL) {
+        uint64_t sent_end = (change->upload->stage.parts + UINT64_C(1)) * DATA_CHUNK_BYTES;
+        if (!is_wanted || MAX(from, DATA_CHUNK_BYTES) < MIN(to, sent_end)) {
+            stop_ahead(change);
+        }
+    } else if (is_wanted && !change->sends_nothing_ahead && content->len >= 2 * DATA_CHUNK_BYTES) {
+        (void)upload_new(publish, change, true /* has_chunks */);
+    }
+    if (change->upload != NULL) {
+        fill_window(uploads_of(publish->mount));
+    }
+}
+
+enum err upload_rest(struct publish *publish, upload_done_fn *done)
+{
+    struct change *change = &publish->sent;
+    const struct buffer *content = new_content(publish, change);
+    bool is_whole = content != NULL && content->len == patch_length(&change->patch, 0);
+    if (change->upload != NULL && (!is_whole || change->upload->err != ERR_OK)) {
+        upload_end(change, false /* is_used */);
+    }
+    enum err err = change->upload == NULL ? upload_new(publish, change, is_whole) : ERR_OK;
+    if (err != ERR_OK) {
+        return err;
+    }
+    change->upload->done = done;
+    if (!send_next(change->upload)) {
+        CHECK(change->upload->err != ERR_OK); /* At least chunk 0 was left. */
+        return change->upload->err;
+    }
+    fill_window(uploads_of(publish->mount));
+    return ERR_OK;
+}
+
+struct stage upload_stage(const struct change *change)
+{
+    return change->upload != NULL ? change->upload->stage : (struct stage){0};
+}
+
+void upload_end(struct change *change, bool is_used)
+{
+    struct upload *upload = change->upload;
+    if (upload == NULL) {
+        return;
+    }
+    change->upload = NULL;
+    upload->publish = NULL;
+    if (is_used) {
+        upload_free(uploads_of(upload->mount), upload);
+    } else {
+        drop_when_answered(upload);
+    }
+}
+
+void uploads_init(struct uploads *uploads)
+{
+    *uploads = (struct uploads){.window_bytes = WINDOW_BYTES};
+}
+
+void uploads_done(struct uploads *uploads)
+{
+    while (uploads->first != NULL) {
+        if (uploads->first->publish != NULL) {
+            change_of(uploads->first)->upload = NULL;
+        }
+        upload_free(uploads, uploads->first);
+    }
+}

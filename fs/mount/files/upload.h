@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Sends the bytes of a change that is too large for one log entry to a stage, where no reader sees them. Private to
+ * publish*.c and send.c.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+struct change;
+struct mount;
+struct publish;
+struct upload;
+
+/* The uploads of a mount. */
+struct uploads {
+    struct upload *first;
+    uint64_t last_stage; /* id of the newest stage */
+    uint64_t bytes_in_flight;
+    uint64_t window_bytes; /* no part is sent while this many bytes are in flight */
+};
+
+/* The stage that the final log entry names. */
+struct stage {
+    uint64_t id;
+    uint32_t parts;  /* number of parts or chunks sent */
+    bool has_chunks; /* it holds the file's whole data (ChunkOp), not a patch (StageOp) */
+};
+
+/* Call after each change of the pending patch, even a failed one. The change has touched no earlier bytes outside
+ * [from, to). Sends completed chunks of a new content ahead of the publish. A failure only means that the publish sends
+ * everything. */
+void upload_ahead(struct publish *publish, uint64_t from, uint64_t to);
+
+/* Sends the rest of the change in flight. If the result is ERR_OK, the event loop or client_close calls `done` exactly
+ * once, when the stage is complete or has failed. The errors are those of publish_call. */
+typedef void upload_done_fn(struct publish *publish, enum err err);
+enum err upload_rest(struct publish *publish, upload_done_fn *done);
+
+/* Returns the stage of a change, or a zeroed one if the change has none. */
+struct stage upload_stage(const struct change *change);
+
+/* Ends the upload of a change, if there is one. Unless a write has used the stage, the replicas drop it. */
+void upload_end(struct change *change, bool is_used);
+
+/* uploads_done frees all uploads without a call. It requires that the client is closed. */
+void uploads_init(struct uploads *uploads);
+void uploads_done(struct uploads *uploads);
