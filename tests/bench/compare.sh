@@ -2,11 +2,11 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # `tests/bench/compare.sh QUORUMD...`: compares builds of quorumd, to show what a change gains. Each build runs an
-# ensemble of three, and each load alternates between the ensembles. There are many short rounds, because the speed of a
-# virtual machine drifts within seconds. Prints medians, and the median change against the previous build in the same
-# round.
+# ensemble of three. All ensembles get their load at the same time, so a virtual machine whose speed drifts slows them
+# all alike. The result is the processor time for one request; rates and latencies are those of a shared machine. Prints
+# medians, and the median change against the previous build in the same round.
 #
-# Defaults: ROUNDS=25, MS=200 (length of a round), BYTES=1024, LOADS="set:1 set:64 set:256 create:64". Each load has the
+# Defaults: ROUNDS=9, MS=1000 (length of a round), BYTES=1024, LOADS="set:1 set:64 set:256 create:64". Each load has the
 # form REQUEST:NUMBER_IN_FLIGHT.
 set -eu
 
@@ -18,7 +18,7 @@ mapfile -t BUILDS < <(realpath -e "$@")
 [ ${#BUILDS[@]} -eq $# ] || exit 2
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
-: "${ROUNDS:=25}" "${MS:=200}" "${BYTES:=1024}"
+: "${ROUNDS:=9}" "${MS:=1000}" "${BYTES:=1024}"
 read -ra LOADS <<<"${LOADS:-set:1 set:64 set:256 create:64}"
 
 ADDRESSES=() SERVER_PIDS=() # by build
@@ -55,25 +55,32 @@ report()
     local i new old
     for i in "${!BUILDS[@]}"; do
         old=${new:-$T/$1-$i} new=$T/$1-$i
-        printf '%-11s %-16s %10s %+6.1f %% %8s %+6.1f %% %8s %8s\n' "$1" "${BUILDS[i]##*/}" \
-            "$(median_of ops_per_s <"$new")" "$(change ops_per_s "$new" "$old")" \
+        printf '%-11s %-16s %8s %+6.1f %% %10s %8s %8s\n' "$1" "${BUILDS[i]##*/}" \
             "$(median_of cpu_us <"$new")" "$(change cpu_us "$new" "$old")" \
-            "$(median_of p50_us <"$new")" "$(median_of p99_us <"$new")"
+            "$(median_of ops_per_s <"$new")" "$(median_of p50_us <"$new")" "$(median_of p99_us <"$new")"
+    done
+}
+
+# load_all LOAD: runs one round on all builds.
+load_all()
+{
+    local build pid pids=()
+    for build in "${!BUILDS[@]}"; do
+        run_load "${ADDRESSES[build]}" "${SERVER_PIDS[build]}" "$1" --ms "$MS" --bytes "$BYTES" >>"$T/$1-$build" &
+        pids+=($!)
+    done
+    for pid in "${pids[@]}"; do
+        wait "$pid"
     done
 }
 
 for build in "${!BUILDS[@]}"; do
     start "$build"
 done
-printf '%-11s %-16s %10s %8s %8s %8s %8s %8s\n' load build "per second" "" "cpu us" "" "p50 us" "p99 us"
+printf '%-11s %-16s %8s %8s %10s %8s %8s\n' load build "cpu us" "" "per second" "p50 us" "p99 us"
 for load in "${LOADS[@]}"; do
     for ((round = 0; round < ROUNDS; round++)); do
-        # Shuffle the builds in each round, so that the background work of one ensemble does not always slow the same
-        # other ensemble.
-        for build in $(shuf -e "${!BUILDS[@]}"); do
-            run_load "${ADDRESSES[build]}" "${SERVER_PIDS[build]}" "$load" --ms "$MS" --bytes "$BYTES" \
-                >>"$T/$load-$build"
-        done
+        load_all "$load"
     done
     report "$load"
 done

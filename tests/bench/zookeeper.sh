@@ -8,7 +8,8 @@
 #
 # Each load runs for SECONDS (3) seconds, split into ROUNDS (5) rounds. SIZES="1024 100" sets the sizes of the values.
 # LOADS="set:1 set:64 ..." sets the loads, as REQUEST:NUMBER_IN_FLIGHT. QUICK=1 uses a tenth of the sessions.
-# ONLY_LOADS=1 stops after the loads.
+# ONLY_LOADS=1 stops after the loads. `tests/bench/zookeeper.sh writes` measures only `set` and `create` of 1 KiB, for
+# 5 seconds each, and ends within four minutes.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -16,8 +17,10 @@ cd "$(dirname "$0")/../.."
 . tests/lib/zookeeper.bash
 LOAD=$QUORUMFS_TESTS/bench/bench_zookeeper
 TIME=${1:-3}
+if [ "$TIME" = writes ]; then
+    TIME=5 SIZES=1024 LOADS=$(echo {set,create}:{1,64,256}) ONLY_LOADS=1
+fi
 ROUNDS=${ROUNDS:-5}
-WARM_UP_MS=15000 # A cold JVM is half as fast.
 read -ra LOADS <<<"${LOADS:-$(echo {set,get,create}:{1,64,256})}"
 MANY=$((10000 / (${QUICK:+9} + 1)))
 BACK=$((MANY / 10))
@@ -44,10 +47,15 @@ measure()
     run_load "${ADDRESSES[$1]}" "${SERVER_PIDS[$1]}" "$2" --bytes "$3" --ms "$4"
 }
 
-# compare LOAD BYTES: prints the medians of each system, and the rate of quorumfs as a multiple of that system's rate.
+# multiple KEY A B: prints how many times as large the median of KEY is in the file A as in the file B.
+multiple() { awk -v a="$(median_of "$1" <"$2")" -v b="$(median_of "$1" <"$3")" 'BEGIN { printf "%.2f", a / b }'; }
+
+row() { printf '%-11s %6s %-10s %10s %8s %8s %8s %8s %8s %8s\n' "$@"; }
+
+# compare LOAD BYTES: prints the medians of each system, and those of quorumfs as multiples of them.
 compare()
 {
-    local load=$1 bytes=$2 systems=(quorumfs ${THEIRS:+zookeeper}) system round rate ours
+    local load=$1 bytes=$2 systems=(quorumfs ${THEIRS:+zookeeper}) system round
     [[ $load == get:* ]] || systems+=(floor)
     for ((round = 0; round < ROUNDS; round++)); do
         for system in "${systems[@]}"; do
@@ -55,27 +63,38 @@ compare()
         done
     done
     for system in "${systems[@]}"; do
-        local lines=$T/$system-$load-$bytes
-        rate=$(median_of ops_per_s <"$lines")
-        ours=${ours:-$rate}
-        printf '%-11s %6s %-10s %10s %8s %8s %8s %6s\n' "$load" "$bytes" "$system" "$rate" \
-            "$(median_of p50_us <"$lines")" "$(median_of p99_us <"$lines")" "$(median_of cpu_us <"$lines")" \
-            "$(awk -v ours="$ours" -v rate="$rate" 'BEGIN { printf "%.2f", ours / rate }')"
+        local lines=$T/$system-$load-$bytes ours=$T/quorumfs-$load-$bytes
+        row "$load" "$bytes" "$system" "$(median_of ops_per_s <"$lines")" "$(median_of p50_us <"$lines")" \
+            "$(median_of p99_us <"$lines")" "$(median_of cpu_us <"$lines")" \
+            "$(multiple ops_per_s "$ours" "$lines")" "$(multiple p99_us "$ours" "$lines")" "$(multiple cpu_us "$ours" "$lines")"
     done
 }
 
-# Before ZooKeeper is measured with a kind of request, it is warmed up with that kind for WARM_UP_MS. The read loads use
+# warm_up REQUEST BYTES STEPS: loads ZooKeeper for STEPS times 5 seconds, because a cold JVM is half as fast. Prints its
+# rate in each step, so that the reader sees whether it has settled. Then loads quorumfs for half as long, so that its
+# tree is no smaller.
+warm_up()
+{
+    local step rates=
+    for ((step = 0; step < $3; step++)); do
+        # A load runs a quarter longer than it is measured.
+        rates+=" $(measure zookeeper "$1:256" "$2" 4000 | value ops_per_s)"
+    done
+    echo "# zookeeper warms up, $1 per second:$rates"
+    measure quorumfs "$1:256" "$2" $(($3 * 2000)) >/dev/null
+}
+
+# The first kind of request has the longest warm-up, because most of ZooKeeper's code serves all kinds. The read loads use
 # the values that the preceding write loads have stored.
 compare_all()
 {
-    local load bytes warm=
-    printf '%-11s %6s %-10s %10s %8s %8s %8s %6s\n' load bytes system "per second" "p50 us" "p99 us" "cpu us" times
+    local load bytes steps=7 warm=
+    row load bytes system "per second" "p50 us" "p99 us" "cpu us" "x rate" "x p99" "x cpu"
     for bytes in ${SIZES:-1024 100}; do
         for load in "${LOADS[@]}"; do
             if [ -n "$THEIRS" ] && [[ $warm != *${load%:*}* ]]; then
-                warm+=" ${load%:*}"
-                # A load runs a quarter longer than it is measured.
-                measure zookeeper "${load%:*}:256" "$bytes" $((WARM_UP_MS * 4 / 5)) >/dev/null
+                warm_up "${load%:*}" "$bytes" "$steps"
+                warm+=" ${load%:*}" steps=3
             fi
             compare "$load" "$bytes"
         done

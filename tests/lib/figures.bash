@@ -73,13 +73,13 @@ add_key()
 
 # run_load ADDRESSES "PIDS" REQUEST:IN-FLIGHT OPTION...: runs bench_zookeeper and prints its result line. The number of
 # sessions is the square root of IN-FLIGHT, so 64 means 8 sessions with 8 requests each. The sessions are spread over
-# all servers. A single session uses the first address.
+# all servers. A single session uses the first address. Fails if a request has failed.
 run_load()
 {
     local sessions
     sessions=$(awk -v count="${3#*:}" 'BEGIN { print int(sqrt(count)) }')
     "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$1" --pids "${2// /,}" --nodes 1000 --folders 128 \
-        --sessions "$sessions" --in-flight $((${3#*:} / sessions)) "${@:4}" "${3%:*}" | grep '^what='
+        --sessions "$sessions" --in-flight $((${3#*:} / sessions)) "${@:4}" "${3%:*}" | grep '^what=.* errors=0$'
 }
 
 # begin ARGUMENT...: starts the program $LOAD, which waits for a line from `go`. Its output is in $T/said.
