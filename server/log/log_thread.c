@@ -32,11 +32,15 @@
 
 #define RETRY_MS       200  /* interval between attempts while the disk is full */
 #define SPACE_CHECK_MS 1000 /* interval between checks of the free space while idle */
-#define END_SYNC_MS    1000 /* minimum interval between syncs of the file `end` */
-#define END_SYNC_PART  10   /* a slow disk spends at most about 1/10 of its time on these syncs */
+/* Between batches, the free space is checked after this time or this many bytes, whichever comes first. */
+#define SPACE_BUSY_MS    50
+#define SPACE_BUSY_BYTES (256u * KIB)
+#define END_SYNC_MS      1000 /* minimum interval between syncs of the file `end` */
+#define END_SYNC_PART    10   /* a slow disk spends at most about 1/10 of its time on these syncs */
 /* After a batch the thread looks this often whether the entries were committed, for at most COMMIT_WAIT_MS. If the loop
- * woke the thread for that, each write would cost one more switch of threads. */
-#define COMMIT_CHECK_MS 1
+ * woke the thread for that, each write would cost one more switch of threads. Usually the next batch comes sooner,
+ * and records the commit index at no cost. */
+#define COMMIT_CHECK_MS 10
 #define COMMIT_WAIT_MS  200
 
 struct job {
@@ -55,6 +59,8 @@ struct log_thread {
     pthread_t thread;
     struct buffer entries; /* log thread only: pointers to the entries of the batch */
     uint64_t end_due_us;
+    uint64_t space_due_us;         /* log thread only: when the free space is checked next */
+    size_t unchecked_bytes;        /* log thread only: appended since the last check */
     uint64_t batch_us;             /* log thread only: when the last batch was done */
     _Atomic uint64_t commit_index; /* argument of the last log_thread_commit */
 
@@ -138,6 +144,7 @@ static void take_batch(struct log_thread *thread, struct batch *out)
         STAILQ_REMOVE_HEAD(&thread->waiting, link);
         STAILQ_INSERT_TAIL(&out->jobs, job, link);
         bytes += job->bytes;
+        thread->unchecked_bytes += job->bytes;
         out->save.entry_count += job->save.entry_count;
         if (job->save.save_term) {
             out->save.save_term = true;
@@ -199,8 +206,14 @@ static void report_low_space(struct log_thread *thread, bool low)
 static void check_space(struct log_thread *thread)
 {
     bool low = false;
-    enum err err = log_check_space(thread->log, &low);
 
+    if (now_us() < thread->space_due_us && thread->unchecked_bytes < SPACE_BUSY_BYTES &&
+        !thread->log->low_space) {
+        return;
+    }
+    thread->space_due_us = now_us() + SPACE_BUSY_MS * 1000;
+    thread->unchecked_bytes = 0;
+    enum err err = log_check_space(thread->log, &low);
     if (err != ERR_OK) {
         give_up(thread, &no_save, "checking free space", err);
     }
@@ -281,6 +294,7 @@ static bool wait_for_space(struct log_thread *thread)
     uint64_t until_us = now_us() + RETRY_MS * 1000;
 
     report_low_space(thread, true);
+    thread->space_due_us = 0;
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     while (!thread->stop && thread->compact_index == 0 && now_us() < until_us) {
         wait_until(thread, until_us);
