@@ -211,15 +211,14 @@
 /* Size of the overlay, which holds the applied rows that are not yet in RocksDB. Above this size, no further log
  * entries are applied. */
 #define OVERLAY_BYTES_MAX (32u * MIB)
-#define OVERLAY_FREEZE_MS 500u /* age at which the overlay is written to RocksDB */
-/* Size at which the overlay is written to RocksDB. A larger batch would delay other work. */
-#define OVERLAY_FREEZE_BYTES (1u * MIB)
+/* Large values go on to RocksDB's memtable in batches of this size, so that they are not in memory three times. */
+#define OVERLAY_LARGE_BYTES  (1u * MIB)
 #define LOG_KEEP_BYTES       (256u * MIB) /* entries kept for members that fall behind */
 #define SNAPSHOT_CHUNK_BYTES (1u * MIB)   /* data in one SnapshotChunk */
 #define SNAPSHOT_FILES_MAX   100000u      /* files in one snapshot */
 #define ROWS_FETCHED_MAX     64u          /* rows prefetched at once for the event loop */
-/* The store is flushed each time the log has grown by this many bytes. This limits the replay time at startup. */
-#define STORE_FLUSH_LOG_BYTES (16u * MIB)
+/* The store is flushed each time the log or the overlay has grown by this much. This limits the replay at startup. */
+#define STORE_FLUSH_BYTES (16u * MIB)
 
 /* The tree leaves a quarter of a disk to the log and to garbage, but no more than this. */
 #define DISK_HEADROOM_PART      4u

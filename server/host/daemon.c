@@ -398,8 +398,7 @@ static void turn(uv_prepare_t *prepare)
         log_thread_commit(daemon->log_thread, replica_applied(daemon->replica, &term));
     }
     daemon->hub.is_suspended = replica_is_notifying(daemon->replica);
-    uint64_t store_due_ms = store_deadline_ms(daemon->data.store);
-    uint64_t deadline = MIN(MIN(peers_due_ms, replica_due_ms), store_due_ms);
+    uint64_t deadline = MIN(peers_due_ms, replica_due_ms);
     snapshots_turn(daemon->snapshots, now_ms);
     if (now_ms >= daemon->sweep_ms || client_conns_need_sweep(daemon->clients)) {
         client_conns_sweep(daemon->clients, now_ms);

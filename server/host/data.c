@@ -111,6 +111,7 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
                    void (*wake)(void *arg), void *arg, struct buffer *error)
 {
     const struct store_options options = {
+        .replica_id = config->id,
         .row_cache_bytes = config->cache_bytes_max != 0 ? config->cache_bytes_max
                                                         : memory_limit("") / CACHE_MEMORY_PART,
         .wake = wake,

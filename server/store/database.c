@@ -1,15 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A thin wrapper around RocksDB. The loop reads and the store thread writes. Opening and the options are in
- * database_open.c.
+ * A thin wrapper around RocksDB. The loop reads and the store thread writes (database_write.c). Opening and the options
+ * are in database_open.c.
  *
  * Invariants:
- *   1. The WAL is off, so a crash loses the newest batches; the log still has their entries. A crash never leaves half
- *      a batch or a gap, because RocksDB puts each batch into one memtable and flushes the memtables in order.
+ *   1. The WAL is off, so a crash loses the newest writes; the log still has their entries.
  *   2. There is one column family. Without a WAL, a crash could leave several families inconsistent with each other.
- *   3. No write waits inside RocksDB, because that could deadlock on a full disk: the write would wait for a flush,
- *      while RocksDB (from version 8.9 on) resumes flushing only after all writes have ended.
- *   4. No row is removed by a range, so iterators may ignore such removals.
+ *   3. No row is removed by a range, so iterators may ignore such removals.
  */
 #include "server/store/database_internal.h"
 
@@ -34,11 +31,6 @@
 /* Maximum number of rows in one page of a directory listing. A mount requests 64 KiB at a time, and each name takes at
  * least 160 bytes. */
 #define PAGE_ROWS 400u
-
-/* A write batch is reused if it does not exceed this size. Allocating a batch takes longer than filling it. */
-#define BATCH_BYTES_KEPT (4u * MIB)
-
-#define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have stalled */
 
 struct database_cursor {
     rocksdb_t *db;
@@ -66,6 +58,16 @@ bool database_file_is(const char *name, const char *extension)
     const char *dot = strrchr(name, '.');
 
     return dot != NULL && strcmp(dot, extension) == 0;
+}
+
+uint64_t database_property(const struct database *database, const char *name)
+{
+    uint64_t number = 0;
+
+    if (rocksdb_property_int(database->db, name, &number) != 0) {
+        store_die("read_failed", "a property of RocksDB is missing");
+    }
+    return number;
 }
 
 /* Copies the value, if there is one, and frees the slice. */
@@ -126,97 +128,6 @@ bool database_get_persisted(const struct database *database, const void *key, si
                             struct buffer *out)
 {
     return get(database, database->persisted_options, key, key_len, out);
-}
-
-/* Converts and frees RocksDB's error text after a write. Returns ERR_NO_SPACE for a full disk and ERR_BUSY for a write
- * stall. Any other error ends the process. */
-static enum err classify_error(const char *event, char *error)
-{
-    if (error == NULL) {
-        return ERR_OK;
-    }
-    enum err err = strstr(error, STALL_TEXT) != NULL ? ERR_BUSY : database_error(error);
-
-    if (err == ERR_IO) {
-        store_die(event, error);
-    }
-    rocksdb_free(error);
-    return err;
-}
-
-/* Empties the batch. A small batch keeps its memory. */
-static void renew_batch(struct database *database)
-{
-    size_t bytes = 0;
-
-    (void)rocksdb_writebatch_data(database->batch, &bytes);
-    if (bytes <= BATCH_BYTES_KEPT) {
-        rocksdb_writebatch_clear(database->batch);
-        return;
-    }
-    rocksdb_writebatch_destroy(database->batch);
-    database->batch = rocksdb_writebatch_create();
-}
-
-enum err database_write(struct database *database, const struct omap *map)
-{
-    char *error = NULL;
-    rocksdb_writebatch_t *batch = database->batch;
-
-    for (const struct omap_entry *entry = omap_seek(map, NULL, 0); entry != NULL;
-         entry = omap_next(map, entry)) {
-        const char *key = (const char *)entry->key;
-        if (entry->deleted) {
-            rocksdb_writebatch_delete(batch, key, entry->key_len);
-        } else {
-            rocksdb_writebatch_put(batch, key, entry->key_len, (const char *)entry->value,
-                                   entry->value_len);
-        }
-    }
-    CHECK_OP((size_t)rocksdb_writebatch_count(batch), ==, omap_count(map));
-    rocksdb_write(database->db, database->write_options, batch, &error);
-    if (error == NULL) {
-        atomic_fetch_add(&database->written_bytes, omap_bytes(map));
-    }
-    renew_batch(database);
-    return classify_error("write_failed", error);
-}
-
-bool database_is_stalled(const struct database *database)
-{
-    uint64_t rate = 0;
-    uint64_t is_stopped = 0;
-
-    (void)rocksdb_property_int(database->db, "rocksdb.actual-delayed-write-rate", &rate);
-    (void)rocksdb_property_int(database->db, "rocksdb.is-write-stopped", &is_stopped);
-    return rate != 0 || is_stopped != 0;
-}
-
-/* True if any write is only in a memtable. */
-static bool has_unflushed(const struct database *database)
-{
-    uint64_t active = 0;
-    uint64_t immutable = 0;
-
-    if (rocksdb_property_int(database->db, "rocksdb.num-entries-active-mem-table", &active) != 0 ||
-        rocksdb_property_int(database->db, "rocksdb.num-immutable-mem-table", &immutable) != 0) {
-        store_die("flush_failed", "a property of RocksDB is missing");
-    }
-    return active + immutable > 0;
-}
-
-enum err database_flush(struct database *database, bool wait)
-{
-    char *error = NULL;
-    rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
-
-    rocksdb_flushoptions_set_wait(options, wait);
-    rocksdb_flush(database->db, options, &error);
-    rocksdb_flushoptions_destroy(options);
-    enum err err = classify_error("flush_failed", error);
-    /* Check that the flush really happened, because RocksDB can falsely report success (facebook/rocksdb#8046). The bug
-     * occurs if the disk is full while RocksDB is still recovering from an earlier failure. */
-    return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;
 }
 
 /* Computes the smallest byte string that sorts after all keys with this prefix. To do so, drops trailing 0xff bytes and
@@ -342,6 +253,8 @@ void database_close(struct database *database)
     rocksdb_readoptions_destroy(database->read_options);
     rocksdb_readoptions_destroy(database->persisted_options);
     rocksdb_writeoptions_destroy(database->write_options);
+    rocksdb_options_destroy(database->options);
+    free(database->incoming);
     free(database->folder);
     free(database);
 }

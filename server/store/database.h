@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store's interface to RocksDB: point reads, scans, batch writes and checkpoints. A failed read, write or flush
+ * The store's interface to RocksDB: point reads, scans, writes and checkpoints. A failed read, write or flush
  * ends the process, because a replica that cannot trust its disk must stop. Nothing is lost by that, since the log has
  * all changes that the store lacks. A full disk does not end the process: the store waits until there is space.
  *
@@ -15,6 +15,7 @@
 #include "common/buffer.h"
 #include "common/err.h"
 #include "common/omap.h"
+#include "server/store/row_map.h"
 #include "server/store/store.h"
 
 struct database;
@@ -46,18 +47,19 @@ bool database_read_page(const struct database *database, const void *from, size_
 bool database_get_persisted(const struct database *database, const void *key, size_t key_len,
                             struct buffer *out);
 
-/* Writes the whole map as one batch, with tombstones as deletes. The batch is not durable before a flush, because the
- * WAL is off. Any thread may call this. After either of these errors, nothing was changed:
+/* Writes the whole map, which must have a row, with tombstones as deletes. A crash keeps all of it or nothing. The rows
+ * need not be durable before a flush, because the WAL is off. Any thread may call this, one at a time. After either of
+ * these errors, no row has changed:
  *   ERR_BUSY      RocksDB is behind with its flushes or compactions.
- *   ERR_NO_SPACE  The disk is full. RocksDB checks for space every 5 s and resumes by itself. Earlier writes are still
- *                 in its memtables, so they are lost only if the database is closed now. Do not close it. */
-enum err database_write(struct database *database, const struct omap *map);
+ *   ERR_NO_SPACE  The disk is full. RocksDB checks for space every 5 s and resumes by itself. Earlier writes may still
+ *                 be in its memtables, so they are lost only if the database is closed now. Do not close it. */
+enum err database_write(struct database *database, const struct row_map *map);
 
 /* True if RocksDB slows down or stops writes. Any thread may call this. */
 bool database_is_stalled(const struct database *database);
 
 /* Makes earlier writes durable. Without `wait`, it only starts the flush in the background. ERR_NO_SPACE means the same
- * as for database_write. Any thread may call this. */
+ * as for database_write. Call from the thread that writes. */
 enum err database_flush(struct database *database, bool wait);
 
 /* Creates `folder` and puts a database with all writes so far into it. Syncs the folder and its parent. After
@@ -70,7 +72,7 @@ enum database_size {
     DATABASE_TABLES,
     DATABASE_BLOBS,        /* the files of large values, with their garbage */
     DATABASE_BLOB_GARBAGE, /* as far as compactions have found it */
-    DATABASE_WRITTEN,      /* all batches since the database was opened */
+    DATABASE_WRITTEN,      /* all maps since the database was opened */
 };
 
 /* Any thread may call this. */

@@ -25,15 +25,11 @@ uint64_t database_bytes(const struct database *database, enum database_size size
         [DATABASE_BLOBS] = "rocksdb.live-blob-file-size",
         [DATABASE_BLOB_GARBAGE] = "rocksdb.live-blob-file-garbage-size",
     };
-    uint64_t bytes = 0;
 
     if (size == DATABASE_WRITTEN) {
         return atomic_load(&database->written_bytes);
     }
-    if (rocksdb_property_int(database->db, properties[size], &bytes) != 0) {
-        store_die("read_failed", "a property of RocksDB is missing");
-    }
-    return bytes;
+    return database_property(database, properties[size]);
 }
 
 /* ---- the oldest blob files ---- */

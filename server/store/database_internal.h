@@ -9,14 +9,20 @@
 
 #include "server/store/database.h"
 
+/* The file in the store's folder in which a table is written before RocksDB ingests it. */
+#define INCOMING_NAME "incoming"
+
 struct database {
     char *folder;                             /* owned */
+    char *incoming;                           /* owned; the path of INCOMING_NAME */
+    rocksdb_options_t *options;               /* owned */
     rocksdb_t *db;                            /* owned */
     rocksdb_readoptions_t *read_options;      /* owned; for reads of single rows */
     rocksdb_readoptions_t *persisted_options; /* owned; for reads of single flushed rows */
     rocksdb_writeoptions_t *write_options;    /* owned */
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
     _Atomic uint64_t written_bytes;
+    bool was_full; /* a write or a flush has failed on a full disk */
 };
 
 /* Maps a RocksDB error text to ERR_NO_SPACE or ERR_IO. RocksDB's C API has no error codes. */
@@ -24,3 +30,9 @@ enum err database_error(const char *text);
 
 /* True if the file name ends with this extension, such as ".sst". */
 bool database_file_is(const char *name, const char *extension);
+
+/* Returns a numeric property of RocksDB, such as "rocksdb.is-write-stopped". */
+uint64_t database_property(const struct database *database, const char *name);
+
+/* Removes the file INCOMING_NAME if it exists. A failure ends the process. */
+void database_remove_incoming(const struct database *database);

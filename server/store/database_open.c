@@ -28,16 +28,15 @@
 
 #define BLOCK_CACHE_BYTES_DEFAULT (16u * MIB)
 /* The write buffer is large, so it rarely fills up. Usually the growth of the log triggers the flush instead
- * (STORE_FLUSH_LOG_BYTES). Flushes should be rare, because each flush adds a file that must be searched and
+ * (STORE_FLUSH_BYTES). Flushes should be rare, because each flush adds a file that must be searched and
  * compacted. */
 #define WRITE_BUFFER_BYTES_DEFAULT (32u * MIB)
 #define WRITE_BUFFER_BYTES_MIN     (64u * KIB) /* RocksDB's own minimum */
-#define WRITE_BUFFERS_MAX          3 /* one being filled, one being flushed, one for bursts */
+#define WRITE_BUFFERS_MAX          2           /* one being filled, one being flushed */
 /* Maximum size of the memory blocks that a memtable allocates. RocksDB's default is an eighth of the write buffer. */
 #define ARENA_BLOCK_BYTES_MAX (256u * KIB)
 #define OPEN_FILES_MAX        256
 #define BLOOM_BITS_PER_KEY    10.0
-#define BLOB_BYTES_MIN        (4u * KIB)  /* larger values go to blob files */
 #define BLOB_CACHE_BYTES      (32u * MIB) /* large values that were read lately */
 /* Rewriting one blob file must fit into the headroom of the disk. */
 #define BLOB_FILE_BYTES_MAX (16u * MIB)
@@ -130,7 +129,7 @@ static void set_file_options(rocksdb_options_t *options, const char *folder)
     rocksdb_options_set_compression(options, rocksdb_no_compression);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
     rocksdb_options_set_enable_blob_files(options, 1);
-    rocksdb_options_set_min_blob_size(options, BLOB_BYTES_MIN);
+    rocksdb_options_set_min_blob_size(options, LARGE_VALUE_BYTES);
     set_blob_cache(options);
     rocksdb_options_set_blob_file_size(options, blob_file_bytes(folder));
     rocksdb_options_set_blob_compression_type(options, rocksdb_no_compression);
@@ -271,8 +270,7 @@ static bool take_space(const char *path, size_t bytes)
 
 /* Opens RocksDB for writing. Deletes the reserve file first, so that RocksDB can use the space. Afterwards recreates
  * the reserve file for the next start, even if the open has failed. Stores RocksDB's error text in *out_text. */
-static enum err open_with_reserve(struct database *database, const rocksdb_options_t *options,
-                                  char **out_text, struct buffer *error)
+static enum err open_with_reserve(struct database *database, char **out_text, struct buffer *error)
 {
     char path[PATH_MAX];
     enum err err = ERR_OK;
@@ -282,13 +280,16 @@ static enum err open_with_reserve(struct database *database, const rocksdb_optio
     }
     if (take_space(path, NEEDED_BYTES)) {
         (void)unlink(path);
-        database->db = rocksdb_open(options, database->folder, out_text);
+        database->db = rocksdb_open(database->options, database->folder, out_text);
     } else {
         err = ERR_NO_SPACE;
         (void)buffer_printf(error,
                             "cannot open the data folder %s: its disk is full; free %u MiB there "
                             "and start again",
                             database->folder, (unsigned)(RESERVE_BYTES / MIB));
+    }
+    if (database->db != NULL) {
+        database_remove_incoming(database); /* left by a crash */
     }
     (void)take_space(path, RESERVE_BYTES);
     return err;
@@ -305,26 +306,27 @@ enum err database_open(const struct store_options *options, struct database **ou
         return err;
     }
     struct database *database = calloc(1, sizeof(*database));
-    if (database == NULL || (database->folder = strdup(options->folder)) == NULL) {
+    if (database == NULL || (database->folder = strdup(options->folder)) == NULL ||
+        asprintf(&database->incoming, "%s/" INCOMING_NAME, options->folder) < 0) {
+        free(database != NULL ? database->folder : NULL);
         free(database);
         (void)buffer_printf(error, "cannot open the store: %s", err_text(ERR_MEMORY));
         return ERR_MEMORY;
     }
-    rocksdb_options_t *db_options = make_options(options);
+    database->options = make_options(options);
     database->read_options = rocksdb_readoptions_create();
     database->persisted_options = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(database->persisted_options, READ_TIER_PERSISTED);
     database->batch = rocksdb_writebatch_create();
     database->write_options = rocksdb_writeoptions_create();
     rocksdb_writeoptions_disable_WAL(database->write_options, 1);
-    rocksdb_writeoptions_set_no_slowdown(database->write_options, 1); /* database.c, invariant 3 */
+    rocksdb_writeoptions_set_no_slowdown(database->write_options, 1); /* see database_write.c */
     if (options->read_only) {
-        database->db = rocksdb_open_for_read_only(db_options, options->folder,
+        database->db = rocksdb_open_for_read_only(database->options, options->folder,
                                                   /* error_if_wal_file_exists */ 0, &text);
     } else {
-        err = open_with_reserve(database, db_options, &text, error);
+        err = open_with_reserve(database, &text, error);
     }
-    rocksdb_options_destroy(db_options);
     if (text != NULL) {
         CHECK(database->db == NULL);
         err = explain(options->folder, text, error);

@@ -19,6 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "server/store/ingest_guard.h"
 #include "server/store/no_wait.h"
 
 static void find(const char *name, void *out_function)
@@ -81,12 +82,30 @@ int rename(const char *old, const char *new)
     PASS_ON(int, rename, old, new);
 }
 
-int fsync(int fd)
+static int pass_on_fsync(int fd)
 {
     PASS_ON(int, fsync, fd);
 }
 
+static int pass_on_fdatasync(int fd)
+{
+    PASS_ON(int, fdatasync, fd);
+}
+
+static int note_sync(int result)
+{
+    if (result != 0) {
+        ingest_guard_note_failed_sync();
+    }
+    return result;
+}
+
+int fsync(int fd)
+{
+    return note_sync(pass_on_fsync(fd));
+}
+
 int fdatasync(int fildes)
 {
-    PASS_ON(int, fdatasync, fildes);
+    return note_sync(pass_on_fdatasync(fildes));
 }

@@ -6,7 +6,7 @@
  * Invariants:
  *   1. For the same key, a newer map has a newer value than an older map, and any map has a newer value than RocksDB.
  *      So a reader uses the first value that it finds.
- *   2. A frozen map does not change while it is frozen, so that two threads may read it.
+ *   2. The rows of a frozen map do not change, so that two threads may read them.
  */
 #include "server/store/overlay.h"
 
@@ -15,22 +15,22 @@
 #define MAPS (1u + OVERLAY_FROZEN_MAX)
 
 /* Returns map i, counted from the newest; NULL if that slot is empty. */
-static const struct omap *map_at(const struct overlay *overlay, size_t i)
+static struct row_map *map_at(const struct overlay *overlay, size_t i)
 {
     return i == 0 ? overlay->active : overlay->frozen[OVERLAY_FROZEN_MAX - i];
 }
 
 enum err overlay_init(struct overlay *overlay)
 {
-    *overlay = (struct overlay){.active = omap_new()};
+    *overlay = (struct overlay){.active = row_map_new()};
     return overlay->active != NULL ? ERR_OK : ERR_MEMORY;
 }
 
 void overlay_done(struct overlay *overlay)
 {
-    omap_free(overlay->active);
+    row_map_free(overlay->active);
     for (size_t i = 0; i < OVERLAY_FROZEN_MAX; i++) {
-        omap_free(overlay->frozen[i]);
+        row_map_free(overlay->frozen[i]);
     }
 }
 
@@ -39,15 +39,15 @@ const struct omap_entry *overlay_get(const struct overlay *overlay, const void *
     const struct omap_entry *entry = NULL;
 
     for (size_t i = 0; i < MAPS && entry == NULL; i++) {
-        const struct omap *map = map_at(overlay, i);
-        entry = map != NULL ? omap_get(map, key, key_len) : NULL;
+        const struct row_map *map = map_at(overlay, i);
+        entry = map != NULL ? row_map_get(map, key, key_len) : NULL;
     }
     return entry;
 }
 
 enum err overlay_freeze(struct overlay *overlay)
 {
-    struct omap *fresh = omap_new();
+    struct row_map *fresh = row_map_new();
     size_t i = 0;
 
     while (i < OVERLAY_FROZEN_MAX && overlay->frozen[i] != NULL) {
@@ -62,9 +62,9 @@ enum err overlay_freeze(struct overlay *overlay)
     return ERR_OK;
 }
 
-struct omap *overlay_take_frozen(struct overlay *overlay)
+struct row_map *overlay_take_frozen(struct overlay *overlay)
 {
-    struct omap *frozen = overlay->frozen[0];
+    struct row_map *frozen = overlay->frozen[0];
 
     for (size_t i = 1; i < OVERLAY_FROZEN_MAX; i++) {
         overlay->frozen[i - 1] = overlay->frozen[i];
@@ -75,7 +75,7 @@ struct omap *overlay_take_frozen(struct overlay *overlay)
 
 bool overlay_is_empty(const struct overlay *overlay)
 {
-    return overlay->frozen[0] == NULL && omap_count(overlay->active) == 0;
+    return overlay->frozen[0] == NULL && row_map_count(overlay->active) == 0;
 }
 
 size_t overlay_bytes(const struct overlay *overlay)
@@ -83,19 +83,18 @@ size_t overlay_bytes(const struct overlay *overlay)
     size_t bytes = 0;
 
     for (size_t i = 0; i < MAPS; i++) {
-        const struct omap *map = map_at(overlay, i);
-        bytes += map != NULL ? omap_bytes(map) : 0;
+        const struct row_map *map = map_at(overlay, i);
+        bytes += map != NULL ? row_map_bytes(map) : 0;
     }
     return bytes;
 }
 
-void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len,
+void overlay_seek(struct overlay *overlay, const void *key, size_t key_len, uint8_t last_kind,
                   struct overlay_cursor *out)
 {
-    *out = (struct overlay_cursor){.overlay = overlay};
     for (size_t i = 0; i < MAPS; i++) {
-        const struct omap *map = map_at(overlay, i);
-        out->place[i] = map != NULL ? omap_seek(map, key, key_len) : NULL;
+        struct row_map *map = map_at(overlay, i);
+        out->place[i] = map != NULL ? row_map_seek(map, key, key_len, last_kind) : NULL;
     }
 }
 
@@ -124,7 +123,7 @@ void overlay_cursor_next(struct overlay_cursor *cursor)
 
     for (size_t i = 0; i < MAPS && first != NULL; i++) {
         if (cursor->place[i] != NULL && overlay_compare(cursor->place[i], first) == 0) {
-            cursor->place[i] = omap_next(map_at(cursor->overlay, i), cursor->place[i]);
+            cursor->place[i] = row_map_next(cursor->place[i]);
         }
     }
 }

@@ -11,7 +11,7 @@
 
 #include "common/err.h"
 #include "common/limits.h"
-#include "common/omap.h"
+#include "server/store/row_map.h"
 
 /* The active map counts as full at this size. So the active map and one frozen map together fit into
  * OVERLAY_BYTES_MAX. */
@@ -22,14 +22,13 @@
 #define OVERLAY_FROZEN_MAX 2u
 
 struct overlay {
-    struct omap *active; /* owned */
+    struct row_map *active; /* owned */
     /* The frozen maps, oldest first; owned. Unused slots are NULL. A map is immutable until overlay_take_frozen. */
-    struct omap *frozen[OVERLAY_FROZEN_MAX];
+    struct row_map *frozen[OVERLAY_FROZEN_MAX];
 };
 
 /* A position in the merged maps. If a key is in several maps, the newest wins. */
 struct overlay_cursor {
-    const struct overlay *overlay;
     const struct omap_entry *place[1 + OVERLAY_FROZEN_MAX]; /* the newest map first */
 };
 
@@ -48,15 +47,16 @@ const struct omap_entry *overlay_get(const struct overlay *overlay, const void *
 enum err overlay_freeze(struct overlay *overlay);
 
 /* Removes the oldest frozen map and returns it. The map's rows must already be in RocksDB. The caller frees the map. */
-struct omap *overlay_take_frozen(struct overlay *overlay);
+struct row_map *overlay_take_frozen(struct overlay *overlay);
 
 bool overlay_is_empty(const struct overlay *overlay);
 
 /* The memory of all maps: keys, values and bookkeeping. */
 size_t overlay_bytes(const struct overlay *overlay);
 
-/* Seeks to the first key >= `key`. The cursor is valid until the next write. */
-void overlay_seek(const struct overlay *overlay, const void *key, size_t key_len,
+/* Seeks to the first key >= `key`. The cursor is valid until the next write. It may skip keys whose first byte is above
+ * last_kind. */
+void overlay_seek(struct overlay *overlay, const void *key, size_t key_len, uint8_t last_kind,
                   struct overlay_cursor *out);
 
 /* Compares the keys of two entries like omap_compare. NULL stands for the end, and sorts after all keys. */

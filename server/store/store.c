@@ -7,7 +7,7 @@
  *   1. A map is frozen only between two log entries. So RocksDB always holds the complete state after some entry, and
  *      the applied index in RocksDB names that entry.
  *   2. A frozen map is dropped only after its rows are in RocksDB, so a reader always finds them in one of the two.
- *   3. store_thread_is_busy() is true exactly while a job is outstanding. If a frozen map exists, a job is outstanding.
+ *   3. store_is_writing() is true exactly while a job is outstanding. If a frozen map exists, a job is outstanding.
  *   4. Maps reach RocksDB in order and without gaps, because later results depend on earlier ones. If a map cannot
  *      be written, no later map is.
  *
@@ -57,14 +57,11 @@ struct store {
     bool has_cold_rows;          /* a cold row was seen recently */
     uint64_t cold_ms;            /* when the last cold row was seen */
     bool read_only;
-    uint64_t now_ms;   /* time of the last store_poll */
-    uint64_t since_ms; /* when store_poll first saw rows in the active overlay */
-    bool has_since;
     uint64_t flushed_log_bytes; /* log_bytes when the last flush was asked for */
     bool has_log_bytes;         /* store_poll was called */
+    uint64_t head_start_bytes;  /* the next flush comes this much earlier */
     bool job_has_map;           /* the thread writes the oldest frozen map */
-    /* the next row of the frozen map to copy into the row cache */
-    const struct omap_entry *to_update;
+    size_t rows_to_update;      /* rows of that map that the row cache has not got yet */
     void (*wake)(void *arg);
     void *wake_arg;
     enum checkpoint_state checkpoint;
@@ -156,12 +153,8 @@ static bool row_is_cached(void *context, const void *key, size_t key_len, size_t
     return true;
 }
 
-/* A NULL value stores a tombstone. */
-static void put_or_die(struct store *store, const void *key, size_t key_len, const void *value,
-                       size_t value_len)
+static void check_applied(enum err err)
 {
-    enum err err = omap_put(store->overlay.active, key, key_len, value, value_len);
-
     if (err != ERR_OK) {
         /* The entry is only half applied, so the process must stop. The log still has the whole entry. */
         store_die("apply_failed", err_text(err));
@@ -171,19 +164,24 @@ static void put_or_die(struct store *store, const void *key, size_t key_len, con
 static void row_put(void *context, const void *key, size_t key_len, const void *value,
                     size_t value_len)
 {
-    put_or_die(context, key, key_len, value != NULL ? value : "", value_len);
+    struct store *store = context;
+
+    check_applied(
+        row_map_put(store->overlay.active, key, key_len, value != NULL ? value : "", value_len));
 }
 
 static void row_remove(void *context, const void *key, size_t key_len)
 {
-    put_or_die(context, key, key_len, NULL, 0);
+    struct store *store = context;
+
+    check_applied(row_map_put(store->overlay.active, key, key_len, NULL, 0));
 }
 
 static void row_take(void *context, struct omap *rows)
 {
     struct store *store = context;
 
-    omap_take(store->overlay.active, rows);
+    check_applied(row_map_take(store->overlay.active, rows));
 }
 
 typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
@@ -191,13 +189,14 @@ typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t
 
 /* Scans from the key `from` through the last key that has the prefix `last`. Merges the overlay with RocksDB. If a key
  * is in both, the overlay takes precedence. */
-static void scan_range(const struct store *store, const void *from, size_t from_len,
-                       const void *last, size_t last_len, row_fn *each, void *arg)
+static void scan_range(struct store *store, const void *from, size_t from_len, const void *last,
+                       size_t last_len, row_fn *each, void *arg)
 {
     struct overlay_cursor overlay;
     struct omap_entry stored;
+    uint8_t last_kind = last_len != 0 ? *(const uint8_t *)last : UINT8_MAX;
 
-    overlay_seek(&store->overlay, from, from_len, &overlay);
+    overlay_seek(&store->overlay, from, from_len, last_kind, &overlay);
     struct database_cursor *cursor =
         database_cursor_open(store->database, from, from_len, last, last_len);
     for (;;) {
@@ -260,16 +259,20 @@ struct kv store_kv(struct store *store)
 
 /* ---- Freezing ---- */
 
+bool store_is_writing(const struct store *store)
+{
+    return store_thread_is_busy(store->thread);
+}
+
 /* Freezes the active overlay if it has rows. */
 static void freeze(struct store *store)
 {
-    if (omap_count(store->overlay.active) > 0) {
+    if (row_map_count(store->overlay.active) > 0) {
         enum err err = overlay_freeze(&store->overlay);
         if (err != ERR_OK) {
             store_die("freeze_failed", err_text(err));
         }
     }
-    store->has_since = false;
 }
 
 /* Gives the oldest frozen overlay, if there is one, to the thread. */
@@ -278,9 +281,9 @@ static void give(struct store *store, bool flush, const char *checkpoint)
     struct store_job job = {
         .map = store->overlay.frozen[0], .flush = flush, .checkpoint = checkpoint};
 
-    CHECK(!store_thread_is_busy(store->thread));
+    CHECK(!store_is_writing(store));
     store->job_has_map = job.map != NULL;
-    store->to_update = job.map != NULL ? omap_seek(job.map, NULL, 0) : NULL;
+    store->rows_to_update = job.map != NULL ? row_map_count(job.map) : 0;
     store_thread_give(store->thread, &job);
 }
 
@@ -296,18 +299,16 @@ static void begin_checkpoint(struct store *store)
  * of rows, to keep the event loop responsive. */
 static void update_cache(struct store *store)
 {
-    const struct omap_entry *row = store->to_update;
-
-    for (size_t i = 0; i < UPDATES_IN_A_TURN && row != NULL; i++) {
+    for (size_t i = 0; i < UPDATES_IN_A_TURN && store->rows_to_update != 0; i++) {
+        const struct omap_entry *row =
+            row_map_at(store->overlay.frozen[0], --store->rows_to_update);
         if (row->deleted) {
             row_cache_forget(&store->cache, row->key, row->key_len);
         } else {
             row_cache_update(&store->cache, row->key, row->key_len, row->value, row->value_len);
         }
-        row = omap_next(store->overlay.frozen[0], row);
     }
-    store->to_update = row;
-    if (row != NULL && store->wake != NULL) {
+    if (store->rows_to_update != 0 && store->wake != NULL) {
         store->wake(store->wake_arg);
     }
 }
@@ -336,46 +337,49 @@ static bool take_back(struct store *store)
 static void advance(struct store *store)
 {
     update_cache(store);
-    if (store->to_update == NULL) {
+    if (store->rows_to_update == 0) {
         bool is_written = take_back(store);
         CHECK(is_written);
     }
-    if (store->reclaim_waits && !store_thread_is_busy(store->thread)) {
+    if (store->reclaim_waits && !store_is_writing(store)) {
         store->reclaim_waits = false;
         reclaim_begin(store->reclaim, &store->reclaim_request);
     }
-    if (store->checkpoint == CHECKPOINT_WAITS && !store_thread_is_busy(store->thread)) {
+    if (store->checkpoint == CHECKPOINT_WAITS && !store_is_writing(store)) {
         begin_checkpoint(store);
     }
-    CHECK(store->overlay.frozen[0] == NULL || store_thread_is_busy(store->thread));
+    CHECK(store->overlay.frozen[0] == NULL || store_is_writing(store));
+}
+
+/* Returns the head start of a replica's first flush. A flush slows a replica down for a moment. If the replicas flush
+ * at different times, a majority is always fast. The multiples of the golden ratio spread any number of ids evenly. */
+static uint64_t first_head_start(uint64_t replica_id)
+{
+    return replica_id * (STORE_FLUSH_BYTES * UINT64_C(618) / 1000) % STORE_FLUSH_BYTES;
 }
 
 void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
 {
-    bool is_empty = omap_count(store->overlay.active) == 0;
-
     advance(store);
-    store->now_ms = now_ms;
     store->has_cold_rows = store->has_cold_rows && now_ms < store->cold_ms + COLD_MS;
-    if (!is_empty && !store->has_since) {
-        store->has_since = true;
-        store->since_ms = now_ms;
-    }
     /* Restart the count of bytes since the last flush if this is the first call, or if the log was reset. */
     if (!store->has_log_bytes || log_bytes < store->flushed_log_bytes) {
         store->has_log_bytes = true;
         store->flushed_log_bytes = log_bytes;
     }
-    if (store_thread_is_busy(store->thread)) {
+    if (store_is_writing(store)) {
         return;
     }
-    bool flush = log_bytes - store->flushed_log_bytes >= STORE_FLUSH_LOG_BYTES;
-    bool is_due = (store->has_since && now_ms >= store->since_ms + OVERLAY_FREEZE_MS) ||
-                  omap_bytes(store->overlay.active) >= OVERLAY_FREEZE_BYTES;
+    const struct row_map *active = store->overlay.active;
+    uint64_t grown =
+        store->head_start_bytes + MAX(log_bytes - store->flushed_log_bytes, row_map_bytes(active));
+    bool flush = grown >= STORE_FLUSH_BYTES;
     if (flush) {
         store->flushed_log_bytes = log_bytes;
+        /* The next flush makes up for the delay of this one, so that the replicas keep their distance. */
+        store->head_start_bytes = grown % STORE_FLUSH_BYTES;
     }
-    if (flush || is_due) {
+    if (flush || row_map_large_bytes(active) >= OVERLAY_LARGE_BYTES) {
         freeze(store);
         give(store, flush, /* checkpoint */ NULL);
     }
@@ -384,7 +388,7 @@ void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
 bool store_is_full(const struct store *store)
 {
     return store->overlay.frozen[0] != NULL &&
-           (omap_bytes(store->overlay.active) >= OVERLAY_HALF_BYTES ||
+           (row_map_bytes(store->overlay.active) >= OVERLAY_HALF_BYTES ||
             overlay_bytes(&store->overlay) >= OVERLAY_BYTES_MAX);
 }
 
@@ -410,7 +414,7 @@ enum err store_checkpoint_start(struct store *store, const char *folder)
      * might still be writing the previous map. */
     freeze(store);
     store->checkpoint = CHECKPOINT_WAITS;
-    if (!store_thread_is_busy(store->thread)) {
+    if (!store_is_writing(store)) {
         begin_checkpoint(store);
     }
     return ERR_OK;
@@ -429,22 +433,6 @@ bool store_checkpoint_poll(struct store *store, enum err *out_err)
     return true;
 }
 
-/* ---- Queries ---- */
-
-uint64_t store_deadline_ms(const struct store *store)
-{
-    if (omap_count(store->overlay.active) == 0 || store_thread_is_busy(store->thread)) {
-        /* Either there is nothing to write, or the store thread will call `wake` when it is done. */
-        return UINT64_MAX;
-    }
-    if (!store->has_log_bytes) {
-        return UINT64_MAX; /* no deadline yet: polling begins only when consensus starts */
-    }
-    /* The deadline is counted from the poll that first saw rows. If no poll has seen any yet, count from the last poll,
-     * because all rows are newer than that. */
-    return (store->has_since ? store->since_ms : store->now_ms) + OVERLAY_FREEZE_MS;
-}
-
 /* ---- Disk space ---- */
 
 void store_disk_use(const struct store *store, struct disk_use *out)
@@ -458,7 +446,7 @@ void store_disk_use(const struct store *store, struct disk_use *out)
 bool store_reclaim(struct store *store, const struct reclaim_request *request)
 {
     advance(store);
-    if (store_thread_is_busy(store->thread)) {
+    if (store_is_writing(store)) {
         return false;
     }
     store->reclaim_waits = true;
@@ -520,6 +508,7 @@ enum err store_open(const struct store_options *options, struct store **out, str
         (void)buffer_printf(error, "cannot open the store: %s", err_text(err));
     } else {
         store->read_only = options->read_only;
+        store->head_start_bytes = first_head_start(options->replica_id);
         store->wake = options->wake;
         store->wake_arg = options->wake_arg;
         /* Block all signals while the threads are created. They inherit the mask, so only the main thread receives

@@ -4,9 +4,8 @@
  * overlay, a map in memory. Behind the overlay is RocksDB, with one column family and its WAL off. A read searches the
  * overlay, the frozen overlays, the row cache and RocksDB, in this order.
  *
- * The overlay is frozen when it is old (OVERLAY_FREEZE_MS) or large (OVERLAY_FREEZE_BYTES). The store thread then
- * writes it as ONE batch. The tree keeps its applied index in a row of the same overlay, so data and applied index are
- * always consistent.
+ * The store thread writes a frozen overlay as a whole. The tree keeps its applied index in a row of the same overlay, so
+ * data and applied index are always consistent.
  *
  * Call all functions from the loop unless noted. This is the only folder that includes <rocksdb/c.h>.
  */
@@ -24,11 +23,12 @@
 struct store;
 
 struct store_options {
-    const char *folder;        /* made if missing */
-    const char *log_folder;    /* only measured, for store_disk_use; may be NULL */
-    bool read_only;            /* the folder must exist, and writes are discarded */
-    size_t block_cache_bytes;  /* 0: 16 MiB */
-    size_t row_cache_bytes;    /* 0: 1 MiB */
+    const char *folder;       /* made if missing */
+    const char *log_folder;   /* only measured, for store_disk_use; may be NULL */
+    bool read_only;           /* the folder must exist, and writes are discarded */
+    uint64_t replica_id;      /* replicas with different ids flush at different places of the log */
+    size_t block_cache_bytes; /* 0: 16 MiB */
+    size_t row_cache_bytes;   /* 0: 1 MiB */
     size_t write_buffer_bytes; /* 0: 32 MiB */
     void (*wake)(void *arg);   /* called on any thread when store_poll has work */
     void *wake_arg;
@@ -49,10 +49,15 @@ struct kv store_kv(struct store *store);
 
 /* Does the periodic work of the store. Call between two log entries, never while one is being applied.
  *   - Frees a frozen overlay that has been written.
- *   - Freezes the active overlay if it is old or large enough and no other is being written.
- *   - Requests a flush if the log has grown by STORE_FLUSH_LOG_BYTES since the last flush.
+ *   - Freezes and flushes the active overlay when it or the log has grown by STORE_FLUSH_BYTES. The first flush comes
+ *     earlier, depending on replica_id.
+ *   - Freezes the active overlay when it has OVERLAY_LARGE_BYTES of large values.
+ * It freezes nothing while another overlay is being written.
  * `now_ms` is monotonic. `log_bytes` counts the bytes appended to the log so far, from any starting value. */
 void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes);
+
+/* True from the start of a write until the store_poll that sees its end. */
+bool store_is_writing(const struct store *store);
 
 /* True if the active overlay is full and a frozen overlay is still being written. The caller must then stop applying
  * log entries until `wake` is called. On a full disk, the write is retried every 500 ms. The store stays full until the
@@ -75,10 +80,6 @@ enum err store_checkpoint_start(struct store *store, const char *folder);
  * ERR_OK the folder is complete and synced, and store_open can open it. With ERR_EXISTS nothing was touched. With
  * ERR_NO_SPACE, ERR_IO or ERR_NAME_TOO_LONG the folder does not exist. */
 bool store_checkpoint_poll(struct store *store, enum err *out_err);
-
-/* Returns the time at which the overlay becomes old enough to be frozen. The caller must call store_poll then. Returns
- * UINT64_MAX if there is no such deadline. */
-uint64_t store_deadline_ms(const struct store *store);
 
 /* Returns the newest measurement of the disk. The store measures after each write, and at least once a second. */
 void store_disk_use(const struct store *store, struct disk_use *out);

@@ -78,9 +78,9 @@ struct store_thread {
     enum job_state state;
     struct store_job job;
     struct store_result result;
-    struct omap *garbage; /* owned; a map that the store thread should free */
-    bool closing;         /* do not call `wake` and do not wait for disk space */
-    bool ending;          /* the thread must end */
+    struct row_map *garbage; /* owned; a map that the store thread should free */
+    bool closing;            /* do not call `wake` and do not wait for disk space */
+    bool ending;             /* the thread must end */
 };
 
 static void lock(struct store_thread *thread)
@@ -193,9 +193,9 @@ static uint64_t wait_out_stall(struct store_thread *thread, uint64_t waited_ms, 
 
 /* Writes the map, and retries while RocksDB stalls. Can fail with ERR_NO_SPACE. Fails with ERR_BUSY only if the store
  * is closing. */
-static enum err write_map(struct store_thread *thread, const struct omap *map)
+static enum err write_map(struct store_thread *thread, const struct row_map *map)
 {
-    uint64_t pause_ms = MAX(omap_bytes(map) / STALL_BYTES_PER_MS, STALL_PAUSE_MS_MIN);
+    uint64_t pause_ms = MAX(row_map_bytes(map) / STALL_BYTES_PER_MS, STALL_PAUSE_MS_MIN);
     enum err err = database_write(thread->database, map);
 
     for (uint64_t waited_ms = 0; err == ERR_BUSY;) {
@@ -221,7 +221,7 @@ static struct store_result do_job(struct store_thread *thread, const struct stor
     struct store_result result = {.is_written = true};
     enum err err = ERR_OK;
 
-    if (job->map != NULL && omap_count(job->map) > 0) {
+    if (job->map != NULL) {
         do {
             err = write_map(thread, job->map);
         } while (try_again(thread, err));
@@ -263,7 +263,7 @@ static void *run(void *arg)
         wait_for_work(thread);
         bool has_job = thread->state == JOB_GIVEN;
         struct store_job job = thread->job;
-        struct omap *garbage = thread->garbage;
+        struct row_map *garbage = thread->garbage;
         thread->garbage = NULL;
         continues = has_job || !thread->ending;
         unlock(thread);
@@ -275,7 +275,7 @@ static void *run(void *arg)
         } else {
             meter_renew(thread->meter, /* is_thorough */ false);
         }
-        omap_free(garbage);
+        row_map_free(garbage);
     }
     return NULL;
 }
@@ -285,7 +285,7 @@ static void thread_free(struct store_thread *thread)
     (void)pthread_cond_destroy(&thread->changed);
     (void)pthread_mutex_destroy(&thread->lock);
     (void)disk_close(thread->folder_fd, 0);
-    omap_free(thread->garbage);
+    row_map_free(thread->garbage);
     free(thread);
 }
 
@@ -378,12 +378,12 @@ void store_thread_wait(struct store_thread *thread)
     unlock(thread);
 }
 
-void store_thread_dispose(struct store_thread *thread, struct omap *map)
+void store_thread_dispose(struct store_thread *thread, struct row_map *map)
 {
     lock(thread);
     /* If the thread has not freed the previous map yet, free that map here. */
-    struct omap *left_over = thread->garbage;
+    struct row_map *left_over = thread->garbage;
     thread->garbage = map;
     signal_and_unlock(thread);
-    omap_free(left_over);
+    row_map_free(left_over);
 }

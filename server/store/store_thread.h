@@ -9,7 +9,6 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/omap.h"
 #include "server/store/database.h"
 #include "server/store/meter.h"
 #include "server/store/store.h"
@@ -18,8 +17,8 @@ struct store_thread;
 
 /* The steps of a job, in order. */
 struct store_job {
-    /* A map to write as one batch, or NULL. It must not change until store_thread_take_back returns the job. */
-    const struct omap *map;
+    /* A map to write, or NULL. It must not change until store_thread_take_back returns the job. */
+    const struct row_map *map;
     bool flush; /* begin a flush */
     /* If not NULL, flush everything and create a checkpoint in this folder. */
     const char *checkpoint;
@@ -54,4 +53,4 @@ bool store_thread_take_back(struct store_thread *thread, struct store_result *ou
 void store_thread_wait(struct store_thread *thread);
 
 /* Frees the map on the store thread: freeing many small rows takes milliseconds. */
-void store_thread_dispose(struct store_thread *thread, struct omap *map);
+void store_thread_dispose(struct store_thread *thread, struct row_map *map);

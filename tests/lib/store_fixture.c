@@ -52,6 +52,7 @@ void store_fixture_open(struct store_fixture *fixture)
     struct buffer error = {.data = NULL};
     struct store_options options = {
         .folder = fixture->folder,
+        .replica_id = fixture->replica_id,
         .block_cache_bytes = fixture->has_default_sizes ? 0 : MIB,
         .write_buffer_bytes = fixture->has_default_sizes ? 0 : 64 * KIB,
         .wake = wake,
@@ -126,18 +127,17 @@ void store_fixture_wait(struct store_fixture *fixture)
     CHECK_OP(pthread_mutex_unlock(&fixture->lock), ==, 0);
 }
 
-void store_fixture_freeze(struct store_fixture *fixture, uint64_t *now_ms)
+void store_fixture_freeze(struct store_fixture *fixture)
 {
-    store_poll(fixture->store, *now_ms, 0);
-    *now_ms += OVERLAY_FREEZE_MS;
-    store_poll(fixture->store, *now_ms, 0);
+    store_poll(fixture->store, /* now_ms */ 0, /* log_bytes */ 0);
+    store_poll(fixture->store, /* now_ms */ 0, STORE_FLUSH_BYTES);
 }
 
-void store_fixture_drain(struct store_fixture *fixture, uint64_t *now_ms)
+void store_fixture_drain(struct store_fixture *fixture)
 {
-    store_fixture_freeze(fixture, now_ms);
+    store_fixture_freeze(fixture);
     store_fixture_wait(fixture);
-    store_poll(fixture->store, *now_ms, 0);
+    store_poll(fixture->store, /* now_ms */ 0, /* log_bytes */ 0);
 }
 
 void store_fixture_put(struct store_fixture *fixture, const char *key, const char *value)

@@ -20,6 +20,7 @@
 struct store_fixture {
     char folder[64];        /* made by store_fixture_init, removed by store_fixture_done */
     bool has_default_sizes; /* if false, the caches are small, so that short tests see many files */
+    uint64_t replica_id;
     struct store *store;
     struct kv kv;
     struct buffer value; /* result of the last store_fixture_get */
@@ -49,11 +50,11 @@ void store_fixture_kill(struct store_fixture *fixture, pid_t child);
 /* Waits for a call of the wake callback that no earlier wait has consumed. */
 void store_fixture_wait(struct store_fixture *fixture);
 
-/* Moves the clock so that the overlay is frozen. Its rows stay in memory until a later poll. */
-void store_fixture_freeze(struct store_fixture *fixture, uint64_t *now_ms);
+/* Lets the log grow, so that the overlay is frozen and flushed. Its rows stay in memory until a later poll. */
+void store_fixture_freeze(struct store_fixture *fixture);
 
 /* Freezes the overlay and waits until RocksDB has its rows and the overlay has released them. */
-void store_fixture_drain(struct store_fixture *fixture, uint64_t *now_ms);
+void store_fixture_drain(struct store_fixture *fixture);
 
 void store_fixture_put(struct store_fixture *fixture, const char *key, const char *value);
 void store_fixture_remove(struct store_fixture *fixture, const char *key);

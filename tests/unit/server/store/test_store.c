@@ -5,8 +5,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,12 +18,10 @@
 #include "tests/lib/files.h"
 #include "tests/lib/store_fixture.h"
 
-#define NO_DEADLINE UINT64_MAX /* No rows wait to be frozen. */
-#define MANY_ROWS   20000u
+#define MANY_ROWS 20000u
 
 static struct store_fixture local;
-static uint64_t now_ms;
-static uint8_t large[OVERLAY_FREEZE_BYTES / 2 + FILE_BYTES_MAX];
+static uint8_t large[FILE_BYTES_MAX];
 
 static int setup(UNUSED void **state)
 {
@@ -46,13 +46,6 @@ static void put_bytes(const char *key, const void *value, size_t len)
 static bool has(const char *key)
 {
     return local.kv.get(local.kv.context, key, strlen(key), &local.value);
-}
-
-/* Polls the store, and returns its deadline. */
-static uint64_t poll_at(uint64_t ms, uint64_t log_bytes)
-{
-    store_poll(local.store, ms, log_bytes);
-    return store_deadline_ms(local.store);
 }
 
 /* ---- layers ---- */
@@ -96,12 +89,12 @@ static void fill_layers(void)
     for (size_t i = 0; i < COUNT(on_disk); i++) {
         store_fixture_put(&local, on_disk[i], "disk");
     }
-    store_fixture_drain(&local, &now_ms);
+    store_fixture_drain(&local);
     store_fixture_put(&local, "a2", "frozen");
     store_fixture_remove(&local, "a3");
     store_fixture_put(&local, "a5", "frozen");
     store_fixture_put(&local, "a6", "frozen");
-    store_fixture_freeze(&local, &now_ms);
+    store_fixture_freeze(&local);
     store_fixture_remove(&local, "a4");
     store_fixture_put(&local, "a5", "active");
     store_fixture_remove(&local, "a6");
@@ -136,9 +129,9 @@ TEST_F(newer_layers_hide_the_rows_below)
     expect_layers();
     store_fixture_wait(&local); /* The frozen rows are now in RocksDB too. */
     expect_layers();
-    store_poll(local.store, now_ms, 0);
+    store_poll(local.store, 0, 0);
     expect_layers();
-    store_fixture_drain(&local, &now_ms);
+    store_fixture_drain(&local);
     expect_layers();
 }
 
@@ -157,7 +150,7 @@ TEST_F(rows_that_are_taken_from_a_map_hide_cached_rows)
 
     store_fixture_put(&local, "a", "old");
     store_fixture_put(&local, "b", "old");
-    store_fixture_drain(&local, &now_ms);
+    store_fixture_drain(&local);
     assert_string_equal(store_fixture_get(&local, "a"), "old");
     assert_string_equal(store_fixture_get(&local, "b"), "old");
     assert_ok(omap_put(rows, "a", 1, "new", 3));
@@ -167,7 +160,7 @@ TEST_F(rows_that_are_taken_from_a_map_hide_cached_rows)
     omap_free(rows);
     assert_string_equal(store_fixture_get(&local, "a"), "new");
     assert_null(store_fixture_get(&local, "b"));
-    store_fixture_drain(&local, &now_ms);
+    store_fixture_drain(&local);
     assert_string_equal(store_fixture_get(&local, "a"), "new");
     assert_null(store_fixture_get(&local, "b"));
 }
@@ -193,37 +186,73 @@ TEST_F(large_and_empty_values_are_read_back_unchanged)
 
 /* ---- freezing ---- */
 
-/* A replica that waits for its ensemble already has rows, but has not polled the store yet. If these rows set a
- * deadline, the replica's event loop would spin. */
-TEST_F(rows_set_no_deadline_before_the_first_poll)
+static bool is_persisted(const char *key)
 {
-    store_fixture_put(&local, "k", "v");
-    assert_int_equal(store_deadline_ms(local.store), NO_DEADLINE);
-    assert_int_equal(poll_at(5000, 0), 5000 + OVERLAY_FREEZE_MS);
+    return store_get_persisted(local.store, key, strlen(key), &local.value);
 }
 
-TEST_F(the_overlay_is_frozen_at_its_deadline_and_not_before)
+/* Lets the log grow by 1 MiB at a time, until a new row is durable. Returns the size of the log then, in MiB. */
+static uint64_t next_flush_mib(uint64_t mib)
 {
-    uint64_t deadline_ms = 7000 + OVERLAY_FREEZE_MS;
+    const char *key = formatted("row-%" PRIu64, mib);
 
-    assert_int_equal(store_deadline_ms(local.store), NO_DEADLINE);
-    assert_int_equal(poll_at(5000, 0), NO_DEADLINE);
-    store_fixture_put(&local, "k", "v");
-    assert_int_equal(poll_at(7000, 0), deadline_ms);
-    store_fixture_put(&local, "k", "w");
-    assert_int_equal(poll_at(deadline_ms - 1, 0), deadline_ms);
-    assert_int_equal(poll_at(deadline_ms, 0), NO_DEADLINE);
+    store_poll(local.store, 0, mib * MIB);
+    store_fixture_put(&local, key, "v");
+    do {
+        assert_false(is_persisted(key));
+        store_poll(local.store, 0, ++mib * MIB);
+    } while (!store_is_writing(local.store));
     store_fixture_wait(&local);
-    assert_int_equal(poll_at(deadline_ms, 0), NO_DEADLINE);
-    assert_string_equal(store_fixture_get(&local, "k"), "w");
+    assert_true(is_persisted(key));
+    return mib;
 }
 
-TEST_F(a_large_overlay_is_frozen_before_its_deadline)
+TEST_F(a_growing_log_forces_a_flush)
 {
-    put_bytes("k", large, OVERLAY_FREEZE_BYTES / 2);
-    assert_int_equal(poll_at(1, 0), 1 + OVERLAY_FREEZE_MS);
-    put_bytes("l", large, OVERLAY_FREEZE_BYTES / 2);
-    assert_int_equal(poll_at(2, 0), NO_DEADLINE);
+    assert_int_equal(next_flush_mib(1000), 1000 + STORE_FLUSH_BYTES / MIB);
+    /* A log size that drops back starts the count again. */
+    assert_int_equal(next_flush_mib(0), STORE_FLUSH_BYTES / MIB);
+}
+
+TEST_F(five_replicas_flush_at_different_places_and_keep_their_distance)
+{
+    bool is_taken[STORE_FLUSH_BYTES / MIB + 1] = {false};
+
+    for (local.replica_id = 1; local.replica_id <= 5; local.replica_id++) {
+        uint64_t start = 100 * local.replica_id;
+        store_fixture_reopen(&local);
+        uint64_t first = next_flush_mib(start);
+        assert_in_range(first - start, 1, STORE_FLUSH_BYTES / MIB);
+        assert_false(is_taken[first - start]);
+        is_taken[first - start] = true;
+        assert_int_equal(next_flush_mib(first), first + STORE_FLUSH_BYTES / MIB);
+    }
+}
+
+TEST_F(small_rows_are_flushed_when_they_fill_the_overlay)
+{
+    uint32_t count = 0;
+
+    for (; !store_is_writing(local.store); count++) {
+        local.kv.put(local.kv.context, &count, sizeof(count), large, KIB);
+        store_poll(local.store, 0, 0);
+    }
+    assert_in_range(count * KIB, STORE_FLUSH_BYTES * 3 / 4, STORE_FLUSH_BYTES);
+    store_fixture_wait(&local);
+    count--;
+    assert_true(store_get_persisted(local.store, &count, sizeof(count), &local.value));
+}
+
+TEST_F(large_values_leave_the_overlay_early_and_without_a_flush)
+{
+    put_bytes("k", large, OVERLAY_LARGE_BYTES / 2);
+    store_poll(local.store, 0, 0);
+    assert_false(store_is_writing(local.store));
+    put_bytes("l", large, OVERLAY_LARGE_BYTES / 2);
+    store_poll(local.store, 0, 0);
+    assert_true(store_is_writing(local.store));
+    store_fixture_wait(&local);
+    assert_false(is_persisted("k"));
 }
 
 /* Puts half of OVERLAY_BYTES_MAX, under keys of two letters that begin with `first`. */
@@ -264,14 +293,11 @@ TEST_F(no_old_row_is_seen_while_many_written_rows_leave_memory)
         for (uint32_t key = 0; key < MANY_ROWS; key++) {
             local.kv.put(local.kv.context, &key, sizeof(key), &round, sizeof(round));
         }
-        store_fixture_freeze(&local, &now_ms);
+        store_fixture_freeze(&local);
         expect_many_rows(round);
-        /* Polls until the frozen rows have left memory, which takes several turns. Only then does the row "late" give
-         * the store a deadline, which ends the loop. */
-        while (store_deadline_ms(local.store) == NO_DEADLINE) {
+        while (store_is_writing(local.store)) { /* This takes several turns. */
             store_fixture_wait(&local);
-            store_fixture_put(&local, "late", "");
-            store_poll(local.store, now_ms, 0);
+            store_poll(local.store, 0, 0);
             expect_many_rows(round);
         }
     }
@@ -290,23 +316,6 @@ TEST_F(an_entry_larger_than_the_overlay_is_written_at_once)
     assert_false(store_is_full(local.store));
     assert_true(has("aa") && has("hb"));
     assert_int_equal(local.value.len, FILE_BYTES_MAX);
-}
-
-TEST_F(a_growing_log_forces_a_flush)
-{
-    uint64_t base = 123456789;
-
-    store_fixture_put(&local, "k", "v");
-    store_poll(local.store, 1, base);
-    assert_int_not_equal(poll_at(2, base + STORE_FLUSH_LOG_BYTES - 1), NO_DEADLINE);
-    assert_int_equal(poll_at(3, base + STORE_FLUSH_LOG_BYTES), NO_DEADLINE);
-    store_fixture_wait(&local);
-    /* The log's growth forces a flush even without new rows. */
-    store_poll(local.store, 4, base + 2 * STORE_FLUSH_LOG_BYTES);
-    store_fixture_wait(&local);
-    store_poll(local.store, 5, 0); /* A log size that drops back to 0 forces no flush. */
-    store_fixture_put(&local, "l", "w");
-    assert_int_not_equal(poll_at(6, 1), NO_DEADLINE);
 }
 
 /* ---- files ---- */
@@ -417,7 +426,7 @@ TEST_F(a_damaged_folder_is_refused)
     assert_string_equal(store_fixture_get(&local, "k"), "v");
 }
 
-static bool is_in_page_cache(int fd)
+static bool is_in_page_cache(int fd, bool all_of_it)
 {
     unsigned char pages[64] = {0};
     size_t len = (size_t)lseek(fd, 0, SEEK_END);
@@ -426,7 +435,19 @@ static bool is_in_page_cache(int fd)
     assert_in_range(len, 1, sizeof(pages) * 4096);
     assert_int_equal(mincore(bytes, len, pages), 0);
     assert_int_equal(munmap(bytes, len), 0);
-    return memchr(pages, 1, sizeof(pages)) != NULL;
+    size_t count = howmany(len, (size_t)sysconf(_SC_PAGESIZE));
+    return all_of_it ? memchr(pages, 0, count) == NULL : memchr(pages, 1, count) != NULL;
+}
+
+TEST_F(a_new_table_stays_in_memory)
+{
+    for (uint32_t key = 0; key < 200; key++) {
+        local.kv.put(local.kv.context, &key, sizeof(key), large, KIB);
+    }
+    store_fixture_drain(&local);
+    int fd = open(only_file("*.sst"), O_RDONLY | O_CLOEXEC);
+    assert_true(is_in_page_cache(fd, /* all_of_it */ true));
+    assert_int_equal(close(fd), 0);
 }
 
 TEST_F(a_start_reads_the_files_into_memory)
@@ -438,11 +459,11 @@ TEST_F(a_start_reads_the_files_into_memory)
     store_fixture_close(&local);
     int fd = open(only_file("*.blob"), O_RDONLY | O_CLOEXEC);
     assert_int_equal(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
-    if (is_in_page_cache(fd)) {
+    if (is_in_page_cache(fd, /* all_of_it */ false)) {
         skip(); /* A tmpfs cannot drop its pages. */
     }
     store_fixture_open(&local);
-    while (!is_in_page_cache(fd)) {
+    while (!is_in_page_cache(fd, /* all_of_it */ false)) {
         assert_true(clock_monotonic_ms() < end_ms);
         (void)poll(NULL, 0, 1);
     }

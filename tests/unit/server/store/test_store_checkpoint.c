@@ -12,7 +12,6 @@
 static struct store_fixture local;
 static struct omap *model;
 static struct omap *model_then; /* the model when the last checkpoint began */
-static uint64_t now_ms;
 static unsigned seed;
 
 static int setup(UNUSED void **state)
@@ -80,6 +79,7 @@ static void expect_checkpoint(void)
 TEST_F(a_checkpoint_holds_the_rows_of_the_moment_when_it_began)
 {
     unsigned turns = 0;
+    uint64_t log_bytes = 0;
 
     seed = test_seed(27182);
     for (unsigned round = 0; round < ROUNDS; round++) {
@@ -88,15 +88,16 @@ TEST_F(a_checkpoint_holds_the_rows_of_the_moment_when_it_began)
          * or already released, and the active overlay may be empty. */
         for (unsigned i = below(40); i > 0; i--) {
             change(below(20));
-            now_ms += below(OVERLAY_FREEZE_MS);
-            store_poll(local.store, now_ms, 0);
+            log_bytes += below(STORE_FLUSH_BYTES / 2);
+            store_poll(local.store, 0, log_bytes);
         }
         change(below(3) * 10);
         start_checkpoint("copy");
         for (unsigned i = 0; i < TURNS_MAX && !store_checkpoint_poll(local.store, &err); i++) {
             change(5);
-            now_ms += 20;
-            store_poll(local.store, now_ms, ++turns * MIB);
+            turns++;
+            log_bytes += MIB;
+            store_poll(local.store, 0, log_bytes);
             store_fixture_check(&local, model);
         }
         assert_ok(err != ERR_INTERNAL ? err : wait_for_checkpoint());
@@ -109,7 +110,7 @@ TEST_F(a_checkpoint_holds_the_rows_of_the_moment_when_it_began)
 TEST_F(a_checkpoint_waits_for_an_overlay_that_is_being_written)
 {
     change(50);
-    store_fixture_freeze(&local, &now_ms);
+    store_fixture_freeze(&local);
     change(50);
     start_checkpoint("copy");
     change(50); /* Now there may be three overlays. */
@@ -169,8 +170,6 @@ TEST_F(large_rows_that_are_rewritten_are_whole_in_a_checkpoint)
         }
         start_checkpoint("copy");
         while (!store_checkpoint_poll(local.store, &err)) {
-            now_ms += OVERLAY_FREEZE_MS;
-            store_poll(local.store, now_ms, 0);
             store_fixture_wait(&local);
         }
         assert_ok(err);
@@ -195,7 +194,7 @@ TEST_F(closing_in_the_middle_of_a_checkpoint_loses_no_row)
         change(20);
         store_poll(local.store, 0, 0);
         if (round % 2 == 0) {
-            store_poll(local.store, OVERLAY_FREEZE_MS, 0);
+            store_poll(local.store, 0, STORE_FLUSH_BYTES);
         }
         change(20);
         start_checkpoint(formatted("copy%u", round));
@@ -214,18 +213,30 @@ static const char *persisted(const char *key)
     return formatted("%.*s", (int)local.value.len, local.value.data);
 }
 
+static void move_to_memtable(void)
+{
+    static const uint8_t large[OVERLAY_LARGE_BYTES];
+
+    local.kv.put(local.kv.context, "large", 5, large, sizeof(large));
+    store_poll(local.store, 0, 0);
+    while (store_is_writing(local.store)) {
+        store_fixture_wait(&local);
+        store_poll(local.store, 0, 0);
+    }
+}
+
 TEST_F(persisted_rows_are_those_of_the_last_flush)
 {
     store_fixture_put(&local, "applied", "1");
     assert_string_equal(persisted("applied"), "missing");
-    store_fixture_drain(&local, &now_ms);
+    move_to_memtable();
     assert_string_equal(store_fixture_get(&local, "applied"), "1");
     assert_string_equal(persisted("applied"), "missing"); /* The row is only in a memtable. */
     start_checkpoint("copy");
     assert_ok(wait_for_checkpoint());
     assert_string_equal(persisted("applied"), "1");
     store_fixture_put(&local, "applied", "2");
-    store_fixture_drain(&local, &now_ms);
+    move_to_memtable();
     assert_string_equal(persisted("applied"), "1");
     store_fixture_reopen(&local);
     assert_string_equal(persisted("applied"), "2");

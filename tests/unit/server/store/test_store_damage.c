@@ -26,13 +26,12 @@ static struct database *open_database(void)
 /* Writes two rows to a table file of their own. */
 static void write_table(struct database *database, uint8_t first, uint8_t last)
 {
-    struct omap *map = omap_new();
+    struct row_map *map = row_map_new();
 
-    CHECK(omap_put(map, &first, 1, "value", 5) == ERR_OK);
-    CHECK(omap_put(map, &last, 1, "value", 5) == ERR_OK);
+    CHECK(row_map_put(map, &first, 1, "value", 5) == ERR_OK);
+    CHECK(row_map_put(map, &last, 1, "value", 5) == ERR_OK);
     CHECK(database_write(database, map) == ERR_OK);
-    CHECK(database_flush(database, /* wait */ true) == ERR_OK);
-    omap_free(map);
+    row_map_free(map);
 }
 
 /* Writes FILES tables side by side in one level, and a newer table with rows before and after them. */

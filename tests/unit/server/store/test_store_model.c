@@ -52,17 +52,15 @@ static void compare_somewhere(unsigned *seed)
 TEST_F(random_work_equals_a_plain_map)
 {
     unsigned seed = test_seed(31415);
-    uint64_t now_ms = 0;
     uint64_t log_bytes = 0;
 
     store_fixture_open(&local);
     for (unsigned step = 1; step <= STEPS; step++) {
         store_fixture_change(&local, model, &seed);
         compare_somewhere(&seed);
-        now_ms += (unsigned)rand_r(&seed) % 8;
-        log_bytes += (unsigned)rand_r(&seed) % 256 * KIB;
+        log_bytes += (unsigned)rand_r(&seed) % MIB;
         if (rand_r(&seed) % 4 == 0) {
-            store_poll(local.store, now_ms, log_bytes);
+            store_poll(local.store, 0, log_bytes);
         }
         if (step % (STEPS / 4) == 0) {
             store_fixture_reopen(&local);
@@ -116,15 +114,14 @@ static int write_until_killed(const char *folder, unsigned base)
     store_fixture_open(&local);
     unsigned number = number_of(store_fixture_get(&local, COUNTER));
     for (uint64_t turn = 1;; turn++) {
-        /* The log grows slowly, so that most flushes come from a full memtable. */
-        uint64_t log_bytes = turn * (STORE_FLUSH_LOG_BYTES / 1000);
+        /* A map has about ten entries. Half of these maps have a large value, and the others become tables. */
+        uint64_t log_bytes = turn * (STORE_FLUSH_BYTES / 10);
         apply_entry(&local, NULL, base, ++number);
-        store_poll(local.store, 7 * turn, log_bytes);
-        /* Wait for the disk every 32 entries, so that it keeps up. Between these waits, a kill can hit while overlays
-         * are being written. */
-        if (number % 32 == 0 && store_deadline_ms(local.store) == UINT64_MAX) {
+        store_poll(local.store, 0, log_bytes);
+        /* Let the disk keep up. A kill mostly hits while the store writes. */
+        while (turn % 10 == 0 && store_is_writing(local.store)) {
             store_fixture_wait(&local);
-            store_poll(local.store, 7 * turn, log_bytes);
+            store_poll(local.store, 0, log_bytes);
         }
         if (write(STDOUT_FILENO, "x", 1) != 1) {
             return 1;
@@ -140,7 +137,7 @@ TEST_F(after_a_kill_the_store_is_at_the_end_of_an_entry)
 
     skip_if_emulated();
     for (unsigned round = 0; round < KILLS; round++) {
-        unsigned entries = 1000 + (unsigned)rand_r(&seed) % 3000;
+        unsigned entries = 30 + (unsigned)rand_r(&seed) % 300;
         store_fixture_kill(&local, store_fixture_spawn(&local, formatted("%u", base), entries));
         store_fixture_open(&local);
         unsigned last = number_of(store_fixture_get(&local, COUNTER));

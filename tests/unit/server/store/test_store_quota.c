@@ -6,6 +6,7 @@
  * link: -Wl,--wrap=dlsym
  */
 #include <errno.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <unistd.h>
@@ -19,6 +20,7 @@ void *__wrap_dlsym(void *library, const char *name);
 
 static atomic_int refusals_left;
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER; /* writes to files wait while it is held */
+static _Thread_local bool passes_gate;
 static ssize_t (*real_write)(int fd, const void *bytes, size_t len);
 
 static ssize_t refused_write(int fd, const void *bytes, size_t len)
@@ -28,7 +30,7 @@ static ssize_t refused_write(int fd, const void *bytes, size_t len)
         errno = EDQUOT;
         return -1;
     }
-    if (fd > STDERR_FILENO) {
+    if (fd > STDERR_FILENO && !passes_gate) {
         (void)pthread_mutex_lock(&gate);
         (void)pthread_mutex_unlock(&gate);
     }
@@ -49,7 +51,7 @@ void *__wrap_dlsym(void *library, const char *name)
 
 static const char *value_of(int row)
 {
-    static char value[2 * KIB + 1];
+    static char value[LARGE_VALUE_BYTES + 1];
 
     return memset(value, 'a' + row % 26, sizeof(value) - 1);
 }
@@ -57,7 +59,6 @@ static const char *value_of(int row)
 TEST(the_store_waits_while_the_quota_is_used_up_and_loses_nothing)
 {
     struct store_fixture fixture;
-    uint64_t now_ms = 0;
 
     store_fixture_init(&fixture);
     store_fixture_open(&fixture);
@@ -66,7 +67,7 @@ TEST(the_store_waits_while_the_quota_is_used_up_and_loses_nothing)
     for (int i = 0; i < 200; i++) {
         store_fixture_put(&fixture, formatted("%d", i), value_of(i));
         if (i % 10 == 9) {
-            store_fixture_drain(&fixture, &now_ms);
+            store_fixture_drain(&fixture);
         }
     }
     assert_int_equal(atomic_load(&refusals_left), 0);
@@ -76,12 +77,41 @@ TEST(the_store_waits_while_the_quota_is_used_up_and_loses_nothing)
     store_fixture_done(&fixture);
 }
 
+TEST(small_rows_are_written_after_a_flush_has_met_a_full_disk_unnoticed)
+{
+    struct store_fixture fixture;
+    struct database *database = NULL;
+    struct row_map *large = row_map_new();
+    struct row_map *small = row_map_new();
+
+    store_fixture_init(&fixture);
+    assert_ok(database_open(&(struct store_options){.folder = fixture.folder}, &database,
+                            &fixture.value));
+    assert_ok(row_map_put(large, "l", 1, value_of(0), LARGE_VALUE_BYTES));
+    assert_ok(row_map_put(small, "s", 1, "", 0));
+    assert_ok(database_write(database, large));
+    atomic_store(&refusals_left, 1);
+    assert_ok(database_flush(database, /* wait */ false));
+    while (!database_get_persisted(database, "l", 1, &fixture.value)) {
+        (void)poll(NULL, 0, 10); /* RocksDB resumes by itself, and calls nothing then. */
+    }
+    assert_int_equal(atomic_load(&refusals_left), 0);
+    while (database_write(database, small) != ERR_OK) {
+        (void)poll(NULL, 0, 10);
+    }
+    assert_true(database_get(database, "s", 1, &fixture.value));
+    database_close(database);
+    row_map_free(large);
+    row_map_free(small);
+    store_fixture_done(&fixture);
+}
+
 TEST(a_write_behind_a_blocked_flush_reports_a_busy_disk_and_not_a_full_one)
 {
     static const uint8_t value[128 * KIB]; /* more than a memtable */
     struct store_fixture fixture;
     struct database *database = NULL;
-    struct omap *map = omap_new();
+    struct row_map *map = row_map_new();
     enum err err = ERR_OK;
     uint8_t key = 0;
 
@@ -90,7 +120,7 @@ TEST(a_write_behind_a_blocked_flush_reports_a_busy_disk_and_not_a_full_one)
     assert_ok(database_open(&options, &database, &fixture.value));
     (void)pthread_mutex_lock(&gate);
     while (err == ERR_OK && ++key <= 20) {
-        assert_ok(omap_put(map, &key, 1, value, sizeof(value)));
+        assert_ok(row_map_put(map, &key, 1, value, sizeof(value)));
         err = database_write(database, map);
     }
     (void)pthread_mutex_unlock(&gate);
@@ -100,6 +130,38 @@ TEST(a_write_behind_a_blocked_flush_reports_a_busy_disk_and_not_a_full_one)
     assert_ok(database_write(database, map));
     assert_true(database_get(database, &key, 1, &fixture.value));
     database_close(database);
-    omap_free(map);
+    row_map_free(map);
+    store_fixture_done(&fixture);
+}
+
+TEST(no_table_is_added_to_a_crowded_level_0_until_a_compaction_has_ended)
+{
+    struct store_fixture fixture;
+    struct database *database = NULL;
+    struct row_map *map = row_map_new();
+    enum err err = ERR_OK;
+    uint8_t count = 0;
+
+    store_fixture_init(&fixture);
+    assert_ok(database_open(&(struct store_options){.folder = fixture.folder}, &database,
+                            &fixture.value));
+    passes_gate = true; /* So only compactions wait. */
+    (void)pthread_mutex_lock(&gate);
+    while (err == ERR_OK && ++count <= 30) {
+        assert_ok(row_map_put(map, "k", 1, &count, 1));
+        err = database_write(database, map);
+    }
+    (void)pthread_mutex_unlock(&gate);
+    passes_gate = false;
+    assert_int_equal(err, ERR_BUSY);
+    assert_true(database_get(database, "k", 1, &fixture.value));
+    while (database_write(database, map) == ERR_BUSY) {
+        (void)poll(NULL, 0, 1); /* RocksDB calls nothing at the end of a compaction. */
+    }
+    assert_true(database_get(database, "k", 1, &fixture.value));
+    assert_int_equal(fixture.value.data[0], count - 1);
+    assert_int_equal(fixture.value.data[1], count);
+    database_close(database);
+    row_map_free(map);
     store_fixture_done(&fixture);
 }

@@ -11,7 +11,6 @@
 #define ROWS 2000u
 
 static struct store_fixture local;
-static uint64_t now_ms;
 
 static int setup(UNUSED void **state)
 {
@@ -62,7 +61,7 @@ static struct disk_use reclaim(uint64_t expected_live)
     begin(expected_live);
     while (use.is_reclaiming) {
         (void)poll(NULL, 0, 1); /* the store calls no callback at the end */
-        store_poll(local.store, now_ms, 0);
+        store_poll(local.store, 0, 0);
         store_disk_use(local.store, &use);
     }
     assert_int_equal(use.expected_live, expected_live);
@@ -113,7 +112,7 @@ TEST_F(the_store_can_be_closed_during_a_reclaim)
     fill(5 * KIB);
     store_fixture_remove(&local, key_of(0));
     begin(0);
-    store_fixture_drain(&local, &now_ms);
+    store_fixture_drain(&local);
     store_fixture_reopen(&local);
     assert_null(store_fixture_get(&local, key_of(0)));
     assert_string_equal(store_fixture_get(&local, key_of(1)), value_of(1, 5 * KIB));

@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * One map of the overlay: rows in a hash table. Most rows are never scanned before they reach RocksDB, so a row is put
+ * in order only when a scan needs it. Rows are never removed; a removal is a tombstone. The kind of a row is the first
+ * byte of its key.
+ *
+ * One thread owns a map. While that thread neither puts nor takes rows, others may call the functions that take a const
+ * map.
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/err.h"
+#include "common/limits.h"
+#include "common/omap.h"
+
+/* A value of at least this size is large. RocksDB keeps large values in blob files. */
+#define LARGE_VALUE_BYTES (4u * KIB)
+
+struct row_map;
+
+/* Returns NULL if there is no memory. */
+struct row_map *row_map_new(void);
+
+/* `map` may be NULL. */
+void row_map_free(struct row_map *map);
+
+/* Copies the key and the value. A NULL value stores a tombstone. After ERR_MEMORY the map may only be freed. */
+enum err row_map_put(struct row_map *map, const void *key, size_t key_len, const void *value,
+                     size_t value_len);
+
+/* Moves all entries of `rows` into the map, and copies no large value. Fails like row_map_put. */
+enum err row_map_take(struct row_map *map, struct omap *rows);
+
+/* Returns the row with this key, which may be a tombstone, or NULL. A row lives as long as the map. Its value is valid
+ * until the row is written again. */
+const struct omap_entry *row_map_get(const struct row_map *map, const void *key, size_t key_len);
+
+/* Starts a scan: returns the first row whose key is at least `key`, or NULL. Until the next write, this function and
+ * row_map_next find all rows up to the kind last_kind. They may skip rows of later kinds. */
+const struct omap_entry *row_map_seek(struct row_map *map, const void *key, size_t key_len,
+                                      uint8_t last_kind);
+const struct omap_entry *row_map_next(const struct omap_entry *entry);
+
+size_t row_map_count(const struct row_map *map);
+
+/* Returns a row by its number, which is below row_map_count. The numbers say nothing about the order of the keys. */
+const struct omap_entry *row_map_at(const struct row_map *map, size_t number);
+
+/* Returns all rows in the order of their keys, as an array that the caller frees. Returns NULL if there is no memory. */
+const struct omap_entry **row_map_sorted(const struct row_map *map);
+
+/* Return the memory of the whole map, and of its large values, which is 0 if it has none. */
+size_t row_map_bytes(const struct row_map *map);
+size_t row_map_large_bytes(const struct row_map *map);
