@@ -43,6 +43,7 @@ struct arena {
     size_t bytes; /* total size of all chunks */
     size_t bytes_max;
     bool no_memory;
+    bool is_in_place; /* bytes fields point into the packed message */
 };
 
 static size_t aligned(size_t len)
@@ -280,6 +281,15 @@ static bool set_bytes(const ProtobufCFieldDescriptor *field, struct arena *arena
     if (field->type != PROTOBUF_C_TYPE_BYTES || len == 0) {
         return false;
     }
+    if (arena->is_in_place) {
+        /* protobuf-c has no type for constant bytes. */
+        const union {
+            const uint8_t *constant;
+            uint8_t *plain;
+        } same = {.constant = bytes};
+        *(ProtobufCBinaryData *)member = (ProtobufCBinaryData){.len = len, .data = same.plain};
+        return true;
+    }
     ProtobufCBinaryData data = {.len = len, .data = take_without_growing(arena, len)};
     if (data.data == NULL) {
         return false;
@@ -405,6 +415,22 @@ enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_
                             size_t len, ProtobufCMessage **out)
 {
     return unpack(type, bytes, len, /* strict */ true, out);
+}
+
+enum err wire_unpack_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
+                              size_t len, ProtobufCMessage **out)
+{
+    struct arena *arena = len != 0 && len <= FRAME_BYTES_MAX ? arena_new(0) : NULL;
+
+    if (arena != NULL) {
+        arena->is_in_place = true;
+        *out = read_fast(type, arena, bytes, bytes + len);
+        if (*out != NULL) {
+            return ERR_OK;
+        }
+        arena_free(arena);
+    }
+    return wire_unpack_strict(type, bytes, len, out);
 }
 
 void wire_free(ProtobufCMessage *message)

@@ -34,6 +34,10 @@ enum err wire_unpack(const ProtobufCMessageDescriptor *type, const uint8_t *byte
 enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                             size_t len, ProtobufCMessage **out);
 
+/* Like wire_unpack_strict, but the message may point into `bytes`. So they must not change while it is in use. */
+enum err wire_unpack_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
+                              size_t len, ProtobufCMessage **out);
+
 /* Frees the result of an unpack function; accepts NULL. */
 void wire_free(ProtobufCMessage *message);
 

@@ -127,7 +127,7 @@ static void continue_notifying(struct replica *replica)
     }
 }
 
-static void apply_entry(struct replica *replica, const struct raft_entry *entry)
+static void apply_entry(struct replica *replica, struct raft_entry *entry)
 {
     CHECK_OP(entry->index, ==, replica->applied_index + 1);
     struct tree_entry tree_entry = {
@@ -144,6 +144,9 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
     struct tree_result result;
     if (!tree_apply(replica->tree, &tree_entry, &result)) {
         replica->loop->work_left = 0; /* The next turn continues this entry. */
+        if (replica->loop->unfinished == NULL) {
+            replica->loop->unfinished = raft_entry_ref(entry);
+        }
         return;
     }
     replica->loop->log_bytes += entry->len + sizeof *entry;
@@ -162,6 +165,8 @@ static void apply_entry(struct replica *replica, const struct raft_entry *entry)
     } else {
         notify_end(replica, entry->index);
     }
+    raft_entry_unref(replica->loop->unfinished);
+    replica->loop->unfinished = NULL;
 }
 
 static bool may_apply(const struct replica *replica, uint64_t last)
@@ -212,7 +217,9 @@ static void apply_committed(struct replica *replica)
                 break; /* The store wakes the loop when it has room again. */
             }
         }
-        struct raft_entry *entry = raft_entry_at(replica->raft, replica->applied_index + 1);
+        struct raft_entry *entry = replica->loop->unfinished != NULL
+                                       ? replica->loop->unfinished
+                                       : raft_entry_at(replica->raft, replica->applied_index + 1);
         if (entry != NULL) {
             apply_entry(replica, entry);
         } else if (apply_from_log(replica, replica->loop->apply_index) == 0) {

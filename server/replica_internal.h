@@ -37,6 +37,8 @@ struct replica_loop {
     uint64_t leaderless_ms;
     uint64_t sample_index; /* the entry whose commit latency is being measured; 0: none */
     uint64_t sample_us;    /* when that entry was appended */
+    struct raft_entry
+        *unfinished; /* a reference to the entry that the tree has begun to apply, or NULL */
     struct notifier notifier;
 };
 

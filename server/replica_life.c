@@ -113,6 +113,7 @@ void replica_free(struct replica *replica)
     free(replica->peers);
     free(replica->agreement);
     free(replica->agreed_time);
+    raft_entry_unref(replica->loop != NULL ? replica->loop->unfinished : NULL);
     free(replica->loop);
     tree_free(replica->tree);
     raft_free(replica->raft);

@@ -58,7 +58,8 @@ void tree_free(struct tree *tree);
  * malformed or refused command sets out->err and changes only the applied index and the saved answer. The session is
  * checked first (SESSION_EXPIRED), then the epoch (SESSION_MOVED), then whether the answer is already saved. Returns
  * false if the entry needs more than one turn. Readers then see no change yet. The caller must repeat the call with the
- * same entry until it returns true, and must not apply any other entry in between. */
+ * same entry until it returns true, and must not apply any other entry in between. The entry's data must stay at its
+ * address until then. */
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out);
 
 /* True while an entry that needs more than one turn is in progress. */

@@ -42,7 +42,7 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
 
 /* Unpacks a command and runs all checks that need only the feature level. Fails with ERR_MALFORMED if the command is
  * invalid. *out is normally set even then. *out is NULL if the bytes cannot be unpacked, or if the feature level does
- * not define one of the fields. Release *out with wire_free. */
+ * not define one of the fields. *out may point into `bytes`. Release it with wire_free. */
 static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t feature_level,
                                Wire__Command **out)
 {
@@ -51,7 +51,7 @@ static enum err command_decode(const uint8_t *bytes, size_t len, uint32_t featur
 
     *out = NULL;
     if (len <= COMMAND_BYTES_MAX) {
-        err = wire_unpack_strict(&wire__command__descriptor, bytes, len, &message);
+        err = wire_unpack_in_place(&wire__command__descriptor, bytes, len, &message);
         CHECK(err != ERR_MEMORY);
     }
     if (err != ERR_OK) {

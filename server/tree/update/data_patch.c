@@ -130,7 +130,8 @@ static void window_store(struct data_patch *patch)
     }
 }
 
-static void data_patch_end(struct data_patch *patch)
+/* `first` holds the new data if that is small enough for the node's row. */
+static void data_patch_end(struct data_patch *patch, const uint8_t *first)
 {
     struct tree *tree = patch->tree;
     struct node *node = patch->node;
@@ -139,7 +140,7 @@ static void data_patch_end(struct data_patch *patch)
 
     data_drop_chunks(tree, node_data_id(&node->attr), is_inline ? 0 : chunks, node->attr.data_bytes,
                      row_remove);
-    node_set_inline_data(node, tree->scratch.data.data, is_inline ? (size_t)patch->bytes : 0);
+    node_set_inline_data(node, first, is_inline ? (size_t)patch->bytes : 0);
     set_length(tree, &node->attr, patch->bytes);
     if (tree->scratch.data.capacity > WINDOW_KEPT_BYTES) {
         buffer_done(&tree->scratch.data);
@@ -159,7 +160,7 @@ bool data_patch_next(struct data_patch *patch)
 {
     data_patch_flush(patch);
     if (patch->at == patch->bytes) {
-        data_patch_end(patch);
+        data_patch_end(patch, patch->tree->scratch.data.data);
         return false;
     }
     patch->len = MIN(patch->bytes - patch->at, WINDOW_BYTES);
@@ -199,4 +200,15 @@ void data_patch_write(struct data_patch *patch, uint64_t offset, const uint8_t *
         window_load(patch, (size_t)i);
     }
     memcpy(patch->tree->scratch.data.data + offset, data, (size_t)(end - offset));
+}
+
+void data_patch_whole(struct data_patch *patch, const uint8_t *data)
+{
+    CHECK(patch->kept == 0 && patch->bytes <= DATA_CHUNK_BYTES);
+    CHECK(data_patch_save(patch, SIZE_MAX));
+    if (!node_data_is_inline(patch->bytes)) {
+        save_chunk(patch, 0);
+        row_put(patch->tree, key_of_chunk_at(patch->node, 0), data, (size_t)patch->bytes);
+    }
+    data_patch_end(patch, data);
 }

@@ -48,3 +48,6 @@ void data_patch_flush(struct data_patch *patch);
 bool data_patch_overlaps(const struct data_patch *patch, uint64_t from, uint64_t to);
 /* Writes the part of `data` that falls into the window. The whole range must lie within patch->bytes. */
 void data_patch_write(struct data_patch *patch, uint64_t offset, const uint8_t *data, size_t len);
+/* Does a whole patch without windows, and with the same rows. The patch must keep nothing, and `data` must be all of its
+ * bytes, at most one chunk. */
+void data_patch_whole(struct data_patch *patch, const uint8_t *data);

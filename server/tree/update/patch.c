@@ -111,14 +111,25 @@ static bool write_turn(struct tree *tree, const struct write_plan *plan)
     return is_done;
 }
 
+/* True if the bytes of the append are all of the new data, and fit into one chunk. Most writes are of this kind. */
+static bool is_one_piece(const struct write_plan *plan)
+{
+    return plan->bytes == plan->op->append.len && plan->bytes <= DATA_CHUNK_BYTES &&
+           plan->kept == 0;
+}
+
 static void do_at_once(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
-    struct stage_part *parts = calloc(plan->stage.part_count + 1u, sizeof(*parts));
     struct data_patch data;
 
+    data_patch_begin(&data, tree, node, plan->kept, plan->bytes);
+    if (is_one_piece(plan)) {
+        data_patch_whole(&data, plan->op->append.data);
+        return;
+    }
+    struct stage_part *parts = calloc(plan->stage.part_count + 1u, sizeof(*parts));
     CHECK(parts != NULL);
     (void)stage_scan(tree, &plan->stage, parts, /* known */ 0, plan->append_at, SIZE_MAX);
-    data_patch_begin(&data, tree, node, plan->kept, plan->bytes);
     CHECK(write_windows(&data, parts, plan, SIZE_MAX));
     free(parts);
 }
