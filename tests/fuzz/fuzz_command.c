@@ -30,10 +30,13 @@ static void check_round(const ProtobufCMessage *message)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     ProtobufCMessage *strict = NULL;
+    ProtobufCMessage *in_place = NULL;
     ProtobufCMessage *tolerant = NULL;
     enum err err = wire_unpack_strict(&wire__command__descriptor, data, size, &strict);
 
     CHECK(err == ERR_OK || err == ERR_MALFORMED);
+    CHECK(wire_unpack_in_place(&wire__command__descriptor, data, size, &in_place) == err);
+    wire_free(in_place);
     if (err == ERR_OK) {
         check_round(strict);
         wire_free(strict);

@@ -107,6 +107,18 @@ TEST_F(a_frame_holds_a_message_and_raw_bytes)
     assert_int_equal(((Wire__PeerMessage *)message)->raft->term, 3);
 }
 
+TEST_F(the_bytes_of_a_plain_command_are_not_copied)
+{
+    const Wire__Command *command = WIRE(
+        Command, command, .op = REQUEST_WRITE(AT("/a"), .append = wire_bytes("content", 7))->op);
+
+    assert_ok(wire_pack(&command->base, &packed));
+    assert_ok(wire_unpack_in_place(COMMAND, packed.data, packed.len, &message));
+    command = (const Wire__Command *)message;
+    assert_ptr_equal(command->op->write->append.data,
+                     memmem(packed.data, packed.len, "content", 7));
+}
+
 TEST_F(an_unknown_field_is_tolerated_in_messages_and_refused_in_entries)
 {
     /* Command { op { write { ranges { unknown } } } } */
@@ -193,6 +205,13 @@ static void compare_with_protobuf_c(const uint8_t *bytes, size_t len)
     assert_ok(wire_pack(message, &packed));
     assert_int_equal(packed.len, 2 * their_len);
     assert_true(their_len == 0 || memcmp(packed.data, packed.data + their_len, their_len) == 0);
+    wire_free(message);
+    if (wire_unpack_in_place(COMMAND, bytes, len, &message) == ERR_OK) {
+        assert_ok(wire_pack(message, &packed));
+        assert_int_equal(packed.len, 3 * their_len);
+        assert_true(their_len == 0 ||
+                    memcmp(packed.data, packed.data + 2 * their_len, their_len) == 0);
+    }
     protobuf_c_message_free_unpacked(theirs, /* allocator */ NULL);
 }
 
