@@ -29,7 +29,7 @@ struct overlay {
 
 /* A position in the merged maps. If a key is in several maps, the newest wins. */
 struct overlay_cursor {
-    const struct omap_entry *place[1 + OVERLAY_FROZEN_MAX]; /* the newest map first */
+    struct omap_entry *place[1 + OVERLAY_FROZEN_MAX]; /* the newest map first */
 };
 
 /* Fails with ERR_MEMORY. */

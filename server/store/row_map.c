@@ -331,15 +331,15 @@ static void order(struct row_map *map, struct unordered *unordered)
     }
 }
 
-const struct omap_entry *row_map_seek(struct row_map *map, const void *key, size_t key_len,
-                                      uint8_t last_kind)
+struct omap_entry *row_map_seek(struct row_map *map, const void *key, size_t key_len,
+                                uint8_t last_kind)
 {
-    const struct row *found = NULL;
+    struct row *found = NULL;
 
     for (size_t kind = kind_of(key, key_len); kind <= last_kind; kind++) {
         order(map, &map->unordered[kind]);
     }
-    for (const struct row *row = RB_ROOT(&map->tree); row != NULL;) {
+    for (struct row *row = RB_ROOT(&map->tree); row != NULL;) {
         if (omap_compare(key, key_len, row->key, row->entry.key_len) <= 0) {
             found = row;
             row = RB_LEFT(row, links);
@@ -350,14 +350,9 @@ const struct omap_entry *row_map_seek(struct row_map *map, const void *key, size
     return found != NULL ? &found->entry : NULL;
 }
 
-const struct omap_entry *row_map_next(const struct omap_entry *entry)
+struct omap_entry *row_map_next(struct omap_entry *entry)
 {
-    /* RB_NEXT takes no const row, although it changes nothing. */
-    const union {
-        const struct omap_entry *entry;
-        struct row *row;
-    } same = {.entry = entry};
-    const struct row *next = RB_NEXT(row_tree, NULL, same.row);
+    struct row *next = RB_NEXT(row_tree, NULL, (struct row *)(void *)entry);
 
     return next != NULL ? &next->entry : NULL;
 }

@@ -40,9 +40,9 @@ const struct omap_entry *row_map_get(const struct row_map *map, const void *key,
 
 /* Starts a scan: returns the first row whose key is at least `key`, or NULL. Until the next write, this function and
  * row_map_next find all rows up to the kind last_kind. They may skip rows of later kinds. */
-const struct omap_entry *row_map_seek(struct row_map *map, const void *key, size_t key_len,
-                                      uint8_t last_kind);
-const struct omap_entry *row_map_next(const struct omap_entry *entry);
+struct omap_entry *row_map_seek(struct row_map *map, const void *key, size_t key_len,
+                                uint8_t last_kind);
+struct omap_entry *row_map_next(struct omap_entry *entry);
 
 size_t row_map_count(const struct row_map *map);
 

@@ -50,7 +50,7 @@ static void expect_same(const struct omap_entry *row, const struct omap_entry *e
 
 static void expect_scan(const uint8_t *key, size_t key_len, uint8_t last_kind)
 {
-    const struct omap_entry *row = row_map_seek(map, key, key_len, last_kind);
+    struct omap_entry *row = row_map_seek(map, key, key_len, last_kind);
 
     for (const struct omap_entry *expected = omap_seek(model, key, key_len);
          expected != NULL && expected->key[0] <= last_kind; expected = omap_next(model, expected)) {
