@@ -189,7 +189,7 @@ of() { field "$2" q --json stat "$1"; }
     done
     oldest=${output##*--at }
     [ "$(q get --at "${oldest%% *}" /config/app.conf)" = new ]
-    fails 2 '*such as 500M or 1G*' q history --bytes 1GB /config
+    fails 2 '*such as 500M or 1G*' q history --bytes 1XB /config
     for when in "$begins" "${begins% (*}"; do
         [ "$(q get --at "$when" /config/app.conf)" = new ]
     done

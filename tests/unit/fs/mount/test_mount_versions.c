@@ -250,7 +250,7 @@ TEST_F(a_version_that_is_read_a_minute_late_is_logged)
     assert_true(file->kinode.version.is_logged);
     struct buffer path = {0};
     assert_int_equal(inode_path(mount, file, &path), ERR_OK);
-    assert_string_equal(path.data, "/mnt/f");
+    assert_string_equal((const char *)path.data, "/mnt/f");
     buffer_done(&path);
 }
 
