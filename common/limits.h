@@ -234,9 +234,15 @@
  * (server/native/removed_nodes.h). These are the limits. */
 #define REMOVED_NODES_BYTES_MAX (64u * MIB)
 #define REMOVED_NODES_KEEP_MS   60000u
+/* It also keeps the removed and replaced data of files with several chunks, for mounts that are in the middle of them.
+ * The times count from the last read. They allow for a slow link, and for a move to another replica. */
+#define KEPT_DATA_BYTES_MAX \
+    (256u * MIB) /* exceeded only for data that is younger than KEPT_DATA_MS_MIN */
+#define KEPT_DATA_MS_MIN 5000u
 
 /* Mount. */
-#define NAMES_KNOWN_MAX 100000u /* cached name lookups (fs/mount/nodes/names.h) */
+#define FETCH_REQUESTS_MAX 8u      /* chunks of one file that are requested at a time */
+#define NAMES_KNOWN_MAX    100000u /* cached name lookups (fs/mount/nodes/names.h) */
 /* Memory for the cached nodes in the view of the past. It holds about 50,000 nodes. */
 #define VIEW_NODES_BYTES_MAX (16u * MIB)
 /* Maximum size of the cached contents of closed files. The mount option cache= can allow more. */

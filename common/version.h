@@ -49,4 +49,6 @@ extern const char version_text[];
 /* Native clients stage chunks and transactions, a node can succeed a past node, and its data can have its own id. */
 #define FEATURE_RESTORES  13u
 #define FEATURE_RECONFIGS 14u /* a reconfig that changes no member makes a new version too */
+/* Data that replaces several chunks gets a new id, so that replicas can keep the old chunks for their readers. */
+#define FEATURE_KEPT_DATA 14u
 #define FEATURE_LEVEL_MAX FEATURE_RECONFIGS

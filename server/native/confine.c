@@ -115,8 +115,10 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
     Wire__Attr replaced_attr;
 
     /* A node from a history is always visible, even if the node has moved outside by now. The client looked the node up
-     * by a path inside its own directory. */
-    answer.attr = whole->past ? whole->attr : answer_attr(replica, client, whole->attr, &attr);
+     * by a path inside its own directory. A removed node is in no directory, and read.c has checked where it was. */
+    bool is_checked = whole->past || (whole->attr != NULL && whole->removed_ino != 0 &&
+                                      whole->attr->ino == whole->removed_ino);
+    answer.attr = is_checked ? whole->attr : answer_attr(replica, client, whole->attr, &attr);
     answer.parent_attr = answer_attr(replica, client, whole->parent_attr, &parent_attr);
     answer.to_parent_attr = answer_attr(replica, client, whole->to_parent_attr, &to_parent_attr);
     answer.replaced_attr = visible_attr(replica, client, whole->replaced_attr, &replaced_attr);

@@ -19,24 +19,40 @@ struct event_target {
     const struct tree_change *change;
     const Wire__Event *event; /* the fields that all clients get */
     uint64_t maker;
-    struct buffer last_byte; /* read once for all clients */
+    const struct data_change *in_place; /* result of change_in_place */
+    struct buffer last_byte;            /* read once for all clients */
     bool is_last;
     bool is_data_read; /* the fields below are set; they serve all clients */
     struct buffer data;
-    uint64_t appended_to;
+    bool has_data; /* `data` has all new bytes */
 };
 
-/* Reads the data that the change has appended, or else all data of the node, if that is small. */
+/* Returns the change in place that clients can apply to their copy of a large file, or NULL. A client tells versions
+ * apart by their mzxid, so the change must be the only one of this data in its entry. */
+static const struct data_change *change_in_place(struct tree *tree,
+                                                 const struct tree_change *change)
+{
+    const struct tree_address at = {.ino = change->ino};
+    const struct tree_identity trusted = {.trusted = true};
+    uint64_t old_mzxid = change->in_place.old_mzxid;
+    struct node_attr now;
+    bool is_only = old_mzxid != 0 && old_mzxid != change->zxid &&
+                   change->attr.data_bytes > SMALL_DATA_BYTES_MAX &&
+                   tree_lookup(tree, &at, &trusted, &now, NULL) == ERR_OK &&
+                   now.version == change->attr.version;
+
+    return is_only ? &change->in_place : NULL;
+}
+
+/* Reads the bytes that have changed in place, or else all data of the node, if that is small. */
 static void read_event_data(struct event_target *target)
 {
-    const struct tree_change *change = target->change;
-    bool is_append = change->attr.data_bytes > SMALL_DATA_BYTES_MAX && change->appended_to != 0;
+    const struct node_attr *attr = &target->change->attr;
+    const struct data_change *part = target->in_place;
 
     target->is_data_read = true;
-    if (read_small_data(target->replica->tree, &change->attr, is_append ? change->appended_at : 0,
-                        &target->data)) {
-        target->appended_to = is_append ? change->appended_to : 0;
-    }
+    target->has_data = read_small_data(target->replica->tree, attr, part != NULL ? part->from : 0,
+                                       part != NULL ? part->to : attr->data_bytes, &target->data);
 }
 
 /* True if the client would otherwise have to fetch the data of the node. */
@@ -50,6 +66,26 @@ static bool needs_data(const struct event_target *target, const struct native_cl
     }
     return change->kind == CHANGE_DATA || change->kind == CHANGE_CREATED ||
            (change->kind == CHANGE_RENAMED && change->parent != change->to_parent);
+}
+
+/* Tells the client as much of the new data as the client may get. */
+static void add_data(struct event_target *target, const struct native_client *native,
+                     Wire__Event *event)
+{
+    const struct data_change *part = target->in_place;
+
+    if (native->gets_data && !target->is_data_read) {
+        read_event_data(target);
+    }
+    bool has_data = native->gets_data && target->has_data;
+    event->data = wire_bytes(target->data.data, has_data ? target->data.len : 0);
+    if (part != NULL && has_data && part->only_appends && event->data.len > 0) {
+        event->appended_to = part->old_mzxid; /* Older mounts understand only this. */
+    } else if (part != NULL) {
+        event->changed_mzxid = part->old_mzxid;
+        event->changed_from = part->from;
+        event->changed_chunks = has_data ? 0 : part->chunks;
+    }
 }
 
 /* Revokes a subtree promise if its directory has left the scope of the client's key. Otherwise confine.c would hide the
@@ -85,17 +121,13 @@ static void send_event(void *arg, struct watcher *watcher)
     } else if (event.own) {
         return;
     }
-    if (native->gets_data && needs_data(target, native)) {
-        if (!target->is_data_read) {
-            read_event_data(target);
-        }
-        event.data = wire_bytes(target->data.data, target->data.len);
-        event.appended_to = target->appended_to;
+    if (needs_data(target, native)) {
+        add_data(target, native, &event);
     }
     if (change->kind == CHANGE_DATA && client->origin.trusted && !client->origin.no_root) {
         if (target->last_byte.len == 0 && change->attr.data_bytes > 0) {
             (void)read_small_data(target->replica->tree, &change->attr, change->attr.data_bytes - 1,
-                                  &target->last_byte);
+                                  change->attr.data_bytes, &target->last_byte);
         }
         event.last_byte = wire_bytes(target->last_byte.data, target->last_byte.len);
     }
@@ -159,8 +191,12 @@ static void send_change(struct replica *replica, const struct tree_change *chang
         event->replaced_ino = 0;
         event->replaced_attr = NULL;
     }
-    struct event_target target = {
-        .replica = replica, .change = change, .event = event, .maker = maker, .is_last = is_last};
+    struct event_target target = {.replica = replica,
+                                  .change = change,
+                                  .event = event,
+                                  .maker = maker,
+                                  .in_place = change_in_place(replica->tree, change),
+                                  .is_last = is_last};
     send_to_watchers(&target, inos, ino_count);
 }
 

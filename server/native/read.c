@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "common/check.h"
+#include "common/version.h"
 #include "server/ensemble/space.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
@@ -54,18 +55,18 @@ enum err read_send(struct read *read, enum err outcome)
     return ERR_OK;
 }
 
-bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t offset,
+bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t from, uint64_t to,
                      struct buffer *out)
 {
     const struct tree_address at = {.ino = attr->ino};
-    const struct tree_extra_rows rest = {.offset = offset, .bytes = attr->data_bytes - offset};
+    const struct tree_extra_rows rest = {.offset = from, .bytes = to - from};
     const struct tree_identity trusted = {.trusted = true};
     size_t len = out->len;
     struct node_attr now;
 
     /* A later part of the same transaction can have changed the data again, without a new mzxid. */
     bool is_read = rest.bytes <= SMALL_DATA_BYTES_MAX && tree_is_cached(tree, &at, &rest) &&
-                   tree_read(tree, &at, &trusted, offset, rest.bytes, &now, out) == ERR_OK &&
+                   tree_read(tree, &at, &trusted, from, rest.bytes, &now, out) == ERR_OK &&
                    now.mzxid == attr->mzxid && now.version == attr->version &&
                    now.data_bytes == attr->data_bytes;
     out->len = is_read ? out->len : len;
@@ -90,7 +91,7 @@ static enum err read_lookup(struct read *read)
         err = tree_read(read->tree, &read->at, &trusted, 0, PATH_BYTES_MAX, &attr, &data);
     } else if (err == ERR_OK && attr.data_bytes > 0 && read->answer.grant != 0 &&
                native_of(read->client)->gets_data) {
-        (void)read_small_data(read->tree, &attr, 0, &data);
+        (void)read_small_data(read->tree, &attr, 0, attr.data_bytes, &data);
     }
     read->answer.data = wire_bytes(data.data, data.len);
     if ((err == ERR_OK || err == ERR_NO_NODE) && parent.ino != UINT64_MAX) {
@@ -112,26 +113,59 @@ static bool has_promise(const struct read *read, uint64_t ino)
     return watch_has(read->replica->watches, &native_of(read->client)->watcher, ino);
 }
 
-/* Reads a removed node from replica->removed_nodes. An untrusted client needs read permission, and must also hold a
- * promise on the node. */
+/* Returns the removed node or the replaced data that a DataRead asks for, or NULL. */
+static const struct node_attr *find_removed(const struct read *read)
+{
+    bool is_by_ino = read->at.name_len == 0 && read->at.path_len == 0;
+    return is_by_ino ? removed_nodes_find(read->replica->removed_nodes, read->at.ino,
+                                          read->request->data->mzxid)
+                     : NULL;
+}
+
+/* True if the client's key covers the data. The node is in no directory now, or it may have moved since. */
+static bool is_in_scope(const struct read *read, const struct node_attr *attr)
+{
+    return tree_scope_has(read->tree, read->client->origin.key, attr->parent) ||
+           (read->request->data->mzxid == 0 && has_promise(read, attr->ino));
+}
+
+/* Reads from replica->removed_nodes. An untrusted client gets only removed nodes. It needs read permission, and must
+ * also hold a promise on the node. */
 static enum err read_removed(const struct read *read, struct node_attr *out_attr,
                              struct buffer *out)
 {
     const Wire__DataRead *data = read->request->data;
-    const struct removed_nodes *removed = read->replica->removed_nodes;
-    const struct node_attr *attr = removed_nodes_find(removed, read->at.ino);
-    if (attr == NULL || read->at.name_len > 0 || read->at.path_len > 0) {
+    const struct node_attr *attr = find_removed(read);
+    if (attr == NULL || !is_in_scope(read, attr)) {
         return ERR_STALE;
     }
     bool may_read = read->who.uid == attr->uid || (attr->mode & S_IROTH) != 0;
-    if (!read->who.trusted && !(may_read && has_promise(read, attr->ino))) {
+    if (!read->who.trusted && !(may_read && has_promise(read, attr->ino) && data->mzxid == 0)) {
         return ERR_STALE;
     }
     uint64_t rest = data->offset < attr->data_bytes ? attr->data_bytes - data->offset : 0;
     uint64_t len = rest < data_bytes_max(data) ? rest : data_bytes_max(data);
     *out_attr = *attr;
-    return len > 0 ? removed_nodes_read(removed, attr->ino, data->offset, (size_t)len, out)
+    return len > 0 ? removed_nodes_read(read->replica->removed_nodes, attr, data->offset,
+                                        (size_t)len, out)
                    : ERR_OK;
+}
+
+static enum err read_replaced(struct read *read)
+{
+    struct node_attr attr;
+    struct buffer data = {0};
+    enum err err = read_removed(read, &attr, &data);
+
+    read->answer.past = true;
+    read->answer.grant = 0;
+    if (err == ERR_OK) {
+        read_set_node(read, &attr);
+        read->answer.data = wire_bytes(data.data, data.len);
+    }
+    err = read_send(read, err);
+    buffer_done(&data);
+    return err;
 }
 
 static enum err read_data(struct read *read)
@@ -139,7 +173,12 @@ static enum err read_data(struct read *read)
     const Wire__DataRead *wanted = read->request->data;
     struct node_attr attr;
     struct buffer data = {0};
+    /* Permissions can change during a transfer. So only a client that needs none is sure to get all chunks. */
+    bool can_finish = read->who.trusted && tree_feature_level(read->tree) >= FEATURE_KEPT_DATA;
 
+    if (wanted->mzxid != 0) {
+        return read_replaced(read);
+    }
     /* Skip the permission check if the file's owner reads through a mount. The mount's kernel checked the mode in
      * open(2), and a later chmod must not affect the open file. */
     bool is_opened =
@@ -156,6 +195,8 @@ static enum err read_data(struct read *read)
     if (err == ERR_OK) {
         read_set_node(read, &attr);
         read->answer.data = wire_bytes(data.data, data.len);
+        read->answer.keeps_data =
+            can_finish && tree_scope_has(read->tree, read->client->origin.key, attr.parent);
     }
     err = read_send(read, err);
     buffer_done(&data);
@@ -255,16 +296,22 @@ static enum err check_nodes(const struct read *read)
                                 (const void *)read->request->lookup);
 }
 
-/* Like check_nodes, but also accepts a removed node if the client holds a promise on that node. check_nodes would
- * refuse the read, because a removed node is in no directory. */
+/* Like check_nodes, but also accepts a removed node that was within the key's scope. check_nodes would refuse the read,
+ * because a removed node is in no directory. */
 static enum err check_data(const struct read *read)
 {
     enum err err = check_nodes(read);
-    bool is_known = err == ERR_STALE && read->request->data->at != NULL &&
-                    removed_nodes_find(read->replica->removed_nodes, read->at.ino) != NULL &&
-                    has_promise(read, read->at.ino);
+    if (err != ERR_STALE || read->request->data->at == NULL) {
+        return err;
+    }
+    const struct tree_address at = {.ino = read->at.ino};
+    const struct tree_identity trusted = {.trusted = true};
+    const struct node_attr *removed = find_removed(read);
+    struct node_attr attr;
+    bool is_known = removed != NULL && is_in_scope(read, removed) &&
+                    tree_lookup(read->tree, &at, &trusted, &attr, NULL) == ERR_STALE;
 
-    return is_known ? ERR_OK : err;
+    return is_known && read->at.zxid == 0 ? ERR_OK : err;
 }
 
 /* Like check_nodes, but refuses a request for a past state. Such a request could reveal a node that has since moved out

@@ -31,9 +31,9 @@ bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 /* Like answer_is_cached, for a read with Request.for_mirror. Returns false if the read must wait for another turn. */
 bool answer_is_due(struct replica *replica, struct client *client, const Wire__Request *request);
 
-/* Appends the node's data from `offset` on to `out`. Returns false and appends nothing if that is more than
+/* Appends data[from, to) of the node to `out`. Returns false and appends nothing if that is more than
  * SMALL_DATA_BYTES_MAX, if it is not in memory, or if the data has changed since `attr`. Checks no permission. */
-bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t offset,
+bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t from, uint64_t to,
                      struct buffer *out);
 
 /* Like request_identity, but for a read. The result points into `claimed`. */

@@ -160,7 +160,7 @@ static enum err children_mirror(struct read *read, const struct list *list,
     for (size_t i = 0; i < list->count && err == ERR_OK; i++) {
         rows[i].entry.digest = subtrees_sum(read->replica->subtrees, rows[i].attr.ino).digest;
         if (comes_with_data(list, &rows[i].node) &&
-            read_small_data(read->tree, &rows[i].node, 0, data)) {
+            read_small_data(read->tree, &rows[i].node, 0, rows[i].node.data_bytes, data)) {
             rows[i].entry.data.len = rows[i].attr.data_bytes;
         }
     }

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of removed nodes that clients can still read.
+ * The table of removed nodes and replaced data that clients can still read.
  *
- * Invariant: the list is in order of arrival, which is also the order of the deadlines.
+ * Invariant 1: each list is in the order of used_ms, which is also the order of the deadlines.
+ * Invariant 2: an entry is in both hash tables and in one list.
  */
 #include "server/native/removed_nodes.h"
 
 #include <stdlib.h>
 #include <string.h>
+
+#include <utlist.h>
 
 #include "common/check.h"
 #include "common/limits.h"
@@ -16,81 +19,139 @@
 /* Limit on the nodes dropped per call, so that the loop does not stall. */
 #define DROPPED_MAX 1000u
 
-struct removed_node {
-    UT_hash_handle hh; /* also keeps the order of arrival */
+struct key {
     uint64_t ino;
-    uint64_t until_ms;
+    uint64_t mzxid; /* of replaced data; 0 for a removed node */
+};
+
+struct removed_node {
+    UT_hash_handle by_key;
+    UT_hash_handle by_id;
+    struct removed_node *prev;
+    struct removed_node *next;
+    struct key key;
+    uint64_t id; /* node_data_id */
+    uint64_t used_ms;
     struct node_attr attr;
-    bool is_small;  /* true if the data is in `data`, false if it is still in the tree */
-    uint8_t data[]; /* attr.data_bytes if is_small, else empty */
+    bool is_inline; /* true if the data is in `data`, false if it is still in the tree */
+    uint8_t data[]; /* attr.data_bytes if is_inline, else empty */
+};
+
+struct list {
+    struct removed_node *first;
+    size_t bytes; /* size of all entries, including their data in the tree */
 };
 
 struct removed_nodes {
     struct tree *tree;
     const struct watches *watches;
     uint64_t now_ms;
-    struct removed_node *entries;
-    size_t bytes; /* size of all entries, including their data in the tree */
+    struct removed_node *by_key;
+    struct removed_node *by_id;
+    struct list small;
+    struct list large; /* data of several chunks */
 };
+
+static bool is_large(const struct node_attr *attr)
+{
+    return attr->data_bytes > DATA_CHUNK_BYTES;
+}
+
+static struct list *list_of(struct removed_nodes *removed, const struct removed_node *entry)
+{
+    return is_large(&entry->attr) ? &removed->large : &removed->small;
+}
 
 static size_t bytes_of(const struct removed_node *entry)
 {
     return sizeof *entry + (size_t)entry->attr.data_bytes;
 }
 
-static struct removed_node *entry_find(const struct removed_nodes *removed, uint64_t ino)
+static struct removed_node *entry_find(const struct removed_nodes *removed, struct key key)
 {
     struct removed_node *entry = NULL;
-    HASH_FIND(hh, removed->entries, &ino, sizeof ino, entry);
+    HASH_FIND(by_key, removed->by_key, &key, sizeof key, entry);
     return entry;
 }
 
 static void entry_free(struct removed_nodes *removed, struct removed_node *entry)
 {
-    HASH_DEL(removed->entries, entry);
-    removed->bytes -= bytes_of(entry);
+    if (entry == NULL) {
+        return;
+    }
+    struct list *list = list_of(removed, entry);
+    HASH_DELETE(by_key, removed->by_key, entry);
+    HASH_DELETE(by_id, removed->by_id, entry);
+    DL_DELETE(list->first, entry);
+    list->bytes -= bytes_of(entry);
     free(entry);
 }
 
-/* The tree calls this for each node that it removes. Returns true if the node is kept. */
-static bool take(void *context, const struct node_attr *attr, const uint8_t *small_data)
+/* Returns false if memory runs out. */
+static bool entry_add(struct removed_nodes *removed, struct key key, const struct node_attr *attr,
+                      const uint8_t *inline_data)
 {
-    struct removed_nodes *removed = context;
-    size_t len = small_data != NULL ? (size_t)attr->data_bytes : 0;
-    struct removed_node *entry = entry_find(removed, attr->ino);
-    if (entry != NULL) {
-        /* The node can be in the table already. That happens if an earlier transaction removed the node and then
-         * failed. Discard that outdated copy. */
-        entry_free(removed, entry);
-    }
-    if (!watch_is_promised(removed->watches, attr->ino)) {
-        return false;
-    }
-    entry = malloc(sizeof *entry + len);
+    size_t len = inline_data != NULL ? (size_t)attr->data_bytes : 0;
+    struct removed_node *entry = malloc(sizeof *entry + len);
     if (entry == NULL) {
         return false;
     }
-    *entry = (struct removed_node){.ino = attr->ino,
-                                   .until_ms = removed->now_ms + REMOVED_NODES_KEEP_MS,
+    *entry = (struct removed_node){.key = key,
+                                   .id = node_data_id(attr),
+                                   .used_ms = removed->now_ms,
                                    .attr = *attr,
-                                   .is_small = small_data != NULL};
+                                   .is_inline = inline_data != NULL};
     if (len > 0) {
-        memcpy(entry->data, small_data, len);
+        memcpy(entry->data, inline_data, len);
     }
-    HASH_ADD(hh, removed->entries, ino, sizeof entry->ino, entry);
-    if (entry->hh.tbl == NULL) {
+    HASH_ADD(by_key, removed->by_key, key, sizeof entry->key, entry);
+    if (entry->by_key.tbl == NULL) {
         free(entry);
         return false;
     }
-    removed->bytes += bytes_of(entry);
+    HASH_ADD(by_id, removed->by_id, id, sizeof entry->id, entry);
+    if (entry->by_id.tbl == NULL) {
+        HASH_DELETE(by_key, removed->by_key, entry);
+        free(entry);
+        return false;
+    }
+    DL_APPEND(list_of(removed, entry)->first, entry);
+    list_of(removed, entry)->bytes += bytes_of(entry);
     return true;
+}
+
+/* The node or its data can be in the table already, if an earlier transaction gave it up and then failed. Discards such
+ * outdated entries. */
+static void forget_rolled_back(struct removed_nodes *removed, const struct node_attr *attr)
+{
+    uint64_t id = node_data_id(attr);
+    struct removed_node *entry = NULL;
+    HASH_FIND(by_id, removed->by_id, &id, sizeof id, entry);
+    entry_free(removed, entry);
+    entry_free(removed, entry_find(removed, (struct key){.ino = attr->ino}));
+}
+
+static bool take(void *context, const struct node_attr *attr, const uint8_t *small_data)
+{
+    struct removed_nodes *removed = context;
+    forget_rolled_back(removed, attr);
+    return (is_large(attr) || watch_is_promised(removed->watches, attr->ino)) &&
+           entry_add(removed, (struct key){.ino = attr->ino}, attr, small_data);
+}
+
+static bool take_replaced(void *context, const struct node_attr *attr)
+{
+    struct removed_nodes *removed = context;
+    forget_rolled_back(removed, attr);
+    return entry_add(removed, (struct key){.ino = attr->ino, .mzxid = attr->mzxid}, attr, NULL);
 }
 
 struct removed_nodes *removed_nodes_new(struct tree *tree, const struct watches *watches)
 {
     struct removed_nodes *removed = calloc(1, sizeof *removed);
     if (removed != NULL) {
-        const struct tree_removal_hook hook = {.context = removed, .take = take};
+        const struct tree_removal_hook hook = {
+            .context = removed, .take = take, .take_replaced = take_replaced};
         removed->tree = tree;
         removed->watches = watches;
         tree_set_removal_hook(tree, &hook);
@@ -100,42 +161,55 @@ struct removed_nodes *removed_nodes_new(struct tree *tree, const struct watches 
 
 void removed_nodes_free(struct removed_nodes *removed)
 {
-    while (removed != NULL && removed->entries != NULL) {
-        entry_free(removed, removed->entries);
+    while (removed != NULL && removed->by_key != NULL) {
+        entry_free(removed, removed->by_key);
     }
     free(removed);
 }
 
-const struct node_attr *removed_nodes_find(const struct removed_nodes *removed, uint64_t ino)
+const struct node_attr *removed_nodes_find(const struct removed_nodes *removed, uint64_t ino,
+                                           uint64_t mzxid)
 {
-    const struct removed_node *entry = entry_find(removed, ino);
-    return entry != NULL ? &entry->attr : NULL;
+    const struct removed_node *entry =
+        entry_find(removed, (struct key){.ino = ino, .mzxid = mzxid});
+    bool is_kept =
+        entry != NULL && (entry->is_inline || tree_removed_has(removed->tree, entry->id));
+    return is_kept ? &entry->attr : NULL;
 }
 
-enum err removed_nodes_read(const struct removed_nodes *removed, uint64_t ino, uint64_t offset,
-                            size_t len, struct buffer *out)
+enum err removed_nodes_read(struct removed_nodes *removed, const struct node_attr *attr,
+                            uint64_t offset, size_t len, struct buffer *out)
 {
-    const struct removed_node *entry = entry_find(removed, ino);
+    uint64_t id = node_data_id(attr);
+    struct removed_node *entry = NULL;
+    HASH_FIND(by_id, removed->by_id, &id, sizeof id, entry);
     CHECK(entry != NULL && offset + len <= entry->attr.data_bytes);
-    return entry->is_small ? buffer_append(out, entry->data + offset, len)
-                           : tree_removed_read(removed->tree, &entry->attr, offset, len, out);
+    if (is_large(attr)) {
+        entry->used_ms = removed->now_ms;
+        DL_DELETE(removed->large.first, entry);
+        DL_APPEND(removed->large.first, entry);
+    }
+    return entry->is_inline ? buffer_append(out, entry->data + offset, len)
+                            : tree_removed_read(removed->tree, &entry->attr, offset, len, out);
 }
 
-/* Drops the nodes that have expired, and the oldest nodes beyond bytes_max. */
-static void drop_oldest(struct removed_nodes *removed, size_t bytes_max)
+/* Drops the entries that have expired, and the oldest entries beyond bytes_max that are at least ms_min old. */
+static void drop_oldest(struct removed_nodes *removed, struct list *list, size_t bytes_max,
+                        uint64_t ms_min)
 {
     if (tree_waits(removed->tree)) {
         /* Drop nothing while a log entry is half applied. The nodes that this log entry removes are already in our
          * table, but they still exist in the tree. So the tree cannot free their data yet. */
         return;
     }
-    for (unsigned i = 0; i < DROPPED_MAX && removed->entries != NULL; i++) {
-        struct removed_node *oldest = removed->entries;
-        if (oldest->until_ms > removed->now_ms && removed->bytes <= bytes_max) {
+    for (unsigned i = 0; i < DROPPED_MAX && list->first != NULL; i++) {
+        struct removed_node *oldest = list->first;
+        uint64_t keep_ms = list->bytes > bytes_max ? ms_min : REMOVED_NODES_KEEP_MS;
+        if (removed->now_ms - oldest->used_ms < keep_ms) {
             return;
         }
-        if (!oldest->is_small) {
-            tree_removed_drop(removed->tree, node_data_id(&oldest->attr));
+        if (!oldest->is_inline) {
+            tree_removed_drop(removed->tree, oldest->id);
         }
         entry_free(removed, oldest);
     }
@@ -144,15 +218,17 @@ static void drop_oldest(struct removed_nodes *removed, size_t bytes_max)
 void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
 {
     removed->now_ms = now_ms;
-    drop_oldest(removed, REMOVED_NODES_BYTES_MAX);
+    drop_oldest(removed, &removed->small, REMOVED_NODES_BYTES_MAX, 0);
+    drop_oldest(removed, &removed->large, KEPT_DATA_BYTES_MAX, KEPT_DATA_MS_MIN);
 }
 
 void removed_nodes_make_room(struct removed_nodes *removed)
 {
-    drop_oldest(removed, 0);
+    drop_oldest(removed, &removed->small, 0, 0);
+    drop_oldest(removed, &removed->large, 0, KEPT_DATA_MS_MIN);
 }
 
 size_t removed_nodes_bytes(const struct removed_nodes *removed)
 {
-    return removed->bytes;
+    return removed->small.bytes + removed->large.bytes;
 }

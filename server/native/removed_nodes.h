@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps removed nodes readable for mounts that still use them, for example for an open in progress or a bind mount.
- * Each node is kept for REMOVED_NODES_KEEP_MS, long enough for a mount to copy its data. This state is not replicated.
- * A replica keeps only nodes on which its own clients hold a promise, and loses them at a restart. Event loop thread
- * only.
+ * Each node is kept for REMOVED_NODES_KEEP_MS, long enough for a mount to copy its data. This state is not replicated,
+ * and a replica loses it at a restart. Event loop thread only.
+ *
+ * A replica keeps a small node only if its own clients hold a promise on it. Data of several chunks is always kept, also
+ * when it is replaced, because a mount that is in the middle of it can come from another replica.
  */
 #pragma once
 
@@ -15,25 +17,26 @@
 
 struct removed_nodes;
 
-/* Creates the table and registers it with the tree. The tree then hands over each removed node, and the table keeps the
- * node if a client holds a promise on it. Both arguments must outlive the result. Returns NULL if out of memory. */
+/* Creates the table and registers it with the tree, which then hands over removed nodes and replaced data. Both
+ * arguments must outlive the result. Returns NULL if out of memory. */
 struct removed_nodes *removed_nodes_new(struct tree *tree, const struct watches *watches);
 void removed_nodes_free(struct removed_nodes *removed);
 
-/* Returns the attributes that the node had at its removal, or NULL if the node is not kept. The result is valid until
- * the tree changes or removed_nodes_expire runs. */
-const struct node_attr *removed_nodes_find(const struct removed_nodes *removed, uint64_t ino);
-/* Appends data[offset, offset + len) of a removed node that is still kept. The range must be within the data. Fails
- * with ERR_MEMORY. */
-enum err removed_nodes_read(const struct removed_nodes *removed, uint64_t ino, uint64_t offset,
-                            size_t len, struct buffer *out);
+/* Returns the attributes that the node had when its data with this mzxid was replaced, or at its removal if `mzxid` is
+ * 0. Returns NULL if that data is not kept. The result is valid until the tree changes or removed_nodes_expire runs. */
+const struct node_attr *removed_nodes_find(const struct removed_nodes *removed, uint64_t ino,
+                                           uint64_t mzxid);
+/* Appends data[offset, offset + len) of a result of removed_nodes_find. The range must be within the data. Data of
+ * several chunks is kept longer with each read. Fails with ERR_MEMORY. */
+enum err removed_nodes_read(struct removed_nodes *removed, const struct node_attr *attr,
+                            uint64_t offset, size_t len, struct buffer *out);
 
-/* Advances the time to `now_ms`, and drops the nodes that have been kept for REMOVED_NODES_KEEP_MS. Also drops the
- * oldest nodes while the total size exceeds REMOVED_NODES_BYTES_MAX. Drops nothing while a log entry is half applied.
- * Must not be called from within tree_apply. */
+/* Advances the time to `now_ms`, and drops what has been kept for REMOVED_NODES_KEEP_MS. Also drops the oldest nodes
+ * beyond REMOVED_NODES_BYTES_MAX, and the oldest data of several chunks beyond KEPT_DATA_BYTES_MAX. Drops nothing while
+ * a log entry is half applied. Must not be called from within tree_apply. */
 void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms);
 
-/* Drops the nodes early, because the disk is needed. */
+/* Drops the nodes early, because the disk is needed. Data of several chunks stays for KEPT_DATA_MS_MIN. */
 void removed_nodes_make_room(struct removed_nodes *removed);
 
 size_t removed_nodes_bytes(const struct removed_nodes *removed);

@@ -126,6 +126,16 @@ struct tree_moment {
     uint64_t next_ino; /* nodes created later have at least this ino */
 };
 
+/* The bytes that a write has changed in place. All fields are zero if the write has replaced the data, or if the bytes
+ * are not known. */
+struct data_change {
+    uint64_t old_mzxid; /* of the data before the write */
+    uint64_t chunks;    /* the chunks with changed or added bytes (common/chunks.h) */
+    uint32_t from;      /* [from, to) covers these bytes */
+    uint32_t to;
+    bool only_appends;
+};
+
 /* One change of the tree. Event in wire.proto says which fields each kind uses. A rename over an existing node is a
  * single RENAMED with `replaced` set, without a REMOVED. A new name of a file is reported as CREATED. A DATA or ATTR
  * change of a hard-linked file is reported once for each name. */
@@ -146,14 +156,12 @@ struct tree_change {
     struct node_attr to_parent_attr;
     bool replaced;
     bool exchanged;
-    bool only_finished; /* ATTR: only `unfinished` has changed */
-    bool only_times;    /* ATTR: neither permissions nor extended attributes were set */
-    bool only_xattr;    /* ATTR: an extended attribute other than an ACL was set */
-    bool closed;        /* ATTR: a program opened the file for writing and wrote nothing */
-    bool truncated;     /* DATA: the file was truncated before the write */
-    /* DATA: if the write has only appended, the mzxid and the length of the data before it. Otherwise both are 0. */
-    uint64_t appended_to;
-    uint64_t appended_at;
+    bool only_finished;          /* ATTR: only `unfinished` has changed */
+    bool only_times;             /* ATTR: neither permissions nor extended attributes were set */
+    bool only_xattr;             /* ATTR: an extended attribute other than an ACL was set */
+    bool closed;                 /* ATTR: a program opened the file for writing and wrote nothing */
+    bool truncated;              /* DATA: the file was truncated before the write */
+    struct data_change in_place; /* DATA */
     /* After an exchange, the new state of the second node. After a replacement, the last state of the replaced node. */
     struct node_attr replaced_attr;
     size_t acl_at;  /* offset in tree_result.acls of the removed or replaced node's ACL */

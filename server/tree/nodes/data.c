@@ -5,7 +5,7 @@
  * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter. Their
  * keys hold the node's data id. That is its ino until data_replace gives it another unused ino number.
  *
- * Clients might still be reading a node when it is removed. The removal hook (tree.h) decides whether to keep the
+ * Clients might still be reading a node when it is removed, or when its data gets another id. The removal hook (tree.h) decides whether to keep the
  * node's data. Copying large data would stall the event loop, so the data rows stay in place until tree_removed_drop is
  * called. Each replica's hook decides independently, so these rows are no longer part of the replicated state. The
  * digest treats them as removed together with the node. The rows cannot affect a later log entry, because data ids
@@ -124,15 +124,10 @@ size_t data_drop_chunks(struct tree *tree, uint64_t id, uint32_t first, uint64_t
     return count;
 }
 
-void data_remove(struct tree *tree, const struct node *node)
+/* Takes the data out of the replicated state, unless a history keeps it. */
+static void release(struct tree *tree, const struct node_attr *attr, bool has_readers)
 {
-    const struct tree_removal_hook *hook = &tree->removal_hook;
-    const struct node_attr *attr = &node->attr;
-    bool is_small = node_data_is_inline(attr->data_bytes);
-    bool has_readers = hook->take != NULL &&
-                       hook->take(hook->context, attr, is_small ? node_inline_data(node) : NULL);
-
-    if (has_readers && !is_small) {
+    if (has_readers && !node_data_is_inline(attr->data_bytes)) {
         uint8_t bytes[8];
         put_be64(bytes, attr->data_bytes);
         row_put_local(tree, key_of(REMOVED_ROW, node_data_id(attr)), bytes, sizeof(bytes));
@@ -141,6 +136,31 @@ void data_remove(struct tree *tree, const struct node *node)
         data_drop_chunks(tree, node_data_id(attr), 0, attr->data_bytes,
                          has_readers ? row_make_local : row_remove);
     }
+}
+
+void data_remove(struct tree *tree, const struct node *node)
+{
+    const struct tree_removal_hook *hook = &tree->removal_hook;
+    const struct node_attr *attr = &node->attr;
+    const uint8_t *small = node_data_is_inline(attr->data_bytes) ? node_inline_data(node) : NULL;
+
+    release(tree, attr, hook->take != NULL && hook->take(hook->context, attr, small));
+}
+
+void data_remove_replaced(struct tree *tree, const struct node_attr *attr)
+{
+    const struct tree_removal_hook *hook = &tree->removal_hook;
+    /* Nobody has read data that this entry has written, and its mzxid will also be that of the new data. */
+    bool may_have_readers = attr->data_bytes > DATA_CHUNK_BYTES && attr->mzxid != tree->index;
+
+    release(tree, attr,
+            may_have_readers && hook->take_replaced != NULL &&
+                hook->take_replaced(hook->context, attr));
+}
+
+bool tree_removed_has(struct tree *tree, uint64_t id)
+{
+    return row_number(tree, key_of(REMOVED_ROW, id)) != 0;
 }
 
 enum err tree_removed_read(struct tree *tree, const struct node_attr *attr, uint64_t offset,

@@ -11,6 +11,8 @@ enum err data_read(struct tree *tree, const struct node *node, uint64_t offset, 
                    struct buffer *out);
 /* Removes the data rows of a node that is being removed. */
 void data_remove(struct tree *tree, const struct node *node);
+/* Removes the data rows of a node that is about to get another data id. */
+void data_remove_replaced(struct tree *tree, const struct node_attr *attr);
 /* Drops the leftover data of removed nodes. The previous process was still keeping this data when it exited. */
 void removed_drop_all(struct tree *tree);
 /* Drops the data that a history kept for a removed node or a replaced id. Returns the number of data rows. */

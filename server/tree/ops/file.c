@@ -7,6 +7,7 @@
  * as a whole.
  */
 #include "server/tree/ops/file.h"
+#include "common/chunks.h"
 #include "server/tree/locks/lock.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/ops/operation.h"
@@ -147,16 +148,31 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     }
 }
 
-static bool only_appends(const struct write_plan *plan, uint64_t old_bytes)
+static void add_range(struct data_change *change, uint64_t from, uint64_t to)
+{
+    if (from < to) {
+        change->chunks |= chunks_of(from, to);
+        change->from = MIN(change->from, (uint32_t)from);
+        change->to = MAX(change->to, (uint32_t)to);
+    }
+}
+
+static struct data_change change_in_place(const struct write_plan *plan,
+                                          const struct node_attr *before)
 {
     const Wire__WriteOp *op = plan->op;
+    struct data_change change = {.old_mzxid = before->mzxid, .from = (uint32_t)plan->bytes};
 
-    for (size_t i = 0; i < op->n_ranges; i++) {
-        if (op->ranges[i]->offset < old_bytes) {
-            return false;
-        }
+    if (plan->kept == 0 || plan->from != NULL || plan->stage.end != 0) {
+        return (struct data_change){0};
     }
-    return plan->kept == old_bytes && plan->from == NULL && plan->stage.part_count == 0;
+    add_range(&change, plan->kept, plan->bytes);
+    for (size_t i = 0; i < op->n_ranges; i++) {
+        add_range(&change, op->ranges[i]->offset, op->ranges[i]->offset + op->ranges[i]->data.len);
+    }
+    change.to = MAX(change.to, change.from);
+    change.only_appends = change.from == before->data_bytes && plan->kept == before->data_bytes;
+    return change;
 }
 
 /* Reports the write under each name of the node. `before` holds the node's attributes before the write. */
@@ -167,12 +183,8 @@ static void report_write(struct apply *apply, const struct node *node,
     size_t first = tree->output.change_count;
 
     tree_event_add_each(apply, CHANGE_DATA, node, plan->op->truncate);
-    if (!only_appends(plan, before->data_bytes)) {
-        return;
-    }
     for (size_t i = first; i < tree->output.change_count; i++) {
-        tree->output.changes[i].appended_to = before->mzxid;
-        tree->output.changes[i].appended_at = before->data_bytes;
+        tree->output.changes[i].in_place = change_in_place(plan, before);
     }
 }
 

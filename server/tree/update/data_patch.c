@@ -28,9 +28,7 @@ void data_replace(struct tree *tree, struct node *node, uint64_t id, uint64_t by
     struct node_attr *attr = &node->attr;
 
     CHECK(bytes == 0 || !node_data_is_inline(bytes));
-    if (!past_keep_data(tree, attr)) {
-        data_drop_chunks(tree, node_data_id(attr), 0, attr->data_bytes, row_remove);
-    }
+    data_remove_replaced(tree, attr);
     node_set_inline_data(node, NULL, 0);
     attr->data_id = id;
     set_length(tree, attr, bytes);
@@ -44,9 +42,12 @@ void data_patch_begin(struct data_patch *patch, struct tree *tree, struct node *
     CHECK(kept <= bytes && kept <= node->attr.data_bytes && bytes <= FILE_BYTES_LIMIT);
     *patch = (struct data_patch){.tree = tree, .node = node, .kept = kept, .bytes = bytes};
     patch->overwrites = kept < node->attr.data_bytes;
-    patch->saved_at = patch->overwrites && past_history_of(tree, &node->attr) != NULL
-                          ? kept - kept % DATA_CHUNK_BYTES
-                          : UINT64_MAX;
+    patch->has_new_id = tree->feature_level >= FEATURE_KEPT_DATA && kept == 0 &&
+                        node->attr.data_bytes > DATA_CHUNK_BYTES;
+    patch->saved_at =
+        patch->overwrites && !patch->has_new_id && past_history_of(tree, &node->attr) != NULL
+            ? kept - kept % DATA_CHUNK_BYTES
+            : UINT64_MAX;
 }
 
 /* If the node has a history, saves a chunk of the old data there. */
@@ -54,7 +55,7 @@ static void save_chunk(const struct data_patch *patch, uint64_t at)
 {
     const struct node_attr *attr = &patch->node->attr;
 
-    if (at < attr->data_bytes && !node_data_is_inline(attr->data_bytes) &&
+    if (!patch->has_new_id && at < attr->data_bytes && !node_data_is_inline(attr->data_bytes) &&
         PLANT(CHUNK_NOT_KEPT, false, patch->overwrites)) {
         past_keep(patch->tree, attr, key_of_chunk_at(patch->node, at));
     }
@@ -112,6 +113,13 @@ static bool must_change(const struct data_patch *patch, uint64_t at)
            patch->kept < at + data_chunk_bytes(old_bytes, at);
 }
 
+static struct row_key key_of_new_chunk(const struct data_patch *patch, uint64_t at)
+{
+    return patch->has_new_id
+               ? key_of_chunk(patch->tree->next_ino, (uint32_t)(at / DATA_CHUNK_BYTES))
+               : key_of_chunk_at(patch->node, at);
+}
+
 static void window_store(struct data_patch *patch)
 {
     struct tree *tree = patch->tree;
@@ -119,12 +127,12 @@ static void window_store(struct data_patch *patch)
 
     for (uint64_t at = patch->at; at < end; at += DATA_CHUNK_BYTES) {
         size_t i = (size_t)((at - patch->at) / DATA_CHUNK_BYTES);
-        struct row_key key = key_of_chunk_at(patch->node, at);
+        struct row_key key = key_of_new_chunk(patch, at);
         if (patch->is_loaded[i]) {
             save_chunk(patch, at);
             row_put(tree, key, tree->scratch.data.data + (at - patch->at),
                     data_chunk_bytes(patch->bytes, at));
-        } else if (at >= patch->kept && at < patch->node->attr.data_bytes) {
+        } else if (!patch->has_new_id && at >= patch->kept && at < patch->node->attr.data_bytes) {
             row_remove(tree, key); /* the chunk is all zeros now */
         }
     }
@@ -138,6 +146,9 @@ static void data_patch_end(struct data_patch *patch, const uint8_t *first)
     uint32_t chunks = (uint32_t)howmany(patch->bytes, DATA_CHUNK_BYTES);
     bool is_inline = node_data_is_inline(patch->bytes);
 
+    if (patch->has_new_id) {
+        data_replace(tree, node, tree->next_ino++, 0);
+    }
     data_drop_chunks(tree, node_data_id(&node->attr), is_inline ? 0 : chunks, node->attr.data_bytes,
                      row_remove);
     node_set_inline_data(node, first, is_inline ? (size_t)patch->bytes : 0);
@@ -208,7 +219,7 @@ void data_patch_whole(struct data_patch *patch, const uint8_t *data)
     CHECK(data_patch_save(patch, SIZE_MAX));
     if (!node_data_is_inline(patch->bytes)) {
         save_chunk(patch, 0);
-        row_put(patch->tree, key_of_chunk_at(patch->node, 0), data, (size_t)patch->bytes);
+        row_put(patch->tree, key_of_new_chunk(patch, 0), data, (size_t)patch->bytes);
     }
     data_patch_end(patch, data);
 }

@@ -7,7 +7,7 @@
 #include "server/tree/nodes/node.h"
 
 /* Gives the node `bytes` of data that are stored under `id` already; 0 bytes need no rows. The old data is removed or
- * stays in place for the node's history, so no chunk is copied. The caller must call node_store. */
+ * stays in place for its history and its readers, so no chunk is copied. The caller must call node_store. */
 void data_replace(struct tree *tree, struct node *node, uint64_t id, uint64_t bytes);
 
 #define PATCH_CHUNKS 2u /* chunks in memory at a time */
@@ -29,6 +29,8 @@ struct data_patch {
     size_t touched;    /* number of chunks changed so far */
     uint64_t saved_at; /* offset of the next chunk that data_patch_save copies into the history */
     bool overwrites;   /* the patch changes or truncates old data, rather than only appending */
+    /* The new rows get the id tree->next_ino, and the end of the patch calls data_replace. */
+    bool has_new_id;
     bool is_loaded[PATCH_CHUNKS];
 };
 

@@ -38,6 +38,48 @@ static void write_to(const char *path)
 
 FIXTURE(void, bound_setup, bound_teardown);
 
+/* ---- data that is no longer in the tree ---- */
+
+/* Gives the node two chunks of new data, and returns their mzxid. */
+static uint64_t refill(const char *path)
+{
+    Wire__Range *end = WIRE(Range, range, .offset = DATA_CHUNK_BYTES, .data = wire_text("end"));
+    ROOT_DOES(REQUEST_WRITE(AT(path), .truncate = true, .ranges = &end, .n_ranges = 1));
+    return bound_attr(path).mzxid;
+}
+
+static enum err read_end(enum bound_node node, uint64_t mzxid)
+{
+    enum err err = BOUND_ASK(REQUEST_DATA(AT_INO(bound.ino[node]), .offset = DATA_CHUNK_BYTES,
+                                          .bytes_max = 9, .mzxid = mzxid));
+    assert_int_equal(bound.conn->answer->data.len, err == ERR_OK ? strlen("end") : 0);
+    return err;
+}
+
+TEST_F(replaced_and_removed_data_can_be_read_only_if_it_was_inside)
+{
+    uint64_t inside = refill("/in/file");
+    uint64_t outside = refill(bound_paths[OUT_FILE]);
+    (void)refill("/in/file");
+    (void)refill(bound_paths[OUT_FILE]);
+    assert_ok(read_end(IN_FILE, inside));
+    assert_int_equal(read_end(OUT_FILE, outside), ERR_STALE);
+    ROOT_DOES(REQUEST_REMOVE(AT("/in/file")));
+    ROOT_DOES(REQUEST_REMOVE(AT(bound_paths[OUT_FILE])));
+    assert_ok(read_end(IN_FILE, 0));
+    assert_ok(read_end(IN_FILE, inside));
+    assert_int_equal(read_end(OUT_FILE, 0), ERR_STALE);
+    assert_int_equal(read_end(OUT_FILE, outside), ERR_STALE);
+}
+
+TEST_F(a_file_that_moves_in_does_not_bring_its_replaced_data)
+{
+    uint64_t outside = refill(bound_paths[OUT_FILE]);
+    (void)refill(bound_paths[OUT_FILE]);
+    ROOT_RENAMES(bound_paths[OUT_FILE], "/in/new");
+    assert_int_equal(read_end(OUT_FILE, outside), ERR_STALE);
+}
+
 /* ---- events ---- */
 
 TEST_F(changes_inside_are_reported)

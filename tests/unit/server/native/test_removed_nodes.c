@@ -51,12 +51,12 @@ static uint64_t make(struct tree_fixture *fixture, const char *path, const char 
 
 static void expect_kept(uint64_t ino, const char *data)
 {
-    const struct node_attr *attr = removed_nodes_find(removed, ino);
+    const struct node_attr *attr = removed_nodes_find(removed, ino, 0);
     struct buffer found = {0};
     assert_non_null(attr);
     assert_int_equal(attr->ino, ino);
     assert_int_equal(attr->data_bytes, strlen(data));
-    assert_ok(removed_nodes_read(removed, ino, 0, strlen(data), &found));
+    assert_ok(removed_nodes_read(removed, attr, 0, strlen(data), &found));
     assert_text(found, data);
     buffer_done(&found);
 }
@@ -73,7 +73,7 @@ TEST_F(removed_and_replaced_files_are_kept_for_a_while)
     uint64_t first = make(fixture, "/a", "first");
     uint64_t second = make(fixture, "/b", "");
     removed_nodes_expire(removed, 1000);
-    assert_null(removed_nodes_find(removed, first));
+    assert_null(removed_nodes_find(removed, first, 0));
     assert_ok(fixture_create(fixture, "/c", NODE_FILE, "new"));
     assert_ok(fixture_rename(fixture, "/c", "/a", FIXTURE_RENAME));
     removed_nodes_expire(removed, 2000);
@@ -81,10 +81,10 @@ TEST_F(removed_and_replaced_files_are_kept_for_a_while)
     expect_kept(first, "first");
     expect_kept(second, "");
     removed_nodes_expire(removed, 1000 + REMOVED_NODES_KEEP_MS);
-    assert_null(removed_nodes_find(removed, first));
+    assert_null(removed_nodes_find(removed, first, 0));
     expect_kept(second, "");
     removed_nodes_expire(removed, 2000 + REMOVED_NODES_KEEP_MS);
-    assert_null(removed_nodes_find(removed, second));
+    assert_null(removed_nodes_find(removed, second, 0));
 }
 
 TEST_F(a_file_that_no_mount_knows_is_not_kept)
@@ -92,7 +92,7 @@ TEST_F(a_file_that_no_mount_knows_is_not_kept)
     uint64_t ino = make(fixture, "/a", "data");
     watch_forget(watches, &watcher, ino, 1);
     assert_ok(fixture_remove_any(fixture, "/a"));
-    assert_null(removed_nodes_find(removed, ino));
+    assert_null(removed_nodes_find(removed, ino, 0));
 }
 
 TEST_F(the_oldest_files_are_dropped_when_there_is_no_room)
@@ -105,7 +105,7 @@ TEST_F(the_oldest_files_are_dropped_when_there_is_no_room)
         assert_ok(fixture_remove_any(fixture, "/a"));
         removed_nodes_expire(removed, 1000);
     }
-    assert_null(removed_nodes_find(removed, first));
+    assert_null(removed_nodes_find(removed, first, 0));
     expect_kept(last, large);
 }
 
@@ -156,4 +156,100 @@ TEST_F(a_file_that_a_failed_transaction_removed_keeps_its_data)
     removed_nodes_expire(removed, 2 * REMOVED_NODES_KEEP_MS);
     fixture_expect_data(fixture, "/a", large);
     expect_removed(fixture, ino, "/a", large);
+}
+
+/* ---- data of several chunks ---- */
+
+#define CHUNK ((uint64_t)DATA_CHUNK_BYTES)
+
+/* A write that makes the file `bytes` long, with `text` at the end of zeros. */
+#define REFILL(bytes, text)                                                                  \
+    WIRE(WriteOp, write_op, .at = AT("/a"), .bytes_max = FILE_BYTES_LIMIT, .truncate = true, \
+         .n_ranges = 1,                                                                      \
+         .ranges = (Wire__Range *[]){                                                        \
+             WIRE(Range, range, .offset = (bytes)-strlen(text), .data = wire_text(text))})
+
+/* Replaces the data of /a, on which no client holds a promise. Returns the new attributes. */
+static struct node_attr refill(struct tree_fixture *fixture, uint64_t bytes, const char *text)
+{
+    struct node_attr attr;
+    if (fixture_lookup(fixture, "/a", &attr) != ERR_OK) {
+        assert_ok(fixture_raise(fixture, FEATURE_KEPT_DATA));
+        assert_ok(fixture_create(fixture, "/a", NODE_FILE, ""));
+    }
+    assert_ok(fixture_write_with(fixture, "/a", REFILL(bytes, text)));
+    return fixture_attr(fixture, "/a");
+}
+
+static void expect_version(const struct node_attr *old, const char *end)
+{
+    const struct node_attr *attr = removed_nodes_find(removed, old->ino, old->mzxid);
+    struct buffer found = {0};
+    assert_non_null(attr);
+    assert_ok(
+        removed_nodes_read(removed, attr, old->data_bytes - strlen(end), strlen(end), &found));
+    assert_text(found, end);
+    buffer_done(&found);
+}
+
+TEST_F(replaced_data_is_kept_as_long_as_it_is_read)
+{
+    const struct node_attr first = refill(fixture, 2 * CHUNK, "first");
+    const struct node_attr second = refill(fixture, 8 * CHUNK, "second"); /* in several turns */
+    assert_true(fixture->pauses > 0);
+    const struct node_attr small = refill(fixture, 5, "small");
+    fixture_expect_data(fixture, "/a", "small");
+    (void)refill(fixture, 4, "last");
+    assert_null(removed_nodes_find(removed, small.ino, small.mzxid));
+    expect_version(&second, "second");
+    removed_nodes_expire(removed, REMOVED_NODES_KEEP_MS - 1);
+    expect_version(&first, "first");
+    removed_nodes_expire(removed, REMOVED_NODES_KEEP_MS);
+    expect_version(&first, "first");
+    assert_null(removed_nodes_find(removed, second.ino, second.mzxid));
+}
+
+TEST_F(one_chunk_of_new_data_leaves_the_replaced_chunks_alone)
+{
+    const struct node_attr old = refill(fixture, 2 * CHUNK, "old");
+    struct buffer start = {0};
+    assert_ok(fixture_write(fixture, "/a", large));
+    fixture_expect_data(fixture, "/a", large);
+    assert_ok(
+        removed_nodes_read(removed, removed_nodes_find(removed, old.ino, old.mzxid), 0, 1, &start));
+    assert_int_equal(start.data[0], 0);
+    buffer_done(&start);
+}
+
+TEST_F(a_lack_of_room_spares_data_that_was_just_read)
+{
+    const struct node_attr idle = refill(fixture, FILE_BYTES_LIMIT, "idle");
+    const struct node_attr busy = refill(fixture, FILE_BYTES_LIMIT, "busy");
+    for (unsigned i = 1; i < KEPT_DATA_BYTES_MAX / FILE_BYTES_LIMIT; i++) {
+        (void)refill(fixture, FILE_BYTES_LIMIT, "more");
+    }
+    removed_nodes_expire(removed, KEPT_DATA_MS_MIN - 1);
+    assert_non_null(removed_nodes_find(removed, idle.ino, idle.mzxid));
+    expect_version(&busy, "busy");
+    removed_nodes_expire(removed, KEPT_DATA_MS_MIN);
+    assert_null(removed_nodes_find(removed, idle.ino, idle.mzxid));
+    removed_nodes_make_room(removed);
+    assert_in_range(removed_nodes_bytes(removed), FILE_BYTES_LIMIT, FILE_BYTES_LIMIT + KIB);
+    expect_version(&busy, "busy");
+}
+
+TEST_F(data_that_a_failed_transaction_replaced_is_no_old_version)
+{
+    const struct node_attr first = refill(fixture, 2 * CHUNK, "first");
+    Wire__Part *parts[] = {PART(WRITE, write, REFILL(3, "new")),
+                           PART(CHECK, check, WIRE(CheckOp, check_op, .at = AT("/none")))};
+    assert_int_equal(fixture_apply(fixture, REQUEST_MULTI(parts, 2)->op), ERR_NO_NODE);
+    assert_null(removed_nodes_find(removed, first.ino, first.mzxid));
+    assert_ok(fixture_write_with(
+        fixture, "/a",
+        WIRE(WriteOp, write_op, .append = wire_text("!"), .bytes_max = FILE_BYTES_LIMIT)));
+    const struct node_attr second = fixture_attr(fixture, "/a");
+    (void)refill(fixture, 3, "new");
+    assert_null(removed_nodes_find(removed, first.ino, first.mzxid));
+    expect_version(&second, "first!");
 }

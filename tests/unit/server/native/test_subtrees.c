@@ -12,11 +12,14 @@
 static void (*check_message)(const struct client_conn *conn, const Wire__ToClient *message);
 static struct buffer events; /* "KIND name data flags; " for each event of the bound client */
 
+static unsigned changed_mzxids; /* events that describe a change in place */
+
 static void on_message(const struct client_conn *conn, const Wire__ToClient *message)
 {
     check_message(conn, message);
     if (conn == bound.conn && message->body_case == WIRE__TO_CLIENT__BODY_EVENT) {
         const Wire__Event *event = message->event;
+        changed_mzxids += event->changed_mzxid != 0 ? 1 : 0;
         const char *kind =
             protobuf_c_enum_descriptor_get_value(&wire__event_kind__descriptor, (int)event->kind)
                 ->name;
@@ -117,7 +120,7 @@ TEST_F(an_event_carries_only_the_data_that_its_own_change_has_left)
     expect_events("DATA file =; DATA file =two; ");
 }
 
-TEST_F(the_event_of_a_large_file_carries_only_appended_data)
+TEST_F(the_event_of_a_large_file_carries_only_a_small_change)
 {
     Wire__Range *start = WIRE(Range, range, .data = wire_text("x"));
     assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT("/in/file"))));
@@ -127,7 +130,19 @@ TEST_F(the_event_of_a_large_file_carries_only_appended_data)
         REQUEST_WRITE(AT("/in/file"), .ranges = &start, .n_ranges = 1, .append = wire_text("y")));
     ROOT_DOES(REQUEST_WRITE(AT("/in/file"), .truncate = true, .truncate_bytes = 10004,
                             .append = wire_text("yz")));
-    expect_events("DATA file =; DATA file +line; DATA file =; DATA file =; ");
+    expect_events("DATA file =; DATA file +line; DATA file =; DATA file =yz; ");
+}
+
+TEST_F(two_changes_of_a_large_file_in_one_entry_are_not_described_as_one)
+{
+    Wire__Part *append =
+        PART(WRITE, write, WIRE(WriteOp, write_op, .at = AT("/in/file"), .append = wire_text("x")));
+    ROOT_DOES(REQUEST_WRITE(AT("/in/file"), .truncate = true, .truncate_bytes = 10000));
+    assert_ok(BOUND_ASK(REQUEST_LOOKUP(AT("/in/file"))));
+    changed_mzxids = 0;
+    ROOT_DOES(REQUEST_MULTI(((Wire__Part *[]){append, append}), 2));
+    assert_int_equal(changed_mzxids, 0);
+    expect_events("DATA file =; DATA file =; ");
 }
 
 TEST_F(a_client_whose_users_the_replica_checks_gets_no_mirror_and_no_data)

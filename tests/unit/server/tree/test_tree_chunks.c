@@ -171,7 +171,7 @@ TEST_F(random_patches_match_a_flat_file_and_two_replicas_agree)
         random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
         truncate_model(0);
         for (size_t i = 0; i < 2; i++) {
-            start_tree(FEATURE_ZOOKEEPER);
+            start_tree(seed % 2 == 0 ? FEATURE_ZOOKEEPER : FEATURE_KEPT_DATA);
             prepare();
         }
 

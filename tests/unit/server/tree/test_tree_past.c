@@ -334,7 +334,9 @@ static void run_seed(uint64_t seed)
 {
     run = (struct run){.has_large = seed % 6 == 0};
     random_state = seed * 0x9e3779b97f4a7c15U;
-    start_tree(seed % 4 == 1 ? FEATURE_HISTORY : FEATURE_RESTORES);
+    start_tree(seed % 4 == 1   ? FEATURE_HISTORY
+               : seed % 4 == 0 ? FEATURE_RESTORES
+                               : FEATURE_KEPT_DATA);
     make_dir("/h");
     make_dir("/o");
     assert_ok(history_with("/h", .keep_ms = seed % 3 == 1 ? 500 : 0,

@@ -248,7 +248,7 @@ TEST_F(random_parts_make_the_same_file_as_a_flat_model)
     for (uint64_t seed = first_seed; seed < first_seed + 8; seed++) {
         print_message("# seed %llu\n", (unsigned long long)seed);
         random_state = seed * 0x9e3779b97f4a7c15ULL + 1;
-        start_tree(FEATURE_ZOOKEEPER);
+        start_tree(seed % 4 < 2 ? FEATURE_ZOOKEEPER : FEATURE_KEPT_DATA);
         prepare();
         bool truncates = seed % 2 == 0;
         memset(model, 0, sizeof(model));
