@@ -16,7 +16,7 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/order.h"
-#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/stale.h"
 

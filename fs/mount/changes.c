@@ -86,9 +86,7 @@ static void update_content(struct mount *mount, struct inode *inode, const Wire_
     if (event->attr->mzxid != inode->attr.mzxid) {
         return; /* An answer was newer than the event. */
     }
-    struct content *old = inode->content != NULL ? content_ref(inode->content) : NULL;
-    content_drop(mount, inode);
-    struct content *content = content_after_event(old, event);
+    struct content *content = content_after_event(content_take(mount, inode), event);
     if (content != NULL) {
         content_set(mount, inode, content);
     }
@@ -347,6 +345,7 @@ static void on_reclaimed(void *arg, enum err err)
 static void forget_zxids(struct mount *mount, struct inode *inode)
 {
     versions_keep_committed(mount, inode); /* A restore may have replaced the content. */
+    versions_forget_zxids(inode);
     content_drop(mount, inode);
     inode->last_byte_mzxid = 0;
     inode->xattrs_azxid = 0;

@@ -10,8 +10,8 @@
 struct inode *copy_switch_hand_over(struct mount *mount, const struct copy_node *node)
 {
     struct inode *inode = inode_find(mount, node->ino);
-    if (inode != NULL && inode->content == NULL && node->content != NULL &&
-        inode->attr.mzxid == node->attr.mzxid) {
+    if (inode != NULL && (inode->content == NULL || inode->content->missing != 0) &&
+        node->content != NULL && inode->attr.mzxid == node->attr.mzxid) {
         content_set(mount, inode, content_ref(node->content));
     }
     return inode;

@@ -15,6 +15,7 @@
 #include "common/check.h"
 #include "common/limits.h"
 #include "common/table.h"
+#include "server/tree/removal_hook.h"
 
 /* Limit on the nodes dropped per call, so that the loop does not stall. */
 #define DROPPED_MAX 1000u
@@ -81,6 +82,7 @@ static void entry_free(struct removed_nodes *removed, struct removed_node *entry
     }
     struct list *list = list_of(removed, entry);
     HASH_DELETE(by_key, removed->by_key, entry);
+    // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): uthash
     HASH_DELETE(by_id, removed->by_id, entry);
     DL_DELETE(list->first, entry);
     list->bytes -= bytes_of(entry);
@@ -115,8 +117,9 @@ static bool entry_add(struct removed_nodes *removed, struct key key, const struc
         free(entry);
         return false;
     }
-    DL_APPEND(list_of(removed, entry)->first, entry);
-    list_of(removed, entry)->bytes += bytes_of(entry);
+    struct list *list = list_of(removed, entry);
+    DL_APPEND(list->first, entry);
+    list->bytes += bytes_of(entry);
     return true;
 }
 

@@ -17,6 +17,7 @@
 #include "server/tree/nodes/history_rows.h"
 #include "server/tree/nodes/link.h"
 #include "server/tree/nodes/place.h"
+#include "server/tree/removal_hook.h"
 #include "server/tree/tree_memory.h"
 #include "server/tree/tree_space.h"
 #include "server/tree/update/patch.h"

@@ -361,6 +361,7 @@ static void note_request(struct fixture_call *call, const Wire__Request *request
     } else if (request->body_case == WIRE__REQUEST__BODY_DATA) {
         NOTE(text, "read");
         NOTE_IF(request->data->offset > 0, text, " from=%" PRIu64, request->data->offset);
+        NOTE_IF(request->data->mzxid != 0, text, " of=%" PRIu64, request->data->mzxid);
         note_ino(text, request->data->at->ino);
     } else if (request->body_case == WIRE__REQUEST__BODY_LOCK) {
         NOTE(text, "query %" PRIu64, request->lock->ticket);

@@ -57,12 +57,28 @@ void publish_free_if_done(struct publish *publish)
 
 /* ---- in flight ---- */
 
+/* Applies a patch to the content that it was made for, without a copy if possible. Takes over the reference to `base`. */
+static struct content *patched(struct content *base, const struct patch *patch)
+{
+    if (patch_is_append_only(patch)) {
+        return content_append(base, wire_bytes(patch->append.data, patch->append.len));
+    }
+    size_t base_len = base->len;
+    struct content *content = content_resize(base, (size_t)patch_length(patch, base_len));
+    if (content != NULL) {
+        memset(content->data + MIN(base_len, content->len), 0,
+               content->len - MIN(base_len, content->len));
+        patch_apply_range(patch, base_len, 0, content->data, content->len);
+    }
+    return content;
+}
+
 /* Returns the content that results from the patch in flight, or NULL if it cannot be computed locally. */
 static struct content *content_after(const struct publish *publish, const Wire__Answer *answer)
 {
     const struct patch *patch = &publish->sent.patch;
     const Wire__Attr *attr = answer->attr;
-    struct content *base = patch_needs_base(patch) ? content_current(publish->inode) : NULL;
+    struct content *base = patch_needs_base(patch) ? content_begun(publish->inode) : NULL;
     if (attr->mzxid != answer->zxid ||
         patch_length(patch, base != NULL ? base->len : 0) != attr->data_bytes) {
         return NULL;
@@ -71,17 +87,11 @@ static struct content *content_after(const struct publish *publish, const Wire__
         (base == NULL || attr->version != publish->inode->attr.version + 1)) {
         return NULL; /* Another change was committed in between. */
     }
-    struct content *content = NULL;
-    if (base != NULL && base->refs == 1 && base->len == attr->data_bytes) {
-        /* The content has no other reader and keeps its length. Patching it in place saves a copy. */
-        patch_apply_range(patch, base->len, 0, base->data, base->len);
-        content = content_ref(base);
-    } else {
-        content = publish_base_content(publish);
-    }
+    struct content *content = base != NULL
+                                  ? patched(content_take(publish->mount, publish->inode), patch)
+                                  : publish_base_content(publish);
     if (content != NULL) {
         content->mzxid = attr->mzxid;
-        content->hash = 0;
     }
     return content;
 }
@@ -112,7 +122,7 @@ static void apply_to_removed(struct publish *publish)
 {
     struct inode *inode = publish->inode;
     inode->gone = true;
-    if (patch_needs_base(&publish->sent.patch) && inode->content == NULL) {
+    if (patch_needs_base(&publish->sent.patch) && content_current(inode) == NULL) {
         return;
     }
     struct content *content = publish_base_content(publish);

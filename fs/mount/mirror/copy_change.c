@@ -106,7 +106,12 @@ void copy_apply_event(struct copy *copy, const Wire__Event *event, bool is_curre
         content_unref(content);
         return;
     }
-    copy_set_content(copy, node, content_after_event(content, event));
+    content = content_after_event(content, event);
+    if (content != NULL && content->missing != 0) {
+        content_unref(content); /* A mirror holds only complete contents. */
+        content = NULL;
+    }
+    copy_set_content(copy, node, content);
     if (changes_xattrs(event, node)) {
         copy_set_xattrs(copy, node, NULL, 0);
     }

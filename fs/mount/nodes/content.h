@@ -1,21 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The cache of file contents. A struct content holds all data of one version of a file and is shared by its readers.
+ * The cache of file contents. A struct content holds the data of one version of a file and is shared by its readers.
+ * The bytes of a shared content never change. But a content can lack chunks, which fetch.h fills in.
  *
  * Each inode holds the newest committed content of its file. The option cache= limits the total size of these
  * contents. Readers keep an older content when the file is replaced (version.h).
  */
 #pragma once
 
-#include "fs/mount/base/caller.h"
 #include "fs/mount/nodes/inode.h"
 
 struct content {
     uint32_t refs;
-    uint64_t mzxid; /* zxid of the change that wrote this data; 0 if not committed */
-    uint64_t hash;  /* hash of all data; 0 until it is calculated */
+    uint64_t
+        mzxid; /* zxid of the change that wrote this data; 0 if not committed, or if it cannot be fetched */
+    uint64_t hash; /* hash of all data; 0 until it is calculated */
     size_t len;
-    uint8_t data[];
+    uint8_t *data;
+    struct block *block; /* the memory of `data` */
+    uint64_t missing;    /* the chunks that are not loaded (common/chunks.h) */
+    size_t missing_from; /* the bytes before this offset are loaded, even in a chunk of `missing` */
 };
 
 /* Returns a new content with one reference, or NULL if memory runs out. If `data` is NULL, the caller must fill in the
@@ -24,32 +28,53 @@ struct content *content_new(const void *data, size_t len, uint64_t mzxid);
 struct content *content_ref(struct content *content);
 void content_unref(struct content *content); /* `content` may be NULL */
 
-/* Returns a hash of the first `len` bytes. The hash is never 0. */
+/* Returns a hash of the first `len` bytes. The hash is odd, so it is never 0. */
 uint64_t content_hash(struct content *content, size_t len);
 
-/* Returns the content that the node of an event has after it, or NULL if that must be fetched. `old` is the content
- * before the event, or NULL. Takes over the reference to `old`. */
+/* ---- missing chunks ---- */
+
+/* Marks these chunks as missing, except for their bytes before the offset `from`. */
+void content_lack(struct content *content, uint64_t chunks, size_t from);
+
+/* Returns the chunks that a read of this range would need. The range may exceed the content. */
+uint64_t content_missing(const struct content *content, uint64_t offset, uint64_t size);
+
+/* Returns the offset of the first byte that a missing chunk lacks. */
+size_t content_gap(const struct content *content, unsigned chunk);
+
+/* Stores bytes of this version, if they complete the missing chunk that contains `offset`. */
+void content_fill(struct content *content, uint64_t offset, ProtobufCBinaryData bytes);
+
+/* ---- the next version ----
+ *
+ * These functions take over the reference to `old`, and return NULL if memory runs out. */
+
+/* Returns a content that the caller may change. It has the length `len`; bytes beyond the old length are not set. Copies
+ * the data only if it is shared. */
+struct content *content_resize(struct content *old, size_t len);
+
+/* Returns `old` with these bytes appended. The time for that does not depend on the old length, on average. */
+struct content *content_append(struct content *old, ProtobufCBinaryData bytes);
+
+/* Returns the content that the node of an event has after it, or NULL if all of it must be fetched. `old` is the
+ * content before the event, or NULL. The result lacks the changed chunks if the event does not carry their bytes. */
 struct content *content_after_event(struct content *old, const Wire__Event *event);
+
+/* ---- the content of an inode ---- */
 
 /* Caches the data that the answer to a LookupRead might carry. */
 void content_take_small(struct mount *mount, struct inode *inode, const Wire__Answer *answer);
 
-/* Returns the inode's cached content if, as far as this mount knows, it matches the tree. Otherwise returns NULL. */
-struct content *content_current(struct inode *inode);
+/* Returns the inode's cached content if, as far as this mount knows, it matches the tree. Otherwise returns NULL. The
+ * result of content_begun can lack chunks; that of content_current is complete. */
+struct content *content_begun(const struct inode *inode);
+struct content *content_current(const struct inode *inode);
 
-/* content_set installs the inode's content and takes over the caller's reference. content_drop releases it. */
+/* content_set installs the inode's content and takes over the caller's reference. content_drop releases it.
+ * content_take passes its reference to the caller, and returns NULL if the inode has no content. */
 void content_set(struct mount *mount, struct inode *inode, struct content *content);
 void content_drop(struct mount *mount, struct inode *inode);
+struct content *content_take(struct mount *mount, struct inode *inode);
 
-/* content_fetch reads the inode's data from the replica. All waiters for one inode share one read. `done` is called
- * from the event loop, never from within content_fetch. On success, inode->content is set by then. The caller embeds
- * the waiter. The waiter must stay alive until `done` or content_fetch_cancel is called. Canceling twice is harmless.
- * If content_fetch returns an error, `done` is not called. */
-struct fetch_waiter {
-    struct fetch_waiter *next;
-    struct fetch *fetch;   /* NULL if not waiting */
-    struct caller *caller; /* the reader, or NULL if the mount itself reads */
-    void (*done)(struct fetch_waiter *waiter, enum err err);
-};
-enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter);
-void content_fetch_cancel(struct fetch_waiter *waiter);
+/* Evicts contents until the cache is within its limit. Call after releasing an inode whose content was in use. */
+void content_evict(struct mount *mount);

@@ -60,8 +60,9 @@ struct inode {
     uint32_t misses;    /* prefetch.c: consecutive cache misses */
     bool is_prefetched;
 
-    struct content *content; /* newest committed data known, or NULL (content.c) */
+    struct content *content; /* newest committed data known, or NULL; can lack chunks (content.h) */
     uint32_t content_number; /* counts changes of `content` */
+    bool is_data_kept;       /* Answer.keeps_data of the last read of the data (fetch.c) */
     /* The last byte of the data that has this mzxid. It is known even if the content is not (inval_extend). */
     uint8_t last_byte;
     uint64_t last_byte_mzxid;
@@ -69,7 +70,7 @@ struct inode {
     uint64_t data_event_ms; /* loop time of the last news that another host changed the data */
     struct inode *content_previous;
     struct inode *content_next;
-    struct fetch *fetch;       /* the fetch of the data in progress, or NULL (content.c) */
+    struct fetch *fetch;       /* the fetch of the data in progress, or NULL (fetch.c) */
     struct handle *handles;    /* open files (handle.c) */
     struct publish *publish;   /* unpublished changes, or NULL (publish.c) */
     uint32_t mappable_handles; /* number of open files that allow a writable mapping (mapped.c) */

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "fs/mount/base/timer.h"
-#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/names.h"
 
 #define TICK_MS  100u

@@ -13,7 +13,7 @@
 #include "common/limits.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/inval.h"
-#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/fetch.h"
 
 /* The kernel is assumed to forget a removed file within this time, unless the file is in use. */
 #define PAUSE_MS 1000u
@@ -56,8 +56,8 @@ static void copied(struct fetch_waiter *waiter, enum err err)
 static bool is_finished(const struct removed *removed, uint64_t now_ms)
 {
     const struct inode *inode = removed->inode;
-    return inode->nlookup[FACE_FILE] == 0 || inode->content != NULL || inode->publish != NULL ||
-           removed->until_ms <= now_ms;
+    return inode->nlookup[FACE_FILE] == 0 || content_current(inode) != NULL ||
+           inode->publish != NULL || removed->until_ms <= now_ms;
 }
 
 static void on_timer(void *arg)

@@ -3,8 +3,8 @@
  * Decides at each change of a file which kernel inodes (kinodes) keep the old content.
  *
  * A current kinode holds no content of its own, so all its readers share the inode's. The version is taken from the
- * inode when a replacement begins. If the content was changed in place and has not been read since, there is nothing to
- * keep. The readers then see the replacement, as on a local disk.
+ * inode when a replacement begins, and chunks that it lacks are fetched then. If the replica does not keep those, there
+ * is nothing to keep. The readers then see the replacement, as on a local disk.
  *
  * Invariant 1: an old kinode has readers and no followers.
  * Invariant 2: the handover memory holds the length and hash of each version. So the next mount process does not serve
@@ -14,7 +14,10 @@
 #include "fs/mount/nodes/version.h"
 
 #include "common/check.h"
-#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/fetch.h"
+
+/* The hash of a version that lacks chunks. content_hash never returns it, because its results are odd. */
+#define HASH_OF_NO_CONTENT 2u
 
 static void version_set(struct mount *mount, struct kinode *kinode, struct version version)
 {
@@ -44,7 +47,11 @@ void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinod
                                  .ctime_ns = like->ctime_ns,
                                  .since_ms = uv_now(mount->loop)});
     *handover_version_of(mount->handover, kinode->record) = (struct handover_version){
-        .bytes = content->len, .hash = content_hash(content, content->len)};
+        .bytes = content->len,
+        .hash = content->missing == 0 ? content_hash(content, content->len) : HASH_OF_NO_CONTENT};
+    if (content->missing != 0) {
+        fetch_versions(mount, inode);
+    }
     kinode_invalidate_attr(mount, inode, kinode);
     if (inode->named == kinode->nodeid || kinode->nonblocking > 0) {
         kinode_drop_other_names(mount, inode, NULL);
@@ -85,10 +92,11 @@ void versions_keep(struct mount *mount, struct inode *inode, const struct versio
     }
 }
 
-/* The content is NULL if the mount does not have it. */
+/* The content is NULL if the mount neither has it nor can complete it. */
 static struct version committed_version(const struct inode *inode)
 {
-    bool is_loaded = inode->content != NULL && inode->content->mzxid == inode->attr.mzxid;
+    bool is_loaded = inode->content != NULL && inode->content->mzxid == inode->attr.mzxid &&
+                     (inode->content->missing == 0 || fetch_can_complete(inode));
     return (struct version){.content = is_loaded ? inode->content : NULL,
                             .mtime_ns = inode->attr.mtime_ns,
                             .ctime_ns = inode->attr.ctime_ns};
@@ -105,7 +113,8 @@ static void protect_programs(struct mount *mount, struct inode *inode)
 {
     const struct version committed = committed_version(inode);
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->programs > 0 && committed.content != NULL && may_keep(kinode)) {
+        if (kinode->programs > 0 && committed.content != NULL && committed.content->missing == 0 &&
+            may_keep(kinode)) {
             version_keep(mount, inode, kinode, &committed);
         }
     }
@@ -146,6 +155,15 @@ void versions_catch_up(struct mount *mount, struct inode *inode)
 {
     if (is_in_place(&inode->attr)) {
         move_all_on(mount, inode);
+    }
+}
+
+void versions_forget_zxids(struct inode *inode)
+{
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (kinode->version.content != NULL && kinode->version.content->missing != 0) {
+            kinode->version.content->mzxid = 0;
+        }
     }
 }
 

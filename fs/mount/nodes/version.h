@@ -42,9 +42,12 @@ void versions_note_commit(struct mount *mount, struct inode *inode, const Wire__
  * has skipped meanwhile. */
 void versions_catch_up(struct mount *mount, struct inode *inode);
 
+/* Call after a restore, which reuses zxids. Keeps incomplete versions from being completed with other data. */
+void versions_forget_zxids(struct inode *inode);
+
 /* Makes the kinode old if it was old in the previous mount process. Its version then has no content. */
 void version_adopt(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
 /* Makes the kinodes with such a version current, unless their readers would then get a mixture of two contents.
- * Requires inode->content. */
+ * Requires a complete inode->content. */
 void versions_recover(struct mount *mount, struct inode *inode);

@@ -8,7 +8,7 @@
  *    has changed, the kernel is made to retry the open (retry.h). If the retry also finds a removed file, that file was
  *    removed during the open(2). The program then gets the file's last content (removed.h).
  * 2. A reader waits briefly if the content is being written.
- * 3. The content is fetched.
+ * 3. The content is fetched. A reader of a large file waits only for the first chunk (nodes/fetch.h).
  * 4. Programs share the file's current kernel inode (kinode). There are three exceptions, in which the kernel is made to
  *    retry and gets another kinode: the kinode is old, O_TRUNC would hit readers, or a reader would see a file that
  *    was just emptied. If the path ends in a bind mount, the retry reaches the same kinode. The open then waits briefly
@@ -132,18 +132,38 @@ static bool needs_content(const struct inode *inode, int flags)
     if (!handle_may_change(flags)) {
         return publish_needs_base(inode, NULL) || publish_replaces_since_ns(inode) != 0;
     }
+    if ((flags & O_TRUNC) != 0) {
+        /* Readers can keep a content across a change by this host only if it is complete. */
+        return fetch_can_complete(inode) && kinodes_have_readers(inode);
+    }
     /* A program that only appends needs no content, unless the file has been removed. The appends to a removed file are
      * applied on this host, which needs the old content for that. */
     bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
-    return (flags & O_TRUNC) == 0 && !appends && publish_needs_base(inode, NULL);
+    return !appends && publish_needs_base(inode, NULL);
+}
+
+/* True if the open need not wait for the whole content. A running program must keep its content across changes in
+ * place too, and the replica keeps no data for those. Unpublished changes are built on the whole content. And the kernel
+ * learns a new length only together with the last byte (inval_extend). */
+static bool may_stream(const struct inode *inode, int flags)
+{
+    return !handle_may_change(flags) && !handle_executes(flags) && inode->publish == NULL &&
+           (inode->last_byte_mzxid == inode->attr.mzxid || !kinodes_are_outdated(inode));
+}
+
+static bool has_content(const struct task *task)
+{
+    const struct inode *inode = task->inode;
+    return !needs_content(inode, task->fi.flags) || content_current(inode) != NULL ||
+           (may_stream(inode, task->fi.flags) && fetch_is_streaming(inode));
 }
 
 static void fetch_content(struct task *task)
 {
-    if (needs_content(task->inode, task->fi.flags) && content_current(task->inode) == NULL) {
-        task_fetch(task, task->done);
-    } else {
+    if (has_content(task)) {
         task->done(task, ERR_OK);
+    } else {
+        task_fetch(task, task->done);
     }
 }
 
@@ -277,6 +297,16 @@ static void open_fetched(struct task *task, enum err err)
     task_reply(task, open_reply);
 }
 
+static void stream_begun(struct task *task, enum err err)
+{
+    /* The file may have changed during the wait. */
+    if (err == ERR_OK && fetch_is_streaming(task->inode)) {
+        ops_open_fetch(task, open_fetched);
+    } else {
+        open_fetched(task, err);
+    }
+}
+
 static bool must_wait(const struct open_task *open)
 {
     const struct task *task = &open->task;
@@ -327,6 +357,8 @@ static void open_start(struct task *task)
     }
     if (must_wait(open)) {
         task_pause(task, open_start);
+    } else if (may_stream(task->inode, task->fi.flags) && !has_content(task)) {
+        task_fetch_range(task, &(struct fetch_range){0}, stream_begun);
     } else {
         ops_open_fetch(task, open_fetched);
     }

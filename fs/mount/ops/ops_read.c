@@ -42,7 +42,7 @@ static struct buffer slice(struct content *content, uint64_t offset, size_t size
     return (struct buffer){.data = content->data + from, .len = rest < size ? rest : size};
 }
 
-/* Replies from the newest content. The committed data must already have been fetched. */
+/* Replies from the newest content. The committed data of the range must already have been fetched. */
 static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offset,
                         size_t size)
 {
@@ -71,7 +71,8 @@ static void reply(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offs
     struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
     if (kinode_is_current(kinode)) {
         read_newest(req, fi, offset, size);
-    } else if (version_is_lost(&kinode->version)) {
+    } else if (version_is_lost(&kinode->version) ||
+               content_missing(kinode->version.content, offset, size) != 0) {
         (void)fuse_reply_err(req, EIO);
     } else {
         const struct buffer bytes = slice(kinode->version.content, offset, size);
@@ -80,11 +81,19 @@ static void reply(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offs
     }
 }
 
-static bool needs_fetch(struct handle *handle)
+static struct fetch_range range_of(const struct handle *handle, uint64_t offset, size_t size)
+{
+    return (struct fetch_range){.nodeid = handle->nodeid, .offset = offset, .size = size};
+}
+
+static bool needs_fetch(struct handle *handle, uint64_t offset, size_t size)
 {
     const struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+    if (kinode_is_current(kinode) && !publish_needs_base(handle->inode, handle)) {
+        return false;
+    }
     return version_is_lost(&kinode->version) ||
-           (kinode_is_current(kinode) && !publish_is_readable(handle->inode, handle));
+           !fetch_may_read(handle->inode, range_of(handle, offset, size));
 }
 
 /* True if the read includes unpublished appends. Without a leader it gets them as they are, because no other host can
@@ -103,7 +112,7 @@ static void read_fetched(struct task *task, enum err err)
         version_is_lost(&kinode_find(task->inode, task->handle->nodeid)->version)) {
         versions_recover(task->mount, task->inode);
     }
-    if (err == ERR_OK || !needs_fetch(task->handle)) {
+    if (err == ERR_OK || !needs_fetch(task->handle, read->offset, read->size)) {
         reply(task->req, &task->fi, read->offset, read->size);
         task_end(task);
     } else if (err == ERR_STALE && read->offset >= task->inode->attr.data_bytes) {
@@ -125,8 +134,11 @@ static void read_start(struct task *task)
         /* Poll instead of waiting for the result, because the read must not wait during an outage. */
         (void)publish_now(task->inode, NULL);
         task_pause(task, read_start);
-    } else if (needs_fetch(task->handle)) {
+    } else if (version_is_lost(&kinode_find(task->inode, task->handle->nodeid)->version)) {
         task_fetch(task, read_fetched);
+    } else if (needs_fetch(task->handle, read->offset, read->size)) {
+        const struct fetch_range range = range_of(task->handle, read->offset, read->size);
+        task_fetch_range(task, &range, read_fetched);
     } else {
         read_fetched(task, ERR_OK);
     }
@@ -152,7 +164,8 @@ void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
     if (task_is_refused(req, handle)) {
         return;
     }
-    if (!needs_fetch(handle) && !needs_publish(task_mount(req), handle, (uint64_t)offset + size)) {
+    if (!needs_fetch(handle, (uint64_t)offset, size) &&
+        !needs_publish(task_mount(req), handle, (uint64_t)offset + size)) {
         reply(req, fi, (uint64_t)offset, size);
         return;
     }

@@ -426,10 +426,21 @@ static void fetch_done(struct fetch_waiter *waiter, enum err err)
 
 void task_fetch(struct task *task, void (*done)(struct task *task, enum err err))
 {
+    task_fetch_range(task, NULL, done);
+}
+
+void task_fetch_range(struct task *task, const struct fetch_range *range,
+                      void (*done)(struct task *task, enum err err))
+{
     task->done = done;
-    task->fetch.done = fetch_done;
-    task->fetch.caller = task->caller;
-    if (may_use_mirror(task) && mirror_give_content(task->mount, task->inode)) {
+    task->fetch = (struct fetch_waiter){.done = fetch_done, .caller = task->caller};
+    if (range != NULL) {
+        task->fetch.has_range = true;
+        task->fetch.range = *range;
+    }
+    if (may_use_mirror(task) && mirror_give_content(task->mount, task->inode) &&
+        (range == NULL || range->nodeid == 0 ||
+         kinode_is_current(kinode_find(task->inode, range->nodeid)))) {
         fetch_done(&task->fetch, ERR_OK);
         return;
     }

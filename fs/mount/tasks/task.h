@@ -19,6 +19,7 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/fetch.h"
 
 /* How current the path is that the kernel has resolved for a system call. */
 struct path_age {
@@ -174,6 +175,10 @@ void task_pause(struct task *task, void (*then)(struct task *task));
 /* task_fetch fetches the data of task->inode. task_publish publishes its pending changes and waits for the result. */
 void task_fetch(struct task *task, void (*done)(struct task *task, enum err err));
 void task_publish(struct task *task, void (*done)(struct task *task, enum err err));
+
+/* Like task_fetch, but waits only until the range can be read (fetch_may_read). NULL stands for all data. */
+void task_fetch_range(struct task *task, const struct fetch_range *range,
+                      void (*done)(struct task *task, enum err err));
 
 /* Waits for the publish that is in flight now. */
 void task_await_publish(struct task *task, void (*done)(struct task *task, enum err err));

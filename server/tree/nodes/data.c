@@ -5,7 +5,7 @@
  * Data longer than DATA_INLINE_BYTES_MAX is stored in chunks of DATA_CHUNK_BYTES; the last may be shorter. Their
  * keys hold the node's data id. That is its ino until data_replace gives it another unused ino number.
  *
- * Clients might still be reading a node when it is removed, or when its data gets another id. The removal hook (tree.h) decides whether to keep the
+ * Clients might still be reading a node when it is removed, or when its data gets another id. The removal hook (removal_hook.h) decides whether to keep the
  * node's data. Copying large data would stall the event loop, so the data rows stay in place until tree_removed_drop is
  * called. Each replica's hook decides independently, so these rows are no longer part of the replicated state. The
  * digest treats them as removed together with the node. The rows cannot affect a later log entry, because data ids

@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/nodes/content: the mount fetches whole versions, once for all waiters, into a bounded cache.
+ * Tests of contents and their fetch: the mount fetches each version once for all waiters, into a bounded cache.
  */
-#include "fs/mount/nodes/content.h"
+#include "fs/mount/nodes/fetch.h"
 
+#include <fcntl.h>
+
+#include "common/clock.h"
+#include "fs/mount/changes.h"
+#include "fs/mount/files/reader.h"
 #include "tests/lib/mount_fixture.h"
 
 FIXTURE(void, mount_setup_file, mount_teardown);
@@ -91,10 +96,9 @@ TEST_F(an_answer_that_does_not_fit_the_file_is_refused)
     fetch("empty part");
     answer_read("", 6, 5);
     expect_events("read; empty part -> MALFORMED");
-    fetch("growing");
+    fetch("too short");
     answer_read("te", 4, 5);
-    answer_read("xt and more", 13, 5);
-    expect_events("read; read from=2; growing -> MALFORMED");
+    expect_events("read; too short -> MALFORMED");
     assert_null(file->content);
 }
 
@@ -172,22 +176,223 @@ TEST_F(a_waiter_without_read_permission_does_not_fail_the_others)
     caller_unref(owner);
 }
 
-TEST_F(a_large_file_comes_in_parts)
+/* ---- files of several chunks ---- */
+
+#define CHUNK ((uint64_t)DATA_CHUNK_BYTES)
+
+/* Answers the oldest read with this chunk of a file of `chunks` chunks. Each byte is the zxid of its version. */
+static void answer_chunk(unsigned chunks, uint64_t zxid, bool keeps_data)
 {
-    fetch("open");
-    answer_read("abcd", 6, 5);
-    answer_read("ef", 6, 5);
-    expect_events("read; read from=4; open -> OK");
-    assert_memory_equal(content_current(file)->data, "abcdef", 6);
+    static uint8_t bytes[CHUNK];
+    memset(bytes, (int)zxid, sizeof bytes);
+    answer_ok("read", .data = wire_bytes(bytes, sizeof bytes), .grant = 2, .keeps_data = keeps_data,
+              .attr = ATTR(FILE, FILE_INO, zxid, .data_bytes = chunks * CHUNK));
 }
 
-TEST_F(a_file_that_changes_between_two_parts_is_read_again)
+static void expect_chunks(const struct content *content, const char *zxids)
+{
+    assert_int_equal(content->missing, 0);
+    assert_int_equal(content->len, strlen(zxids) * CHUNK);
+    for (size_t i = 0; zxids[i] != '\0'; i++) {
+        assert_int_equal(content->data[i * CHUNK], zxids[i] - '0');
+        assert_int_equal(content->data[(i + 1) * CHUNK - 1], zxids[i] - '0');
+    }
+}
+
+static void fetch_byte(const char *name, uint64_t offset)
+{
+    struct fetch_waiter *waiter = &fixture_waiter(name)->fetch;
+    *waiter = (struct fetch_waiter){.done = on_fetched,
+                                    .has_range = true,
+                                    .range = {.nodeid = FILE_NODEID, .offset = offset, .size = 1}};
+    assert_int_equal(content_fetch(mount, file, waiter), ERR_OK);
+}
+
+static size_t reads_in_flight(void)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < env.call_count; i++) {
+        count += env.call[i].is_answered ? 0 : 1;
+    }
+    return count;
+}
+
+/* A reader has the first of three chunks, and the two others are requested. */
+static void begin_stream(void)
+{
+    assert_int_equal(
+        reader_open(mount, file_open(O_RDONLY, 0), &file->kinode, clock_monotonic_ns()), ERR_OK);
+    fetch_byte("head", 0);
+    answer_chunk(3, 3, true);
+    expect_events("read; head -> OK; read from=1048576; read from=2097152");
+}
+
+static void replace_file(void)
+{
+    changes_event(mount, EVENT(DATA, .zxid = 6, .parent = 1, .ino = FILE_INO, .truncated = true,
+                               .attr = ATTR(FILE, FILE_INO, 6, .data_bytes = 3 * CHUNK)));
+}
+
+TEST_F(the_largest_file_takes_eleven_round_trips)
+{
+    unsigned round_trips = 0;
+    fetch("open");
+    for (size_t count = 1; count > 0; count = reads_in_flight(), round_trips++) {
+        for (size_t i = 0; i < count; i++) {
+            answer_chunk(64, 5, false);
+        }
+    }
+    assert_int_equal(round_trips, 11);
+    assert_int_equal(env.call_count, 64);
+    assert_non_null(content_current(file));
+}
+
+TEST_F(a_slow_link_gets_one_request_at_a_time)
 {
     fetch("open");
-    answer_read("abcd", 6, 5);
-    answer_read("EF", 6, 6);
-    answer_read("ABCDE", 6, 6);
-    answer_read("F", 6, 6);
-    expect_events("read; read from=4; read; read from=5; open -> OK");
-    assert_memory_equal(content_current(file)->data, "ABCDEF", 6);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(reads_in_flight(), 1);
+        env.loop.time += 1000;
+        answer_chunk(3, 5, false);
+    }
+    expect_events("read; read from=1048576; read from=2097152; open -> OK");
+    uv_update_time(&env.loop);
+}
+
+TEST_F(a_file_that_is_replaced_between_two_chunks_is_read_again)
+{
+    fetch("open");
+    answer_chunk(2, 5, false);
+    answer_chunk(2, 6, false);
+    answer_chunk(2, 6, false);
+    expect_events("read; read from=1048576; read; open -> OK");
+    expect_chunks(content_current(file), "66");
+}
+
+TEST_F(a_read_waits_for_all_chunks_unless_the_replica_keeps_them)
+{
+    fetch_byte("head", 0);
+    answer_chunk(2, 5, false);
+    expect_events("read; read from=1048576");
+    answer_chunk(2, 5, false);
+    expect_events("head -> OK");
+}
+
+TEST_F(the_chunk_that_a_reader_waits_for_comes_first_and_the_fetch_ends_with_its_readers)
+{
+    fetch_byte("tail", 9 * CHUNK);
+    answer_chunk(10, 5, true);
+    expect_events("read; read from=9437184; read from=1048576");
+    answer_chunk(10, 5, true);
+    answer_chunk(10, 5, true);
+    expect_events("tail -> OK");
+    assert_null(file->fetch);
+    assert_null(content_current(file));
+}
+
+TEST_F(an_old_version_is_completed_from_the_data_that_the_replica_has_kept)
+{
+    file->attr.data_bytes = 3 * CHUNK;
+    begin_stream();
+    replace_file();
+    fetch_byte("read", 2 * CHUNK);
+    answer_chunk(3, 6, true);
+    answer_chunk(3, 6, true);
+    expect_events("read from=2097152 of=3; read from=1048576 of=3");
+    answer_chunk(3, 3, false);
+    answer_chunk(3, 3, false);
+    expect_events("read -> OK");
+    expect_chunks(file->kinode.version.content, "333");
+}
+
+TEST_F(a_version_that_the_replica_has_dropped_gives_an_error_and_no_other_bytes)
+{
+    file->attr.data_bytes = 3 * CHUNK;
+    begin_stream();
+    replace_file();
+    fetch_byte("read", CHUNK);
+    answer_chunk(3, 6, true);
+    answer_chunk(3, 6, true);
+    answer_error("read", ERR_STALE);
+    answer_error("read", ERR_STALE);
+    expect_events("read from=1048576 of=3; read from=2097152 of=3; read -> IO");
+    assert_false(file->gone);
+    assert_true(fetch_may_read(file, (struct fetch_range){.nodeid = FILE_NODEID, .size = CHUNK}));
+    struct fetch_waiter again = {.has_range = true,
+                                 .range = {.nodeid = FILE_NODEID, .offset = CHUNK, .size = 1}};
+    assert_int_equal(content_fetch(mount, file, &again), ERR_IO);
+}
+
+TEST_F(a_stream_goes_on_after_an_outage)
+{
+    begin_stream();
+    answer_error("read", ERR_TIMEOUT);
+    answer_error("read", ERR_TIMEOUT);
+    expect_events("read from=1048576");
+    answer_chunk(3, 3, true);
+    answer_chunk(3, 3, true);
+    expect_events("read from=2097152");
+    expect_chunks(content_current(file), "333");
+}
+
+/* ---- the next version ---- */
+
+TEST_F(appends_copy_a_content_only_now_and_then_even_if_it_is_shared)
+{
+    struct content *own = content_new("", 0, 1);
+    struct content *mirror = content_ref(own);
+    size_t copied = 0;
+    for (unsigned i = 0; i < 20000; i++) {
+        struct content *before = content_ref(own);
+        own = content_append(own, wire_text("line\n"));
+        mirror = content_append(mirror, wire_text("line\n"));
+        copied += own->data != before->data ? before->len : 0;
+        assert_int_equal(before->len, 5 * i);
+        content_unref(before);
+    }
+    assert_in_range(copied, 1, 6 * own->len);
+    assert_memory_equal(own->data, mirror->data, own->len);
+    content_unref(own);
+    content_unref(mirror);
+}
+
+TEST_F(different_appends_to_one_content_do_not_meet)
+{
+    struct content *first = content_append(content_new("0123456789", 10, 1), wire_text("-"));
+    struct content *second = content_append(content_ref(first), wire_text("a"));
+    struct content *third = content_append(first, wire_text("b"));
+    assert_memory_equal(second->data, "0123456789-a", 12);
+    assert_memory_equal(third->data, "0123456789-b", 12);
+    content_unref(second);
+    content_unref(third);
+}
+
+TEST_F(an_appended_line_of_this_host_leaves_the_content_where_it_is)
+{
+    content_set(mount, file, content_new(NULL, 5 * CHUNK, 3));
+    file->attr.data_bytes = 5 * CHUNK;
+    env.status.file_bytes_max = FILE_BYTES_LIMIT;
+    const uint8_t *data = file->content->data;
+    assert_int_equal(publish_append(mount, file, "line", 4), ERR_OK);
+    (void)file_publish("close");
+    answer_ok("write", .zxid = 4,
+              .attr = ATTR(FILE, FILE_INO, 4, .data_bytes = 5 * CHUNK + 4, .version = 1));
+    assert_ptr_equal(content_current(file)->data, data);
+    assert_memory_equal(data + 5 * CHUNK, "line", 4);
+    buffer_clear(&env.events);
+}
+
+TEST_F(a_change_without_its_bytes_makes_only_its_chunks_missing)
+{
+    struct content *content = content_after_event(
+        content_new(NULL, 3 * CHUNK, 3),
+        EVENT(DATA, .attr = ATTR(FILE, FILE_INO, 4, .data_bytes = 4 * CHUNK), .changed_mzxid = 3,
+              .changed_from = CHUNK + 7, .changed_chunks = 0x2));
+    assert_int_equal(content->missing,
+                     0xa); /* The added chunk is missing, whatever the event says. */
+    assert_int_equal(content_gap(content, 1), CHUNK + 7);
+    assert_int_equal(content_missing(content, 0, CHUNK + 7), 0);
+    assert_null(content_after_event(
+        content, EVENT(DATA, .attr = ATTR(FILE, FILE_INO, 6, .data_bytes = 4 * CHUNK),
+                       .changed_mzxid = 5, .changed_chunks = 1)));
 }

@@ -4,6 +4,7 @@
  * of their own, the log of changes, expiry and large data. test_tree_past.c checks earlier states after random changes.
  */
 #include "server/tree/nodes/history.h"
+#include "server/tree/removal_hook.h"
 #include "tests/lib/tree_steps.h"
 
 /* /h has a history, /o has none. */
