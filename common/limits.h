@@ -251,5 +251,10 @@
 #define SMALL_DATA_BYTES_MAX (4u * KIB)
 #define REFILLS_MAX          1024u /* changed names that a mount fetches again unasked (refill.h) */
 #define REFILL_BYTES_MAX     (1u * MIB) /* a larger file is fetched again only when it is read */
+/* Reading ahead (fs/mount/nodes/prefetch.h). Each node costs a replica a promise, for each host that guesses wrong. */
+#define PREFETCH_NODES_MAX      4000u       /* nodes that no program has asked for */
+#define PREFETCH_BYTES_MAX      (8u * MIB)  /* data that no program has read */
+#define PREFETCH_FILE_BYTES_MAX (16u * KIB) /* a larger file is fetched only when it is read */
+#define PREFETCH_CALLS_MAX      256u        /* requests in flight */
 /* Nodes of a mirror. They need about 40 MiB, besides their data. Above this number, the mount works without one. */
 #define MIRROR_NODES_MAX 100000u

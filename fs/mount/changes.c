@@ -25,6 +25,7 @@
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
@@ -305,6 +306,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
 void changes_detached(struct mount *mount)
 {
     mount->events_missing = true;
+    prefetches_drop(mount);
     if (mount->holds_back) {
         mount->holds_back = false;
         mount->reclaiming = mount->reclaim_runs;
@@ -315,6 +317,7 @@ void changes_detached(struct mount *mount)
 void changes_hold_back(struct mount *mount)
 {
     mount->events_missing = true;
+    prefetches_drop(mount);
     mount->holds_back = true;
     mount->reclaiming = true;
 }
@@ -405,6 +408,7 @@ void changes_restored(struct mount *mount)
 void changes_reclaim(struct mount *mount)
 {
     mount->holds_back = false;
+    prefetches_drop(mount);
     if (mount->reclaim_runs) {
         mount->reclaims_again = true;
         return;

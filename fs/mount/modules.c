@@ -50,7 +50,7 @@ void modules_end(struct mount *mount)
     publish_done(mount);
     lifetime_done(mount);
     removed_done(mount);
-    prefetches_end(mount);
+    prefetches_drop(mount);
     refills_end(mount);
 }
 
@@ -67,7 +67,7 @@ void modules_free(struct mount *mount)
     tasks_free(mount->tasks);
     publishes_free(mount->publishes);
     timer_free(mount->finish_timer);
-    timer_free(mount->prefetch_timer);
+    prefetches_free(mount->prefetches);
     timer_free(mount->refill_timer);
     timer_free(mount->removed_timer);
     names_free(mount->names);

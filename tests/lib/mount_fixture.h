@@ -25,7 +25,7 @@
 #include "fs/mount/tasks/task.h"
 #include "tests/lib/test.h"
 
-#define FIXTURE_CALLS_MAX  128u
+#define FIXTURE_CALLS_MAX  320u
 #define FIXTURE_PUSHED_MAX 256u
 #define ROOT_NODEID        1u
 #define DIR_INO            8u

@@ -218,8 +218,9 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 
 # bats test_tags=timed
 @test "without replicas cached reads work at once on any kernel, writes get EROFS, lookups wait in parallel" {
-    # Create it with quorumctl. A mount that created the directory would know all its names and never ask a replica.
+    # A mount that has made a directory, or looked into it, knows all its names and never asks a replica.
     ctl 1 create --dir /d
+    ctl 1 create --dir /unknown
     ctl 3 sync
     for kernel in "" 6.1; do
         QUORUMFS_KERNEL=$kernel OPTIONS="-o timeo=3" mount_tree "a$kernel" 3 1 2
@@ -229,10 +230,11 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
         run ! ls -l "$A/d/none"
         ls -l "$A/d"
         cat "$A/d/link"
+        stat "$A/unknown"
         kill -STOP "${PIDS[@]}"
         # Lookups of uncached names wait, but not for each other.
         for i in 1 2 3 4; do
-            in_background run ! stat "$A/d/other$i"
+            in_background run ! stat "$A/unknown/other$i"
         done
         within 9000 wait_all "${OTHERS[@]: -4}"
         at_once stat "$A/d/f"

@@ -6,6 +6,7 @@
 #include "fs/mount/base/caller.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "common/check.h"
 
@@ -41,12 +42,33 @@ void caller_unref(struct caller *caller)
     }
 }
 
+static bool is_in_group(const struct caller *caller, uint32_t gid)
+{
+    size_t i = 0;
+    while (i < caller->identity.n_groups && caller->groups[i] != gid) {
+        i++;
+    }
+    return caller->identity.gid == gid || i < caller->identity.n_groups;
+}
+
+bool caller_may(const struct caller *caller, const Wire__Attr *attr, int access)
+{
+    if (caller == NULL) {
+        return true;
+    }
+    bool is_root = caller->identity.uid == 0;
+    bool is_owner = attr->uid == (is_root ? UID_NOBODY : caller->identity.uid);
+    bool is_member = is_root ? attr->gid == UID_NOBODY : is_in_group(caller, attr->gid);
+    uint32_t granted = is_owner ? attr->mode >> 6 : is_member ? attr->mode >> 3 : attr->mode;
+    if (attr->kind == WIRE__KIND__KIND_PLAIN && (granted & R_OK) != 0) {
+        granted |= X_OK; /* as stat(2) shows it */
+    }
+    return ((uint32_t)access & ~granted) == 0;
+}
+
 bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
                              bool writes)
 {
-    uint32_t wanted = (reads ? 4u : 0u) | (writes ? 2u : 0u);
-    uint32_t granted = attr->uid == UID_NOBODY   ? attr->mode >> 6
-                       : attr->gid == UID_NOBODY ? attr->mode >> 3
-                                                 : attr->mode;
-    return caller != NULL && caller->identity.uid == 0 && (wanted & ~granted) != 0;
+    return caller != NULL && caller->identity.uid == 0 &&
+           !caller_may(caller, attr, (reads ? R_OK : 0) | (writes ? W_OK : 0));
 }

@@ -33,6 +33,10 @@ void caller_unref(struct caller *caller);
      : (mount)->names_callers ? WIRE(Identity, identity, .uid = (attr)->uid, .gid = (attr)->gid) \
                               : NULL)
 
+/* True if the node's mode grants this `access` (R_OK, W_OK, X_OK) to the caller, or if `caller` is NULL. Root counts as
+ * `nobody`. ACLs are not considered. */
+bool caller_may(const struct caller *caller, const Wire__Attr *attr, int access);
+
 /* True if the caller is root and the user `nobody` lacks the requested access. Replicas treat root as `nobody`. The
  * mount must apply that rule too, because the kernel grants root any access, and some accesses reach a replica late or
  * never. Otherwise root could read cached data or change data that other users are writing. */

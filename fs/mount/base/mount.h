@@ -48,6 +48,7 @@ struct mount {
     struct inval *inval;
     struct order *order;
     struct names *names;
+    struct prefetches *prefetches;
     struct publishes *publishes;
     struct timer *finish_timer; /* unfinished.c */
     struct tasks *tasks;
@@ -78,11 +79,6 @@ struct mount {
     /* version.c */
     uint64_t old_versions; /* old contents that readers keep */
     uint64_t old_version_bytes;
-
-    /* prefetch.c */
-    struct prefetch *prefetches; /* the oldest first */
-    size_t prefetched_children;
-    struct timer *prefetch_timer;
 
     /* refill.c */
     struct refill *refills; /* by directory and name, the oldest first */

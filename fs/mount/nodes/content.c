@@ -255,8 +255,11 @@ void content_drop(struct mount *mount, struct inode *inode)
     content_unref(content_take(mount, inode));
 }
 
-/* Inodes in use are skipped, so that waiters find the content they waited for. Removed files are skipped too, because
- * their content cannot be fetched again. */
+bool content_is_evictable(const struct inode *inode)
+{
+    return inode->refs == inode->refills + inode->prefetches && !inode->gone;
+}
+
 void content_evict(struct mount *mount)
 {
     struct inode *inode = NULL;
@@ -266,7 +269,7 @@ void content_evict(struct mount *mount)
         if (mount->cached_bytes <= mount->options->cache_bytes) {
             return;
         }
-        if (inode->refs == inode->refills && !inode->gone) {
+        if (content_is_evictable(inode)) {
             content_drop(mount, inode);
         }
     }

@@ -76,5 +76,9 @@ void content_set(struct mount *mount, struct inode *inode, struct content *conte
 void content_drop(struct mount *mount, struct inode *inode);
 struct content *content_take(struct mount *mount, struct inode *inode);
 
+/* False if the inode is in use, so that waiters find the content they waited for. Also false for a removed file,
+ * because its content cannot be fetched again. */
+bool content_is_evictable(const struct inode *inode);
+
 /* Evicts contents until the cache is within its limit. Call after releasing an inode whose content was in use. */
 void content_evict(struct mount *mount);

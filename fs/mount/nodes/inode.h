@@ -54,11 +54,13 @@ struct inode {
     uint64_t names_mark; /* mount->change_count when this directory's entries last changed */
     /* Key under which this directory's names are cached, or 0 if none are (names.c). */
     uint64_t names_number;
-    bool has_all_names; /* if true, a name that was never cached does not exist (names.c) */
+    bool has_all_names;    /* if true, a name that was never cached does not exist (names.c) */
+    bool has_listed_names; /* some cached names come from a listing, not from lookups (names.c) */
+    uint32_t added_names;  /* names that other hosts have added since has_all_names was set */
 
-    uint64_t missed_ms; /* prefetch.c: loop time of the last cache miss in this directory */
-    uint32_t misses;    /* prefetch.c: consecutive cache misses */
-    bool is_prefetched;
+    struct prefetch *prefetch; /* the state of reading ahead in this directory, or NULL */
+    uint32_t prefetches;       /* those of `refs` that prefetches hold; they count like `refills` */
+    uint32_t unread_bytes;     /* length of the data fetched ahead, until the file is opened */
 
     struct content *content; /* newest committed data known, or NULL; can lack chunks (content.h) */
     uint32_t content_number; /* counts changes of `content` */
@@ -72,6 +74,7 @@ struct inode {
     struct inode *content_next;
     struct fetch *fetch;       /* the fetch of the data in progress, or NULL (fetch.c) */
     struct handle *handles;    /* open files (handle.c) */
+    uint32_t dead_handles;     /* how many of them are dead */
     struct publish *publish;   /* unpublished changes, or NULL (publish.c) */
     uint32_t mappable_handles; /* number of open files that allow a writable mapping (mapped.c) */
     struct mapped *mapped;     /* the pages of those files, or NULL (mapped.c) */

@@ -12,6 +12,9 @@
 #include "common/wire.h"
 #include "fs/mount/nodes/inode.h"
 
+/* The size of one page, as requested from the replica. */
+#define LISTING_PAGE_BYTES (64u * KIB)
+
 struct listing_entry {
     uint64_t cookie; /* cookie of the position after this entry */
     Wire__Attr attr;

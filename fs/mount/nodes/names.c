@@ -18,6 +18,9 @@
  * has_all_names, where removing the name from the cache would mean that the name does not exist. */
 #define CHANGED (NAMES_NO_NODE - 1)
 
+/* A directory loses has_all_names after this many new names of other hosts, so that they cannot fill the cache. */
+#define ADDED_NAMES_MAX 256u
+
 struct name_key {
     uint64_t dir_number;
     char name[NAME_BYTES_SHOWN];
@@ -77,6 +80,7 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
     }
     known = malloc(offsetof(struct known_name, key.name) + len);
     if (known == NULL) {
+        dir->has_all_names = false;
         return;
     }
     if (dir->names_number == 0) {
@@ -86,7 +90,18 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
     size_t key_len = key_set(&known->key, dir, name, len);
     HASH_ADD_KEYPTR(hh, mount->names->table, &known->key, key_len, known);
     if (known->hh.tbl == NULL) {
+        dir->has_all_names = false;
         free(known);
+    }
+}
+
+void names_learn_removed(struct mount *mount, struct inode *dir, const void *name, size_t len)
+{
+    struct known_name *known = name_find(mount, dir, name, len);
+    if (!dir->has_all_names || len > SHORT_NAME_BYTES_MAX) {
+        names_learn(mount, dir, name, len, NAMES_NO_NODE);
+    } else if (known != NULL) {
+        name_drop(mount->names, known);
     }
 }
 
@@ -96,29 +111,72 @@ void names_learn_empty(struct mount *mount, struct inode *dir)
     dir->has_all_names = true;
 }
 
+uint64_t names_begin_listing(struct mount *mount, struct inode *dir)
+{
+    if (dir->names_number <= mount->names->evicted) {
+        names_forget_all(dir);
+        dir->names_number = ++mount->names->numbers;
+    }
+    return dir->names_number;
+}
+
+bool names_learn_listed(struct mount *mount, struct inode *dir, const void *name, size_t len,
+                        uint64_t ino)
+{
+    const struct known_name *known = name_find(mount, dir, name, len);
+    dir->has_listed_names = dir->has_listed_names || known == NULL || known->ino != ino;
+    names_learn(mount, dir, name, len, ino);
+    /* The short form of a long name is not cached (names_forget). */
+    return len <= SHORT_NAME_BYTES_MAX && name_find(mount, dir, name, len) != NULL;
+}
+
+void names_end_listing(struct inode *dir)
+{
+    dir->has_listed_names = dir->has_listed_names || !dir->has_all_names;
+    dir->has_all_names = true;
+    dir->added_names = 0;
+}
+
+/* True if a name that is not cached does not exist. If other hosts might be using the directory, that is certain only
+ * while changes are reported. Otherwise a program would miss a new file, for which it could have waited. */
+static bool knows_all(const struct mount *mount, const struct inode *dir)
+{
+    bool is_shared = dir->has_listed_names || dir->added_names > 0;
+    return dir->has_all_names && dir->names_number > mount->names->evicted &&
+           !(is_shared && mount->events_missing);
+}
+
 bool names_find(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino)
 {
     const struct known_name *known = name_find(mount, dir, name, len);
+    /* The replica decides whether a long name is missing or too long. */
     bool is_known = known != NULL ? known->ino != CHANGED
-                                  : dir->has_all_names && dir->names_number > mount->names->evicted;
+                                  : knows_all(mount, dir) && len <= SHORT_NAME_BYTES_MAX;
     if (is_known) {
         *out_ino = known != NULL ? known->ino : NAMES_NO_NODE;
     }
     return is_known;
 }
 
+bool names_has_changed(const struct mount *mount, const struct inode *dir, const void *name,
+                       size_t len)
+{
+    const struct known_name *known = name_find(mount, dir, name, len);
+    return known != NULL && known->ino == CHANGED;
+}
+
 /* Normally the name is removed from the cache. In a directory with has_all_names, that would mean that the name does
- * not exist, so the name is marked as CHANGED instead. If there is no cached name to mark, has_all_names is cleared.
- * This is rare for a change on this host, because the kernel looks up a name before changing it. */
+ * not exist, so the name is marked as CHANGED instead. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
     /* A change of a long name always clears has_all_names. Programs can also look up such a name by a shortened form.
      * The mount cannot compute that form, so it cannot mark the form as changed. */
-    dir->has_all_names = dir->has_all_names && known != NULL && len <= SHORT_NAME_BYTES_MAX;
+    dir->has_all_names = dir->has_all_names && len <= SHORT_NAME_BYTES_MAX &&
+                         (known != NULL || ++dir->added_names <= ADDED_NAMES_MAX);
     if (dir->has_all_names) {
-        known->ino = CHANGED;
+        names_learn(mount, dir, name, len, CHANGED);
     } else if (known != NULL) {
         name_drop(mount->names, known);
     }
@@ -128,6 +186,7 @@ void names_forget_all(struct inode *dir)
 {
     dir->names_number = 0;
     dir->has_all_names = false;
+    dir->has_listed_names = false;
 }
 
 enum err names_new(struct mount *mount)

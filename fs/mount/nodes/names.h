@@ -18,13 +18,27 @@
 void names_learn(struct mount *mount, struct inode *dir, const void *name, size_t len,
                  uint64_t ino);
 
-/* Caches the fact that the directory is empty. Until another host changes the directory, lookups of new names need no
- * request. */
+/* Caches the fact that this host has removed the name. */
+void names_learn_removed(struct mount *mount, struct inode *dir, const void *name, size_t len);
+
+/* Caches the fact that the directory is empty. Lookups of new names then need no request. */
 void names_learn_empty(struct mount *mount, struct inode *dir);
+
+/* These functions cache the names of a listing. Call names_end_listing only if the directory has not changed since the
+ * first page, if dir->names_number is still the result of names_begin_listing, and if names_learn_listed has returned
+ * true for all names. Lookups of other names then need no request. */
+uint64_t names_begin_listing(struct mount *mount, struct inode *dir);
+bool names_learn_listed(struct mount *mount, struct inode *dir, const void *name, size_t len,
+                        uint64_t ino);
+void names_end_listing(struct inode *dir);
 
 /* Looks up a name in the cache. Returns false if the name is not cached. */
 bool names_find(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino);
+
+/* True if the name has changed since all names of the directory were known. */
+bool names_has_changed(const struct mount *mount, const struct inode *dir, const void *name,
+                       size_t len);
 
 /* names_forget removes one name from the cache. names_forget_all removes all names of a directory. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len);

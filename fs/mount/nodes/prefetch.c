@@ -1,173 +1,166 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lists directories in anticipation of lookups, and keeps their children cached for a while. As with any listing, the
- * replica promises to report changes to the names and attributes on each page.
+ * Applies the rules of prefetch.h to what programs do.
  */
-#include "fs/mount/nodes/prefetch.h"
+#include "fs/mount/nodes/prefetch_internal.h"
 
-#include <stdlib.h>
+#include <sys/param.h>
+#include <unistd.h>
 
-#include <utlist.h>
+#include "fs/mount/nodes/content.h"
 
-#include "common/limits.h"
-#include "fs/mount/base/caller.h"
-#include "fs/mount/base/timer.h"
-#include "fs/mount/nodes/names.h"
+/* A directory with at most this many children is listed at the first miss. A larger one needs a miss for every
+ * CHILDREN_PER_MISS children, each within MISS_MS of the previous one. The listing then costs at most about as much as
+ * the misses did. */
+#define SMALL_DIR_CHILDREN 256u
+#define CHILDREN_PER_MISS  128u
+#define MISS_MS            1000u
 
-#define PAGE_BYTES (64u * KIB)
+/* If only names that have changed are missing, a directory needs at least this many misses. Otherwise a replaced file
+ * would make all hosts list its directory. */
+#define CHANGED_MISSES_MIN 32u
 
-/* A prefetch starts after MISSES_MIN cache misses, each within MISS_MS of the previous one. A large directory needs
- * more misses: one for every CHILDREN_PER_MISS children. The listing then costs at most about as much as the misses
- * did. */
-#define MISSES_MIN        32u
-#define MISS_MS           200u
-#define CHILDREN_PER_MISS 128u
+/* A program that uses this many nodes of one kind below a directory is assumed to use the others too. */
+#define USES_MIN 8u
 
-/* The children stay cached this long after the last page. */
-#define KEEP_MS 10000u
-#define TICK_MS 1000u
-
-/* Limit on the total number of children in all prefetches. With more, the name cache would evict the prefetched
- * names. */
-#define CHILDREN_MAX (NAMES_KNOWN_MAX / 4u * 3u)
-
-struct prefetch {
-    struct prefetch *prev;
-    struct prefetch *next;
-    struct mount *mount;
-    struct inode *dir;      /* one reference */
-    struct buffer children; /* struct inode *, one reference each */
-    uint64_t cookie;
-    uint64_t until_ms; /* when the prefetch expires; 0 while a page is being fetched */
-};
-
-static void prefetch_free(struct prefetch *prefetch)
+/* Returns the kinds that are wanted in a tree: the listings, and the data that programs read there. */
+static unsigned tree_kinds_of(const struct prefetch *prefetch)
 {
-    struct mount *mount = prefetch->mount;
-    struct inode **children = (struct inode **)(void *)prefetch->children.data;
-    size_t count = prefetch->children.len / sizeof(struct inode *);
-    DL_DELETE(mount->prefetches, prefetch);
-    mount->prefetched_children -= count;
-    for (size_t i = 0; i < count; i++) {
-        inode_unref(mount, children[i]);
-    }
-    prefetch->dir->misses = 0;
-    prefetch->dir->is_prefetched = false;
-    inode_unref(mount, prefetch->dir);
-    buffer_done(&prefetch->children);
-    free(prefetch);
+    return KIND_BIT(CHILD_DIR) |
+           (prefetch->uses[CHILD_FILE] >= USES_MIN ? KIND_BIT(CHILD_FILE) : 0) |
+           (prefetch->uses[CHILD_LINK] >= USES_MIN ? KIND_BIT(CHILD_LINK) : 0);
 }
 
-static void keep_child(struct prefetch *prefetch, const Wire__Entry *entry, uint64_t grant)
+/* Records that a program needs this child. Returns true if another child of this kind was needed before. */
+static bool is_second(struct prefetch *prefetch, enum child_kind kind, const struct inode *child)
 {
-    struct mount *mount = prefetch->mount;
-    struct inode *child = inode_take(mount, entry->attr, grant, true /* make */);
-    if (child == NULL) {
-        return;
+    if (prefetch->first[kind] == 0) {
+        prefetch->first[kind] = child->ino;
     }
-    inode_ref(child);
-    if (buffer_append(&prefetch->children, &child, sizeof(struct inode *)) != ERR_OK) {
-        inode_unref(mount, child);
-        return;
-    }
-    mount->prefetched_children++;
-    names_learn(mount, prefetch->dir, entry->name.data, entry->name.len, child->ino);
+    return prefetch->first[kind] != child->ino;
 }
 
-static void request_page(struct prefetch *prefetch);
-
-static void on_page(void *arg, enum err err, const Wire__Answer *answer)
+static struct prefetch *parent_of(const struct prefetch *prefetch)
 {
-    struct prefetch *prefetch = arg;
     struct mount *mount = prefetch->mount;
-    prefetch->until_ms = uv_now(mount->loop) + KEEP_MS;
-    if (err != ERR_OK || answer->grant == 0 || !prefetch->dir->promised) {
+    return prefetch_of(mount, inode_parent(mount, prefetch->dir), prefetch->caller);
+}
+
+/* Rule 3. */
+static void walk(struct prefetch *prefetch)
+{
+    if (prefetch->is_walked) {
         return;
     }
-    for (size_t i = 0; i < answer->n_entries; i++) {
-        const Wire__Entry *entry = answer->entries[i];
-        if (entry->attr != NULL && entry->name.len > 0 && entry->name.len <= NAME_BYTES_SHOWN) {
-            keep_child(prefetch, entry, answer->grant);
-            prefetch->cookie = entry->cookie;
+    struct prefetch *parent = parent_of(prefetch);
+    if (parent != NULL && is_second(parent, CHILD_DIR, prefetch->dir) && parent->tree_kinds == 0) {
+        if (!parent->is_listed) {
+            prefetch_want_listing(parent);
         }
+        prefetch_want(parent, 0, tree_kinds_of(parent));
     }
-    if (!answer->end && answer->n_entries > 0 && mount->prefetched_children < CHILDREN_MAX) {
-        request_page(prefetch);
+    if (parent != NULL) {
+        prefetch_want(prefetch, 0, parent->tree_kinds);
+    }
+    prefetch_set_walked(prefetch);
+    /* The tree must remember how far it has been fetched for as long as the walk lasts. */
+    for (unsigned steps = 0; parent != NULL && parent->tree_kinds != 0 && steps < INODE_DEPTH_MAX;
+         steps++) {
+        prefetch_renew(parent);
+        parent = parent_of(parent);
     }
 }
 
-static void request_page(struct prefetch *prefetch)
+/* Rule 1. */
+static void count_miss(struct prefetch *prefetch, bool has_changed)
 {
-    struct mount *mount = prefetch->mount;
-    const struct call_options options = {
-        .timeout_ms = mount->options->timeo_ms, .done = on_page, .arg = prefetch};
-    Wire__Request *request = REQUEST_CHILDREN(AT_INO(prefetch->dir->ino),
-                                              .cookie = prefetch->cookie, .bytes_max = PAGE_BYTES);
-    enum err err = ERR_OK;
-    request->identity = CALLER_IDENTITY(mount, (struct caller *)NULL, &prefetch->dir->attr);
-    bool is_sent = client_call(mount->client, request, &options, &err) != NULL;
-    prefetch->until_ms = is_sent ? 0 : uv_now(mount->loop) + KEEP_MS;
+    uint64_t now_ms = uv_now(prefetch->mount->loop);
+    uint64_t children = prefetch->dir->attr.children;
+    uint64_t misses_min = children > SMALL_DIR_CHILDREN ? children / CHILDREN_PER_MISS : 1;
+    if (has_changed || prefetch->is_listed) {
+        misses_min = MAX(misses_min, CHANGED_MISSES_MIN);
+    }
+    if (now_ms - prefetch->missed_ms < MISS_MS) {
+        prefetch_renew(prefetch);
+    } else {
+        prefetch->misses = 0;
+    }
+    prefetch->missed_ms = now_ms;
+    if (++prefetch->misses == USES_MIN && children > SMALL_DIR_CHILDREN) {
+        walk(prefetch);
+    }
+    if (prefetch->misses >= misses_min) {
+        prefetch->misses = 0;
+        prefetch_want_listing(prefetch);
+    }
 }
 
-/* Frees the oldest completed prefetches until there is room for `children` more children. */
-static void make_room(struct mount *mount, uint64_t children)
+/* Counts the first use of a node in all directories above it. */
+static void count_use(struct prefetch *prefetch, enum child_kind kind)
 {
-    struct prefetch *prefetch = NULL;
-    struct prefetch *next = NULL;
-    DL_FOREACH_SAFE(mount->prefetches, prefetch, next)
-    {
-        if (mount->prefetched_children + children > CHILDREN_MAX && prefetch->until_ms != 0) {
-            prefetch_free(prefetch);
+    for (unsigned steps = 0; prefetch != NULL && steps < INODE_DEPTH_MAX; steps++) {
+        if (++prefetch->uses[kind] == USES_MIN) {
+            walk(prefetch);
+            prefetch_want(prefetch, 0, prefetch->tree_kinds != 0 ? tree_kinds_of(prefetch) : 0);
         }
+        prefetch = parent_of(prefetch);
     }
 }
 
-void prefetch_note_miss(struct mount *mount, struct inode *dir)
+void prefetch_note_miss(struct mount *mount, struct inode *dir, struct caller *caller,
+                        bool has_changed)
 {
-    uint64_t now_ms = uv_now(mount->loop);
-    dir->misses = now_ms - dir->missed_ms < MISS_MS ? dir->misses + 1 : 1;
-    dir->missed_ms = now_ms;
-    if (dir->is_prefetched || mount->options->linearizable || dir->misses < MISSES_MIN ||
-        dir->misses < dir->attr.children / CHILDREN_PER_MISS) {
+    struct prefetch *prefetch = prefetch_of(mount, dir, caller);
+    if (prefetch != NULL) {
+        count_miss(prefetch, has_changed);
+    }
+}
+
+void prefetch_note_found(struct mount *mount, struct inode *dir, const struct inode *child,
+                         struct caller *caller)
+{
+    /* Directories do not count, because a single path can lead through many. */
+    if (dir->prefetch != NULL && !inode_has_lookups(child) &&
+        inode_face(&child->attr) == FACE_FILE) {
+        count_use(prefetch_of(mount, dir, caller), CHILD_DIR);
+    }
+}
+
+void prefetch_note_listing(struct mount *mount, struct inode *dir, struct caller *caller)
+{
+    struct prefetch *prefetch = prefetch_of(mount, dir, caller);
+    if (prefetch != NULL) {
+        walk(prefetch);
+    }
+}
+
+void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller *caller, bool reads)
+{
+    bool is_ahead = inode->unread_bytes != 0;
+    if (is_ahead && inode->publish == NULL && !caller_may(caller, &inode->attr, R_OK)) {
+        content_drop(mount, inode);
+    }
+    prefetch_set_read(mount, inode);
+    bool is_miss = !is_ahead && inode->attr.data_bytes > 0 && content_current(inode) == NULL;
+    if (!reads || (!is_ahead && !is_miss)) {
         return;
     }
-    struct prefetch *prefetch = malloc(sizeof *prefetch);
-    if (prefetch == NULL) {
+    struct prefetch *prefetch = prefetch_of(mount, inode_parent(mount, inode), caller);
+    enum child_kind kind = prefetch_data_kind(inode);
+    /* One file that is fetched again and again says nothing about the others. */
+    if (prefetch == NULL || prefetch->first[kind] == inode->ino) {
         return;
     }
-    make_room(mount, dir->attr.children);
-    *prefetch = (struct prefetch){.mount = mount, .dir = dir};
-    inode_ref(dir);
-    dir->is_prefetched = true;
-    DL_APPEND(mount->prefetches, prefetch);
-    timer_start(mount->prefetch_timer, TICK_MS);
-    request_page(prefetch);
+    if (is_ahead) {
+        prefetch_renew(prefetch);
+    } else if (is_second(prefetch, kind, inode)) { /* Rule 2. */
+        count_miss(prefetch, false /* has_changed */);
+        prefetch_want(prefetch, KIND_BIT(kind), 0);
+    }
+    count_use(prefetch, kind);
 }
 
-static void on_timer(void *arg)
+bool prefetch_may_serve(const struct inode *dir, const struct caller *caller, int access)
 {
-    struct mount *mount = arg;
-    struct prefetch *prefetch = NULL;
-    struct prefetch *next = NULL;
-    DL_FOREACH_SAFE(mount->prefetches, prefetch, next)
-    {
-        if (prefetch->until_ms != 0 && prefetch->until_ms <= uv_now(mount->loop)) {
-            prefetch_free(prefetch);
-        }
-    }
-    if (mount->prefetches == NULL) {
-        timer_stop(mount->prefetch_timer);
-    }
-}
-
-enum err prefetches_new(struct mount *mount)
-{
-    return timer_new(mount->loop, on_timer, mount, &mount->prefetch_timer);
-}
-
-void prefetches_end(struct mount *mount)
-{
-    while (mount->prefetches != NULL) {
-        prefetch_free(mount->prefetches);
-    }
+    return !dir->has_listed_names || caller_may(caller, &dir->attr, access);
 }

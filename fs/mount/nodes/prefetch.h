@@ -1,17 +1,51 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches all children of a directory when a program looks up many of them, as `ls -l` does. This takes one request per
- * page of names instead of one per name. READDIRPLUS is not enough: the kernel asks for attributes only with the first
- * page of a listing, and not at all while it has the listing cached.
+ * Reads ahead, so that a distant host does not wait one round trip for each name, directory and file
+ * (docs/reference/filesystem.md, "Reading ahead"). The handlers report what programs do, and these rules decide what is fetched:
+ *
+ * 1. A lookup that has to ask the replica also lists its directory. A large directory needs several such lookups.
+ * 2. The second file of a directory that has to be fetched brings all its small files. Symlinks count separately.
+ * 3. The second subdirectory that a program walks brings the listings of the whole tree. A program walks a directory if
+ *    it lists it, or uses many nodes below it. If it reads many files of that tree, all its small files come too.
+ *
+ * The answers go into the ordinary caches (names.h, listing.h, content.h), with the ordinary promises. The functions
+ * below only record what is wanted. The requests follow in the next turn of the loop, behind the program's own.
+ *
+ * `caller` is the program's identity, or NULL if the replica needs none (caller.h).
  */
 #pragma once
 
+#include "fs/mount/base/caller.h"
 #include "fs/mount/nodes/inode.h"
 
-/* Call when a lookup in this directory had to ask the replica and found the name. */
-void prefetch_note_miss(struct mount *mount, struct inode *dir);
+/* Call when a lookup in `dir` has to ask the replica. `has_changed` is true if only a change of that name is the
+ * reason. */
+void prefetch_note_miss(struct mount *mount, struct inode *dir, struct caller *caller,
+                        bool has_changed);
 
-/* Creates mount->prefetch_timer. Fails with ERR_MEMORY. */
-enum err prefetches_new(struct mount *mount);
-/* Call after all calls to the replica have ended. */
-void prefetches_end(struct mount *mount);
+/* Call when a lookup in `dir` has found `child`, before the kernel gets the reply. */
+void prefetch_note_found(struct mount *mount, struct inode *dir, const struct inode *child,
+                         struct caller *caller);
+
+/* Call when a program begins to list `dir`. */
+void prefetch_note_listing(struct mount *mount, struct inode *dir, struct caller *caller);
+
+/* Call with a page that a program has asked for, after prefetch_note_listing. The page begins after cookie `from`. The
+ * kernel wants attributes only with the first entries, so it will look up the others. */
+void prefetch_note_page(struct inode *dir, uint64_t from, const Wire__Answer *answer);
+
+/* Call when a program opens a file or reads a symlink, before the cached content is examined. `reads` is false if the
+ * program needs no data. Drops data that was fetched ahead if the replica would refuse it to this caller. */
+void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller *caller,
+                        bool reads);
+
+/* False if the cached names of `dir` come from a listing, and the caller lacks this `access` (R_OK, X_OK) to `dir`. The
+ * replica must then answer, because the listing was made for another user. */
+bool prefetch_may_serve(const struct inode *dir, const struct caller *caller, int access);
+
+/* Drops all that was fetched ahead and not used. Call when events stop arriving, and at exit. Programs then wait for a
+ * replica, as they would have without reading ahead. */
+void prefetches_drop(struct mount *mount);
+
+enum err prefetches_new(struct mount *mount); /* Fails with ERR_MEMORY. */
+void prefetches_free(struct prefetches *prefetches);

@@ -95,7 +95,9 @@ static void note_name(struct mount *mount, uint64_t dir, ProtobufCBinaryData nam
                       bool has_node)
 {
     struct inode *old = inode_find(mount, old_ino);
-    bool was_cached = old != NULL && old->content != NULL;
+    /* A file that was only fetched ahead is not worth following. */
+    bool was_cached =
+        old != NULL && old->content != NULL && old->unread_bytes == 0 && inode_has_lookups(old);
     if (was_cached) {
         inode_ref(old); /* refill_of can release the last reference. */
     }

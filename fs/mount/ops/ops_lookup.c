@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/check.h"
 #include "fs/mount/files/publish.h"
@@ -22,14 +23,20 @@
 #include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
 
-/* The size of one page of a listing, as requested from the replica. */
-#define PAGE_BYTES (64u * KIB)
-
 #define COOKIE_SELF   1u
 #define COOKIE_PARENT 2u
 #define COOKIE_DATA   3u
 
 /* ---- lookup ---- */
+
+static void lookup_found(struct named_task *named)
+{
+    struct task *task = &named->task;
+    if (task->inode != NULL) {
+        prefetch_note_found(task->mount, named->parent, task->inode, task->caller);
+    }
+    task_reply(task, ops_reply_found);
+}
 
 static void lookup_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
@@ -45,10 +52,7 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
         task->inode = inode;
         inode_ref(inode);
         content_take_small(task->mount, inode, answer);
-        if (task->has_asked) {
-            prefetch_note_miss(task->mount, named->parent);
-        }
-        task_reply(task, ops_reply_found);
+        lookup_found(named);
     }
 }
 
@@ -60,6 +64,7 @@ static bool lookup_known(struct named_task *named)
     const struct inode *parent = named->parent;
     uint64_t ino = 0;
     if (!parent->promised || parent->gone || mount->reclaiming ||
+        !prefetch_may_serve(parent, named->task.caller, X_OK) ||
         !names_find(mount, parent, named->name, named->name_len, &ino)) {
         return false;
     }
@@ -155,11 +160,17 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
     if (named == NULL) {
         return;
     }
-    if (named->task.mount->options->linearizable) {
+    struct mount *mount = named->task.mount;
+    if (mount->options->linearizable) {
         task_barrier(&named->task, lookup_send);
     } else if (lookup_known(named)) {
-        task_reply(&named->task, ops_reply_found);
+        lookup_found(named);
     } else {
+        /* A replay looks up only the name that has changed. */
+        if (!replay_is_worker(mount, ops_tid(&named->task))) {
+            prefetch_note_miss(mount, named->parent, named->task.caller,
+                               names_has_changed(mount, named->parent, name, named->name_len));
+        }
         lookup_send(&named->task);
     }
 }
@@ -270,8 +281,10 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     const struct task *task = &fill->list->task;
     struct mount *mount = task->mount;
     struct fuse_entry_param entry = {0};
-    enum face face = inode_face(&child->attr);
     if (!fill->counts_lookups) {
+        /* The page stays cached when a plain node gains or loses children, although its type can change then. */
+        const struct inode *known = inode_find(mount, child->attr.ino);
+        enum face face = inode_face(known != NULL ? &known->attr : &child->attr);
         entry.attr.st_ino = inode_nodeid(mount, child->attr.ino, face);
         entry.attr.st_mode = inode_type(&child->attr, face);
         fill_add(fill, child->name, &entry, cookie);
@@ -385,6 +398,7 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
     }
     if (err == ERR_OK && answer != NULL) {
         (void)ops_take_answer(task, answer);
+        prefetch_note_page(task->inode, cookie, answer);
         err = listing_keep(task->mount, task->inode, cookie, answer);
     }
     size_t from = 0;
@@ -417,15 +431,20 @@ static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
     list->offset = (uint64_t)offset;
     list->size = size;
     list->plus = plus;
+    if (offset == 0) {
+        prefetch_note_listing(list->task.mount, inode, list->task.caller);
+    }
     if (inode->gone) {
         task_reply_ok(&list->task); /* A removed directory is empty. */
     } else if (inode->listing != NULL && may_begin_with(inode->listing, offset) &&
+               prefetch_may_serve(inode, list->task.caller, R_OK) &&
                listing_find(inode->listing, cookie, &from)) {
         readdir_reply(list, from);
     } else {
-        task_read(&list->task,
-                  REQUEST_CHILDREN(AT_INO(inode->ino), .cookie = cookie, .bytes_max = PAGE_BYTES),
-                  readdir_done);
+        task_read(
+            &list->task,
+            REQUEST_CHILDREN(AT_INO(inode->ino), .cookie = cookie, .bytes_max = LISTING_PAGE_BYTES),
+            readdir_done);
     }
 }
 
@@ -469,6 +488,7 @@ void ops_readlink(fuse_req_t req, fuse_ino_t nodeid)
     if (task == NULL) {
         return;
     }
+    prefetch_note_open(task->mount, inode, task->caller, true /* reads */);
     if (content_current(inode) != NULL) {
         readlink_fetched(task, ERR_OK);
     } else {

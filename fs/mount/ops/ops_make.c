@@ -16,6 +16,7 @@
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/tasks/retry.h"
 
 struct make_task {
@@ -244,6 +245,7 @@ static void found_made(struct task *task, enum err err, const Wire__Answer *answ
     } else if (err == ERR_OK && inode != NULL && may_open(task, inode)) {
         task->inode = inode;
         inode_ref(inode);
+        prefetch_note_open(task->mount, inode, task->caller, false /* reads */);
         ops_open_fetch(task, found_opened);
     } else if (err != ERR_OK && err != ERR_NO_NODE) {
         task_fail_in_order(task, err);

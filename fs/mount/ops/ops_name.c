@@ -14,6 +14,15 @@
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
 
+/* True if the entry of this answer has changed the names of `dir`, and nothing has changed the directory since. The
+ * answer then tells what the changed names refer to. */
+static bool is_newest_change(const struct mount *mount, const struct inode *dir,
+                             const Wire__Answer *answer)
+{
+    return answer != NULL && answer->parent_attr != NULL && dir->promised &&
+           !mount->events_missing && dir->attr.pzxid == answer->zxid;
+}
+
 /* ---- removing ---- */
 
 /* Updates the other kinodes of the file. The kernel itself updates the kinode that the name resolved to. `inode` may be
@@ -42,6 +51,9 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
         inode_lose_name(left, named->parent->ino, named->name, named->name_len);
     }
     ops_name_changed(task->mount, named->parent, named->name, named->name_len);
+    if (is_newest_change(task->mount, named->parent, answer)) {
+        names_learn_removed(task->mount, named->parent, named->name, named->name_len);
+    }
     task_reply(task, task_reply_ok);
 }
 
@@ -129,6 +141,20 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
     lifetime_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
 }
 
+static void learn_names(const struct rename_task *rename, const Wire__Answer *answer)
+{
+    const struct named_task *from = &rename->from;
+    struct mount *mount = from->task.mount;
+    bool leaves_node = (rename->flags & (RENAME_EXCHANGE | RENAME_WHITEOUT)) != 0;
+    if (!leaves_node && is_newest_change(mount, from->parent, answer)) {
+        names_learn_removed(mount, from->parent, from->name, from->name_len);
+    }
+    if (is_newest_change(mount, rename->to_parent, answer) && answer->attr != NULL) {
+        names_learn(mount, rename->to_parent, rename->to_name, rename->to_name_len,
+                    answer->attr->ino);
+    }
+}
+
 static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct rename_task *rename = (void *)task;
@@ -145,6 +171,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     }
     ops_name_changed(mount, from->parent, from->name, from->name_len);
     ops_name_changed(mount, rename->to_parent, rename->to_name, rename->to_name_len);
+    learn_names(rename, answer);
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
         inode->gone = false;

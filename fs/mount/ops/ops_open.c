@@ -29,6 +29,7 @@
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/moved.h"
+#include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
@@ -412,6 +413,7 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         task_fail(&open->task, ERR_ACCESS);
         return;
     }
+    prefetch_note_open(mount, inode, open->task.caller, needs_content(inode, fi->flags));
     if (mount->options->linearizable && !may_change) {
         task_barrier(&open->task, open_start);
     } else if (may_change || (inode->attr.data_bytes == 0 && mount_is_up_to_date(mount))) {

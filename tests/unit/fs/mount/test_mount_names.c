@@ -83,7 +83,7 @@ static void forget(struct inode *in, const char *name)
     names_forget(mount, in, name, strlen(name));
 }
 
-TEST_F(a_new_directory_knows_missing_names_until_an_unknown_one_changes)
+TEST_F(a_new_directory_knows_missing_names_until_other_hosts_have_added_many)
 {
     names_learn_empty(mount, dir);
     learn(dir, "own", NAMES_NO_NODE);
@@ -92,7 +92,13 @@ TEST_F(a_new_directory_knows_missing_names_until_an_unknown_one_changes)
     assert_int_equal(known(dir, "other"), NAMES_NO_NODE);
     forget(dir, "foreign");
     assert_int_equal(known(dir, "foreign"), 0);
-    assert_int_equal(known(dir, "own"), 0);
+    assert_int_equal(known(dir, "other"), NAMES_NO_NODE);
+    for (unsigned i = 0; i < 256; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "%u", i);
+        forget(dir, name);
+        assert_int_equal(known(dir, name), 0);
+    }
     assert_int_equal(known(dir, "other"), 0);
 }
 
