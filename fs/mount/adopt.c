@@ -138,7 +138,9 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     }
     handle->direct = (record->open_flags & FOPEN_DIRECT_IO) != 0;
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;
-    handle->dead = record->locked != 0;
+    if (record->locked != 0) {
+        handle_kill(handle);
+    }
     if (handle_is_writer(handle) && inode->record->unpublished != 0) {
         /* The unpublished writes are lost. A program that appends gets the error once and can continue. All other
          * writers get the error permanently, because their next data would follow a hole. */

@@ -187,7 +187,7 @@ static void kill_handles(struct inode *inode)
     struct handle *handle = NULL;
     DL_FOREACH2(inode->handles, handle, next)
     {
-        handle->dead = true;
+        handle_kill(handle);
     }
     publish_drop_pending(inode);
 }

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -28,6 +29,7 @@
 #define READ_ROUNDS  20000u
 #define LIST_ROUNDS  2000u
 #define WRITE_ROUNDS 500u
+#define CROWD        8000u /* descriptors that stay open on one file */
 
 static char content[FILE_BYTES];
 
@@ -104,6 +106,25 @@ static double measure(void (*run)(const char *path), const char *path, unsigned 
     return (now_us() - begin) / rounds;
 }
 
+static double measure_cat_in_crowd(const char *path)
+{
+    static int fds[CROWD];
+    struct rlimit limit;
+
+    CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    limit.rlim_cur = limit.rlim_max;
+    CHECK(setrlimit(RLIMIT_NOFILE, &limit) == 0);
+    for (unsigned i = 0; i < CROWD; i++) {
+        fds[i] = open(path, O_RDONLY | O_CLOEXEC);
+        CHECK(fds[i] >= 0);
+    }
+    double us = measure(cat, path, READ_ROUNDS);
+    for (unsigned i = 0; i < CROWD; i++) {
+        CHECK(close(fds[i]) == 0);
+    }
+    return us;
+}
+
 static double measure_creates(const char *folder)
 {
     char path[4096];
@@ -140,6 +161,7 @@ int main(int argc, char **argv)
     }
     (void)sleep(argc == 3 ? (unsigned)strtoul(argv[2], NULL, 10) : 0);
     (void)printf("cat_us=%.2f", measure(cat, path, READ_ROUNDS));
+    (void)printf(" crowd_us=%.2f", measure_cat_in_crowd(path));
     (void)printf(" stat_us=%.2f", measure(stat_file, path, READ_ROUNDS));
     (void)snprintf(path, sizeof(path), "%s/missing", folder);
     (void)printf(" enoent_us=%.2f", measure(stat_missing, path, READ_ROUNDS));

@@ -110,13 +110,13 @@ floor=$("$QUORUMFS_TESTS/bench/bench_files" "$T/floor")
 mounted=$("$QUORUMFS_TESTS/bench/bench_files" "$T/a" "$AGE")
 echo "files of 1 KiB, $AGE s old, us an operation"
 printf '%-8s %10s %10s %10s %12s %12s\n' what tmpfs floor mount "times tmpfs" "times floor"
-for what in stat enoent cat ls rewrite create cycle; do
+for what in stat enoent cat crowd ls rewrite create cycle; do
     a=$(value ${what}_us <<<"$tmpfs")
     b=$(value ${what}_us <<<"$floor")
     c=$(value ${what}_us <<<"$mounted")
     printf '%-8s %10s %10s %10s %12s %12s\n' $what "$a" "$b" "$c" "$(ratio "$c" "$a")" "$(ratio "$c" "$b")"
 done
-echo "cat: open, read, read, close. cycle: create, write, close, unlink."
+echo "cat: open, read, read, close. crowd: the same beside 8,000 descriptors. cycle: create, write, close, unlink."
 entry=$(native set --server "unix:$T/1/sock" --seconds 2 | value p50_us)
 start_nfs
 nfs=$(python3 tests/bench/nfs.py "$NFS_PORT" 300)

@@ -88,6 +88,7 @@ def calls_for(mode):
     fd = os.open(f'{B}/{time.monotonic_ns()}', O_WRONLY | O_CREAT | O_EXCL, 0o600)
     if mode:
         os.fchmod(fd, mode)
+    os.fstat(fd)  # This sends a deferred mode.
     return figure(B, 'calls') - before
 # Retry: a chmod to the same mode is free only within 10 ms of the creation, and other processes may add requests.
 wait_until(lambda: calls_for(None) == calls_for(0o600) == calls_for(0o640) - 1)

@@ -419,6 +419,7 @@ PYTHON
     has "$B/file" theirs
     # The holder of a new lock writes as usual.
     flock "$A/file" sh -c 'printf again >"$1"' sh "$A/file"
+    sync "$B"
     has "$B/file" again
 }
 

@@ -169,6 +169,40 @@ assert on_both("owner") == (0o644, 1000, 0, 4)
 PYTHON
 }
 
+@test "rights of a file that stays empty reach other hosts at close, at a rename, at a stat, or soon" {
+    python <<'PYTHON'
+def begin_empty(name):
+    fd = os.open(f"{A}/{name}", O_WRONLY | O_CREAT | O_EXCL, 0o600)
+    os.fchown(fd, 1000, 1001)
+    os.fchmod(fd, 0o644)
+    return fd
+
+EMPTY = (0o644, 1000, 1001, 0)
+os.close(begin_empty("closed"))
+assert look(B, "closed") == EMPTY and os.getxattr(f"{B}/closed", "user.znode.version") == b"0"
+begin_empty("from")
+os.rename(f"{A}/from", f"{A}/to")
+assert look(B, "to") == EMPTY
+fd = begin_empty("seen")
+seen = os.fstat(fd)
+assert look(B, "seen") == EMPTY
+os.close(fd)
+assert os.stat(f"{A}/seen").st_ctime_ns == seen.st_ctime_ns
+begin_empty("open")
+wait_until(lambda: look(B, "open") == EMPTY)
+fd = begin_empty("taken")
+os.fchmod(fd, 0o4700)
+os.close(fd)
+assert on_both("taken") == (0o4700, 1000, 1001, 0)
+fd = begin_empty("removed")
+os.unlink(f"{A}/removed")
+os.fchmod(fd, 0o604)
+assert (stat.S_IMODE(os.fstat(fd).st_mode), os.fstat(fd).st_uid) == (0o604, 1000)
+os.close(fd)
+assert figure(A, "unpublished") == figure(A, "lost_closes") == 0
+PYTHON
+}
+
 # The replica of $A is frozen, so $A does not see the remote chmod in time.
 @test "another host's private mode stays, whichever call publishes pending rights before the content" {
     python "${PIDS[1]}" <<'PYTHON'

@@ -39,7 +39,11 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
     if ((flags & O_ACCMODE) == O_RDWR) {
         mapped_open(mount, inode);
     }
-    DL_APPEND2(inode->handles, handle, previous, next);
+    if (handle_may_change(flags)) {
+        DL_PREPEND2(inode->handles, handle, previous, next);
+    } else {
+        DL_APPEND2(inode->handles, handle, previous, next);
+    }
     DL_APPEND2(mount->handles, handle, all_previous, all_next);
     inode_ref(inode);
     return handle;
@@ -47,6 +51,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
 
 void handle_close(struct mount *mount, struct handle *handle)
 {
+    handle->inode->dead_handles -= handle->dead ? 1 : 0;
     publish_closed(handle);
     reader_close(mount, handle);
     DL_DELETE2(handle->inode->handles, handle, previous, next);
@@ -68,6 +73,12 @@ void handle_close_all(struct mount *mount)
     while (mount->handles != NULL) {
         handle_close(mount, mount->handles);
     }
+}
+
+void handle_kill(struct handle *handle)
+{
+    handle->inode->dead_handles += handle->dead ? 0 : 1;
+    handle->dead = true;
 }
 
 pid_t handle_opener(struct handle *handle)
@@ -117,14 +128,19 @@ bool handle_is_inherited_by(const struct mount *mount, struct inode *inode, pid_
     return process_descriptors(tgid, readers) > opened;
 }
 
-bool handle_has_failed_truncation(const struct inode *inode, uint64_t nodeid)
+bool handle_has_failed_truncation(const struct inode *inode, const struct kinode *kinode)
 {
-    const struct handle *handle = inode->handles;
-    while (handle != NULL && !(handle->nodeid == nodeid && (handle->flags & O_TRUNC) != 0 &&
-                               handle->lost != ERR_OK)) {
-        handle = handle->next;
+    if (kinode->replacers == 0) {
+        return false;
     }
-    return handle != NULL;
+    FOR_EACH_CHANGER(inode, handle)
+    {
+        if (handle->nodeid == kinode->nodeid && (handle->flags & O_TRUNC) != 0 &&
+            handle->lost != ERR_OK) {
+            return true;
+        }
+    }
+    return false;
 }
 
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid)
@@ -150,7 +166,8 @@ struct handle *handle_find_unwritten(const struct inode *inode, pid_t tid)
 bool handle_is_written_by(const struct inode *inode, pid_t tid)
 {
     pid_t tgid = process_tgid(tid);
-    for (const struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
+    FOR_EACH_CHANGER(inode, handle)
+    {
         if (handle_has_changes(handle) && handle->opener.tgid == tgid) {
             return true;
         }
@@ -221,7 +238,8 @@ void handle_note_write(struct handle *handle, pid_t tid)
 
 void handle_note_page(struct inode *inode)
 {
-    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
+    FOR_EACH_CHANGER(inode, handle)
+    {
         if ((handle->flags & O_ACCMODE) == O_RDWR) {
             handle->written = true;
         }
@@ -236,7 +254,8 @@ static bool has_copy(const struct mount *mount, const struct handle *handle, pid
 {
     const struct inode *inode = handle->inode;
     size_t other_handles = 0;
-    for (const struct handle *other = inode->handles; other != NULL; other = other->next) {
+    FOR_EACH_CHANGER(inode, other)
+    {
         other_handles +=
             other != handle && handle_is_writer(other) && other->opener.tgid == tgid ? 1 : 0;
     }
@@ -258,7 +277,8 @@ static bool has_certain_copy(const struct mount *mount, const struct handle *han
     if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || handle->write_end == 0 || is_held) {
         return false;
     }
-    for (const struct handle *other = inode->handles; other != NULL; other = other->next) {
+    FOR_EACH_CHANGER(inode, other)
+    {
         if (other != handle && ACCESS_MODE(other->flags) == copies.access_modes &&
             (other->write_end == handle->write_end || (other->flags & O_ACCMODE) == O_RDWR)) {
             return false;
@@ -357,8 +377,10 @@ enum err handle_resize(struct handle *handle, off_t length)
 
 void handle_changes_sent(struct inode *inode)
 {
-    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
-        handle->sent = handle_has_changes(handle);
+    FOR_EACH_CHANGER(inode, handle)
+    {
+        handle->sent = handle_has_changes(handle) || handle->has_rights;
+        handle->has_rights = false;
         handle->is_conditional = handle->is_conditional && !handle->sent;
         handle->written = false;
         handle->truncated = false;
@@ -368,7 +390,8 @@ void handle_changes_sent(struct inode *inode)
 bool handle_changes_failed(struct inode *inode, enum err err)
 {
     bool is_any = false;
-    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
+    FOR_EACH_CHANGER(inode, handle)
+    {
         handle->failed = handle->sent ? err : handle->failed;
         is_any = is_any || handle->sent;
     }
@@ -377,20 +400,23 @@ bool handle_changes_failed(struct inode *inode, enum err err)
 
 void handle_changes_lost(struct inode *inode, enum err lost)
 {
-    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
+    FOR_EACH_CHANGER(inode, handle)
+    {
         handle->lost = handle->sent ? lost : handle->lost;
     }
 }
 
 void handle_changes_dropped(struct inode *inode, enum err err, enum err lost)
 {
-    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
+    FOR_EACH_CHANGER(inode, handle)
+    {
         if (handle_has_changes(handle) && lost != ERR_OK) {
             handle->lost = lost;
-        } else if (handle_has_changes(handle) && !handle->dead) {
+        } else if ((handle_has_changes(handle) || handle->has_rights) && !handle->dead) {
             /* A dead handle needs no stored error, because it always returns EIO. */
             handle->failed = err;
         }
+        handle->has_rights = false;
         handle->written = false;
         handle->truncated = false;
     }

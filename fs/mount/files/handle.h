@@ -58,6 +58,7 @@ struct handle {
     bool written;         /* there are unpublished writes made through this handle */
     uint64_t write_end;   /* offset at which the last write(2) has ended, or 0 */
     bool truncated;       /* this handle's O_TRUNC is not yet published */
+    bool has_rights;      /* this handle's owner or mode is not yet published (rights.h) */
     bool sent;            /* this handle's changes are being published */
     /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error.
      * Further writes would end up in the old content. So they fail with the same error until the program starts over
@@ -74,10 +75,18 @@ struct handle {
     struct owned *owned;
 };
 
+/* Visits the open files that may change the inode. They come first in inode->handles, so readers cost nothing. */
+#define FOR_EACH_CHANGER(inode, each)               \
+    for (struct handle * (each) = (inode)->handles; \
+         (each) != NULL && handle_may_change((each)->flags); (each) = (each)->next)
+
 /* Registers a file that thread `tid` has opened. Returns NULL if memory runs out. */
 struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, pid_t tid);
 void handle_close(struct mount *mount, struct handle *handle);
 void handle_close_all(struct mount *mount);
+
+/* Sets handle->dead. */
+void handle_kill(struct handle *handle);
 
 /* Returns the process that opened the file, or 0 if it is unknown. */
 pid_t handle_opener(struct handle *handle);
@@ -93,9 +102,9 @@ bool handle_has_young_sharer(const struct mount *mount, const struct handle *han
 /* True if the process has more read-only descriptors of the file than it has opened, or if that is unknown. */
 bool handle_is_inherited_by(const struct mount *mount, struct inode *inode, pid_t tgid);
 
-/* True if an open file of the kinode `nodeid` has O_TRUNC, but its change was refused. The kernel sets the length of
+/* True if an open file of the kinode has O_TRUNC, but its change was refused. The kernel sets the length of
  * that kinode to 0 nevertheless. */
-bool handle_has_failed_truncation(const struct inode *inode, uint64_t nodeid);
+bool handle_has_failed_truncation(const struct inode *inode, const struct kinode *kinode);
 
 /* Returns a reader of the kinode `nodeid` that thread `tid` has opened, or NULL. */
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid);

@@ -25,8 +25,8 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
 
-/* If a program keeps its log file open, the lines it appends are published after this delay. */
-#define APPEND_DELAY_MS 100u
+/* If a program keeps a file open, the lines it appends and the rights it sets are published after this delay. */
+#define SOON_MS 100u
 
 bool publish_is_pending(const struct inode *inode)
 {
@@ -82,7 +82,7 @@ struct inode *publish_find(const struct mount *mount, uint64_t parent, const cha
 
 /* ---- changes ---- */
 
-static struct publish *publish_get_or_new(struct mount *mount, struct inode *inode)
+struct publish *publish_get_or_new(struct mount *mount, struct inode *inode)
 {
     if (inode->publish != NULL) {
         return inode->publish;
@@ -98,6 +98,14 @@ static struct publish *publish_get_or_new(struct mount *mount, struct inode *ino
     inode->record->unpublished = 1;
     DL_APPEND2(mount->publishes->first, publish, previous, next);
     return publish;
+}
+
+void publish_soon(struct publish *publish)
+{
+    if (publish->due_ms == 0) {
+        publish->due_ms = uv_now(publish->mount->loop) + SOON_MS;
+        timer_start(publish->mount->publishes->timer, SOON_MS / 2);
+    }
 }
 
 /* Updates the memory totals after the pending patch has changed. */
@@ -242,10 +250,8 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
         refused_note_write(&publish->pending.refused, length, len);
         inode->appended_ms = uv_now(mount->loop);
     }
-    if (err == ERR_OK && publish->append_due_ms == 0 &&
-        patch_is_append_only(&publish->pending.patch)) {
-        publish->append_due_ms = uv_now(mount->loop) + APPEND_DELAY_MS;
-        timer_start(mount->publishes->appends, APPEND_DELAY_MS / 2);
+    if (err == ERR_OK && patch_is_append_only(&publish->pending.patch)) {
+        publish_soon(publish);
     }
     upload_ahead(publish, length, length + len);
     return end_change(publish, length, err);
@@ -307,7 +313,8 @@ static bool is_new_content(const struct publish *publish)
 /* True if all pending changes came through this handle. */
 static bool is_only_writer(const struct handle *handle)
 {
-    for (const struct handle *other = handle->inode->handles; other != NULL; other = other->next) {
+    FOR_EACH_CHANGER(handle->inode, other)
+    {
         if (other != handle && handle_has_changes(other)) {
             return false;
         }
@@ -386,10 +393,10 @@ void publish_mark_complete(const struct handle *handle)
 
 bool publish_is_ready(const struct inode *inode)
 {
-    if (!publish_is_pending(inode)) {
+    const struct publish *publish = inode->publish;
+    if (publish == NULL || change_is_empty(&publish->pending)) {
         return false;
     }
-    const struct publish *publish = inode->publish;
     if (publish->unnamed != NULL &&
         (publish->in_flight || unnamed_create(publish->unnamed) == NULL)) {
         return false;
@@ -426,7 +433,7 @@ void publish_guard(struct inode *inode, uint64_t fence)
 
 void publish_note_author(struct inode *inode, struct caller *caller, pid_t tid, uint32_t uid)
 {
-    if (!publish_is_pending(inode)) {
+    if (inode->publish == NULL || change_is_empty(&inode->publish->pending)) {
         return;
     }
     if (inode->publish->pending.caller == NULL) {

@@ -188,9 +188,9 @@ struct publishes {
     uint64_t sent_bytes;    /* size of the patches sent and not answered */
     uint64_t staged_bytes;  /* size of the patches that are being sent in parts */
     uint64_t progress_ms;   /* loop time of the last progress of any publish */
-    struct timer *appends;
-    uint64_t patch_bytes; /* size of all patches */
-    uint64_t lost_closes; /* number of failed publishes not reported to any program */
+    struct timer *timer;    /* for publish_soon */
+    uint64_t patch_bytes;   /* size of all patches */
+    uint64_t lost_closes;   /* number of failed publishes not reported to any program */
     struct uploads uploads;
     /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */
     void (*refused)(struct mount *mount, const struct inode *inode, uint64_t fence);

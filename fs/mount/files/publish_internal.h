@@ -67,13 +67,24 @@ struct publish {
     struct publish *queued_previous; /* links in the list publishes->queued */
     struct publish *queued_next;
     bool is_queued;
-    uint64_t sent_bytes;    /* this inode's share of publishes->sent_bytes */
-    uint64_t staged_bytes;  /* its share of publishes->staged_bytes */
-    uint64_t progress_ms;   /* loop time at which the last part reached the log */
-    uint64_t append_due_ms; /* when pending appends must be published; 0 if there are none */
-    struct content *view;   /* cache of publish_content, or NULL */
-    uint32_t view_of;       /* inode->content_number that `view` was built on */
+    uint64_t sent_bytes;   /* this inode's share of publishes->sent_bytes */
+    uint64_t staged_bytes; /* its share of publishes->staged_bytes */
+    uint64_t progress_ms;  /* loop time at which the last part reached the log */
+    uint64_t due_ms;       /* when the delay of publish_soon ends, or 0 */
+    struct content *view;  /* cache of publish_content, or NULL */
+    uint32_t view_of;      /* inode->content_number that `view` was built on */
 };
+
+static inline bool change_is_empty(const struct change *change)
+{
+    return patch_is_empty(&change->patch) && !change->rights.are_set;
+}
+
+/* Returns NULL if memory runs out. The caller must add a change, or call publish_free_if_done. */
+struct publish *publish_get_or_new(struct mount *mount, struct inode *inode);
+
+/* Publishes the pending change after a short delay, unless it then has writes other than appends. */
+void publish_soon(struct publish *publish);
 
 /* These functions return the length and the data that the pending patch applies to. They assume that the patch in
  * flight succeeds. publish_base_content returns a content with one reference, or NULL if memory runs out. */

@@ -39,7 +39,7 @@ static void change_done(struct mount *mount, struct change *change)
 
 void publish_free_if_done(struct publish *publish)
 {
-    if (publish->in_flight || !patch_is_empty(&publish->pending.patch)) {
+    if (publish->in_flight || !change_is_empty(&publish->pending)) {
         return;
     }
     struct mount *mount = publish->mount;
@@ -150,7 +150,7 @@ static struct publish_waiter *drop_pending(struct publish *publish, enum err err
     handle_changes_dropped(inode, err, lost);
     change_done(publish->mount, &publish->pending);
     publish->wanted = false;
-    publish->append_due_ms = 0;
+    publish->due_ms = 0;
     inode->quota_length = 0;
     publish_view_drop(publish);
     return waiters;
@@ -231,7 +231,9 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     if (err == ERR_OK && publish->unnamed != NULL) {
         err = unnamed_created(publish, answer);
     }
-    if (err == ERR_OK) {
+    if (err == ERR_OK && patch_is_empty(&publish->sent.patch)) { /* only rights */
+        (void)inode_take(publish->mount, answer->attr, answer->grant, false /* make */);
+    } else if (err == ERR_OK) {
         apply_success(publish, answer);
     } else if (publish->unnamed != NULL) {
         unnamed_refused(publish);
@@ -249,7 +251,7 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     if (publish->pending.replaces_ns == 0) {
         versions_catch_up(publish->mount, publish->inode);
     }
-    if (!patch_is_empty(&publish->pending.patch) && publish->wanted) {
+    if (!change_is_empty(&publish->pending) && publish->wanted) {
         publish_start(publish);
     } else {
         publish_free_if_done(publish);
@@ -363,7 +365,7 @@ static void send_queued(struct mount *mount)
 static void publish_start(struct publish *publish)
 {
     CHECK(!publish->in_flight && publish->sent.waiters == NULL);
-    CHECK(!patch_is_empty(&publish->pending.patch));
+    CHECK(!change_is_empty(&publish->pending));
     /* If the writer does not wait for this publish, it can ask for the times before the log entry has any. */
     if (!publish->pending.are_times_seen && !is_reported(publish->pending.waiters)) {
         publish_note_write(publish);
@@ -371,7 +373,7 @@ static void publish_start(struct publish *publish)
     }
     publish->sent = publish->pending;
     publish->pending = (struct change){0};
-    publish->append_due_ms = 0;
+    publish->due_ms = 0;
     publish->wanted = false;
     publish->in_flight = true;
     publish->inode->quota_length = 0;
@@ -453,7 +455,7 @@ bool publish_all(struct mount *mount)
 
 void publish_drop_pending(struct inode *inode)
 {
-    if (publish_is_pending(inode)) {
+    if (inode->publish != NULL && !change_is_empty(&inode->publish->pending)) {
         log_error("publish", "lost_write", "ino=%llu error=%s", (unsigned long long)inode->ino,
                   err_name(ERR_SESSION_EXPIRED));
         publish_forget_pending(
@@ -467,9 +469,9 @@ void publish_drop_pending(struct inode *inode)
     }
 }
 
-/* ---- appended lines of files that stay open ---- */
+/* ---- appended lines and rights of files that stay open ---- */
 
-static void on_append_timer(void *arg)
+static void on_timer(void *arg)
 {
     struct mount *mount = arg;
     struct publish *publish = NULL;
@@ -477,12 +479,13 @@ static void on_append_timer(void *arg)
     bool is_any_left = false;
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
     {
-        if (publish->append_due_ms == 0) {
+        if (publish->due_ms == 0) {
             continue;
         }
-        if (!patch_is_append_only(&publish->pending.patch)) {
-            publish->append_due_ms = 0;
-        } else if (publish->append_due_ms <= uv_now(mount->loop)) {
+        const struct patch *patch = &publish->pending.patch;
+        if (!patch_is_append_only(patch) && !patch_is_empty(patch)) {
+            publish->due_ms = 0;
+        } else if (publish->due_ms <= uv_now(mount->loop)) {
             /* An append-only patch is never half written, so it may be published. */
             publish->pending.precondition.is_complete = true;
             (void)publish_now(publish->inode, NULL);
@@ -491,7 +494,7 @@ static void on_append_timer(void *arg)
         }
     }
     if (!is_any_left) {
-        timer_stop(mount->publishes->appends);
+        timer_stop(mount->publishes->timer);
     }
 }
 
@@ -502,12 +505,12 @@ enum err publishes_new(struct mount *mount)
         return ERR_MEMORY;
     }
     uploads_init(&mount->publishes->uploads);
-    return timer_new(mount->loop, on_append_timer, mount, &mount->publishes->appends);
+    return timer_new(mount->loop, on_timer, mount, &mount->publishes->timer);
 }
 
 void publishes_free(struct publishes *publishes)
 {
-    timer_free(publishes->appends);
+    timer_free(publishes->timer);
     free(publishes);
 }
 

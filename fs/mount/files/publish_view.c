@@ -239,11 +239,13 @@ bool publish_is_only_emptied(const struct inode *inode)
     if (publish_replaces_since_ns(inode) == 0) {
         return false;
     }
-    const struct handle *handle = inode->handles;
-    while (handle != NULL && !handle->written) {
-        handle = handle->next;
+    FOR_EACH_CHANGER(inode, handle)
+    {
+        if (handle->written) {
+            return false;
+        }
     }
-    return handle == NULL;
+    return true;
 }
 
 struct content *publish_replaced_content(struct inode *inode)

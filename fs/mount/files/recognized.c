@@ -50,12 +50,10 @@ bool recognized_serves_nfs(struct kinode *kinode, pid_t tid)
 
 struct handle *recognized_note_lookup(struct inode *inode, pid_t tid)
 {
-    for (struct handle *handle = inode->handles; handle != NULL; handle = handle->next) {
-        const struct kinode *kinode = handle->is_reader && handle->opener_tid == tid
-                                          ? kinode_find(inode, handle->nodeid)
-                                          : NULL;
-        if (kinode != NULL && !kinode_is_current(kinode) &&
-            kinode->nonblocking == kinode->readers && !process_opens(tid)) {
+    for (const struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        bool is_cached = !kinode_is_current(kinode) && kinode->nonblocking == kinode->readers;
+        struct handle *handle = is_cached ? handle_find_reader(inode, kinode->nodeid, tid) : NULL;
+        if (handle != NULL && !process_opens(tid)) {
             return handle;
         }
     }

@@ -63,6 +63,14 @@ bool rights_are_deferred(const struct inode *inode)
     return find_deferred(inode) != NULL;
 }
 
+bool rights_are_alone(const struct inode *inode)
+{
+    const struct publish *publish = inode->publish;
+    return publish != NULL && patch_is_empty(&publish->pending.patch) &&
+           patch_is_empty(&publish->sent.patch) &&
+           (publish->pending.rights.are_set || publish->in_flight);
+}
+
 void rights_to_wire(const struct rights *rights, Wire__Address *at, struct rights_op *out)
 {
     out->known = *WIRE(Rights, rights, .mode = rights->known.mode, .uid = rights->known.uid,
@@ -124,7 +132,7 @@ static bool is_sole_creator(const struct inode *inode, pid_t tid)
 {
     const struct handle *handle = inode->handles;
     return handle != NULL && handle->next == NULL && (handle->flags & O_CREAT) != 0 &&
-           handle->opener.tgid != 0 &&
+           handle_is_writer(handle) && !handle->dead && handle->opener.tgid != 0 &&
            (handle->opener.tgid == tid || handle->opener.tgid == process_tgid(tid));
 }
 
@@ -137,12 +145,12 @@ static bool is_new(const struct mount *mount, const struct inode *inode)
            !mount->events_missing;
 }
 
-/* True if the file has pending content and nothing on this host can still prevent its publication. */
-static bool has_pending_content(const struct publish *publish)
+/* True if nothing on this host can prevent or delay the next publish. */
+static bool will_publish(const struct publish *publish)
 {
-    return publish != NULL && !publish->in_flight && publish->unnamed == NULL &&
-           !patch_is_empty(&publish->pending.patch) && !publish->pending.precondition.is_set &&
-           publish->pending.refused.err == ERR_OK;
+    return publish == NULL ||
+           (!publish->in_flight && publish->unnamed == NULL &&
+            !publish->pending.precondition.is_set && publish->pending.refused.err == ERR_OK);
 }
 
 /* True if setting `rights` revokes no permission from any user. A change of the group passes only if the current mode
@@ -165,15 +173,22 @@ static bool is_trusted(const struct mount *mount)
 
 bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const struct rights *wanted)
 {
-    struct publish *publish = inode->publish;
     /* A mode with setuid or setgid is never deferred, because these bits grant privileges and each write clears
      * them. */
     bool is_privileged = ((wanted->mode | inode->attr.mode) & (S_ISUID | S_ISGID)) != 0;
-    if (!has_pending_content(publish) || !is_new(mount, inode) || !is_sole_creator(inode, tid) ||
+    if (!will_publish(inode->publish) || !is_new(mount, inode) || !is_sole_creator(inode, tid) ||
         !removes_no_permission(wanted, &inode->attr) || is_privileged || !is_trusted(mount) ||
         mount_is_without_leader(mount) || mount->feature_level < FEATURE_RIGHTS) {
         return false;
     }
+    struct publish *publish = publish_get_or_new(mount, inode);
+    if (publish == NULL) {
+        return false;
+    }
+    if (patch_is_empty(&publish->pending.patch)) {
+        publish_soon(publish);
+    }
+    inode->handles->has_rights = true;
     publish->pending.rights = (struct rights){
         .are_set = true,
         .mode = wanted->mode,
@@ -202,5 +217,6 @@ void rights_apply_locally(struct inode *inode)
     if (inode->publish != NULL) {
         inode->publish->pending.rights = (struct rights){0};
         inode->publish->sent.rights = (struct rights){0};
+        publish_free_if_done(inode->publish);
     }
 }

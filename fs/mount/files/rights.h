@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Defers changes to the "rights" (owner, group and mode) of a new file that is still being written. They are published
- * in the same log entry as the content, so both take effect or neither.
+ * in the same log entry as the content, so both take effect or neither. If nothing is written soon, they are published
+ * alone.
  *
  * Until then, other hosts still check access against the rights that the file was created with. So a change is deferred
  * only if it takes no permission away. The old rights then admit only users whom the new rights admit too.
@@ -54,6 +55,9 @@ bool rights_defer(struct mount *mount, struct inode *inode, pid_t tid, const str
 /* True if a deferred change of owner or mode is not committed yet. Any other change of owner, mode or ACL must be sent
  * after it. */
 bool rights_are_deferred(const struct inode *inode);
+
+/* True if the file's only unpublished change is of owner or mode. */
+bool rights_are_alone(const struct inode *inode);
 
 /* Builds the operation that sends the deferred owner and mode ahead of the content. The content is then sent without
  * them. */

@@ -86,6 +86,21 @@ static enum err send_write(struct publish *publish, client_answer_fn *done)
     return err;
 }
 
+/* Sends owner and mode of a file to which nothing has been written. */
+static enum err send_rights(struct publish *publish)
+{
+    const struct change *change = &publish->sent;
+    struct rights_op rights;
+    rights_to_wire(&change->rights, AT_INO(publish->inode->ino), &rights);
+    if (!change->rights.are_set || change->rights.are_ahead) {
+        /* Only ctime is left to change. */
+        rights.setattr.set_mode = rights.setattr.set_uid = rights.setattr.set_gid = false;
+    }
+    Wire__Request *request = REQUEST_OP(SETATTR, setattr, &rights.setattr);
+    process_set_author(&change->author, request);
+    return call(publish, request, publish_answered);
+}
+
 /* ---- stages ---- */
 
 /* Ends the upload with the result `err`. Returns true if parts may succeed where chunks have failed: another host has
@@ -124,6 +139,9 @@ static void uploaded(struct publish *publish, enum err err)
 enum err publish_send(struct publish *publish)
 {
     struct change *change = &publish->sent;
+    if (patch_is_empty(&change->patch)) {
+        return send_rights(publish);
+    }
     if (patch_bytes(&change->patch) <= FILE_BYTES_MAX) {
         upload_end(change, false /* is_used */);
         return send_write(publish, publish_answered);

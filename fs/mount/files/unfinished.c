@@ -16,7 +16,7 @@
 
 /* Readers wait this long after a new file is written. Programs create related files in quick succession, such as a
  * certificate and its key. On a local disk a reader hardly ever sees the first file without the second, and this delay
- * imitates that. */
+ * imitates that. No host can tell that the wait is needless (docs/decisions.md, "Readers wait for a new file"). */
 #define RELATED_FILES_NS INT64_C(30000000)
 
 static void finished(void *arg, enum err err, const Wire__Answer *answer)
@@ -102,11 +102,8 @@ bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)
         mount_time_ns(mount) - inode->attr.birth_ns > ABANDONED_NS) {
         return false;
     }
-    const struct handle *handle = inode->handles;
-    while (handle != NULL && !handle_may_change(handle->flags)) {
-        handle = handle->next;
-    }
-    return handle == NULL && inode->publish == NULL;
+    bool is_written_here = inode->handles != NULL && handle_may_change(inode->handles->flags);
+    return !is_written_here && inode->publish == NULL;
 }
 
 enum err unfinished_new(struct mount *mount)

@@ -63,7 +63,7 @@ static void kill_handle(struct mount *mount, struct handle *handle)
 {
     bool had_lock = owner_holds(handle);
     bool had_node = handle->owned != NULL;
-    handle->dead = true;
+    handle_kill(handle);
     mount->lease->fires_at_once = true;
     timer_set(mount, AT_ONCE_MS);
     mount->lease->lost_locks += had_lock ? 1 : 0;
@@ -131,9 +131,7 @@ void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fenc
 
 bool lease_forbids_page_cache(const struct inode *inode)
 {
-    const struct handle *handle = NULL;
-    DL_SEARCH_SCALAR(inode->handles, handle, dead, true);
-    return handle != NULL;
+    return inode->dead_handles > 0;
 }
 
 static void kill_all(struct mount *mount)

@@ -163,7 +163,7 @@ void owner_end_gone(const struct handle *requester, uint64_t owner)
 bool owner_has_locks(const struct inode *inode, uint64_t owner)
 {
     const struct handle *handle = NULL;
-    DL_FOREACH2(inode->handles, handle, next)
+    DL_FOREACH2(inode->has_range_locks ? inode->handles : NULL, handle, next)
     {
         if (owner_find(handle, WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, owner) != NULL) {
             return true;
@@ -176,7 +176,7 @@ bool owner_release(struct inode *inode, uint64_t owner, struct task *task)
 {
     struct release *release = NULL;
     struct handle *handle = NULL;
-    DL_FOREACH2(inode->handles, handle, next)
+    DL_FOREACH2(inode->has_range_locks ? inode->handles : NULL, handle, next)
     {
         struct release *noted = owner_take(handle, WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, owner);
         if (release == NULL) {

@@ -130,6 +130,23 @@ static void getattr_wait(struct task *task)
     }
 }
 
+static void rights_published(struct task *task, enum err err)
+{
+    (void)err; /* The program that set the rights gets the error. */
+    getattr_reply(task);
+}
+
+/* Only the log entry of a chmod(2) gives the file its new ctime, and a program must not see two. */
+static void getattr_after_rights(fuse_req_t req, struct inode *inode, uint64_t nodeid)
+{
+    struct attr_task *get = task_new(req, inode, sizeof *get);
+    if (get != NULL) {
+        get->nodeid = nodeid;
+        get->task.publish.ignores_error = true;
+        task_publish(&get->task, rights_published);
+    }
+}
+
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
@@ -147,6 +164,10 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     if (kinode != NULL && !kinode_is_current(kinode)) {
         ops_version_getattr(req, inode, nodeid, fi);
+        return;
+    }
+    if (rights_are_alone(inode) && !mount_is_without_leader(mount)) {
+        getattr_after_rights(req, inode, nodeid);
         return;
     }
     /* The root's attributes are served from memory even during an outage, so that `df` does not block. */
@@ -429,8 +450,12 @@ static void setattr_call(struct task *task, enum err published)
 
 bool ops_rights_wait(struct task *task, const struct rights *wanted)
 {
-    return ops_has_level(task->mount, FEATURE_RIGHTS) &&
-           rights_defer(task->mount, task->inode, ops_tid(task), wanted);
+    if (!ops_has_level(task->mount, FEATURE_RIGHTS) ||
+        !rights_defer(task->mount, task->inode, ops_tid(task), wanted)) {
+        return false;
+    }
+    publish_note_author(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    return true;
 }
 
 /* Defers owner and mode of a new file until its content is published, if that is allowed. */

@@ -213,7 +213,7 @@ static bool suits(const struct open_task *open, const struct kinode *kinode)
         return is_free &&
                (kinode->opens == 0 ||
                 (kinode_is_current(kinode) && !reader_needs_old(task->inode, open->began_ns) &&
-                 !handle_has_failed_truncation(task->inode, kinode->nodeid)));
+                 !handle_has_failed_truncation(task->inode, kinode)));
     case FOR_REPLACING:
         /* Readers have nothing to lose if the file is empty. */
         return is_free && kinode_is_current(kinode) &&

@@ -7,8 +7,11 @@
 #include "fs/mount/ops/ops.h"
 
 #include <sys/eventfd.h>
+#include <sys/mman.h>
 
+#include "common/clock.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/files/unfinished.h"
 #include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/replay/replay_internal.h"
@@ -16,6 +19,7 @@
 #include "tests/lib/locks.h"
 
 static struct stat replied_attr;
+static struct fuse_file_info replied_file;
 static long callocs_left = -1; /* callocs until they fail; negative: none fails */
 
 void *__real_calloc(size_t count, size_t size);
@@ -34,6 +38,12 @@ int fuse_reply_attr(fuse_req_t req, const struct stat *attr, double attr_timeout
 {
     (void)attr_timeout;
     replied_attr = *attr;
+    return fuse_reply_err(req, 0);
+}
+
+int fuse_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    replied_file = *fi;
     return fuse_reply_err(req, 0);
 }
 
@@ -60,6 +70,47 @@ TEST_F(a_committed_exchange_succeeds_even_if_no_further_call_can_start)
     answer_ok("rename", .zxid = 5);
     locks_invalidate();
     expect_events("rename; exchange -> OK");
+}
+
+static struct handle *open_for_reading(void)
+{
+    ops_open(fixture_request("open"), FILE_NODEID, &(struct fuse_file_info){.flags = O_RDONLY});
+    expect_events("open -> OK");
+    return task_handle(&replied_file);
+}
+
+TEST_WITH(open_stat_and_close_do_not_visit_the_other_descriptors, mount_setup_tree, mount_teardown)
+{
+    file_cache("text");
+    names_learn(mount, root, "f", 1, FILE_INO);
+    struct handle *first = open_for_reading();
+    struct handle *second = open_for_reading();
+    first->next = first->all_next = MAP_FAILED; /* A visit crashes. */
+    ops_lookup(fixture_request("lookup"), ROOT_NODEID, "f");
+    expect_events("lookup -> OK");
+    (void)open_for_reading();
+    ops_getattr(fixture_request("stat"), FILE_NODEID, &replied_file);
+    ops_release(fixture_request("close"), FILE_NODEID, &replied_file);
+    expect_events("stat -> OK; close -> OK");
+    first->next = first->all_next = second;
+}
+
+TEST_WITH(a_reader_waits_for_the_files_that_follow_a_new_one, mount_setup_file, mount_teardown)
+{
+    file->attr.version = 1;
+    /* The clock of this host is an hour ahead of the ensemble's. */
+    env.status.clock_offset_ns =
+        clock_realtime_ns() - (int64_t)clock_monotonic_ns() - INT64_C(3600000000000);
+    int64_t age_ns = 0;
+    bool waits = false;
+    do { /* A busy machine can let the file grow old. */
+        file->attr.ctime_ns = mount_time_ns(mount);
+        waits = unfinished_is_awaited(mount, file);
+        age_ns = mount_time_ns(mount) - file->attr.ctime_ns;
+    } while (age_ns > 20000000);
+    assert_true(waits);
+    file->attr.ctime_ns -= 30000000;
+    assert_false(unfinished_is_awaited(mount, file));
 }
 
 TEST_F(one_setattr_sets_mode_and_length_of_a_removed_file)

@@ -93,6 +93,35 @@ TEST_F(rights_and_content_are_one_entry)
     assert_false(defer(0666, 1000, 100));
 }
 
+TEST_F(rights_that_are_set_before_the_first_write_come_with_the_content)
+{
+    assert_true(defer(0600, 1000, 100));
+    assert_true(defer(0644, 1000, 100));
+    expect_shown(0644, 1000, 100);
+    write_text("text");
+    expect_publish("rights 644 1000:100, write 0:text");
+}
+
+TEST_F(rights_without_content_are_soon_sent_alone)
+{
+    assert_true(defer(0644, 1000, 100));
+    RUN_UNTIL(env.call_count > 0);
+    expect_events("setattr");
+    expect_shown(0644, 1000, 100);
+    answer_ok("setattr", .attr = ATTR(FILE, FILE_INO, 5, .uid = 1000, .gid = 100, .aversion = 1));
+    assert_null(file->publish);
+    expect_shown(0644, 1000, 100);
+}
+
+TEST_F(the_program_learns_that_rights_without_content_have_failed)
+{
+    assert_true(defer(0644, 1000, 100));
+    expect_publish("setattr");
+    answer_error("setattr", ERR_NO_LEADER);
+    expect_shown(0600, 0, 0);
+    assert_int_equal(handle_take_error(handle), ERR_NO_LEADER);
+}
+
 TEST_F(a_failure_leaves_the_old_rights_and_no_content)
 {
     write_and_defer(0644, 1000, 1000);
@@ -186,10 +215,9 @@ TEST_F(rights_that_could_not_be_sent_first_wait_again)
     expect_publish("rights 644 0:0, write 0:text");
 }
 
-TEST_F(only_the_maker_of_a_new_file_that_has_content_can_defer_its_rights)
+TEST_F(only_the_maker_of_a_new_file_can_defer_its_rights)
 {
     const struct rights rights = {.mode = 0644};
-    assert_false(defer(0644, 0, 0)); /* nothing written */
     write_text("text");
     assert_false(rights_defer(mount, file, getppid(), &rights));
     /* Below this feature level, deferred rights would undo the changes that other hosts make meanwhile. */
