@@ -20,6 +20,9 @@
 /* Limit on the nodes dropped per call, so that the loop does not stall. */
 #define DROPPED_MAX 1000u
 
+/* Data of several chunks takes at most this part of a small disk. */
+#define DISK_PART 32u
+
 struct key {
     uint64_t ino;
     uint64_t mzxid; /* of replaced data; 0 for a removed node */
@@ -229,6 +232,13 @@ void removed_nodes_make_room(struct removed_nodes *removed)
 {
     drop_oldest(removed, &removed->small, 0, 0);
     drop_oldest(removed, &removed->large, 0, KEPT_DATA_MS_MIN);
+}
+
+void removed_nodes_fit_disk(struct removed_nodes *removed, uint64_t disk_bytes)
+{
+    if (disk_bytes != 0) {
+        drop_oldest(removed, &removed->large, disk_bytes / DISK_PART, KEPT_DATA_MS_MIN);
+    }
 }
 
 size_t removed_nodes_bytes(const struct removed_nodes *removed)

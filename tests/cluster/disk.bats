@@ -233,7 +233,7 @@ has_writable() { [ "$(writable_mib "$1")" -ge "$2" ]; }
     : >"$T/a/junk/0"
     ctl_any rm -r /junk
     wait_for 30 has_writable "$T/a" $((promised - 2))
-    # The replica of the mount keeps removed files for a minute, unless it needs their space.
+    # On such a small disk, the replicas keep large removed files only for a few seconds.
     is_reclaimed() { has_writable "$T/disk2" "$promised" || has_writable "$T/disk3" "$promised"; }
     wait_for 30 is_reclaimed
     wait_for 30 cp "$T/data" "$T/a/again"
