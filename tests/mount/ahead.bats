@@ -106,7 +106,8 @@ make_sites()
     costs_at_most 2 "echo again >$B/new"
     chown 1000:1001 "$B/conf"
     wait_for 20 costs_at_most 3 "exec sed -i s/old/new/ $B/conf"
-    wait_for 20 costs_at_most 3 "exec sed -i s/new$/newest/ $B/conf"
+    # Before Linux 6.16 the kernel forgets the closed file, which costs a lookup.
+    wait_for 20 costs_at_most 4 "exec sed -i s/new$/newest/ $B/conf"
     sync "$A"
     has "$A/conf" newest
     prints "644 1000 1001" stat -c '%a %u %g' "$A/conf"
