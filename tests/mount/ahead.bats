@@ -130,12 +130,12 @@ make_sites()
     make_sites 1 1 20
     OPTIONS="-o timeo=1" mount_tree b
     cd "$B/tree/site0/part0"
-    cat 0 1 2 >/dev/null
+    cat 0 1 2 3 >/dev/null # The first two can come with their lookups.
     wait_for 10 is_figure "$B" content_bytes 20000
     kill_replica 1
     wait_for 10 is_figure "$B" replica 0
-    cat 0 1 2 >/dev/null
-    fails_with "timed out" cat 3
+    cat 0 1 2 3 >/dev/null
+    fails_with "timed out" cat 4
     fails_with "timed out" cat missing
     cd /
 }
@@ -148,9 +148,9 @@ make_sites()
     chown 1001 "$A/tree/site0/part2/"[5-9]
     chmod 600 "$A/tree/site0/part2/"[5-9]
     mount_with_key b --no-root
-    as 1000 cat "$B/tree/site0/part0/"{0,1,2} >/dev/null
+    as 1000 cat "$B/tree/site0/part0/"{0..3} >/dev/null
     wait_for 10 is_figure "$B" content_bytes 10000
-    fails_with "Permission denied" cat "$B/tree/site0/part0/3"
+    fails_with "Permission denied" cat "$B/tree/site0/part0/4"
     fails_with "Permission denied" stat "$B/tree/site0/part0/missing"
     fails_with "Permission denied" ls "$B/tree/site0/part0"
     fails_with "Permission denied" as 1000 grep -r 1 "$B/tree"
