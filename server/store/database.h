@@ -58,8 +58,8 @@ enum err database_write(struct database *database, const struct row_map *map);
 /* True if RocksDB slows down or stops writes. Any thread may call this. */
 bool database_is_stalled(const struct database *database);
 
-/* Makes earlier writes durable. Without `wait`, it only starts the flush in the background. ERR_NO_SPACE means the same
- * as for database_write. Call from the thread that writes. */
+/* Makes earlier writes durable. Without `wait`, it only starts the flush in the background. ERR_NO_SPACE and ERR_BUSY
+ * mean the same as for database_write. Call from the thread that writes. */
 enum err database_flush(struct database *database, bool wait);
 
 /* Creates `folder` and puts a database with all writes so far into it. Syncs the folder and its parent. After

@@ -28,6 +28,8 @@
 #define BATCH_BYTES_KEPT (4u * MIB)
 
 #define STALL_TEXT "Write stall" /* in the status of a write that RocksDB would have stalled */
+/* Newer versions than 7.8 refuse a flush with this text while they stall writes. */
+#define STOP_TEXT "Writes have been stopped"
 
 /* The rows of a map, in the order of their keys. */
 struct rows {
@@ -42,7 +44,8 @@ static enum err classify_error(struct database *database, const char *event, cha
     if (error == NULL) {
         return ERR_OK;
     }
-    enum err err = strstr(error, STALL_TEXT) != NULL ? ERR_BUSY : database_error(error);
+    bool is_stalled = strstr(error, STALL_TEXT) != NULL || strstr(error, STOP_TEXT) != NULL;
+    enum err err = is_stalled ? ERR_BUSY : database_error(error);
 
     if (err == ERR_IO) {
         store_die(event, error);

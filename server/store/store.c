@@ -543,12 +543,10 @@ void store_close(struct store *store)
         store_thread_wait(store->thread);
         is_written = take_back(store);
     }
-    store_thread_close(store->thread);
-    /* The store thread has ended, so this thread may flush. */
-    if (!store->read_only &&
-        (!is_written || database_flush(store->database, /* wait */ true) != ERR_OK)) {
+    if (!store->read_only && (!is_written || store_thread_flush(store->thread) != ERR_OK)) {
         log_warn("store", "closed_on_full_disk",
                  "action=\"the next start applies the missing entries from the log\"");
     }
+    store_thread_close(store->thread);
     store_free(store);
 }

@@ -191,24 +191,52 @@ static uint64_t wait_out_stall(struct store_thread *thread, uint64_t waited_ms, 
     return slept_ms;
 }
 
+struct stall {
+    uint64_t waited_ms;
+    uint64_t pause_ms; /* before the next attempt */
+};
+
+/* Called after a step has ended with `err`. If RocksDB has stalled it, waits and returns true. Returns false for any
+ * other outcome, and after a long stall once the store is closing. */
+static bool try_after_stall(struct store_thread *thread, enum err err, struct stall *stall)
+{
+    if (err != ERR_BUSY) {
+        return false;
+    }
+    lock(thread);
+    bool gives_up = thread->closing && stall->waited_ms >= STALL_LONG_MS;
+    unlock(thread);
+    if (gives_up) {
+        return false;
+    }
+    stall->waited_ms += wait_out_stall(thread, stall->waited_ms, stall->pause_ms);
+    stall->pause_ms = MIN(2 * stall->pause_ms, STALL_PAUSE_MS_MAX);
+    return true;
+}
+
 /* Writes the map, and retries while RocksDB stalls. Can fail with ERR_NO_SPACE. Fails with ERR_BUSY only if the store
  * is closing. */
 static enum err write_map(struct store_thread *thread, const struct row_map *map)
 {
-    uint64_t pause_ms = MAX(row_map_bytes(map) / STALL_BYTES_PER_MS, STALL_PAUSE_MS_MIN);
-    enum err err = database_write(thread->database, map);
+    struct stall stall = {.pause_ms =
+                              MAX(row_map_bytes(map) / STALL_BYTES_PER_MS, STALL_PAUSE_MS_MIN)};
+    enum err err = ERR_OK;
 
-    for (uint64_t waited_ms = 0; err == ERR_BUSY;) {
-        lock(thread);
-        bool gives_up = thread->closing && waited_ms >= STALL_LONG_MS;
-        unlock(thread);
-        if (gives_up) {
-            break;
-        }
-        waited_ms += wait_out_stall(thread, waited_ms, pause_ms);
-        pause_ms = MIN(2 * pause_ms, STALL_PAUSE_MS_MAX);
+    do {
         err = database_write(thread->database, map);
-    }
+    } while (try_after_stall(thread, err, &stall));
+    return err;
+}
+
+/* Like write_map, for a flush. */
+static enum err flush(struct store_thread *thread, bool wait)
+{
+    struct stall stall = {.pause_ms = STALL_PAUSE_MS_MIN};
+    enum err err = ERR_OK;
+
+    do {
+        err = database_flush(thread->database, wait);
+    } while (try_after_stall(thread, err, &stall));
     return err;
 }
 
@@ -229,7 +257,7 @@ static struct store_result do_job(struct store_thread *thread, const struct stor
     }
     if (err == ERR_OK && (job->flush || wait)) {
         do {
-            err = database_flush(thread->database, wait);
+            err = flush(thread, wait);
         } while (try_again(thread, err));
     }
     if (err == ERR_OK && job->checkpoint != NULL) {
@@ -324,6 +352,12 @@ void store_thread_begin_close(struct store_thread *thread)
     lock(thread);
     thread->closing = true;
     signal_and_unlock(thread);
+}
+
+enum err store_thread_flush(struct store_thread *thread)
+{
+    CHECK(!thread->busy);
+    return flush(thread, /* wait */ true);
 }
 
 void store_thread_close(struct store_thread *thread)

@@ -37,6 +37,10 @@ enum err store_thread_open(const struct store_options *options, struct database 
 /* From now on the thread neither calls `wake` nor waits for disk space. */
 void store_thread_begin_close(struct store_thread *thread);
 
+/* Makes all written rows durable, in the calling thread. Call it after store_thread_begin_close, while there is no job.
+ * Fails with ERR_NO_SPACE, or with ERR_BUSY after a long stall. */
+enum err store_thread_flush(struct store_thread *thread);
+
 /* Ends the thread after its current job. Call store_thread_begin_close first. */
 void store_thread_close(struct store_thread *thread);
 

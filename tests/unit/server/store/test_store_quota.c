@@ -126,7 +126,10 @@ TEST(a_write_behind_a_blocked_flush_reports_a_busy_disk_and_not_a_full_one)
     (void)pthread_mutex_unlock(&gate);
     assert_int_equal(err, ERR_BUSY);
     assert_false(database_get(database, &key, 1, &fixture.value));
-    assert_ok(database_flush(database, /* wait */ true));
+    while ((err = database_flush(database, /* wait */ true)) == ERR_BUSY) {
+        (void)poll(NULL, 0, 1);
+    }
+    assert_ok(err);
     assert_ok(database_write(database, map));
     assert_true(database_get(database, &key, 1, &fixture.value));
     database_close(database);
