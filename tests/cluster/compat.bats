@@ -32,7 +32,7 @@ start_on_level()
     python3 "$old/dump.py" "$T/a" "${@:2}" >"$T/found"
     [ ! -d "$T/a/past" ] || dump_past >>"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
-    wait_for 20 has_level 1 13
+    wait_for 20 has_level 1 14
 }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
@@ -80,6 +80,10 @@ serves_all()
 
 @test "a data folder of feature level 12 is served with every state that its history has kept" {
     serves_all 12-past
+}
+
+@test "a data folder of feature level 13 is served with every state that its history has kept" {
+    serves_all 13
 }
 
 @test "a check outside of a transaction is answered, as by earlier releases" {
