@@ -60,6 +60,7 @@
     X(KEY_LIMITED, 55, EACCES, "ZooKeeper clients need a key without limits")                      \
     X(PLAIN, 56, EPERM,                                                                            \
       "not encrypted: other hosts need a key, or 'plain = everywhere' at the replica")             \
+    X(KEY_NOT_REPLACED, 57, EINVAL, "the key has no new secret: run quorumctl key replace first")  \
     /* Tree. */                                                                                    \
     X(NO_NODE, 60, ENOENT, "no such node")                                                         \
     X(EXISTS, 61, EEXIST, "the node exists")                                                       \

@@ -154,6 +154,7 @@
 #define PASSWORD_BYTES            16u   /* length of a session's password */
 #define PROGRAM_BYTES_MAX         64u   /* stored length of a client's name, for display */
 #define HOST_NAME_BYTES_MAX       64u   /* HOST_NAME_MAX of Linux */
+#define VERSION_BYTES             64u   /* the version of another program, with its NUL */
 #define SESSIONS_PAGE_MAX         1000u /* sessions in one answer */
 #define SHOWN_PATH_BYTES_MAX \
     1024u /* a path in such an answer is cut, so that the answer fits a frame */
@@ -182,6 +183,12 @@
 #define KEY_NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
 #define KEYS_MAX            65536u /* keys of hosts; as many as sessions */
 #define KEYS_PAGE_MAX       256u   /* keys in one answer */
+
+/* The list of hosts. A host is listed for HOST_KEEP_MS after it was last seen, and its key then counts as unused. */
+#define HOST_KEEP_MS         INT64_C(2592000000) /* 30 days */
+#define HOST_RECORDS_MAX     (2u * SESSIONS_MAX) /* one for each host, replica and version; 30 MiB */
+#define HOSTS_FILE_BYTES_MAX (64u * MIB)         /* several times what these records need */
+#define HOSTS_PAGE_MAX       500u                /* hosts in one answer */
 
 /* Maximum number of host names that one event loop resolves at once. Each lookup has its own thread. The limit is twice
  * the maximum length of a client's server list. */

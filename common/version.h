@@ -50,5 +50,7 @@ extern const char version_text[];
 #define FEATURE_RESTORES  13u
 #define FEATURE_RECONFIGS 14u /* a reconfig that changes no member makes a new version too */
 /* Data that replaces several chunks gets a new id, so that replicas can keep the old chunks for their readers. */
-#define FEATURE_KEPT_DATA 14u
-#define FEATURE_LEVEL_MAX FEATURE_RECONFIGS
+#define FEATURE_KEPT_DATA   14u
+#define FEATURE_HOSTS       14u /* replicas tell each other which hosts are connected */
+#define FEATURE_NEW_SECRETS 14u /* a key can get a new secret */
+#define FEATURE_LEVEL_MAX   FEATURE_RECONFIGS

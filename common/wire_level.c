@@ -35,6 +35,7 @@ static const struct row rows[] = {
     {&wire__request__descriptor, 24, 24, FEATURE_POSIX, NEEDED},
     {&wire__request__descriptor, 25, 26, FEATURE_CLIENTS, NEEDED},
     {&wire__request__descriptor, 27, 29, FEATURE_HISTORY, NEEDED},
+    {&wire__request__descriptor, 30, 30, FEATURE_HOSTS, NEEDED},
     {&wire__request__descriptor, 31, 31, FEATURE_MIRRORS, NEEDED},
     {&wire__request__descriptor, 40, 40, FEATURE_MIRRORS, NEEDED},
     {&wire__lookup_read__descriptor, 1, 1, FEATURE_BASE, NEEDED},
@@ -52,6 +53,7 @@ static const struct row rows[] = {
     {&wire__sessions_read__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__session_kill__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__keys_read__descriptor, 1, 1, FEATURE_KEYS, NEEDED},
+    {&wire__hosts_read__descriptor, 1, 2, FEATURE_HOSTS, NEEDED},
     {&wire__save__descriptor, 1, 4, FEATURE_POSIX, NEEDED},
     {&wire__locks_read__descriptor, 1, 1, FEATURE_CLIENTS, NEEDED},
     {&wire__history_read__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
@@ -173,6 +175,7 @@ static const struct row rows[] = {
     {&wire__config_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__config_op__descriptor, 2, 2, FEATURE_RECONFIGS, NEEDED},
     {&wire__key_op__descriptor, 1, 7, FEATURE_KEYS, NEEDED},
+    {&wire__key_op__descriptor, 8, 9, FEATURE_NEW_SECRETS, NEEDED},
 };
 
 static const struct row *find(const void *type, uint32_t number)

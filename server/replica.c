@@ -569,6 +569,7 @@ static uint64_t run_steps(struct replica *replica)
         removed_nodes_make_room(replica->removed_nodes);
     }
     deadline = least(deadline, shares_turn(replica));
+    deadline = least(deadline, host_records_turn(replica));
     upkeep_turn(replica);
     leadership_turn(replica);
     agreement_turn(replica);

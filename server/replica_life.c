@@ -46,6 +46,7 @@ static bool make_modules(struct replica *replica)
            (replica->peers = calloc(1, sizeof *replica->peers)) != NULL &&
            (replica->reports = calloc(1, sizeof *replica->reports)) != NULL &&
            (replica->clients = clients_new()) != NULL && (replica->waits = waits_new()) != NULL &&
+           (replica->host_records = host_records_new()) != NULL &&
            (replica->leases = leases_new()) != NULL &&
            (replica->sessions = sessions_new()) != NULL &&
            (replica->watches = watches_new()) != NULL &&
@@ -98,6 +99,7 @@ void replica_free(struct replica *replica)
         return;
     }
     clients_free(replica);
+    host_records_free(replica->host_records);
     buffer_done(&replica->default_acl);
     zk_free(replica->zk);
     feeds_free(replica->feeds);

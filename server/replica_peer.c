@@ -9,6 +9,7 @@
 
 #include "common/logging.h"
 #include "common/version.h"
+#include "server/clients/host_records.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
@@ -147,12 +148,14 @@ void replica_peer_connected(struct replica *replica, uint64_t id)
         replica_signal(replica, (struct raft_event){.type = RAFT_EV_PEER_CONNECTED, .peer = id});
     }
     reports_send_soon(replica);
+    host_records_resend(replica);
 }
 
 void replica_peer_closed(struct replica *replica, uint64_t id)
 {
     struct peer *peer = peers_find(replica->peers, id);
 
+    host_records_peer_closed(replica, id);
     if (peer != NULL) {
         /* Forget the peer's version. The peer might come back with an older release, which reports no version. We would
          * then keep showing the outdated version. */
@@ -228,6 +231,9 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     if (message->body_case == WIRE__PEER_MESSAGE__BODY_REPORT) {
         return reports_take(replica, peer, message->report);
     }
+    if (message->body_case == WIRE__PEER_MESSAGE__BODY_HOST_RECORDS) {
+        return host_records_take(replica, from, message->host_records);
+    }
     if (message->body_case == WIRE__PEER_MESSAGE__BODY_FORM) {
         return forming_join(replica, message->form);
     }
@@ -267,6 +273,7 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     case WIRE__PEER_MESSAGE__BODY_SNAPSHOT_END:
     case WIRE__PEER_MESSAGE__BODY_FORM: /* See above. */
     case WIRE__PEER_MESSAGE__BODY_REPORT:
+    case WIRE__PEER_MESSAGE__BODY_HOST_RECORDS:
     case WIRE__PEER_MESSAGE__BODY__NOT_SET:
     case _WIRE__PEER_MESSAGE__BODY__CASE_IS_INT_SIZE:
         break;

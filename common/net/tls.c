@@ -20,10 +20,16 @@
 #define RECORD_BYTES       SSL3_RT_MAX_PLAIN_LENGTH
 #define RECORD_EXTRA_BYTES 32u /* header, content type and tag of a record, rounded up */
 
+/* A server can try only one secret in a handshake. So the client adds an extension, from the range for private use, with
+ * the beginning of its secret's hash. */
+#define HINT_EXTENSION 0xFF51u
+#define HINT_BYTES     8u
+
 struct tls {
     SSL *ssl;
     const struct tls_server *server; /* NULL on the client side */
     struct tls_psk psk;              /* after the handshake only the key's name is kept */
+    uint8_t hint[HINT_BYTES];        /* zeros if the client has sent none */
     enum tls_state state;
     bool is_unknown; /* the other side named an unknown key */
     bool is_key_refused;
@@ -104,6 +110,59 @@ static int on_use_key(SSL *ssl, const EVP_MD *digest, const unsigned char **out_
     return *out != NULL;
 }
 
+static void make_hint(const uint8_t *secret, uint8_t out[static HINT_BYTES])
+{
+    uint8_t hash[SHA256_DIGEST_LENGTH] = {0};
+
+    (void)SHA256(secret, KEY_SECRET_BYTES, hash);
+    memcpy(out, hash, HINT_BYTES);
+}
+
+/* NOLINTNEXTLINE(readability-function-size): OpenSSL wants these parameters */
+static int on_add_hint(SSL *ssl, unsigned type, unsigned context, const unsigned char **out,
+                       size_t *out_len, X509 *certificate, size_t chain_index, int *out_alert,
+                       void *arg)
+{
+    struct tls *tls = SSL_get_app_data(ssl);
+
+    (void)type, (void)context, (void)certificate, (void)chain_index, (void)out_alert, (void)arg;
+    make_hint(tls->psk.secret, tls->hint);
+    *out = tls->hint;
+    *out_len = HINT_BYTES;
+    return 1;
+}
+
+/* Reads the hint here, because OpenSSL asks for the key before it parses other extensions. */
+static int on_hello(SSL *ssl, int *out_alert, void *arg)
+{
+    struct tls *tls = SSL_get_app_data(ssl);
+    const unsigned char *hint = NULL;
+    size_t len = 0;
+
+    (void)out_alert, (void)arg;
+    if (SSL_client_hello_get0_ext(ssl, HINT_EXTENSION, &hint, &len) == 1 && len == HINT_BYTES) {
+        memcpy(tls->hint, hint, HINT_BYTES);
+    }
+    return SSL_CLIENT_HELLO_SUCCESS;
+}
+
+/* Replaces the key's secret by its next one, if the client has that. */
+static void follow_hint(const struct tls *tls, struct tls_psk *key)
+{
+    uint8_t next[KEY_SECRET_BYTES];
+    uint8_t hint[HINT_BYTES];
+
+    if (tls->server->find_next == NULL ||
+        !tls->server->find_next(tls->server->arg, tls->psk.name, next)) {
+        return;
+    }
+    make_hint(next, hint);
+    if (CRYPTO_memcmp(hint, tls->hint, HINT_BYTES) == 0) {
+        memcpy(key->secret, next, KEY_SECRET_BYTES);
+    }
+    OPENSSL_cleanse(next, sizeof(next));
+}
+
 /* OpenSSL callback on the server side: looks up the pre-shared key that the client names. */
 static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESSION **out)
 {
@@ -116,6 +175,7 @@ static int on_find_key(SSL *ssl, const unsigned char *name, size_t len, SSL_SESS
     if (parse_is_key_name(name, len)) { /* the name is untrusted input and goes into the log */
         memcpy(tls->psk.name, name, len);
         if (tls->server->find(tls->server->arg, tls->psk.name, &found)) {
+            follow_hint(tls, &found);
             *out = session_of(ssl, &found);
             OPENSSL_cleanse(&found, sizeof(found));
             return *out != NULL;
@@ -149,6 +209,8 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
         SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") !=
             1 ||
         SSL_CTX_set1_groups_list(context, groups) != 1 ||
+        SSL_CTX_add_custom_ext(context, HINT_EXTENSION, SSL_EXT_CLIENT_HELLO, on_add_hint, NULL,
+                               NULL, NULL, NULL) != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1) {
         SSL_CTX_free(context);
         return NULL;
@@ -160,6 +222,7 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
     SSL_CTX_set_verify(context, method == TLS_client_method() ? SSL_VERIFY_PEER : SSL_VERIFY_NONE,
                        NULL);
     SSL_CTX_set_psk_use_session_callback(context, on_use_key);
+    SSL_CTX_set_client_hello_cb(context, on_hello, NULL);
     SSL_CTX_set_psk_find_session_callback(context, on_find_key);
     return context;
 }

@@ -33,6 +33,8 @@ struct tls_psk {
 struct tls_server {
     /* Looks up a key by its name, which is untrusted input. If the key exists, copies it to *out and returns true. */
     bool (*find)(void *arg, const char *name, struct tls_psk *out);
+    /* Returns true and copies the second secret of a key that is being replaced. May be NULL. */
+    bool (*find_next)(void *arg, const char *name, uint8_t out[static KEY_SECRET_BYTES]);
     void *arg;
     /* The owner's keys may be out of date. A failed handshake then sends no alert, because the client would conclude
      * that its key was removed. */

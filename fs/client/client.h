@@ -61,6 +61,9 @@ struct client_options {
     const char *host;
     /* Pre-shared key for encryption and mutual authentication, or NULL. The client copies the key. */
     const struct tls_psk *key;
+    /* If not NULL, the client reads this file when a replica refuses the key, and takes a new secret from it. The string
+     * must outlive the client. */
+    const char *key_file;
     bool session;        /* if false, the client opens no session and can only read */
     bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
     uint32_t timeout_ms; /* session timeout; 0 selects the default */

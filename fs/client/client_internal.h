@@ -124,6 +124,7 @@ struct client {
     bool has_ensemble;
     bool other_ensemble_logged; /* a replica of another ensemble was met and logged */
     uint64_t key_refused_ms;    /* first refusal of the key since the last Welcome, or 0 */
+    bool is_reading_key;        /* counts in `handles` */
     uint64_t reconnects;
     uint64_t stale_since_ms;
     uint32_t replica_level; /* feature level from Welcome; initially FEATURE_LEVEL_MAX */
@@ -274,3 +275,7 @@ void watches_detached(struct client *client);
 void watches_restored(struct client *client);
 /* Sends the watches that the replica of this link does not have yet. */
 void watches_send(struct client *client);
+
+/* ---- key_renewal.c ---- */
+/* Call when a replica has refused the key. */
+void key_refused(struct client *client);

@@ -9,12 +9,11 @@
 #include <sys/utsname.h>
 
 #include "common/check.h"
-#include "common/logging.h"
+#include "common/version.h"
 #include "fs/client/client_internal.h"
 #include "fs/client/relay_socket.h"
 
 #define LINK_FULL_BYTES (4u * MIB) /* calls wait while more than this many bytes are unsent */
-#define KEY_REFUSED_MS  2000u      /* a key counts as removed if replicas refuse it for this long */
 
 /* Called when the stream is connected. If a key is used, client and server have already authenticated each other. */
 static void on_connected(void *arg)
@@ -27,30 +26,14 @@ static void on_connected(void *arg)
     if (host == NULL) {
         host = uname(&names) == 0 ? names.nodename : "";
     }
-    Wire__ClientHello *hello = WIRE(
-        ClientHello, client_hello, .version = PROTOCOL_VERSION,
-        .program = wire_text(options->program), .faces = true, .health = true,
-        .small_data = options->promises, .host = wire_text(host), .takes_stale = options->promises,
-        .zxid_seen = link->client->zxid_seen, .errors = wire_bytes(err_numbers, err_count),
-        .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
+    Wire__ClientHello *hello =
+        WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
+             .program = wire_text(options->program), .release = wire_text(version_text),
+             .faces = true, .health = true, .small_data = options->promises,
+             .host = wire_text(host), .takes_stale = options->promises,
+             .zxid_seen = link->client->zxid_seen, .errors = wire_bytes(err_numbers, err_count),
+             .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
     link_send(link, TO_REPLICA(HELLO, hello, hello));
-}
-
-/* One refusal proves nothing, because that replica might not have applied a new key yet. */
-static void key_refused(struct client *client)
-{
-    uint64_t now_ms = uv_now(client->loop);
-
-    if (client->key_refused_ms == 0) {
-        client->key_refused_ms = now_ms;
-    }
-    if (!client->status.is_key_refused && now_ms - client->key_refused_ms >= KEY_REFUSED_MS) {
-        client->status.is_key_refused = true;
-        log_error("client", "key_refused",
-                  "key=%s action=\"the key was removed or replaced; give this host a new one with "
-                  "'quorumctl key add', and reload\"",
-                  client->key.name);
-    }
 }
 
 static void on_broken(void *arg, enum stream_break what, const char *reason)

@@ -18,6 +18,7 @@ extern const struct command command_help;
 extern const struct command command_history;
 extern const struct command command_import;
 extern const struct command command_key;
+extern const struct command command_hosts;
 extern const struct command command_lock;
 extern const struct command command_locks;
 extern const struct command command_log;
@@ -50,7 +51,7 @@ const struct command *const ctl_commands[] = {
 
     &command_history, &command_log, &command_diff, &command_restore, &command_snapshot,
 
-    &command_status, &command_members, &command_session, &command_top, &command_slow,
+    &command_status, &command_members, &command_hosts, &command_session, &command_top, &command_slow,
 
     &command_setup, &command_key, &command_ca, &command_import, &command_export, &command_help,
 };

@@ -640,6 +640,7 @@ static enum err start(struct life *life)
                                      .program = "quorumfs",
                                      .host = life->options->name,
                                      .key = life->options->key_file != NULL ? &access->key : NULL,
+                                     .key_file = life->options->key_file,
                                      .kept_addresses = access->addresses,
                                      .session = true,
                                      .promises = true,

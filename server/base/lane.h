@@ -27,7 +27,8 @@ static inline enum lane lane_of_raft(const struct raft_message *message)
 
 static inline enum lane lane_of(const Wire__PeerMessage *message)
 {
-    return PLANT(ONE_LANE, true, message->body_case == WIRE__PEER_MESSAGE__BODY_FORWARD)
-               ? LANE_ENTRIES
-               : LANE_CONTROL;
+    bool is_large = message->body_case == WIRE__PEER_MESSAGE__BODY_FORWARD ||
+                    message->body_case == WIRE__PEER_MESSAGE__BODY_HOST_RECORDS;
+
+    return PLANT(ONE_LANE, true, is_large) ? LANE_ENTRIES : LANE_CONTROL;
 }

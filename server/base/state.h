@@ -143,6 +143,7 @@ struct replica {
 
     /* server/clients */
     struct clients *clients;
+    struct host_records *host_records;
     struct waits *waits;
     struct leases *leases;
     struct member_requests member_requests;

@@ -58,15 +58,14 @@ bool client_keys_are_current(const struct replica *replica)
     return replica->serving && replica->leader != 0;
 }
 
-uint64_t client_secret_of_key(struct replica *replica, const char *name,
-                              uint8_t secret[KEY_SECRET_BYTES])
+bool client_secrets_of_key(struct replica *replica, const char *name, struct tree_secrets *out)
 {
     struct tree_client_key key;
     if (!tree_client_key_find(replica->tree, name, &key)) {
-        return 0;
+        return false;
     }
-    memcpy(secret, key.secret, KEY_SECRET_BYTES);
-    return key.id;
+    *out = key.secrets;
+    return true;
 }
 
 struct client *client_opened(struct replica *replica, struct client_conn *conn,
@@ -92,6 +91,7 @@ void client_closed(struct replica *replica, struct client *client)
     if (session != NULL && session->client == client) {
         session->client = NULL;
     }
+    host_records_uncount(replica, client);
     member_requests_client_closed(replica, client);
     share_client_closed(replica, client);
     proposals_drop_client(replica->proposals, client);
@@ -129,7 +129,7 @@ void clients_end_key(struct replica *replica, uint64_t key)
     LIST_FOREACH(client, &replica->clients->all, link)
     {
         if (client->origin.key == key) {
-            client_end(replica, client, "its key was removed");
+            client_end(replica, client, "its key was removed or replaced");
         }
     }
 }

@@ -15,10 +15,12 @@
 #include "common/client_name.h"
 #include "common/err.h"
 #include "server/base/env.h"
+#include "server/clients/host_records.h"
 #include "server/clients/share.h"
 #include "server/clients/wait.h"
 
 struct tree_result;
+struct tree_secrets;
 
 /* The callbacks of a protocol. A callback must not free the client. */
 struct client_protocol {
@@ -58,13 +60,15 @@ struct client {
     const struct client_protocol *protocol; /* NULL: no message received yet */
     void *own;                              /* the protocol's state for this client */
     enum client_phase phase;
-    bool opening;            /* an open or attach is in progress */
-    bool is_closing;         /* the client has asked to close its session */
-    bool was_full;           /* the network layer has stopped reading from the client */
-    struct client_name name; /* for display */
-    uint64_t reads;          /* number of reads requested */
-    uint64_t session;        /* 0: none */
-    uint64_t epoch;          /* the epoch in which the client attached to the session */
+    bool opening;                /* an open or attach is in progress */
+    bool is_closing;             /* the client has asked to close its session */
+    bool was_full;               /* the network layer has stopped reading from the client */
+    struct client_name name;     /* for display */
+    char version[VERSION_BYTES]; /* of its program; "": unknown */
+    struct host_link host_link;
+    uint64_t reads;   /* number of reads requested */
+    uint64_t session; /* 0: none */
+    uint64_t epoch;   /* the epoch in which the client attached to the session */
     /* Number of the client's newest command in this epoch. Used only if the protocol does not number commands
      * itself. */
     uint64_t sequence;
@@ -102,10 +106,8 @@ bool client_origin_of_key(struct replica *replica, const char *name, struct clie
 /* False if this replica may lack recent changes of the keys. */
 bool client_keys_are_current(const struct replica *replica);
 
-/* Looks up the key `name` and copies its secret, which clients use to authenticate. Returns the key's id, or 0 if there
- * is no such key. */
-uint64_t client_secret_of_key(struct replica *replica, const char *name,
-                              uint8_t secret[KEY_SECRET_BYTES]);
+/* Looks up the secrets with which clients authenticate as the key `name`. Returns false if there is no such key. */
+bool client_secrets_of_key(struct replica *replica, const char *name, struct tree_secrets *out);
 
 /* Returns NULL if out of memory or if CONNECTIONS_MAX is reached. */
 struct client *client_opened(struct replica *replica, struct client_conn *conn,
@@ -131,7 +133,7 @@ void client_send_bytes(struct replica *replica, struct client *client, const voi
 /* Sends the queued replies, then closes the connection. */
 void client_end(struct replica *replica, struct client *client, const char *reason);
 void clients_end(struct replica *replica, const char *reason);
-/* Call after a key was removed. Calls client_end for all clients that authenticated with the key. */
+/* Call after a key has lost a secret. Calls client_end for all clients that authenticated with the key. */
 void clients_end_key(struct replica *replica, uint64_t key);
 /* Call in each turn. A global limit can pause the reading from clients. This function resumes the reading once the
  * total pending work is below half of each limit. */

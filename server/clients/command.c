@@ -391,7 +391,7 @@ void commands_applied(struct replica *replica, const struct tree_result *result)
         complete(replica, &kill, result);
     }
     complete(replica, &key, result);
-    if (result->key_removed != 0) {
-        clients_end_key(replica, result->key_removed);
+    if (result->key_revoked != 0) {
+        clients_end_key(replica, result->key_revoked);
     }
 }

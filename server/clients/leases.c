@@ -291,7 +291,7 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
                                                                   .timeout_ms = result->timeout_ms,
                                                                   .key = result->key});
     }
-    if (result->key_removed != 0) {
+    if (result->key_revoked != 0) {
         sessions_check_keys(replica->sessions, replica->tree);
     }
     struct session *session = NULL;

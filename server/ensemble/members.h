@@ -40,8 +40,6 @@ struct peer_past {
     struct entry_name last;
 };
 
-#define VERSION_BYTES 64u
-
 /* Another replica, with each module's state about it. */
 struct peer {
     /* From the peer's hello. */

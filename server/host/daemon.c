@@ -26,6 +26,7 @@
 #include "server/host/data.h"
 #include "server/host/health_log.h"
 #include "server/host/host.h"
+#include "server/host/hosts_file.h"
 #include "server/host/login.h"
 #include "server/host/memory.h"
 #include "server/host/ports.h"
@@ -64,6 +65,7 @@ struct daemon {
     struct http *http;
     struct snapshots *snapshots;
     struct health_log health_log;
+    struct hosts_file hosts_file;
     bool must_start; /* consensus starts in the next turn */
     bool is_ready;   /* systemd was told that the start is complete */
     uint64_t sweep_ms;
@@ -406,6 +408,7 @@ static void turn(uv_prepare_t *prepare)
     if (now_ms >= daemon->sweep_ms) {
         health_log_update(&daemon->health_log, daemon->replica);
         memory_give_back(&daemon->free_heap_bytes);
+        hosts_file_turn(&daemon->hosts_file, now_ms);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
     notify_systemd(daemon, now_ms);
@@ -636,6 +639,7 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
         err = open_replica(daemon);
     }
     if (err == ERR_OK) {
+        hosts_file_open(&daemon->hosts_file, &daemon->loop, daemon->replica, config->data);
         uint64_t term = 0;
         uint64_t index = replica_applied(daemon->replica, &term);
         err = data_fit_log(&daemon->data, index, term, error);
@@ -668,6 +672,7 @@ static void prepare_process(void)
 /* Runs after the loop has ended. The threads finish their queued work before the files are closed. */
 static void close_all(struct daemon *daemon)
 {
+    hosts_file_close(&daemon->hosts_file);
     replica_free(daemon->replica);
     if (daemon->log_thread != NULL) {
         log_thread_stop(daemon->log_thread);

@@ -107,6 +107,7 @@ static enum err take_hello(struct replica *replica, struct client *client,
         hello->name_bytes_max > NAME_BYTES_OLD ? hello->name_bytes_max : NAME_BYTES_OLD;
     take_name(&hello->host, client->name.host, sizeof client->name.host);
     take_name(&hello->program, client->name.program, sizeof client->name.program);
+    take_name(&hello->release, client->version, sizeof client->version);
     native->takes_stale = hello->takes_stale;
     native->zxid_seen = hello->zxid_seen;
     native->hello_waits = true;
@@ -337,12 +338,23 @@ static enum err take(struct replica *replica, struct client *client, const Wire_
     return ERR_OK;
 }
 
+static enum host_role role_of(const struct native_client *native)
+{
+    if (native->takes_stale || native->promises) {
+        return HOST_MOUNT;
+    }
+    return LIST_EMPTY(&native->feeds) ? HOST_OTHER : HOST_WATCH;
+}
+
 enum err native_message(struct replica *replica, struct client *client,
                         const Wire__ToReplica *message)
 {
     enum err err = client->protocol == NULL ? begin(client) : ERR_OK;
     if (err == ERR_OK) {
         err = take(replica, client, message);
+    }
+    if (err == ERR_OK && client->phase != CLIENT_CONNECTED) {
+        host_records_count(replica, client, role_of(native_of(client)));
     }
     client_touch(replica, client); /* Every message is a sign of life. */
     return err;

@@ -384,6 +384,7 @@ static const struct read_kind {
     [WIRE__REQUEST__BODY_ROLLOUT] = {read_rollout, check_nodes, false},
     [WIRE__REQUEST__BODY_MIRROR] = {read_mirror, check_nodes, false},
     [WIRE__REQUEST__BODY_KEYS] = {read_keys, check_admin, false},
+    [WIRE__REQUEST__BODY_HOSTS] = {read_hosts, check_admin, false},
     [WIRE__REQUEST__BODY_SLOW] = {read_slow, check_admin, false},
     [WIRE__REQUEST__BODY_MEMBERS_CHANGE] = {admin_change_members, check_admin, false},
     [WIRE__REQUEST__BODY_SESSION_KILL] = {admin_kill_session, check_admin, false},

@@ -252,7 +252,8 @@ static bool key_add(void *arg, const struct tree_client_key *key)
     *own = *key;
     *row = *WIRE(Key, key, .id = own->id, .name = wire_text(own->name),
                  .path = wire_bytes(own->path, own->path_len), .read_only = own->read_only,
-                 .no_root = own->no_root, .admin = own->admin, .added_ns = own->added_ns);
+                 .no_root = own->no_root, .admin = own->admin, .added_ns = own->added_ns,
+                 .replaced = own->secrets.has_next);
     page->pointers[page->count++] = row;
     return true;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Administrative requests: the status and health, the members and their changes, saving a snapshot, and listing and
+ * Administrative requests: the status and health, the members and their changes, saving a snapshot, listing hosts, and listing and
  * killing sessions.
  */
 #include <inttypes.h>
@@ -9,6 +9,7 @@
 
 #include "common/logging.h"
 #include "server/clients/command.h"
+#include "server/clients/hosts.h"
 #include "server/clients/member_requests.h"
 #include "server/clients/session.h"
 #include "server/ensemble/health.h"
@@ -168,6 +169,19 @@ enum err admin_save(struct read *read)
     read->answer.saved = WIRE(Saved, saved, .ready = state.is_ready, .bytes = state.bytes,
                               .path = wire_text(state.path));
     return read_send(read, ERR_OK);
+}
+
+/* ---- hosts ---- */
+
+enum err read_hosts(struct read *read)
+{
+    enum err err = hosts_page(read->replica, read->request->hosts, &read->answer.hosts);
+
+    if (err == ERR_OK) {
+        err = read_send(read, ERR_OK);
+        free(read->answer.hosts);
+    }
+    return err;
 }
 
 /* ---- sessions ---- */

@@ -26,6 +26,7 @@
 #include "server/native/native.h"
 #include "server/net/large_request.h"
 #include "server/net/set_watches.h"
+#include "server/tree/nodes/client_key.h"
 #include "server/zk/zk.h"
 
 #define SILENT_MS  10000u /* a connection that has sent nothing is closed after this */
@@ -61,7 +62,7 @@ struct client_conn {
     struct client *client;
     struct client_origin origin;
     struct tls_server tls;
-    uint64_t key; /* id of the key with which the client began the TLS handshake */
+    uint64_t secrets_zxid; /* tree_secrets.zxid of the key in the handshake */
     enum protocol protocol;
     struct set_watches set_watches;
     struct large_request large;
@@ -430,12 +431,37 @@ static bool is_from_here(const struct client_conn *conn)
 static bool find_key(void *arg, const char *name, struct tls_psk *out)
 {
     struct client_conn *conn = arg;
-    uint64_t key = client_secret_of_key(conn->conns->replica, name, out->secret);
+    struct tree_secrets secrets;
 
-    (void)snprintf(out->name, sizeof(out->name), "%s", name);
     conn->tls.is_unsure = !client_keys_are_current(conn->conns->replica);
-    conn->key = key != 0 ? key : conn->key;
-    return key != 0;
+    if (!client_secrets_of_key(conn->conns->replica, name, &secrets)) {
+        return false;
+    }
+    (void)snprintf(out->name, sizeof(out->name), "%s", name);
+    memcpy(out->secret, secrets.current, KEY_SECRET_BYTES);
+    conn->secrets_zxid = secrets.zxid;
+    return true;
+}
+
+static bool find_next_secret(void *arg, const char *name, uint8_t out[static KEY_SECRET_BYTES])
+{
+    const struct client_conn *conn = arg;
+    struct tree_secrets secrets;
+
+    if (!client_secrets_of_key(conn->conns->replica, name, &secrets) || !secrets.has_next) {
+        return false;
+    }
+    memcpy(out, secrets.next, KEY_SECRET_BYTES);
+    return true;
+}
+
+/* True if the key still has the secrets that it had at the beginning of the handshake. */
+static bool is_key_unchanged(const struct client_conn *conn, const char *name)
+{
+    struct tree_secrets secrets;
+
+    return client_secrets_of_key(conn->conns->replica, name, &secrets) &&
+           secrets.zxid == conn->secrets_zxid;
 }
 
 /* Records the subject of the client's certificate. A certificate grants rights only through x509 ACLs. */
@@ -462,8 +488,8 @@ static void on_secured(void *arg, const char *key_name)
     if (key_name[0] == '\0' && !take_subject(conn)) {
         refuse(conn, "the name in its certificate is too long");
     } else if (key_name[0] != '\0' &&
-               (!client_origin_of_key(conn->conns->replica, key_name, &conn->origin) ||
-                conn->origin.key != conn->key)) { /* the key was replaced meanwhile */
+               (!is_key_unchanged(conn, key_name) ||
+                !client_origin_of_key(conn->conns->replica, key_name, &conn->origin))) {
         refuse(conn, err_text(ERR_KEY_REMOVED));
     } else if (conn->client != NULL) {
         conn->is_refused = false;
@@ -494,8 +520,10 @@ void client_conns_accept(void *arg, int fd)
     LIST_INSERT_HEAD(&conns->all, conn, link);
     conns->count++;
     conn->limit_ms = clock_monotonic_ms() + SILENT_MS;
-    conn->tls =
-        (struct tls_server){.find = find_key, .arg = conn, .certificates = conns->certificates};
+    conn->tls = (struct tls_server){.find = find_key,
+                                    .find_next = find_next_secret,
+                                    .arg = conn,
+                                    .certificates = conns->certificates};
     stream_offer_tls(conn->stream, &conn->tls);
     find_origin(conn);
     conn->is_refused = !conns->plain_everywhere && !is_from_here(conn);

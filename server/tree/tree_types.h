@@ -246,7 +246,7 @@ struct tree_result {
     bool session_closed;
     bool session_close;            /* the command was a close, even if refused */
     uint64_t key;                  /* open, attach: the session's client key, or 0 */
-    uint64_t key_removed;          /* id of the client key that the command removed */
+    uint64_t key_revoked;          /* id of the client key that has lost a secret, or is gone */
     size_t part_count;             /* parts of a transaction, else 0 */
     const struct tree_part *parts; /* valid until the next tree_apply */
     size_t change_count;

@@ -284,6 +284,7 @@ static enum err take_connect(struct replica *replica, struct client *client, con
                                           .default_ms = replica->zk->options.timeout_ms_min};
     zk_of(client)->timeout_ms = session_clamp(timeout_ms > 0 ? (uint32_t)timeout_ms : 0, &limits);
     set_name(client);
+    host_records_count(replica, client, HOST_OTHER);
     if (session != 0 && password.len != PASSWORD_BYTES) {
         refuse_session(replica, client);
         return ERR_OK;

@@ -53,7 +53,7 @@ enum sim_write_kind {
     SIM_WRITE_TAKE,    /* requests a lock */
     SIM_WRITE_GIVE,    /* releases a lock */
     SIM_WRITE_GIVE_UP, /* cancels a waiting lock request */
-    SIM_WRITE_KEY,     /* adds or removes the client's key */
+    SIM_WRITE_KEY,     /* adds, replaces or removes the client's key */
     SIM_WRITE_OUTSIDE, /* tries to create a node outside the key's directory */
     SIM_WRITE_HISTORY, /* gives the root a history, or writes large data below it */
     SIM_WRITE_LARGE,   /* writes as much data as one entry takes */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keys in the simulator. Each client adds and removes a key that is bound to /q, and uses it in its normal session
+ * Keys in the simulator. Each client adds, replaces and removes a key that is bound to /q, and uses it in its normal session
  * to create nodes outside /q. No such create may succeed, even while the key is being added or removed.
  */
 #include <inttypes.h>
@@ -17,6 +17,9 @@
 enum err sim_keys_change(uint64_t keys[SIM_CLIENTS], uint64_t index, const Wire__KeyOp *op)
 {
     uint64_t *key = &keys[op->name.data[1] - '0'];
+    if (op->replace) {
+        return *key != 0 ? ERR_OK : ERR_KEY_NONE;
+    }
     if (op->remove != (*key != 0)) {
         return op->remove ? ERR_KEY_NONE : ERR_KEY_EXISTS;
     }

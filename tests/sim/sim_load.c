@@ -197,8 +197,8 @@ static void send_close(struct sim_client *client, const struct sim_write *write)
                   OP(SESSION_CLOSE, session_close, WIRE(SessionCloseOp, session_close_op, )));
 }
 
-/* Adds the client's key if the write's value is odd, and removes the key otherwise. The key may already be in that
- * state. */
+/* Adds or replaces the client's key if the write's value is odd, and removes the key otherwise. The key may already be
+ * in that state. */
 static void send_key(struct sim_client *client, const struct sim_write *write)
 {
     const uint8_t secret[KEY_SECRET_BYTES] = {(uint8_t)write->value};
@@ -207,6 +207,7 @@ static void send_key(struct sim_client *client, const struct sim_write *write)
     Wire__KeyOp *key =
         WIRE(KeyOp, key_op, .name = wire_bytes(name, (size_t)len), .remove = write->value % 2 == 0);
     if (!key->remove) {
+        key->replace = write->value % 4 == 3;
         key->path = wire_bytes("/q", 2);
         key->secret = wire_bytes(secret, sizeof secret);
     }

@@ -22,7 +22,7 @@ enum {
     GIVEN_FILE,
 };
 
-/* ---- add ---- */
+/* ---- add, replace, retire and rm ---- */
 
 /* Makes an empty output file private to its owner, for `quorumctl key add web > web.key`. */
 static void make_private(int fd)
@@ -78,8 +78,8 @@ static enum ctl_exit choose_secret(const struct ctl *ctl, const char *name, uint
     if (key_file_read(ctl->value[GIVEN_FILE], found, secret, &error) != ERR_OK) {
         code = ctl_usage(ctl, "%s", (const char *)error.data);
     } else if (strcmp(found, name) != 0) {
-        code = ctl_usage(ctl, "the key in %s is named '%s': add it under that name",
-                         ctl->value[GIVEN_FILE], found);
+        code = ctl_usage(ctl, "the key in %s is named '%s': use that name", ctl->value[GIVEN_FILE],
+                         found);
     }
     buffer_done(&error);
     return code;
@@ -112,14 +112,46 @@ static enum ctl_exit add_key(struct ctl *ctl, const char *name)
     return ctl_end(ctl, is_about_path ? path : name, err);
 }
 
+/* The old secret goes on working, so a new one that nobody has received does no harm. */
+static enum ctl_exit replace_key(struct ctl *ctl, const char *name)
+{
+    uint8_t secret[KEY_SECRET_BYTES];
+    Wire__KeyOp *key = WIRE(KeyOp, key_op, .name = wire_text(name), .replace = true,
+                            .secret = wire_bytes(secret, sizeof secret));
+
+    enum ctl_exit code = choose_secret(ctl, name, secret);
+    if (code != CTL_OK) {
+        return code;
+    }
+    enum err err = ctl_ask(ctl, REQUEST_OP(KEY, key, key), NULL);
+    if (err == ERR_OK && !ctl->given[GIVEN_FILE]) {
+        err = print_key(ctl, name, secret);
+    }
+    explicit_bzero(secret, sizeof secret);
+    return ctl_end(ctl, name, err);
+}
+
+static enum ctl_exit retire_key(struct ctl *ctl, const char *name)
+{
+    Wire__KeyOp *key = WIRE(KeyOp, key_op, .name = wire_text(name), .retire = true);
+
+    return ctl_end(ctl, name, ctl_ask(ctl, REQUEST_OP(KEY, key, key), NULL));
+}
+
+static enum ctl_exit rm_key(struct ctl *ctl, const char *name)
+{
+    return ctl_end(ctl, name, remove_key(ctl, name));
+}
+
 /* ---- ls ---- */
 
 static void print_row(const Wire__Key *key)
 {
-    (void)printf("%-24.*s %.19s %8" PRIu64 "  %s%s%s%s\n", (int)key->name.len,
+    (void)printf("%-24.*s %.19s %8" PRIu64 "  %s%s%s%s%s\n", (int)key->name.len,
                  (const char *)key->name.data, ctl_time_text(key->added_ns).text, key->sessions,
                  ESCAPED(key->path), key->read_only ? " read-only" : "",
-                 key->no_root ? " no-root" : "", key->admin ? " admin" : "");
+                 key->no_root ? " no-root" : "", key->admin ? " admin" : "",
+                 key->replaced ? " (old secret not retired)" : "");
 }
 
 static json_t *key_json(const Wire__Key *key)
@@ -127,15 +159,16 @@ static json_t *key_json(const Wire__Key *key)
     return OBJECT(FIELD("name", key->name), FIELD("id", key->id), FIELD("path", key->path),
                   FLAG("read_only", key->read_only), FLAG("no_root", key->no_root),
                   FLAG("admin", key->admin), FIELD("added_ns", (uint64_t)key->added_ns),
-                  FIELD("sessions", key->sessions));
+                  FIELD("sessions", key->sessions), FLAG("replaced", key->replaced));
 }
 
-static enum ctl_exit list_keys(struct ctl *ctl)
+static enum ctl_exit list_keys(struct ctl *ctl, const char *no_name)
 {
     json_t *all = ctl->json ? json_array() : NULL;
     uint64_t after = 0;
     bool end = false;
 
+    (void)no_name;
     while (!end) {
         Wire__Answer *page = NULL;
         enum err err =
@@ -167,25 +200,49 @@ static enum ctl_exit list_keys(struct ctl *ctl)
 
 /* ---- the command ---- */
 
-static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
+static const struct action {
+    const char *word;
+    enum ctl_exit (*run)(struct ctl *ctl, const char *name);
+    uint32_t level;
+    bool has_name;
+    bool takes_file;
+    bool takes_limits;
+} actions[] = {
+    {"add", add_key, FEATURE_KEYS, .has_name = true, .takes_file = true, .takes_limits = true},
+    {"ls", list_keys, FEATURE_KEYS, .has_name = false},
+    {"replace", replace_key, FEATURE_NEW_SECRETS, .has_name = true, .takes_file = true},
+    {"retire", retire_key, FEATURE_NEW_SECRETS, .has_name = true},
+    {"rm", rm_key, FEATURE_KEYS, .has_name = true},
+};
+
+static const struct action *find_action(const char *word)
 {
-    bool adds = strcmp(argv[0], "add") == 0;
-    bool lists = strcmp(argv[0], "ls") == 0;
+    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
+        if (strcmp(word, actions[i].word) == 0) {
+            return &actions[i];
+        }
+    }
+    return NULL;
+}
+
+static enum ctl_exit check_usage(const struct ctl *ctl, const struct action *action)
+{
+    char **argv = ctl->argv;
     bool has_limit = ctl->given[PATH] || ctl->given[READ_ONLY] || ctl->given[NO_ROOT];
 
-    if (!adds && !lists && strcmp(argv[0], "rm") != 0) {
-        return ctl_usage(ctl, "expected add, ls or rm, not '%s'", argv[0]);
+    if (ctl->argc != (action->has_name ? 2 : 1)) {
+        return ctl_usage(
+            ctl, action->has_name ? "%s needs the name of a key" : "too many arguments", argv[0]);
     }
-    if (argc != (lists ? 1 : 2)) {
-        return ctl_usage(ctl, lists ? "too many arguments" : "%s needs the name of a key", argv[0]);
-    }
-    if (!adds && (has_limit || ctl->given[ADMIN] || ctl->given[GIVEN_FILE])) {
-        return ctl_usage(ctl, "%s takes no options", argv[0]);
+    if ((!action->takes_limits && (has_limit || ctl->given[ADMIN])) ||
+        (!action->takes_file && ctl->given[GIVEN_FILE])) {
+        return ctl_usage(ctl, "%s takes no options%s", argv[0],
+                         action->takes_file ? " but --file: a key keeps its limits" : "");
     }
     if (ctl->given[ADMIN] && has_limit) {
         return ctl_usage(ctl, "--admin cannot be used with --path, --read-only or --no-root");
     }
-    if (!lists && !parse_is_key_name(argv[1], strlen(argv[1]))) {
+    if (action->has_name && !parse_is_key_name(argv[1], strlen(argv[1]))) {
         return ctl_usage(ctl, "'%s' is not a name of up to %u letters, digits and .-_@", argv[1],
                          KEY_NAME_BYTES_MAX);
     }
@@ -194,36 +251,35 @@ static enum ctl_exit check_usage(const struct ctl *ctl, int argc, char **argv)
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    enum ctl_exit code = check_usage(ctl, ctl->argc, ctl->argv);
-    bool lists = strcmp(ctl->argv[0], "ls") == 0;
+    const struct action *action = find_action(ctl->argv[0]);
 
+    if (action == NULL) {
+        return ctl_usage(ctl, "expected add, ls, replace, retire or rm, not '%s'", ctl->argv[0]);
+    }
+    enum ctl_exit code = check_usage(ctl, action);
     if (code != CTL_OK) {
         return code;
     }
-    if (!ctl_open(ctl, ctl->given[PATH] ? ctl->value[PATH] : "/", /* session */ !lists)) {
+    if (!ctl_open(ctl, ctl->given[PATH] ? ctl->value[PATH] : "/", /* session */ action->has_name)) {
         return CTL_FAILED;
     }
     /* Check the feature level first, because an older replica closes the connection when it is asked for keys. */
-    enum err err = ctl_require_level(ctl, FEATURE_KEYS);
-    if (err != ERR_OK) {
-        return ctl_fail(ctl, NULL, err);
-    }
-    if (lists) {
-        return list_keys(ctl);
-    }
-    return strcmp(ctl->argv[0], "add") == 0
-               ? add_key(ctl, ctl->argv[1])
-               : ctl_end(ctl, ctl->argv[1], remove_key(ctl, ctl->argv[1]));
+    enum err err = ctl_require_level(ctl, action->level);
+    return err == ERR_OK ? action->run(ctl, action->has_name ? ctl->argv[1] : NULL)
+                         : ctl_fail(ctl, NULL, err);
 }
 
 const struct command command_key = {
     .name = "key",
-    .arguments = "add NAME | ls | rm NAME",
+    .arguments = "ls | add|replace|retire|rm NAME",
     .summary = "manage the keys of hosts without a replica",
     .help = "add: make a key and print its file. A host needs it to mount the tree or to use\n"
             "quorumctl. The secret is shown only once.\n"
             "ls: print a line for each key: name, time it was added, number of sessions,\n"
             "directory and limits.\n"
+            "replace: give a key a new secret and print its file. Both secrets work.\n"
+            "retire: end the old secret, once the host has the new file. Its mounts and\n"
+            "watches read the file again, and keep their sessions.\n"
             "rm: remove a key. Its connections and sessions end.\n"
             "Needs root on the host of a replica, or a key with --admin.\n"
             "\n"
@@ -231,7 +287,7 @@ const struct command command_key = {
             "      --read-only        allow the key only to read\n"
             "      --no-root          treat root on the host as the user nobody\n"
             "      --admin            allow the key to manage members, sessions and keys\n"
-            "      --file FILE        add the existing key in FILE, for example after a\n"
+            "      --file FILE        take the secret from FILE, for example after a\n"
             "                         restore from a snapshot without keys\n",
     .options = {{PATH, "path", true},
                 {READ_ONLY, "read-only", false},

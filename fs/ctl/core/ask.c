@@ -32,6 +32,8 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
         return false;
     }
     options.key = ctl->key_file != NULL ? &key : NULL;
+    options.key_file = ctl->key_file;
+    options.host = options.host != NULL ? options.host : ctl->host;
     options.servers = ctl->servers;
     options.relay = ctl->relay;
     options.program = "quorumctl";

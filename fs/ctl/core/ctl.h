@@ -58,6 +58,7 @@ struct ctl {
     const char *servers;  /* the replicas to try, separated by commas */
     const char *key_file; /* path of this host's key file, or NULL */
     bool key_given;       /* --key was given; it overrides a mount's key */
+    const char *host;     /* the name that clients give to the ensemble; NULL: the host name */
     bool json;
     uint32_t timeout_ms;
     bool given[128];        /* whether each option was given, indexed by its letter */
@@ -153,7 +154,7 @@ bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t 
  * ask for a session. Call this only once. On failure, prints an error and returns false. */
 bool ctl_connect(struct ctl *ctl, bool session);
 
-/* Like ctl_connect, but takes all client options. The fields `servers`, `key` and `program` are filled in here. */
+/* Like ctl_connect, but takes all client options. The fields `servers`, `key`, `key_file` and `program` are filled in here. */
 bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
 
 /* Creates an additional client with options as for ctl_connect_as. Call this after ctl_connect. The caller closes the

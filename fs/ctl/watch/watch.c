@@ -266,6 +266,7 @@ static enum ctl_exit run(struct ctl *ctl)
         take_reload_options(ctl, &reload) != CTL_OK) {
         return CTL_USAGE;
     }
+    ctl->host = ctl->value[NAME];
     return ctl_open(ctl, ctl->argv[0], /* session */ false)
                ? watch_path(&watching, since_zxid, &reload)
                : ctl_failed(ctl);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stores, adds and removes the keys of clients.
+ * Stores, adds, replaces and removes the keys of clients.
  *
  * Invariants:
  *   1. Each key has a 'V' row that maps its name to its 'U' row. There are no other 'V' rows.
- *   2. A key never changes: a new key with the same name has a different id.
+ *   2. Only the secrets of a key change. A new key with the same name has a different id.
  */
 #include "common/path.h"
 #include "server/tree/ops/operation.h"
@@ -18,13 +18,22 @@ enum client_key_offset {
     KEY_ADDED = 2,
     KEY_SECRET = 10,
     KEY_NAME_LEN = KEY_SECRET + KEY_SECRET_BYTES,
-    KEY_NAME, /* followed by the path */
+    KEY_NAME, /* followed by the path, and by the tail if the key has FLAG_TAIL */
+};
+
+/* A key gets a tail when it is first replaced. */
+enum tail_offset {
+    TAIL_ZXID = 0,
+    TAIL_NEXT_SECRET = 8,
+    TAIL_BYTES = TAIL_NEXT_SECRET + KEY_SECRET_BYTES,
 };
 
 enum client_key_flag {
     FLAG_READ_ONLY = 1,
     FLAG_NO_ROOT = 2,
     FLAG_ADMIN = 4,
+    FLAG_TAIL = 8,
+    FLAG_NEXT_SECRET = 16,
 };
 
 /* ---- rows ---- */
@@ -44,19 +53,52 @@ static void decode(uint64_t id, const uint8_t *row, size_t len, struct tree_clie
     CHECK_OP(len, >, KEY_NAME);
     CHECK_OP(row[KEY_VERSION_OF_FORMAT], ==, KEY_FORMAT);
     size_t name_len = row[KEY_NAME_LEN];
-    CHECK(name_len <= KEY_NAME_BYTES_MAX && KEY_NAME + name_len < len);
+    size_t tail_len = (row[KEY_FLAGS] & FLAG_TAIL) != 0 ? TAIL_BYTES : 0;
+    CHECK(name_len <= KEY_NAME_BYTES_MAX && KEY_NAME + name_len + tail_len < len);
+    len -= tail_len;
     out->id = id;
     out->read_only = (row[KEY_FLAGS] & FLAG_READ_ONLY) != 0;
     out->no_root = (row[KEY_FLAGS] & FLAG_NO_ROOT) != 0;
     out->admin = (row[KEY_FLAGS] & FLAG_ADMIN) != 0;
     out->added_ns = (int64_t)get_be64(row + KEY_ADDED);
-    memcpy(out->secret, row + KEY_SECRET, KEY_SECRET_BYTES);
+    out->secrets =
+        (struct tree_secrets){.zxid = id, .has_next = (row[KEY_FLAGS] & FLAG_NEXT_SECRET) != 0};
+    memcpy(out->secrets.current, row + KEY_SECRET, KEY_SECRET_BYTES);
+    if (tail_len != 0) {
+        out->secrets.zxid = get_be64(row + len + TAIL_ZXID);
+        memcpy(out->secrets.next, row + len + TAIL_NEXT_SECRET, KEY_SECRET_BYTES);
+    }
     memcpy(out->name, row + KEY_NAME, name_len);
     out->name[name_len] = '\0';
     out->path_len = len - KEY_NAME - name_len;
     CHECK_OP(out->path_len, <=, PATH_BYTES_MAX);
     memcpy(out->path, row + KEY_NAME + name_len, out->path_len);
     out->path[out->path_len] = '\0';
+}
+
+static void store(struct tree *tree, const struct tree_client_key *key)
+{
+    const struct tree_secrets *secrets = &key->secrets;
+    struct buffer *row = &tree->scratch.value;
+    bool has_tail = secrets->zxid != key->id;
+    uint8_t head[KEY_NAME] = {KEY_FORMAT};
+
+    head[KEY_FLAGS] =
+        (uint8_t)((key->read_only ? FLAG_READ_ONLY : 0) | (key->no_root ? FLAG_NO_ROOT : 0) |
+                  (key->admin ? FLAG_ADMIN : 0) | (has_tail ? FLAG_TAIL : 0) |
+                  (secrets->has_next ? FLAG_NEXT_SECRET : 0));
+    put_be64(head + KEY_ADDED, (uint64_t)key->added_ns);
+    memcpy(head + KEY_SECRET, secrets->current, KEY_SECRET_BYTES);
+    head[KEY_NAME_LEN] = (uint8_t)strlen(key->name);
+    buffer_clear(row);
+    append(row, head, sizeof(head));
+    append(row, key->name, head[KEY_NAME_LEN]);
+    append(row, key->path, key->path_len);
+    if (has_tail) {
+        append_number(row, secrets->zxid, 8);
+        append(row, secrets->next, KEY_SECRET_BYTES);
+    }
+    row_put(tree, key_of(CLIENT_KEY_ROW, key->id), row->data, row->len);
 }
 
 bool tree_client_key_get(struct tree *tree, uint64_t id, struct tree_client_key *out)
@@ -119,11 +161,14 @@ bool key_is_valid(const void *message)
 {
     const Wire__KeyOp *op = message;
 
-    if (!name_is_valid(&op->name)) {
+    if (!name_is_valid(&op->name) || !!op->remove + !!op->replace + !!op->retire > 1) {
         return false;
     }
-    if (op->remove) {
+    if (op->remove || op->retire) {
         return true;
+    }
+    if (op->replace) {
+        return op->secret.len == KEY_SECRET_BYTES;
     }
     /* An admin key cannot be restricted, because its holder could simply create an unrestricted key. */
     return op->secret.len == KEY_SECRET_BYTES &&
@@ -135,7 +180,6 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op)
 {
     const struct tree_address at = {.path = op->path.data, .path_len = op->path.len};
     struct tree *tree = apply->tree;
-    struct buffer *row = &tree->scratch.value;
     enum err err = place_find(tree, &at, &apply->who, &tree->scratch.at);
 
     if (err != ERR_OK) {
@@ -147,19 +191,39 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op)
     if (row_number(tree, COUNT_KEY) >= KEYS_MAX) {
         return ERR_LIMIT;
     }
-    uint8_t head[KEY_NAME] = {KEY_FORMAT};
-    head[KEY_FLAGS] = (uint8_t)((op->read_only ? FLAG_READ_ONLY : 0) |
-                                (op->no_root ? FLAG_NO_ROOT : 0) | (op->admin ? FLAG_ADMIN : 0));
-    put_be64(head + KEY_ADDED, (uint64_t)apply->now_ns);
-    memcpy(head + KEY_SECRET, op->secret.data, KEY_SECRET_BYTES);
-    head[KEY_NAME_LEN] = (uint8_t)op->name.len;
-    buffer_clear(row);
-    append(row, head, sizeof(head));
-    append(row, op->name.data, op->name.len);
-    append(row, op->path.data, op->path.len);
-    row_put(tree, key_of(CLIENT_KEY_ROW, apply->zxid), row->data, row->len);
+    struct tree_client_key key = {.id = apply->zxid,
+                                  .secrets.zxid = apply->zxid,
+                                  .added_ns = apply->now_ns,
+                                  .read_only = op->read_only,
+                                  .no_root = op->no_root,
+                                  .admin = op->admin,
+                                  .path_len = op->path.len};
+    memcpy(key.secrets.current, op->secret.data, KEY_SECRET_BYTES);
+    memcpy(key.name, op->name.data, op->name.len);
+    memcpy(key.path, op->path.data, op->path.len);
+    store(tree, &key);
     row_put_number(tree, key_of_name(name_from_wire(op->name)), apply->zxid);
     row_add_count(tree, COUNT_KEY, 1);
+    return ERR_OK;
+}
+
+static enum err change_secrets(struct apply *apply, const Wire__KeyOp *op, uint64_t id)
+{
+    struct tree_client_key key;
+
+    CHECK(tree_client_key_get(apply->tree, id, &key));
+    const struct tree_secrets old = key.secrets;
+    if (op->retire && !old.has_next) {
+        return ERR_KEY_NOT_REPLACED;
+    }
+    key.secrets = (struct tree_secrets){.zxid = apply->zxid, .has_next = op->replace};
+    memcpy(key.secrets.current, op->retire ? old.next : old.current, KEY_SECRET_BYTES);
+    if (op->replace) {
+        memcpy(key.secrets.next, op->secret.data, KEY_SECRET_BYTES);
+    }
+    store(apply->tree, &key);
+    /* Of two secrets, one no longer works. */
+    apply->out->key_revoked = old.has_next ? id : 0;
     return ERR_OK;
 }
 
@@ -173,16 +237,19 @@ enum err tree_key_change(struct apply *apply, const void *message)
         return ERR_NOT_ADMIN;
     }
     uint64_t id = row_number(tree, name);
-    if (!op->remove) {
+    if (!op->remove && !op->replace && !op->retire) {
         return id != 0 ? ERR_KEY_EXISTS : add(apply, op);
     }
     if (id == 0) {
         return ERR_KEY_NONE;
     }
+    if (!op->remove) {
+        return change_secrets(apply, op, id);
+    }
     /* The leader later ends the key's sessions one by one. */
     row_remove(tree, key_of(CLIENT_KEY_ROW, id));
     row_remove(tree, name);
     row_add_count(tree, COUNT_KEY, -1);
-    apply->out->key_removed = id;
+    apply->out->key_revoked = id;
     return ERR_OK;
 }

@@ -19,10 +19,17 @@
 struct tree;
 struct tree_address;
 
+struct tree_secrets {
+    uint8_t current[KEY_SECRET_BYTES];
+    bool has_next; /* the key is being replaced, and `next` works too */
+    uint8_t next[KEY_SECRET_BYTES];
+    uint64_t zxid; /* the entry that has last changed them */
+};
+
 struct tree_client_key {
     uint64_t id; /* zxid of the entry that added the key; never reused */
     char name[KEY_NAME_BYTES_MAX + 1];
-    uint8_t secret[KEY_SECRET_BYTES];
+    struct tree_secrets secrets;
     int64_t added_ns;
     bool read_only;
     bool no_root; /* requests of root run as the user nobody */

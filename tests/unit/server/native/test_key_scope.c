@@ -241,6 +241,7 @@ TEST_BOTH_KEYS(no_read_leaves_the_directory_of_its_key)
         ROW(mirror, WIRE(MirrorRead, mirror_read, .at = file), .has_address = true,
             .inside = ERR_INVALID),
         ROW(slow, WIRE(SlowRead, slow_read, ), .inside = ERR_NOT_ADMIN),
+        ROW(hosts, WIRE(HostsRead, hosts_read, ), .inside = ERR_NOT_ADMIN),
         ROW(sync, WIRE(SyncRead, sync_read, )),
         ROW(status, WIRE(StatusRead, status_read, )),
         ROW(members, WIRE(MembersRead, members_read, )),

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * quorumctl hosts: lists the hosts of the ensemble, and the keys that no host uses.
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/version.h"
+#include "fs/ctl/core/ctl.h"
+
+#define WIDTH_MAX 40u /* of a column; a longer text shifts the rest of its line */
+#define ROW       "%-*s  %-*s  %-*s  %6s  %7s  %s%s%.19s\n"
+
+/* The pointers lead into ctl->answers. */
+struct list {
+    const Wire__Host **rows; /* the hosts by name, and then the unused keys */
+    size_t count;
+    size_t host_count;
+    const Wire__Hosts *last_page;
+};
+
+static bool is_unused_key(const Wire__Host *row)
+{
+    return row->name.len == 0;
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+    const Wire__Host *left = *(const Wire__Host *const *)a;
+    const Wire__Host *right = *(const Wire__Host *const *)b;
+    int order = is_unused_key(left) - is_unused_key(right);
+
+    order = order != 0 ? order : strverscmp(ESCAPED(left->name), ESCAPED(right->name));
+    return order != 0 ? order : strverscmp(ESCAPED(left->key), ESCAPED(right->key));
+}
+
+static enum err add_page(struct list *list, const Wire__Hosts *page)
+{
+    const Wire__Host **rows =
+        reallocarray(list->rows, list->count + page->n_hosts + 1, sizeof(Wire__Host *));
+
+    if (rows == NULL) {
+        return ERR_MEMORY;
+    }
+    list->rows = rows;
+    list->last_page = page;
+    for (size_t i = 0; i < page->n_hosts; i++) {
+        rows[list->count++] = page->hosts[i];
+        list->host_count += is_unused_key(page->hosts[i]) ? 0 : 1;
+    }
+    return ERR_OK;
+}
+
+static enum err read_list(struct ctl *ctl, struct list *out)
+{
+    Wire__HostsRead read = WIRE__HOSTS_READ__INIT;
+    enum err err = ctl_require_level(ctl, FEATURE_HOSTS);
+
+    while (err == ERR_OK) {
+        Wire__Answer *answer = NULL;
+        err = ctl_fetch(ctl, REQUEST(HOSTS, hosts, &read), &answer);
+        if (err == ERR_OK) {
+            err = answer->hosts != NULL ? add_page(out, answer->hosts) : ERR_MALFORMED;
+        }
+        if (err != ERR_OK || answer->hosts->end) {
+            break;
+        }
+        read.key = answer->hosts->next_key;
+        read.name = answer->hosts->next_name;
+    }
+    if (err == ERR_OK) {
+        qsort(out->rows, out->count, sizeof(Wire__Host *), compare_rows);
+    }
+    return err;
+}
+
+/* ---- text ---- */
+
+static const char *cell(ProtobufCBinaryData text)
+{
+    return text.len != 0 ? ESCAPED(text) : "-";
+}
+
+static int widen(int width, ProtobufCBinaryData text)
+{
+    return text.len <= WIDTH_MAX ? MAX(width, (int)text.len) : width;
+}
+
+static const char *state_of(const Wire__Host *row)
+{
+    if (is_unused_key(row)) {
+        return "unused";
+    }
+    return row->connected ? "connected" : "away";
+}
+
+static void print_table(const struct list *list)
+{
+    int name_width = (int)strlen("HOST");
+    int key_width = (int)strlen("KEY");
+    int version_width = (int)strlen("VERSION");
+
+    for (size_t i = 0; i < list->count; i++) {
+        name_width = widen(name_width, list->rows[i]->name);
+        key_width = widen(key_width, list->rows[i]->key);
+        version_width = widen(version_width, list->rows[i]->version);
+    }
+    (void)printf(ROW, name_width, "HOST", key_width, "KEY", version_width, "VERSION", "MOUNTS",
+                 "WATCHES", "STATE (UTC)", "", "");
+    for (size_t i = 0; i < list->count; i++) {
+        const Wire__Host *row = list->rows[i];
+        char mounts[16] = "-";
+        char watches[16] = "-";
+        if (row->connected) {
+            (void)snprintf(mounts, sizeof mounts, "%u", row->mounts);
+            (void)snprintf(watches, sizeof watches, "%u", row->watches);
+        }
+        (void)printf(ROW, name_width, cell(row->name), key_width, cell(row->key), version_width,
+                     cell(row->version), mounts, watches, state_of(row),
+                     row->connected ? "" : " since ",
+                     row->connected ? "" : ctl_time_text(row->seen_ms * 1000000).text);
+    }
+}
+
+static void print_gaps(const Wire__Hosts *page)
+{
+    for (size_t i = 0; i < page->n_unheard; i++) {
+        (void)fprintf(
+            stderr,
+            "quorumctl: hosts: member %" PRIu64
+            " is unreachable, so hosts that are still connected to it are shown as away\n",
+            page->unheard[i]);
+    }
+    if (page->is_full) {
+        (void)fputs("quorumctl: hosts: the list is full, so new hosts are missing\n", stderr);
+    }
+}
+
+/* ---- JSON ---- */
+
+static void print_json(const struct list *list)
+{
+    json_t *hosts = json_array();
+    json_t *keys = json_array();
+    json_t *unheard = json_array();
+
+    for (size_t i = 0; i < list->host_count; i++) {
+        const Wire__Host *host = list->rows[i];
+        (void)json_array_append_new(
+            hosts,
+            OBJECT(FIELD("name", host->name), FIELD_OR_NULL(host->key.len != 0, "key", host->key),
+                   FIELD_OR_NULL(host->version.len != 0, "version", host->version),
+                   FIELD("mounts", host->mounts), FIELD("watches", host->watches),
+                   FLAG("connected", host->connected),
+                   FIELD_OR_NULL(!host->connected, "away_since_ns", host->seen_ms * 1000000)));
+    }
+    for (size_t i = list->host_count; i < list->count; i++) {
+        const Wire__Host *key = list->rows[i];
+        (void)json_array_append_new(keys, OBJECT(FIELD("name", key->key),
+                                                 FIELD("unused_since_ns", key->seen_ms * 1000000)));
+    }
+    for (size_t i = 0; i < list->last_page->n_unheard; i++) {
+        (void)json_array_append_new(unheard, json_integer((json_int_t)list->last_page->unheard[i]));
+    }
+    ctl_json_print(OBJECT(FIELD("hosts", hosts), FIELD("unused_keys", keys),
+                          FIELD("unreachable_members", unheard),
+                          FLAG("full", list->last_page->is_full)));
+}
+
+static enum ctl_exit run(struct ctl *ctl)
+{
+    struct list list = {.rows = NULL};
+
+    if (!ctl_connect(ctl, /* session */ false)) {
+        return CTL_FAILED;
+    }
+    enum err err = read_list(ctl, &list);
+    if (err == ERR_OK && ctl->json) {
+        print_json(&list);
+    } else if (err == ERR_OK) {
+        print_table(&list);
+        print_gaps(list.last_page);
+    }
+    free((void *)list.rows);
+    return ctl_end(ctl, NULL, err);
+}
+
+const struct command command_hosts = {
+    .name = "hosts",
+    .arguments = "",
+    .summary = "list the hosts, and the keys that no host uses",
+    .help = "Print a line for each host that has mounted, watched or used a key in the last\n"
+            "30 days: name, key, version, number of mounts and watches, and whether it is\n"
+            "connected or since when it is away. The version is the oldest one that is\n"
+            "connected. A key that no host has used in that time is marked 'unused'.\n"
+            "Needs root on the host of a replica, or a key with --admin.\n",
+    .run = run,
+};

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes the file of host records under another name, and renames it.
+ */
+#include "server/host/hosts_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/check.h"
+#include "common/clock.h"
+#include "common/disk.h"
+#include "common/logging.h"
+#include "server/clients/host_records.h"
+
+#define PAUSE_MS    5000u /* between two saves, and one more ms for each PAUSE_BYTES of the file */
+#define PAUSE_BYTES 64u
+/* Unchanged records are saved too. After a power failure, the file says when the connected hosts were last seen. */
+#define REFRESH_MS 600000u
+#define READ_BYTES 65536u
+
+/* Returns 0 or an errno. */
+static int read_file(const char *path, struct buffer *out)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t count = fd >= 0 ? 1 : -1;
+
+    while (count > 0) {
+        uint8_t *room = buffer_reserve(out, READ_BYTES);
+        errno = ENOMEM;
+        count = room != NULL ? read(fd, room, READ_BYTES) : -1;
+        out->len += count > 0 ? (size_t)count : 0;
+    }
+    return disk_close(fd, (int)count) == 0 ? 0 : errno;
+}
+
+void hosts_file_open(struct hosts_file *file, uv_loop_t *loop, struct replica *replica,
+                     const char *data)
+{
+    struct buffer bytes = {.max = HOSTS_FILE_BYTES_MAX};
+
+    *file = (struct hosts_file){.loop = loop,
+                                .replica = replica,
+                                .path = data_path(data, "hosts"),
+                                .new_path = data_path(data, "hosts.new"),
+                                .saved_ms = clock_monotonic_ms(),
+                                .pause_ms = PAUSE_MS,
+                                .work.data = file};
+    int error = read_file(file->path.text, &bytes);
+    if (error == 0 ? host_records_unpack(replica, bytes.data, bytes.len) != ERR_OK
+                   : error != ENOENT) {
+        log_warn("hosts", "hosts_not_read",
+                 "file=\"%s\" reason=\"%s\" action=\"the other replicas supply the list of hosts\"",
+                 file->path.text, error != 0 ? strerror(error) : "the file is damaged");
+    }
+    file->saved_changes = host_records_changes(replica);
+    buffer_done(&bytes);
+}
+
+static void write_file(uv_work_t *work)
+{
+    struct hosts_file *file = work->data;
+    int fd = open(file->new_path.text, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+
+    file->error = 0;
+    if (fd < 0 || disk_write_and_close(fd, file->bytes.data, file->bytes.len) != 0 ||
+        rename(file->new_path.text, file->path.text) != 0) {
+        file->error = errno;
+        (void)unlink(file->new_path.text);
+    }
+}
+
+static void on_written(uv_work_t *work, int status)
+{
+    struct hosts_file *file = work->data;
+
+    (void)status;
+    if (file->error != 0 && !file->has_failed) {
+        log_warn("hosts", "hosts_not_saved", "file=\"%s\" reason=\"%s\" action=\"tries again\"",
+                 file->path.text, strerror(file->error));
+    }
+    file->has_failed = file->error != 0;
+    file->is_writing = false;
+    buffer_done(&file->bytes);
+}
+
+/* Returns false if there is nothing to write. */
+static bool pack(struct hosts_file *file)
+{
+    file->saved_changes = host_records_changes(file->replica);
+    if (host_records_pack(file->replica, &file->bytes) != ERR_OK) {
+        buffer_done(&file->bytes);
+    }
+    file->pause_ms = PAUSE_MS + file->bytes.len / PAUSE_BYTES;
+    return file->bytes.len != 0;
+}
+
+void hosts_file_turn(struct hosts_file *file, uint64_t now_ms)
+{
+    bool is_outdated =
+        file->has_failed || file->saved_changes != host_records_changes(file->replica);
+
+    if (file->is_writing || now_ms - file->saved_ms < (is_outdated ? file->pause_ms : REFRESH_MS)) {
+        return;
+    }
+    file->saved_ms = now_ms;
+    file->is_writing = pack(file);
+    if (file->is_writing) {
+        CHECK(uv_queue_work(file->loop, &file->work, write_file, on_written) == 0);
+    }
+}
+
+void hosts_file_close(struct hosts_file *file)
+{
+    CHECK(!file->is_writing);
+    if (pack(file)) {
+        write_file(&file->work);
+        on_written(&file->work, 0);
+    }
+}
