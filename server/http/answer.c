@@ -21,6 +21,14 @@ enum err answer_json(struct answer *answer, json_t *json)
     return err;
 }
 
+enum err answer_failure(struct answer *answer, enum err err)
+{
+    unsigned status = err == ERR_BAD_NAME || err == ERR_INVALID ? 400 : 404;
+
+    answer->status = err == ERR_ACCESS ? 403 : status;
+    return answer_json(answer, json_pack("{s:s}", "error", err_text(err)));
+}
+
 json_t *json_of_name(const void *bytes, size_t len)
 {
     struct buffer text = {0};

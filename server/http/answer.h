@@ -7,6 +7,7 @@
 #pragma once
 
 #include <jansson.h>
+#include <stdbool.h>
 
 #include "common/buffer.h"
 
@@ -20,6 +21,7 @@ struct question {
     const struct time_series *series;
     const struct rollout_survey *survey;
     const char *rest; /* the path after the name of the page */
+    bool is_local;    /* the request has come through the loopback interface */
     /* Returns a query parameter of the URL, or NULL if it is absent. */
     const char *(*argument)(const struct question *question, const char *name);
     void *connection;
@@ -40,12 +42,15 @@ answer_fn answer_commands;  /* commands.c: the commands of ZooKeeper's AdminServ
 answer_fn answer_status;    /* status.c: the data of the status page */
 answer_fn answer_tree;      /* browse.c: a node, its children, its data */
 answer_fn answer_histories; /* histories.c: the last changes of directories */
+answer_fn answer_hosts;     /* hosts.c: the hosts and the unused keys */
 answer_fn answer_page;      /* page.c: the status page */
 answer_fn answer_script;    /* page.c: its script */
 
 /* Makes `json` the body of the answer, and releases `json`. Fails with ERR_MEMORY if memory runs out or `json` is
  * NULL. */
 enum err answer_json(struct answer *answer, json_t *json);
+/* Answers with the text of `err`, and a status that fits it. */
+enum err answer_failure(struct answer *answer, enum err err);
 /* Returns a name or path as a JSON string, with \xNN for bytes that are not text (common/text.h). Returns NULL if out
  * of memory. */
 json_t *json_of_name(const void *bytes, size_t len);

@@ -10,14 +10,25 @@
 #include "common/text.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
+#include "server/http/public_log.h"
+#include "server/http/sizes.h"
 
 #define CHILDREN_SHOWN 500u /* per reply; after= fetches the next ones */
 #define DATA_SHOWN     65536u
 
+struct child {
+    json_t *json; /* listing.json owns it */
+    uint64_t ino;
+    struct size_sum below;
+};
+
 struct listing {
-    json_t *children;
+    struct node_name path;
+    json_t *json;
     size_t count;
     uint64_t cookie; /* cookie of the last child listed */
+    struct sizes sizes;
+    struct child children[CHILDREN_SHOWN];
 };
 
 static const char *kind_of(const struct node_attr *attr)
@@ -28,6 +39,13 @@ static const char *kind_of(const struct node_attr *attr)
     return attr->kind < sizeof(names) / sizeof(names[0]) ? names[attr->kind] : "none";
 }
 
+static json_t *mode_json(const struct node_attr *attr)
+{
+    return json_sprintf("%04o", attr->mode & 07777);
+}
+
+/* ---- children and sizes ---- */
+
 static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t cookie, bool same,
                       const struct node_attr *attr)
 {
@@ -36,14 +54,68 @@ static bool add_child(void *arg, const uint8_t *name, size_t name_len, uint64_t 
     if (listing->count >= CHILDREN_SHOWN && !same) {
         return false;
     }
-    (void)json_array_append_new(
-        listing->children, json_pack("{s:o, s:s, s:I, s:I}", "name", json_of_name(name, name_len),
-                                     "kind", kind_of(attr), "bytes", (json_int_t)attr->data_bytes,
-                                     "children", (json_int_t)attr->children));
-    listing->count++;
+    json_t *json =
+        json_pack("{s:o, s:s, s:o, s:I, s:I, s:I, s:I}", "name", json_of_name(name, name_len),
+                  "kind", kind_of(attr), "mode", mode_json(attr), "uid", (json_int_t)attr->uid,
+                  "gid", (json_int_t)attr->gid, "bytes", (json_int_t)attr->data_bytes, "children",
+                  (json_int_t)attr->children);
+    if (json_array_append_new(listing->json, json) == 0 && listing->count < CHILDREN_SHOWN) {
+        struct child *child = &listing->children[listing->count++];
+        *child = (struct child){.json = json, .ino = attr->ino, .below.bytes = attr->data_bytes};
+        if (attr->children != 0) {
+            sizes_ask(&listing->sizes, listing->path,
+                      (struct node_name){.len = name_len, .bytes = name}, &child->below);
+        }
+    }
     listing->cookie = cookie;
     return true;
 }
+
+/* Sets `total`, and `quota` if the node has one of its own. A quota counts exactly, so its figures replace *sum. */
+static void put_size(struct tree *tree, uint64_t ino, struct size_sum *sum, json_t *to)
+{
+    struct tree_quota quota;
+
+    if (tree_quota_get(tree, ino, &quota) && quota.ino == ino) {
+        *sum = (struct size_sum){.bytes = quota.bytes, .nodes = quota.nodes};
+        (void)json_object_set_new(to, "quota",
+                                  json_pack("{s:f, s:f}", "bytes_max", (double)quota.bytes_max,
+                                            "nodes_max", (double)quota.nodes_max));
+    }
+    (void)json_object_set_new(to, "total",
+                              json_pack("{s:I, s:I, s:b}", "bytes", (json_int_t)sum->bytes, "nodes",
+                                        (json_int_t)sum->nodes, "is_partial", sum->is_partial));
+}
+
+static void put_children(struct tree *tree, const struct tree_address *at, uint64_t after,
+                         const struct node_attr *attr, json_t *to)
+{
+    const struct tree_identity who = anonymous();
+    struct listing listing = {.path = {.len = at->path_len, .bytes = at->path},
+                              .json = json_array()};
+    struct node_attr same_attr;
+    bool is_end = false;
+    bool is_readable =
+        tree_children(tree, at, &who, after, add_child, &listing, &same_attr, &is_end) == ERR_OK;
+    struct size_sum sum = {.bytes = attr->data_bytes, .is_partial = listing.count < attr->children};
+
+    sizes_add_up(&listing.sizes, tree);
+    for (size_t i = 0; i < listing.count; i++) {
+        struct child *child = &listing.children[i];
+        put_size(tree, child->ino, &child->below, child->json);
+        sum.bytes += child->below.bytes;
+        sum.nodes += child->below.nodes + 1;
+        sum.is_partial = sum.is_partial || child->below.is_partial;
+    }
+    put_size(tree, attr->ino, &sum, to);
+    (void)json_object_set_new(to, "is_readable", json_boolean(is_readable));
+    (void)json_object_set_new(to, "children", listing.json);
+    if (is_readable && !is_end) {
+        (void)json_object_set_new(to, "after", json_sprintf("%" PRIu64, listing.cookie));
+    }
+}
+
+/* ---- data ---- */
 
 /* Returns `len`, minus the bytes of an incomplete UTF-8 character at the end. */
 static size_t whole_characters(const uint8_t *data, size_t len)
@@ -60,69 +132,116 @@ static size_t whole_characters(const uint8_t *data, size_t len)
     return needed > tail ? len - tail : len;
 }
 
-/* Returns the first DATA_SHOWN bytes of the data. Returns JSON null if the bytes are not UTF-8, or if an anonymous
- * client is not allowed to read the node. */
-static json_t *data_json(struct replica *replica, const struct tree_address *at, size_t *out_shown)
+/* Sets `data` to the first DATA_SHOWN bytes, or to null if they are not UTF-8. Also sets `bytes` and `shown_bytes`. Fails
+ * like tree_read, and then sets nothing. */
+static enum err put_data(struct tree *tree, const struct tree_address *at, json_t *to)
 {
     const struct tree_identity who = anonymous();
     struct buffer data = {0};
     struct node_attr attr;
-    json_t *json = NULL;
+    enum err err = tree_read(tree, at, &who, 0, DATA_SHOWN, &attr, &data);
 
-    if (tree_read(replica->tree, at, &who, 0, DATA_SHOWN, &attr, &data) == ERR_OK) {
+    if (err == ERR_OK) {
         size_t len = data.len < attr.data_bytes ? whole_characters(data.data, data.len) : data.len;
-        json = json_stringn(data.data != NULL ? (const char *)data.data : "", len);
-        *out_shown = json != NULL ? len : 0;
+        json_t *text = json_stringn(data.data != NULL ? (const char *)data.data : "", len);
+        (void)json_object_update_new(to, json_pack("{s:o?, s:I, s:I}", "data", text, "bytes",
+                                                   (json_int_t)attr.data_bytes, "shown_bytes",
+                                                   (json_int_t)(text != NULL ? len : 0)));
     }
     buffer_done(&data);
-    return json != NULL ? json : json_null();
+    return err;
 }
 
-static enum err answer_with_error(struct answer *answer, enum err err)
+static void put_writer(struct tree *tree, const struct tree_address *at, json_t *to)
 {
-    unsigned status = err == ERR_BAD_NAME ? 400 : 404;
+    const struct tree_identity who = anonymous();
+    struct buffer writer = {0};
+    int64_t time_ns = 0;
 
-    answer->status = err == ERR_ACCESS ? 403 : status;
-    return answer_json(answer, json_pack("{s:s}", "error", err_text(err)));
+    if (tree_writer(tree, at, &who, &writer, &time_ns) == ERR_OK && writer.len != 0) {
+        /* A zero byte and the writer's key may follow the text (writer.h). */
+        size_t len = strnlen((const char *)writer.data, writer.len);
+        (void)json_object_update_new(to, json_pack("{s:o, s:I}", "writer",
+                                                   json_of_name(writer.data, len), "written_ms",
+                                                   (json_int_t)(time_ns / 1000000)));
+    }
+    buffer_done(&writer);
+}
+
+/* Returns the newest line that can have changed the data at the log's path, or NULL. */
+static const struct log_line *last_save(const struct public_log *log)
+{
+    for (size_t i = log->line_count; i-- > 0;) {
+        if (log->lines[i].kind != LOG_LINE_RIGHTS && log->lines[i].kind != LOG_LINE_ATTRIBUTE) {
+            return &log->lines[i];
+        }
+    }
+    return NULL;
+}
+
+/* Sets `last_change` if a history has the last save of the file. It has the earlier data, as far as that was public. */
+static void put_last_change(struct tree *tree, const struct buffer *path, json_t *to)
+{
+    struct public_log log = {.lines = NULL};
+    const struct log_line *line =
+        public_log_read(tree, path, &log) == ERR_OK ? last_save(&log) : NULL;
+
+    if (line != NULL) {
+        const struct tree_address before = {
+            .path = path->data, .path_len = path->len, .zxid = line->first->zxid - 1};
+        json_t *change = public_log_line_json(line);
+        enum err err = put_data(tree, &before, change);
+        (void)json_object_set_new(change, "is_new", json_boolean(err == ERR_NO_NODE));
+        (void)json_object_set_new(to, "last_change", change);
+    }
+    public_log_done(&log);
+}
+
+/* ---- the node ---- */
+
+static json_t *node_json(struct tree *tree, const struct buffer *path, const struct node_attr *attr,
+                         uint64_t after)
+{
+    const struct tree_address at = {.path = path->data, .path_len = path->len};
+    json_t *json =
+        json_pack("{s:o, s:s, s:o, s:I, s:I, s:I, s:I, s:I, s:n, s:i}", "path",
+                  json_of_name(path->data, path->len), "kind", kind_of(attr), "mode",
+                  mode_json(attr), "uid", (json_int_t)attr->uid, "gid", (json_int_t)attr->gid,
+                  "version", (json_int_t)attr->version, "bytes", (json_int_t)attr->data_bytes,
+                  "changed_ms", (json_int_t)(attr->mtime_ns / 1000000), "data", "shown_bytes", 0);
+
+    put_children(tree, &at, after, attr, json);
+    put_writer(tree, &at, json);
+    if (put_data(tree, &at, json) == ERR_OK && attr->kind != NODE_DIR && attr->children == 0) {
+        put_last_change(tree, path, json);
+    }
+    return json;
 }
 
 static enum err answer_node(const struct question *question, struct answer *answer)
 {
-    struct replica *replica = question->replica;
+    struct tree *tree = question->replica->tree;
     const struct tree_identity who = anonymous();
     const char *text = question->argument(question, "path");
     const char *after = question->argument(question, "after");
-    struct listing listing = {.count = 0};
     struct buffer path = {0};
     struct node_attr attr;
-    size_t shown = 0;
-    bool is_end = true;
-    enum err err =
-        text_unescape(&path, text != NULL ? text : "/", strlen(text != NULL ? text : "/"));
-    struct tree_address at = {.path = path.data, .path_len = path.len};
 
+    text = text != NULL && text[0] != '\0' ? text : "/";
+    enum err err = text_unescape(&path, text, strlen(text));
     if (err == ERR_OK) {
-        err = tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL);
+        err = buffer_printf(&path, "%s", ""); /* makes it a C string */
     }
-    if (err != ERR_OK) {
-        buffer_done(&path);
-        return answer_with_error(answer, err);
+    if (err == ERR_OK) {
+        const struct tree_address at = {.path = path.data, .path_len = path.len};
+        err = tree_lookup(tree, &at, &who, &attr, /* parent */ NULL);
     }
-    listing.children = json_array();
-    err = tree_children(replica->tree, &at, &who, after != NULL ? strtoull(after, NULL, 10) : 0,
-                        add_child, &listing, &attr, &is_end);
-    json_t *json = json_pack("{s:o, s:s, s:o, s:i, s:i, s:I, s:I, s:b, s:o, s:o}", "path",
-                             json_of_name(path.data, path.len), "kind", kind_of(&attr), "mode",
-                             json_sprintf("%04o", attr.mode & 07777), "uid", (int)attr.uid, "gid",
-                             (int)attr.gid, "bytes", (json_int_t)attr.data_bytes, "changed_ms",
-                             (json_int_t)(attr.mtime_ns / 1000000), "is_readable", err == ERR_OK,
-                             "data", data_json(replica, &at, &shown), "children", listing.children);
-    (void)json_object_set_new(json, "shown_bytes", json_integer((json_int_t)shown));
-    if (err == ERR_OK && !is_end) {
-        (void)json_object_set_new(json, "after", json_sprintf("%" PRIu64, listing.cookie));
-    }
+    err = err == ERR_OK
+              ? answer_json(answer, node_json(tree, &path, &attr,
+                                              after != NULL ? strtoull(after, NULL, 10) : 0))
+              : answer_failure(answer, err);
     buffer_done(&path);
-    return answer_json(answer, json);
+    return err;
 }
 
 enum err answer_tree(const struct question *question, struct answer *answer)

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reports on the directories that have a history. /histories?after=COOKIE lists them with their latest changes, and the
- * metrics show their sizes. A change is shown only if anonymous clients had permission to list its directory when the
- * change was made. They must also still have access to the directory.
+ * metrics show their sizes.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,121 +9,49 @@
 #include "common/prometheus.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
-#include "server/tree/nodes/history.h"
+#include "server/http/public_log.h"
 
-#define CHANGES_SHOWN    8u  /* changes shown per history */
-#define CHANGES_EXAMINED 16u /* changes examined per history, including hidden ones */
+#define LINES_SHOWN 8u /* per history */
 /* Approximate limit on the work for one reply. The work is the number of histories and changes examined. */
-#define REPLY_WORK_MAX 48u
-
-/* The last changes of one history. */
-struct listing {
-    struct tree *tree;
-    /* The absolute path of a change. Its first dir_len bytes are the path of the history's directory; dir_len is 0 for
-     * the root. */
-    struct buffer path;
-    size_t dir_len;
-    size_t examined;
-    json_t *changes;
-};
-
-/* Checks that an anonymous client may list the directory as of `zxid`; 0 means now. */
-static enum err check_listable(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid)
-{
-    const struct tree_address at = {.path = path, .path_len = len != 0 ? len : 1, .zxid = zxid};
-    const struct tree_identity who = anonymous();
-    struct node_attr attr;
-    bool is_end = false;
-
-    return tree_children(tree, &at, &who, /* past the last child */ UINT64_MAX, NULL, NULL, &attr,
-                         &is_end);
-}
+#define REPLY_WORK_MAX 96u
 
 /* Gets the path of a directory. Returns false if an anonymous client is not allowed to list the directory. */
 static bool find_public_path(struct replica *replica, uint64_t ino, struct buffer *out)
 {
     return !replica->options.hides_tree && tree_path(replica->tree, ino, out) == ERR_OK &&
-           check_listable(replica->tree, out->data, out->len, 0) == ERR_OK;
+           public_check_listable(replica->tree, out->data, out->len, 0) == ERR_OK;
 }
 
-/* Returns the absolute path of a change, or NULL if the path is hidden. */
-static json_t *path_json(struct listing *listing, struct node_name below, uint64_t zxid)
+/* Returns the newest lines, newest first. */
+static json_t *lines_json(const struct public_log *log)
 {
-    struct buffer *path = &listing->path;
+    json_t *lines = json_array();
 
-    path->len = listing->dir_len;
-    if (buffer_append(path, below.bytes, below.len) != ERR_OK ||
-        buffer_append(path, "/", path->len == 0 ? 1 : 0) != ERR_OK) {
-        return NULL;
+    for (size_t i = 0; i < log->line_count && i < LINES_SHOWN; i++) {
+        (void)json_array_append_new(lines,
+                                    public_log_line_json(&log->lines[log->line_count - 1 - i]));
     }
-    const uint8_t *slash = memrchr(path->data, '/', path->len);
-    size_t len = below.len != 0 ? (size_t)(slash - path->data) : path->len;
-    bool is_shown = check_listable(listing->tree, path->data, len, 0) != ERR_ACCESS &&
-                    (check_listable(listing->tree, path->data, len, zxid) == ERR_OK ||
-                     check_listable(listing->tree, path->data, len, zxid - 1) == ERR_OK);
-    return is_shown ? json_of_name(path->data, path->len) : NULL;
-}
-
-static const char *event_of(const struct tree_logged *change)
-{
-    switch (change->kind) {
-    case CHANGE_CREATED:
-        return "created";
-    case CHANGE_DATA:
-        return "written";
-    case CHANGE_ATTR:
-        return change->rights ? "rights set" : "attribute set";
-    case CHANGE_REMOVED:
-        return "removed";
-    case CHANGE_RENAMED:
-        return change->exchanged ? "exchanged" : "renamed";
-    }
-    return "changed";
-}
-
-static bool add_change(void *arg, const struct tree_logged *change)
-{
-    struct listing *listing = arg;
-    bool is_rename = change->kind == CHANGE_RENAMED;
-    json_t *path = path_json(listing, change->path, change->zxid);
-    json_t *to = is_rename ? path_json(listing, change->to_path, change->zxid) : NULL;
-    /* A zero byte and the writer's key may follow the text (writer.h). */
-    size_t writer_len = strnlen((const char *)change->writer.bytes, change->writer.len);
-
-    if (path != NULL || to != NULL) {
-        json_t *json = json_pack("{s:I, s:I, s:o, s:s, s:o?}", "zxid", (json_int_t)change->zxid,
-                                 "time_ms", (json_int_t)(change->time_ns / 1000000), "writer",
-                                 json_of_name(change->writer.bytes, writer_len), "event",
-                                 event_of(change), "path", path);
-        if (is_rename) {
-            (void)json_object_set_new(json, "to", to != NULL ? to : json_null());
-        }
-        (void)json_array_append_new(listing->changes, json);
-    }
-    return ++listing->examined < CHANGES_EXAMINED &&
-           json_array_size(listing->changes) < CHANGES_SHOWN;
+    return lines;
 }
 
 /* Appends a history to the list, unless its directory is hidden. Returns the number of changes examined. */
 static size_t add_history(struct replica *replica, const struct tree_history *history, json_t *list)
 {
-    struct listing listing = {.tree = replica->tree};
-    struct tree_log_cursor cursor = {.zxid = UINT64_MAX};
+    struct public_log log = {.lines = NULL};
+    struct buffer path = {0};
 
-    if (find_public_path(replica, history->ino, &listing.path)) {
-        listing.dir_len = history->ino != ROOT_INO ? listing.path.len : 0;
-        listing.changes = json_array();
-        json_t *path = json_of_name(listing.path.data, listing.path.len);
-        (void)tree_history_log(replica->tree, history, (struct node_name){0, (const uint8_t *)""},
-                               &cursor, add_change, &listing);
-        (void)json_array_append_new(
-            list, json_pack("{s:o, s:I, s:f, s:I, s:o}", "path", path, "bytes",
-                            (json_int_t)history->bytes, "bytes_max", (double)history->bytes_max,
-                            "since_ms", (json_int_t)(history->since_ns / 1000000), "changes",
-                            listing.changes));
+    if (find_public_path(replica, history->ino, &path) &&
+        public_log_read(replica->tree, &path, &log) == ERR_OK) {
+        (void)json_array_append_new(list, json_pack("{s:o, s:I, s:f, s:I, s:o}", "path",
+                                                    json_of_name(path.data, path.len), "bytes",
+                                                    (json_int_t)history->bytes, "bytes_max",
+                                                    (double)history->bytes_max, "since_ms",
+                                                    (json_int_t)(history->since_ns / 1000000),
+                                                    "changes", lines_json(&log)));
     }
-    buffer_done(&listing.path);
-    return listing.examined;
+    public_log_done(&log);
+    buffer_done(&path);
+    return log.examined;
 }
 
 enum err answer_histories(const struct question *question, struct answer *answer)

@@ -134,6 +134,7 @@ static const struct page pages[] = {
     {"/page.js", false, false, answer_script},
     {"/commands", true, false, answer_commands},
     {"/histories", false, true, answer_histories},
+    {"/hosts", false, true, answer_hosts},
 };
 
 static const char *argument(const struct question *question, const char *name)
@@ -188,9 +189,9 @@ static enum err find_answer(struct http *http, struct question *question, const 
                            : pages[i].answer(question, answer);
         }
     }
-    return refuse(
-        answer, MHD_HTTP_NOT_FOUND,
-        "no such page: try /, /health, /ready, /metrics, /status, /tree, /histories or /commands");
+    return refuse(answer, MHD_HTTP_NOT_FOUND,
+                  "no such page: try /, /health, /ready, /metrics, /status, /tree, /histories, "
+                  "/hosts or /commands");
 }
 
 static enum MHD_Result send_answer(struct MHD_Connection *connection, struct answer *answer)
@@ -219,6 +220,15 @@ static enum MHD_Result send_answer(struct MHD_Connection *connection, struct ans
     return result;
 }
 
+static bool is_local(struct MHD_Connection *connection)
+{
+    const struct sockaddr *address =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    char host[INET6_ADDRSTRLEN];
+
+    return uv_ip_name(address, host, sizeof(host)) == 0 && parse_is_loopback(host);
+}
+
 /* The library calls this once for the headers, and again when the request is complete. */
 /* NOLINTNEXTLINE(readability-function-size): libmicrohttpd wants these parameters */
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, const char *path,
@@ -229,6 +239,7 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection, 
     struct question question = {.replica = http->replica,
                                 .series = &http->series,
                                 .survey = &http->survey,
+                                .is_local = is_local(connection),
                                 .argument = argument,
                                 .connection = connection};
     struct answer answer = {.status = MHD_HTTP_OK, .type = "text/plain; charset=utf-8"};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// Fills page.html from /status, /histories and /tree. Whatever a user has named or written is set as text, never as HTML.
+// Fills page.html from /status, /hosts, /histories and /tree. Whatever a user has named or written is set as text, never as HTML.
 'use strict';
 
 const REFRESH_MS = 5000;
@@ -9,10 +9,17 @@ const TRIES = 10;
 const ANSWER_MS = 4000;
 const PLOT_MS = 10 * 60 * 1000;
 const TICK_MS = 2 * 60 * 1000;
-const PLOT_HEIGHT = 110;
-const STATES = { works: ['works', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['no changes', 'bad'] };
+const PLOT_TOP = 8;
+const PLOT_BOTTOM = 120;
+const PLOT_LEFT = 44; // room for the scale
+const STATES = { works: ['works', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['accepts no changes', 'bad'] };
 const HOST_STATES = [['applied', 'good'], ['refused', 'bad'], ['waiting', 'risk'], ['pinned', 'pinned'], ['away', 'soft']];
 const HISTORY_PAGES = 20;
+const HOST_PAGES = 40;
+const FOLDED_ROWS = 10;
+const UNFOLDED_ROWS = 2000;
+const CONTEXT_LINES = 3;
+const COMPARISONS_MAX = 4000000;
 const HIDDEN = '(not public)';
 
 const byId = (id) => document.getElementById(id);
@@ -23,20 +30,24 @@ const dateTime = (ms) => new Date(ms).toISOString().slice(0, 19).replace('T', ' 
 /** Decimal, as quorumctl shows it. */
 const sessionId = (id) => BigInt(id).toString();
 
+const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`;
+const compareNames = new Intl.Collator('en', { numeric: true }).compare;
+
 function bytes(count) {
+  if (count < 1024) return `${count} B`;
   const units = ['KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'];
   let value = count / 1024;
   let unit = 0;
   for (; value >= 1024; unit++) value /= 1024;
-  return `${value.toFixed(unit > 0 && value < 10 ? 1 : 0)} ${units[unit]}`;
+  return `${value.toFixed(value < 10 ? 1 : 0)} ${units[unit]}`;
 }
 
-function clockError(ms) {
-  const size = Math.abs(ms);
-  if (size < 1000) return 'right';
-  const [step, name] = [[86400000, 'days'], [3600000, 'h'], [60000, 'min']].find(([unit]) => size >= 2 * unit) ?? [1000, 's'];
-  return `${Math.round(size / step)} ${name} ${ms > 0 ? 'ahead' : 'behind'}`;
+function duration(ms) {
+  const [step, name] = [[86400000, 'days'], [3600000, 'h'], [60000, 'min']].find(([unit]) => ms >= 2 * unit) ?? [1000, 's'];
+  return `${Math.max(0, Math.round(ms / step))}\u00a0${name}`;
 }
+
+const clockError = (ms) => Math.abs(ms) < 1000 ? 'right' : `${duration(Math.abs(ms))} ${ms > 0 ? 'ahead' : 'behind'}`;
 
 /** Asks the replica. One that has much to do answers 503: its work comes first. */
 async function ask(url) {
@@ -55,9 +66,27 @@ function make(tag, text, name) {
   return element;
 }
 
-/** Shows rows as a table. A column is [title, function of a row that gives text or an element, class]. */
+function button(text, action, name) {
+  const element = make('button', text, name);
+  element.addEventListener('click', action);
+  return element;
+}
+
+const unfolded = new Set(); // the ids of the long tables that the user has opened
+
+/** Shows rows as a table, a long one folded. A column is [title, function of a row that gives text or an element, class]. */
 function table(id, columns, rows, none) {
-  fillTable(byId(id), columns, rows, none);
+  const place = byId(id);
+  const limit = unfolded.has(id) ? UNFOLDED_ROWS : FOLDED_ROWS;
+  const toggle = () => {
+    if (unfolded.delete(id)) place.scrollIntoView(); else unfolded.add(id);
+    table(id, columns, rows, none);
+  };
+  fillTable(place, columns, rows.slice(0, limit), none);
+  if (rows.length > limit && unfolded.has(id)) place.append(make('p', `Only the first ${number(limit)} are shown.`, 'soft'));
+  if (rows.length > FOLDED_ROWS) {
+    place.append(button(unfolded.has(id) ? 'Show fewer' : `Show ${number(rows.length - limit)} more`, toggle, 'fold'));
+  }
 }
 
 function fillTable(place, columns, rows, none) {
@@ -89,13 +118,21 @@ function shape(tag, attributes, text) {
 
 /** A line and a label for every second minute; `x` places a time. Labels that would stick out are left away. */
 function timeAxis(now, x, width) {
-  const shapes = [shape('line', { x1: 0, x2: width, y1: PLOT_HEIGHT, y2: PLOT_HEIGHT })];
+  const shapes = [];
   for (let tick = now - now % TICK_MS; tick > now - PLOT_MS; tick -= TICK_MS) {
     const at = x(tick);
-    shapes.push(shape('line', { x1: at, x2: at, y1: 0, y2: PLOT_HEIGHT + 4 }));
-    if (at > 12 && at < width - 12) shapes.push(shape('text', { x: at, y: PLOT_HEIGHT + 17, 'text-anchor': 'middle' }, clockTime(tick)));
+    shapes.push(shape('line', { x1: at, x2: at, y1: PLOT_TOP, y2: PLOT_BOTTOM + 4 }));
+    if (at < width - 12) shapes.push(shape('text', { x: at, y: PLOT_BOTTOM + 17, 'text-anchor': 'middle' }, clockTime(tick)));
   }
   return shapes;
+}
+
+/** A line and a label for 0, for `top` and for the middle; `y` places a value. */
+function scale(top, y, width) {
+  return [0, top / 2, top].flatMap((value) => [
+    shape('line', { x1: PLOT_LEFT, x2: width, y1: y(value), y2: y(value) }),
+    shape('text', { class: 'scale', x: PLOT_LEFT - 6, y: y(value) + 4, 'text-anchor': 'end' }, value.toLocaleString('en', { notation: 'compact' })),
+  ]);
 }
 
 /** A line for each of two series, both in the same scale. The right edge is now. */
@@ -104,20 +141,19 @@ function plot(id, status, first, second) {
   const width = image.clientWidth;
   const { past, time_ms: now } = status;
   const highest = Math.max(1, ...past.flatMap((step) => [step[first], step[second]]));
-  const x = (time) => width * (1 - (now - time) / PLOT_MS);
-  const point = (value, i) => `${x(now - (past.length - 1 - i) * status.step_s * 1000)},${PLOT_HEIGHT - (PLOT_HEIGHT - 4) * value / highest}`;
-  image.replaceChildren(...timeAxis(now, x, width), ...[[first, 'a'], [second, 'b']].map(([at, name]) =>
+  const top = [1, 2, 4, 6, 8, 10].map((factor) => factor * 10 ** Math.floor(Math.log10(highest))).find((round) => round >= highest);
+  const x = (time) => width - (width - PLOT_LEFT) * (now - time) / PLOT_MS;
+  const y = (value) => PLOT_BOTTOM - (PLOT_BOTTOM - PLOT_TOP) * value / top;
+  const point = (value, i) => `${x(now - (past.length - 1 - i) * status.step_s * 1000)},${y(value)}`;
+  image.replaceChildren(...timeAxis(now, x, width), ...scale(top, y, width), ...[[first, 'a'], [second, 'b']].map(([at, name]) =>
     shape('polyline', { class: name, points: past.map((step, i) => point(step[at], i)).join(' ') })));
-  return highest;
 }
 
+const opener = (where, text) => button(text ?? where, () => {
+  location.hash = encodeURIComponent(where);
+  byId('way').scrollIntoView({ block: 'nearest' });
+});
 const path = (row) => row.path === null ? HIDDEN : opener(row.path);
-
-function opener(where, text) {
-  const button = make('button', text ?? where);
-  button.addEventListener('click', () => { location.hash = encodeURIComponent(where); });
-  return button;
-}
 
 function showHealth(text, name, reasons) {
   byId('health').className = name;
@@ -133,11 +169,11 @@ function showMembers(status) {
   };
   table('members', [
     ['id', (m) => `${m.id}${m.is_self ? ' (this one)' : ''}`],
-    ['role', (m) => m.role],
-    ['state', (m) => make('span', m.is_up ? 'connected' : 'unreachable', m.is_up ? 'good' : 'bad')],
+    ['role', (m) => m.is_up && m.role],
+    ['state', (m) => m.is_up ? make('span', 'connected', 'good') : make('span', `unreachable since ${clockTime(m.unreachable_since_s * 1000)} UTC`, 'bad')],
     ['disk free', (m) => figure(m, 'disk', m.disk_bytes === null ? null : `${bytes(m.disk_free_bytes)} of ${bytes(m.disk_bytes)}`)],
     ['clock', (m) => figure(m, 'clock', m.clock_ahead_ms === null ? null : clockError(m.clock_ahead_ms))],
-    ['lag', (m) => m.lag < 0 ? '' : figure(m, 'behind', number(m.lag)), 'number'],
+    ['lag', (m) => m.lag < 0 || !m.is_up ? '' : figure(m, 'behind', number(m.lag)), 'number'],
     ['version', (m) => figure(m, 'version', m.version), 'text'],
     ['address', (m) => m.address],
     ['clients', (m) => m.clients],
@@ -151,10 +187,68 @@ function showSpace(status) {
 
 function showActivity(status) {
   const last = status.past.at(-1);
-  const rate = plot('rate', status, 0, 1);
-  const time = plot('time', status, 2, 3);
-  byId('rates').textContent = last ? `now ${number(Math.round(last[0]))} and ${number(Math.round(last[1]))}, top ${number(Math.round(rate))}` : '';
-  byId('times').textContent = last ? `now ${last[2]} and ${last[3]}, top ${time}` : '';
+  plot('rate', status, 0, 1);
+  plot('time', status, 2, 3);
+  byId('rates').textContent = last ? `now ${number(Math.round(last[0]))} and ${number(Math.round(last[1]))}` : '';
+  byId('times').textContent = last ? `now ${last[2]} and ${last[3]}` : '';
+}
+
+let fleet = { hosts: [], unusedKeys: [], notes: [] }; // from the last answers of /hosts
+
+async function readFleet() {
+  const pages = [await ask('hosts')];
+  if (pages[0].error) return null;
+  while (pages.at(-1).next && pages.length < HOST_PAGES) pages.push(await ask(`hosts?${new URLSearchParams(pages.at(-1).next)}`));
+  const last = pages.at(-1);
+  return {
+    hosts: pages.flatMap((page) => page.hosts).sort((a, b) => a.connected - b.connected || compareNames(a.name, b.name)),
+    unusedKeys: pages.flatMap((page) => page.unused_keys).sort((a, b) => a.seen_ms - b.seen_ms),
+    notes: [
+      ...last.unheard_members.map((id) => `Member ${id} is unreachable or not upgraded, so hosts that are still connected to it are shown as away or are missing.`),
+      last.full && 'The list is full, so new hosts are missing.',
+      last.next && 'The list is cut short here. Run quorumctl hosts for all of it.',
+    ].filter(Boolean),
+  };
+}
+
+function hostCounts(hosts) {
+  const connected = hosts.filter((host) => host.connected);
+  const away = hosts.length - connected.length;
+  const versions = new Set(connected.map((host) => host.version)).size;
+  return [
+    make('b', `${number(connected.length)} connected`, 'good'),
+    away > 0 && make('b', `${number(away)} away`, 'risk'),
+    versions > 1 && `${versions} versions`,
+  ].filter(Boolean).flatMap((part) => [', ', part]).slice(1);
+}
+
+function showFleet() {
+  const words = byId('host-filter').value.toLowerCase().split(' ');
+  const matching = (rows, text) => rows.filter((row) => words.every((word) => text(row).toLowerCase().includes(word)));
+  const key = (row) => row.key ?? make('span', HIDDEN, 'soft');
+  const since = (row) => `${dateTime(row.seen_ms).slice(0, 16)} UTC (${duration(shown.time_ms - row.seen_ms)})`;
+  const state = (h) => h.connected ? 'connected' : `away since ${since(h)}`;
+  const unusedKeys = matching(fleet.unusedKeys, (k) => `${k.key ?? ''} unused`);
+  byId('host-counts').replaceChildren(...hostCounts(fleet.hosts));
+  byId('host-notes').replaceChildren(...fleet.notes.map((note) => make('div', note)));
+  table('hosts', [
+    ['host', (h) => h.name, 'text'],
+    ['key', key, 'text'],
+    ['version', (h) => h.version || make('span', 'not reported', 'soft'), 'text'],
+    ['mounts', (h) => h.connected && number(h.mounts), 'number'],
+    ['watches', (h) => h.connected && number(h.watches), 'number'],
+    ['state', (h) => make('span', state(h), h.connected ? 'good' : 'risk')],
+  ], matching(fleet.hosts, (h) => `${h.name} ${h.key ?? ''} ${h.version} ${h.connected ? 'connected' : 'away'}`),
+  fleet.hosts.length === 0 ? 'No host has mounted, watched or used a key yet.' : 'No host matches.');
+  byId('has-unused-keys').hidden = unusedKeys.length === 0;
+  table('unused-keys', [['key', key, 'text'], ['unused since', since]], unusedKeys, '');
+}
+
+async function showHosts() {
+  const fresh = await readFleet();
+  byId('has-hosts').hidden = fresh === null;
+  fleet = fresh ?? fleet;
+  showFleet();
 }
 
 function showLists(status) {
@@ -175,9 +269,10 @@ function showLists(status) {
     ['ephemeral nodes', (s) => number(s.ephemerals), 'number'],
     ['locks', (s) => number(s.locks), 'number'],
   ], status.sessions, 'There are no clients.');
+  if (status.more) byId('sessions').append(make('p', 'Not all sessions and locks are listed here. Run quorumctl session ls.', 'soft'));
   table('slow', [
     ['change', (c) => c.operation],
-    ['node', path, 'text'],
+    ['node', (c) => c.path !== '/' && path(c), 'text'], // Changes of sessions name the root too.
     ['took, ms', (c) => number(Math.round(c.ms)), 'number'],
     ['leader', (c) => number(Math.round(c.offered_ms)), 'number'],
     ['disks', (c) => number(Math.round(c.agreed_ms)), 'number'],
@@ -224,6 +319,16 @@ function hostBar(rollout) {
   return bar;
 }
 
+/** The names of the hosts in a state, as far as the replica has sent them. */
+function missingHosts(rollout, state, name) {
+  const names = [...rollout[`${state}_hosts`]].sort(compareNames);
+  if (names.length === 0) return [];
+  const line = make('p');
+  const more = rollout[state] > names.length ? ` and ${number(rollout[state] - names.length)} more` : '';
+  line.append(make('span', `${rollout.path ?? '(other paths)'}, ${state}: `, name), names.join(', ') + more);
+  return [line];
+}
+
 function showRollouts(status) {
   const rollouts = [...status.rollouts].sort((a, b) => (b.refused > 0) - (a.refused > 0) || (a.path < b.path ? -1 : 1));
   const count = ([state, name]) => [state, (r) => r[state] ? make('b', number(r[state]), name) : '', 'number'];
@@ -237,12 +342,15 @@ function showRollouts(status) {
     ...HOST_STATES.map(count),
     ...rollouts.some(pin) ? [['only for', pin, 'text'], ['since (UTC)', (r) => r.pin && dateTime(r.pin.time_ms).slice(0, 16)]] : [],
   ], rollouts, '');
+  byId('missing').replaceChildren(...rollouts.flatMap((r) => [...missingHosts(r, 'waiting', 'risk'), ...missingHosts(r, 'away', 'soft')]));
 }
+
+/** Splits the writer of a change or a node into host, user id and program. */
+const writer = (row) => row.writer.match(/^(\S*) (\S*) (.*)$/)?.slice(1) ?? ['(the ensemble)'];
 
 function historyBlock(history) {
   const block = make('div');
-  const writer = (c) => c.writer.match(/^(\S*) (\S*) (.*)$/)?.slice(1) ?? ['(the ensemble)'];
-  const name = (c) => c.to === undefined ? c.path : `${c.path ?? HIDDEN} \u2192 ${c.to ?? HIDDEN}`;
+  const name = (c) => c.to === undefined ? opener(c.path) : opener(c.to, `${c.path} \u2192 ${c.to}`);
   block.appendChild(make('h3')).append(opener(history.path),
     make('span', `${bytes(history.bytes)} of ${bytes(history.bytes_max)}, since ${dateTime(history.since_ms)}`, 'soft'));
   fillTable(block.appendChild(make('div', undefined, 'scroll')), [
@@ -291,7 +399,7 @@ async function refresh() {
   showActivity(status);
   showLists(status);
   showRollouts(status);
-  await showHistories().catch(() => {}); // The next refresh tries again.
+  for (const show of [showHosts, showHistories, browse]) await show().catch(() => {}); // The next refresh tries again.
 }
 
 /** The buttons of a path: each directory on the way. */
@@ -305,12 +413,113 @@ function showWay(where) {
   byId('way').replaceChildren(...way);
 }
 
-async function browse() {
-  const where = decodeURIComponent(location.hash.slice(1)) || '/';
-  showWay(where);
-  const node = await ask(`tree?path=${encodeURIComponent(where)}`);
+/** Compares two lists of lines by their longest common subsequence. Returns [mark, line] for each; a mark is ' ', '-' or '+'. */
+function compareLines(before, after) {
+  let head = 0;
+  let tail = 0;
+  const shorter = Math.min(before.length, after.length);
+  while (head < shorter && before[head] === after[head]) head++;
+  while (head + tail < shorter && before.at(-1 - tail) === after.at(-1 - tail)) tail++;
+  const a = before.slice(head, before.length - tail);
+  const b = after.slice(head, after.length - tail);
+  const marked = (mark, lines) => lines.map((line) => [mark, line]);
+  const middle = [];
+  let i = 0;
+  let j = 0;
+  if (a.length * b.length <= COMPARISONS_MAX) {
+    // common[x][y] is the number of lines that a from x on and b from y on have in common.
+    const common = Array.from({ length: a.length + 1 }, () => new Uint16Array(b.length + 1));
+    for (let x = a.length - 1; x >= 0; x--) {
+      for (let y = b.length - 1; y >= 0; y--) common[x][y] = a[x] === b[y] ? common[x + 1][y + 1] + 1 : Math.max(common[x + 1][y], common[x][y + 1]);
+    }
+    while (i < a.length && j < b.length) {
+      if (a[i] === b[j]) middle.push([' ', a[i++]]), j++;
+      else middle.push(common[i + 1][j] >= common[i][j + 1] ? ['-', a[i++]] : ['+', b[j++]]);
+    }
+  }
+  return marked(' ', before.slice(0, head))
+    .concat(middle, marked('-', a.slice(i)), marked('+', b.slice(j)), marked(' ', before.slice(before.length - tail)));
+}
+
+/** The changed lines and their neighbours. */
+function differenceBlock(before, after) {
+  const split = (text) => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
+  const lines = compareLines(split(before), split(after));
+  const isShown = (i) => lines.slice(Math.max(0, i - CONTEXT_LINES), i + CONTEXT_LINES + 1).some(([mark]) => mark !== ' ');
+  const block = make('pre');
+  lines.forEach(([mark, line], i) => {
+    if (isShown(i)) block.append(make('div', `${mark} ${line}`, { '-': 'removed', '+': 'added' }[mark]));
+    else if (i === 0 || isShown(i - 1)) block.append(make('div', '\u22ef', 'soft'));
+  });
+  return block;
+}
+
+function writerText(row) {
+  const [host, user, program] = writer(row);
+  return program === undefined ? host : `${program} on ${host}${user === '-' ? '' : `, user ${user}`}`;
+}
+
+function difference(node) {
+  const change = node.last_change;
+  const isWhole = (version) => version.data !== null && version.shown_bytes === version.bytes;
+  const title = make('h3', 'Last difference');
+  title.append(make('span', `zxid ${change.zxid}, ${dateTime(change.time_ms)} UTC, ${writerText(change)}`, 'soft'));
+  const note = (text) => [title, make('span', text, 'soft')];
+  if (change.is_new) return note('This change gave the file its name.');
+  if (change.data === undefined) return note('The earlier version is not public, or no longer in the history.');
+  if (!isWhole(node) || !isWhole(change)) return note('The file is binary or too large for this page. Run quorumctl diff.');
+  return change.data === node.data ? note('The content stayed the same.') : [title, differenceBlock(change.data, node.data)];
+}
+
+const isDirectory = (node) => node.kind === 'directory' || node.total.nodes > 0 || node.total.is_partial;
+const atLeast = (node, text) => `${node.total.is_partial ? '\u2265\u00a0' : ''}${text}`;
+const isUnknown = (node) => node.total.is_partial && node.total.nodes === 0;
+const size = (node) => isUnknown(node) ? 'unknown' : atLeast(node, bytes(node.total.bytes));
+
+/** The limits of a directory's own quota, with the share that is used. */
+function quota(node) {
+  const limits = [[node.total.bytes, node.quota?.bytes_max, bytes], [node.total.nodes, node.quota?.nodes_max, (max) => counted(max, 'node')]]
+    .filter(([, max]) => max > 0);
+  const text = limits.map(([used, max, format]) => `${Math.floor(100 * used / max)}\u00a0% of ${format(max)}`).join(', ');
+  return text && make('span', text, limits.some(([used, max]) => used >= 0.9 * max) ? 'risk' : '');
+}
+
+function nodeFacts(node) {
+  return [
+    ['owner', `${node.uid}:${node.gid}`],
+    ['mode', node.mode],
+    ['size', node.total.nodes > 0 ? `${size(node)} in ${atLeast(node, counted(node.total.nodes, 'node'))}` : size(node)],
+    ['quota', quota(node)],
+    ['version', (!isDirectory(node) || node.bytes > 0) && number(node.version)],
+    ['last writer', node.writer && `${writerText(node)}, ${dateTime(node.written_ms)} UTC`],
+  ].filter(([, value]) => value).map(([title, value]) => {
+    const fact = make('div');
+    fact.append(make('dt', title));
+    fact.appendChild(make('dd')).append(value);
+    return fact;
+  });
+}
+
+function showChildren(node) {
+  const below = node.path === '/' ? '/' : `${node.path}/`;
+  const none = node.is_readable ? 'This directory is empty.' : 'The children of this node are not public.';
+  table('children', [
+    ['name', (c) => opener(below + c.name, c.name), 'text'],
+    ['kind', (c) => c.kind],
+    ['owner', (c) => `${c.uid}:${c.gid}`],
+    ['mode', (c) => c.mode],
+    ['size', size, 'number'],
+    ['nodes', (c) => isDirectory(c) && !isUnknown(c) && atLeast(c, number(c.total.nodes)), 'number'],
+    ...node.children.some(quota) ? [['quota', quota, 'text']] : [],
+  ], node.children.sort((a, b) => compareNames(a.name, b.name)), isDirectory(node) ? none : '');
+  if (node.after) byId('children').append(make('p', `This page lists only ${node.children.length} of the children.`, 'soft'));
+}
+
+function showNode(where, node) {
   const data = byId('data');
   data.hidden = node.error !== undefined || !node.bytes;
+  byId('node').replaceChildren(...node.error ? [] : nodeFacts(node));
+  byId('difference').replaceChildren(...node.last_change ? difference(node) : []);
   if (node.error) {
     table('children', [], [], `${where}: ${node.error}`);
     return;
@@ -319,19 +528,28 @@ async function browse() {
   if (node.data !== null && node.shown_bytes < node.bytes) {
     data.append(make('p', `Only the first ${number(node.shown_bytes)} of ${number(node.bytes)} bytes are shown.`, 'soft'));
   }
-  const below = where === '/' ? '/' : `${where}/`;
-  node.children.sort((a, b) => a.name < b.name ? -1 : 1);
-  table('children', [
-    ['name', (c) => opener(below + c.name, c.name), 'text'],
-    ['kind', (c) => c.kind],
-    ['bytes', (c) => number(c.bytes), 'number'],
-    ['children', (c) => c.children ? number(c.children) : '', 'number'],
-  ], node.children, node.is_readable ? 'This node has no children.' : 'The children of this node are not public.');
-  if (node.after) byId('children').append(make('p', `Only the first ${node.children.length} are shown.`, 'soft'));
+  showChildren(node);
 }
 
+let browsed = ''; // what the tree shows; drawing it again would lose the user's selection
+
+async function browse() {
+  const { hash } = location;
+  const where = new URLSearchParams(`path=${hash.slice(1).replace(/[+&]/g, encodeURIComponent)}`).get('path') || '/';
+  const node = await ask(`tree?path=${encodeURIComponent(where)}`);
+  const answer = JSON.stringify([where, node]);
+  if (hash === location.hash && answer !== browsed) {
+    browsed = answer;
+    showWay(where);
+    showNode(where, node);
+  }
+}
+
+async function keepFresh() {
+  await refresh().finally(() => setTimeout(keepFresh, REFRESH_MS));
+}
+
+byId('host-filter').addEventListener('input', showFleet);
 window.addEventListener('hashchange', browse);
 window.addEventListener('resize', () => shown && showActivity(shown));
-browse();
-refresh();
-setInterval(refresh, REFRESH_MS);
+keepFresh();

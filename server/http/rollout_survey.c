@@ -20,6 +20,7 @@
 #define PATH_BYTES_SHOWN    256u
 #define REFUSALS_SHOWN      50u
 #define REFUSALS_PATH_SHOWN 5u
+#define NAMES_PATH_SHOWN    10u /* of the hosts that are away, and of those that are waiting */
 
 static const char *const states[] = {"applied", "refused", "waiting", "pinned", "away"};
 #define STATES (sizeof states / sizeof states[0])
@@ -39,8 +40,10 @@ static json_t *row_of(json_t *rows, ProtobufCBinaryData path)
         key = "";
     }
     if (json_object_get(rows, key) == NULL) {
-        (void)json_object_set_new(
-            rows, key, json_pack("{s:s?, s:[]}", "path", key[0] != '\0' ? key : NULL, "refusals"));
+        (void)json_object_set_new(rows, key,
+                                  json_pack("{s:s?, s:[], s:[], s:[]}", "path",
+                                            key[0] != '\0' ? key : NULL, "refusals", "away_hosts",
+                                            "waiting_hosts"));
     }
     json_t *row = json_object_get(rows, key);
     json_decref(name);
@@ -106,6 +109,27 @@ static void add_refusal(struct rollout_survey *survey, const Wire__HostReport *r
     }
 }
 
+static void add_name(struct rollout_survey *survey, const Wire__HostReport *report,
+                     const char *list)
+{
+    json_t *names = json_object_get(row_of(survey->partial, report->path), list);
+
+    if (json_array_size(names) < NAMES_PATH_SHOWN) {
+        (void)json_array_append_new(names, json_of_name(report->host.data, report->host.len));
+    }
+}
+
+static void add_report(struct rollout_survey *survey, const Wire__HostReport *report)
+{
+    if (report->state == WIRE__HOST_STATE__HOST_REFUSED && survey->refusal_count < REFUSALS_SHOWN) {
+        add_refusal(survey, report);
+    } else if (report->state == WIRE__HOST_STATE__HOST_AWAY) {
+        add_name(survey, report, "away_hosts");
+    } else if (report->state == WIRE__HOST_STATE__HOST_WAITING) {
+        add_name(survey, report, "waiting_hosts");
+    }
+}
+
 /* Returns true after the last page. */
 static bool add_page(struct rollout_survey *survey, struct replica *replica)
 {
@@ -113,7 +137,7 @@ static bool add_page(struct rollout_survey *survey, struct replica *replica)
         .who = anonymous(), .counts_all = true, .reads_nothing = replica->options.hides_tree};
     const Wire__RolloutRead *read =
         WIRE(RolloutRead, rollout_read, .at = WIRE(Address, address, .path = wire_bytes("/", 1)),
-             .after = survey->after);
+             .after = survey->after, .all_reports = true);
     struct tree_rollout_page *page = NULL;
 
     if (tree_rollout_read(replica->tree, read, &reader, &page) != ERR_OK) {
@@ -122,10 +146,8 @@ static bool add_page(struct rollout_survey *survey, struct replica *replica)
     for (size_t i = 0; i < page->rollout_count; i++) {
         add_rollout(row_of(survey->partial, page->rollouts[i]->path), page->rollouts[i]);
     }
-    for (size_t i = 0; i < page->report_count && survey->refusal_count < REFUSALS_SHOWN; i++) {
-        if (page->reports[i]->state == WIRE__HOST_STATE__HOST_REFUSED) {
-            add_refusal(survey, page->reports[i]);
-        }
+    for (size_t i = 0; i < page->report_count; i++) {
+        add_report(survey, page->reports[i]);
     }
     survey->after = page->next_cookie;
     tree_rollout_page_free(page);

@@ -134,6 +134,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     in_background "${own[@]}" watch --exec 'echo public; false' /public/file &>/dev/null
     wait_for 20 shows /status '.rollouts[0].refused == 1 and (.locks | length) == 1'
     responds '403 *http_tree*' '/tree?path=/public/file'
+    responds '403 *' /hosts
     curl -sf "http://${HTTP[1]}/"{status,histories,metrics} >"$T/all"
     grep -x 'quorumfs_hosts{path="(other)",state="refused"} 1' "$T/all"
     not grep -w public "$T/all"

@@ -74,7 +74,7 @@ static bool is_same_rename(const Wire__LoggedChange *a, const Wire__LoggedChange
  * are dropped. They must be read again under the old path. */
 static enum err end_entry(struct journal *journal)
 {
-    struct journal_change *entry = journal->changes + journal->count;
+    struct log_change *entry = journal->changes + journal->count;
     const Wire__LoggedChange *rename = journal->rename;
     size_t count = journal->pending;
     enum err err = ERR_OK;
@@ -85,7 +85,7 @@ static enum err end_entry(struct journal *journal)
         count = is_same_rename(entry[i].logged, rename) ? i : count;
     }
     for (size_t i = 0; i < count / 2; i++) {
-        struct journal_change other = entry[count - 1 - i];
+        struct log_change other = entry[count - 1 - i];
         entry[count - 1 - i] = entry[i];
         entry[i] = other;
     }
@@ -102,7 +102,7 @@ static enum err end_entry(struct journal *journal)
 static enum err take_page(struct journal *journal, const Wire__Answer *page)
 {
     const char *scope = journal->scope;
-    struct journal_change *changes = reallocarray(
+    struct log_change *changes = reallocarray(
         journal->changes, journal->count + journal->pending + page->n_changes + 1, sizeof *changes);
     enum err err = ERR_OK;
 
@@ -121,7 +121,7 @@ static enum err take_page(struct journal *journal, const Wire__Answer *page)
             return err;
         }
         changes[journal->count + journal->pending++] =
-            (struct journal_change){.logged = page->changes[i], .scope = scope};
+            (struct log_change){.logged = page->changes[i], .scope = scope};
     }
     if (page->end && journal->pending != 0) {
         err = end_entry(journal);

@@ -5,12 +5,8 @@
  */
 #pragma once
 
+#include "common/log_lines.h"
 #include "fs/ctl/core/ctl.h"
-
-struct journal_change {
-    const Wire__LoggedChange *logged;
-    const char *scope; /* the path that the journal was following at this change */
-};
 
 /* The caller sets the first two fields and zeroes the rest. */
 struct journal {
@@ -18,8 +14,8 @@ struct journal {
     /* The path to read next. It changes when a rename is followed. The caller's initial string must outlive the
      * journal. */
     const char *scope;
-    const Wire__History *history;   /* set when the first page is read */
-    struct journal_change *changes; /* newest first, also within one log entry */
+    const Wire__History *history; /* set when the first page is read */
+    struct log_change *changes;   /* newest first, also within one log entry */
     /* Number of usable elements in `changes`. The changes of a log entry are counted only after the whole entry has
      * been read. */
     size_t count;

@@ -7,7 +7,7 @@
 
 #include "common/word.h"
 #include "fs/ctl/core/moment.h"
-#include "fs/ctl/history/log_lines.h"
+#include "fs/ctl/history/journal.h"
 
 #define LINES_DEFAULT 100u
 #define WIDTH_MAX     40 /* maximum column width; longer texts shift the rest of their line */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/ctl/history/log_lines: which changes become one line. tests/mount/history_programs.bats has real programs.
+ * Tests of common/log_lines: which changes become one line. tests/mount/history_programs.bats has real programs.
  */
-#include "fs/ctl/history/log_lines.h"
+#include "common/log_lines.h"
 #include "tests/lib/test.h"
 
 #define CHANGES_MAX 16u
@@ -50,13 +50,13 @@ static void expect(const char *scope, const char *wanted)
 {
     static const char *const kinds[] = {"created", "changed", "replaced",  "rights",   "attribute",
                                         "removed", "renamed", "exchanged", "temporary"};
-    struct journal_change changes[CHANGES_MAX];
+    struct log_change changes[CHANGES_MAX];
     struct log_line *lines = NULL;
     size_t line_count = 0;
     struct buffer text = {0};
 
     for (size_t i = 0; i < count; i++) {
-        changes[i] = (struct journal_change){.logged = &logged[count - 1 - i], .scope = scope};
+        changes[i] = (struct log_change){.logged = &logged[count - 1 - i], .scope = scope};
     }
     assert_int_equal(log_lines_make(changes, count, /* joins */ false, &lines, &line_count),
                      ERR_OK);

@@ -1,11 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Turns the changes of a journal into the lines of `quorumctl log`. A program often saves a file in several steps.
- * These steps become one line (docs/using/history.md, "Who changed a file"). This module does no I/O.
+ * Turns the changes of a history into the lines of `quorumctl log` and of the status page. A program often saves a file
+ * in several steps. These steps become one line (docs/using/history.md, "Who changed a file"). This module does no I/O.
  */
 #pragma once
 
-#include "fs/ctl/history/journal.h"
+#include "common/wire.h"
+
+struct log_change {
+    const Wire__LoggedChange *logged;
+    const char *scope; /* the path whose changes were being read; a rename can change it */
+};
 
 enum log_line_kind {
     LOG_LINE_CREATED,
@@ -19,7 +24,7 @@ enum log_line_kind {
     LOG_LINE_TEMPORARY, /* the node was created and removed again */
 };
 
-/* All pointers point into the journal. */
+/* All pointers point into the changes. */
 struct log_line {
     enum log_line_kind kind;
     ProtobufCBinaryData path;
@@ -41,5 +46,5 @@ struct log_line {
 
 /* Converts changes to lines. `changes` is ordered newest first, and the lines are ordered oldest first. If `joins` is
  * false, each change gets its own line. The caller frees *out. Fails with ERR_MEMORY. */
-enum err log_lines_make(const struct journal_change *changes, size_t count, bool joins,
+enum err log_lines_make(const struct log_change *changes, size_t count, bool joins,
                         struct log_line **out, size_t *out_count);

@@ -13,13 +13,14 @@
  *   2. A line covers at most one non-empty version of a file. So the output shows a separate zxid for every version,
  *      except for the versions of temporary files.
  */
-#include "fs/ctl/history/log_lines.h"
+#include "common/log_lines.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/check.h"
 #include "common/omap.h"
+#include "common/path.h"
 
 #define PAUSE_MAX_NS 2000000000 /* longest pause between two steps of one save */
 /* is_part_of_save searches this number of lines in each direction for a line of the same action. */
@@ -37,6 +38,16 @@ struct joining {
     enum err err;
 };
 
+static bool is_equal(ProtobufCBinaryData a, ProtobufCBinaryData b)
+{
+    return omap_compare(a.data, a.len, b.data, b.len) == 0;
+}
+
+static bool is_within(ProtobufCBinaryData path, ProtobufCBinaryData dir)
+{
+    return path_is_within(path.data, path.len, dir.data, dir.len);
+}
+
 /* True if it is safe to merge this writer's changes into one line, as the steps of saving one file. There are two
  * exceptions. Each run of quorumctl is a separate action. Writers that are hidden from the user all look alike, so they
  * cannot be told apart. */
@@ -46,7 +57,7 @@ static bool may_merge(ProtobufCBinaryData writer)
     static const char name[] = " quorumctl";
     size_t len = strlen(name);
 
-    return !ctl_is_equal(writer, wire_bytes(hidden, strlen(hidden))) &&
+    return !is_equal(writer, wire_bytes(hidden, strlen(hidden))) &&
            (writer.len < len || memcmp(writer.data + writer.len - len, name, len) != 0);
 }
 
@@ -57,7 +68,7 @@ static bool is_one_action(const Wire__LoggedChange *a, const Wire__LoggedChange 
     const Wire__LoggedChange *later = earlier == a ? b : a;
 
     return a->zxid == b->zxid ||
-           (ctl_is_equal(a->writer, b->writer) && may_merge(a->writer) &&
+           (is_equal(a->writer, b->writer) && may_merge(a->writer) &&
             (uint64_t)later->time_ns - (uint64_t)earlier->time_ns <= PAUSE_MAX_NS);
 }
 
@@ -108,7 +119,7 @@ static struct log_line *add_line(struct joining *joining, enum log_line_kind kin
 /* True if the line records a write to `path`, and the file is still at that path. */
 static bool is_save_of(const struct log_line *line, ProtobufCBinaryData path)
 {
-    return line != NULL && ctl_is_equal(line->path, path) &&
+    return line != NULL && is_equal(line->path, path) &&
            (line->kind == LOG_LINE_CREATED || line->kind == LOG_LINE_CHANGED ||
             line->kind == LOG_LINE_REPLACED);
 }
@@ -116,7 +127,7 @@ static bool is_save_of(const struct log_line *line, ProtobufCBinaryData path)
 /* True if the line has removed the file at `path` or renamed it away. */
 static bool has_vacated(const struct log_line *line, ProtobufCBinaryData path)
 {
-    return line != NULL && ctl_is_equal(line->path, path) &&
+    return line != NULL && is_equal(line->path, path) &&
            (line->kind == LOG_LINE_REMOVED || line->kind == LOG_LINE_RENAMED) &&
            line->last->node_kind != WIRE__KIND__KIND_DIR;
 }
@@ -144,7 +155,7 @@ static void arrive(struct joining *joining, ProtobufCBinaryData path, bool repla
         line->is_new = !replaces;
     }
     line->has_content = joining->change->data_bytes != 0;
-    if (line->other.len != 0 && !journal_is_within(line->other, joining->scope)) {
+    if (line->other.len != 0 && !is_within(line->other, joining->scope)) {
         /* The old file was renamed to a backup outside joining->scope. The journal cannot show whether that backup
          * still exists, so omit its path. */
         line->other.len = 0;
@@ -189,11 +200,11 @@ static void take_removal(struct joining *joining)
     ProtobufCBinaryData path = joining->change->path;
     struct log_line *line = continued_line(joining, path);
 
-    if (is_save_of(line, path) && line->is_new && !ctl_is_equal(path, joining->scope)) {
+    if (is_save_of(line, path) && line->is_new && !is_equal(path, joining->scope)) {
         drop_previous(joining, line);
         line->kind = LOG_LINE_TEMPORARY;
         extend(joining, line);
-    } else if (line != NULL && line->kind == LOG_LINE_REPLACED && ctl_is_equal(line->other, path)) {
+    } else if (line != NULL && line->kind == LOG_LINE_REPLACED && is_equal(line->other, path)) {
         line->other.len = 0;
     } else {
         (void)add_line(joining, LOG_LINE_REMOVED, path);
@@ -208,11 +219,11 @@ static void take_rename(struct joining *joining)
         joining->joins && !change->exchanged && change->node_kind != WIRE__KIND__KIND_DIR;
 
     if (may_join && is_save_of(source, change->path) && source->is_new &&
-        !ctl_is_equal(change->path, joining->scope)) {
+        !is_equal(change->path, joining->scope)) {
         drop_previous(joining, source);
         source->is_dropped = true;
         arrive(joining, change->to_path, change->replaced);
-    } else if (may_join && !journal_is_within(change->path, joining->scope) &&
+    } else if (may_join && !is_within(change->path, joining->scope) &&
                (change->replaced ||
                 has_vacated(continued_line(joining, change->to_path), change->to_path))) {
         arrive(joining, change->to_path, /* replaces */ true);
@@ -288,7 +299,7 @@ static void finish(struct joining *joining)
     qsort(lines, count, sizeof *lines, compare_positions);
 }
 
-enum err log_lines_make(const struct journal_change *changes, size_t count, bool joins,
+enum err log_lines_make(const struct log_change *changes, size_t count, bool joins,
                         struct log_line **out, size_t *out_count)
 {
     struct joining joining = {
@@ -296,7 +307,7 @@ enum err log_lines_make(const struct journal_change *changes, size_t count, bool
 
     joining.err = joining.lines != NULL && joining.newest != NULL ? ERR_OK : ERR_MEMORY;
     for (; joining.err == ERR_OK && joining.position < count; joining.position++) {
-        const struct journal_change *change = &changes[count - 1 - joining.position];
+        const struct log_change *change = &changes[count - 1 - joining.position];
         joining.change = change->logged;
         joining.scope = wire_bytes(change->scope, strlen(change->scope));
         take_change(&joining);

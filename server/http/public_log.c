@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Collects the public changes of a history, and merges the steps of each save into one line.
+ */
+#include "server/http/public_log.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/http/answer.h"
+
+enum err public_check_listable(struct tree *tree, const uint8_t *path, size_t len, uint64_t zxid)
+{
+    const struct tree_address at = {.path = path, .path_len = len != 0 ? len : 1, .zxid = zxid};
+    const struct tree_identity who = anonymous();
+    struct node_attr attr;
+    bool is_end = false;
+
+    return tree_children(tree, &at, &who, /* past the last child */ UINT64_MAX, NULL, NULL, &attr,
+                         &is_end);
+}
+
+/* Appends the absolute path of a change and returns its length. Appends nothing if the path is hidden. */
+static size_t add_path(const struct public_log *log, struct node_name below, uint64_t zxid,
+                       struct buffer *text)
+{
+    size_t begin = text->len;
+
+    if (buffer_append(text, log->dir.bytes, log->dir.len) == ERR_OK &&
+        buffer_append(text, below.bytes, below.len) == ERR_OK &&
+        buffer_append(text, "/", text->len == begin ? 1 : 0) == ERR_OK) {
+        const uint8_t *path = text->data + begin;
+        size_t len = text->len - begin;
+        size_t dir_len = below.len != 0 ? (size_t)((uint8_t *)memrchr(path, '/', len) - path) : len;
+        if (public_check_listable(log->tree, path, dir_len, 0) != ERR_ACCESS &&
+            (public_check_listable(log->tree, path, dir_len, zxid) == ERR_OK ||
+             public_check_listable(log->tree, path, dir_len, zxid - 1) == ERR_OK)) {
+            return len;
+        }
+    }
+    text->len = begin;
+    return 0;
+}
+
+/* A rename with one hidden path becomes a removal or a creation. */
+static bool add_change(void *arg, const struct tree_logged *logged)
+{
+    struct public_log *log = arg;
+    struct buffer *text = &log->texts[log->count];
+    bool is_rename = logged->kind == CHANGE_RENAMED;
+    size_t len = add_path(log, logged->path, logged->zxid, text);
+    size_t to_len = is_rename ? add_path(log, logged->to_path, logged->zxid, text) : 0;
+    /* A zero byte and the writer's key may follow the text (writer.h). */
+    size_t writer_len = strnlen((const char *)logged->writer.bytes, logged->writer.len);
+
+    if (text->len != 0 && buffer_append(text, logged->writer.bytes, writer_len) == ERR_OK) {
+        Wire__LoggedChange *change = &log->changes[log->count++];
+        *change = *WIRE(
+            LoggedChange, logged_change, .zxid = logged->zxid, .time_ns = logged->time_ns,
+            .kind = (Wire__EventKind)logged->kind, .node_kind = (Wire__Kind)logged->node_kind,
+            .path = wire_bytes(text->data, len), .to_path = wire_bytes(text->data + len, to_len),
+            .writer = wire_bytes(text->data + len + to_len, writer_len),
+            .data_bytes = logged->data_bytes, .replaced = logged->replaced,
+            .exchanged = logged->exchanged, .rights = logged->rights);
+        if (is_rename && (len == 0 || to_len == 0)) {
+            change->kind = len != 0 && !logged->exchanged ? WIRE__EVENT_KIND__EVENT_REMOVED
+                                                          : WIRE__EVENT_KIND__EVENT_CREATED;
+            change->path = wire_bytes(text->data, len + to_len);
+        }
+    } else {
+        buffer_done(text);
+    }
+    return ++log->examined < PUBLIC_LOG_CHANGES_MAX;
+}
+
+/* The history lists the newest log entry first, but the changes of one entry oldest first. */
+static void order_newest_first(const struct public_log *log, const char *scope,
+                               struct log_change *out)
+{
+    for (size_t begin = 0, end = 0; begin < log->count; begin = end) {
+        while (end < log->count && log->changes[end].zxid == log->changes[begin].zxid) {
+            end++;
+        }
+        for (size_t i = begin; i < end; i++) {
+            out[i] = (struct log_change){&log->changes[begin + end - 1 - i], scope};
+        }
+    }
+}
+
+enum err public_log_read(struct tree *tree, const struct buffer *path, struct public_log *out)
+{
+    const struct tree_identity who = anonymous();
+    struct tree_log_cursor cursor = {.zxid = UINT64_MAX};
+    struct log_change changes[PUBLIC_LOG_CHANGES_MAX];
+    struct tree_history history;
+    size_t dir_len = 0;
+    enum err err = tree_history_find(
+        tree, (struct node_name){.len = path->len, .bytes = path->data}, &who, &history, &dir_len);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    const struct node_name below = {.len = path->len > 1 ? path->len - dir_len : 0,
+                                    .bytes = path->data + dir_len};
+    out->tree = tree;
+    out->dir = (struct node_name){.len = dir_len, .bytes = path->data};
+    bool is_complete = tree_history_log(tree, &history, below, &cursor, add_change, out);
+    order_newest_first(out, (const char *)path->data, changes);
+    err = log_lines_make(changes, out->count, /* joins */ true, &out->lines, &out->line_count);
+    if (err == ERR_OK && !is_complete && out->line_count > 1) {
+        /* The oldest line might lack the first steps of its save. */
+        memmove(out->lines, out->lines + 1, --out->line_count * sizeof *out->lines);
+    }
+    return err;
+}
+
+void public_log_done(struct public_log *log)
+{
+    for (size_t i = 0; i < log->count; i++) {
+        buffer_done(&log->texts[i]);
+    }
+    free(log->lines);
+}
+
+json_t *public_log_line_json(const struct log_line *line)
+{
+    static const char *const events[] = {
+        [LOG_LINE_CREATED] = "created",
+        [LOG_LINE_CHANGED] = "written",
+        [LOG_LINE_REPLACED] = "replaced",
+        [LOG_LINE_RIGHTS] = "rights set",
+        [LOG_LINE_ATTRIBUTE] = "attribute set",
+        [LOG_LINE_REMOVED] = "removed",
+        [LOG_LINE_RENAMED] = "renamed",
+        [LOG_LINE_EXCHANGED] = "exchanged",
+        [LOG_LINE_TEMPORARY] = "created and removed",
+    };
+    const Wire__LoggedChange *last = line->last;
+    bool has_target = line->kind == LOG_LINE_RENAMED || line->kind == LOG_LINE_EXCHANGED;
+
+    return json_pack("{s:I, s:I, s:o, s:s, s:o, s:o*}", "zxid", (json_int_t)last->zxid, "time_ms",
+                     (json_int_t)(last->time_ns / 1000000), "writer",
+                     json_of_name(last->writer.data, last->writer.len), "event", events[line->kind],
+                     "path", json_of_name(line->path.data, line->path.len), "to",
+                     has_target ? json_of_name(line->other.data, line->other.len) : NULL);
+}

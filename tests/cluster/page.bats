@@ -1,0 +1,83 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# The status page in Chromium. SHOTS=FOLDER saves screenshots, and HOSTS=997 makes 1,000 hosts.
+#
+# shellcheck disable=SC2016 # other shells expand these commands
+
+load ../lib/cluster
+
+# Without a slash, a blank or a comma, so that it can name both a file and a host.
+export HTML='<img>&lt;"+%41'
+
+tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_true "$2"; }
+
+@test "the page shows hosts, keys, files and changes, with names as text, also on a phone and with many hosts" {
+    needs_root
+    give_http_ports 1
+    start_ensemble 3
+    wait_for 20 has_level 1 14
+    for name in web1 spare many; do
+        ctl 1 key add "$name" >"$T/$name.key"
+    done
+    OPTIONS="-o name=web1,key=$T/web1.key" mount_tree a 2
+    umask 022
+    mkdir -p "$T/a/"{config,team,private,data/deep}
+    chmod 700 "$T/a/private"
+    truncate -s 1K "$T/a/"{team,private}/file "$T/a/data/deep/file"
+    truncate -s 2K "$T/a/data/file"
+    sync "$T/a"
+    ctl 1 quota --bytes 2048 /team
+    ctl 1 history --keep 1d /config
+    ctl 1 create /config/main
+    echo "$HTML" >"$T/a/config/$HTML"
+    printf 'option %s\n' {1..20} >"$T/a/config/app.conf"
+    sed -i -e "s|^option 4\$|${HTML//&/\\&}|" -e '/^option 18$/d' "$T/a/config/app.conf"
+    sync "$T/a"
+    start_ctl 1 watch -r --name db1 --exec true /config
+    away=$!
+    start_ctl 2 --key "$T/web1.key" watch -r --name web1 --exec true /config
+    ctl 1 rollout wait -w 60 -n 2 /config
+    end_process "$away"
+    start_ctl 1 watch -r --name "$HTML" --exec 'cat "$QUORUMFS_DIR"/\<*; false' /config
+    kill_replica 3
+    # More hosts than one answer holds.
+    timeout 400 python3 -B tests/cluster/page.py "http://${HTTP[1]}/" "$T" "${HOSTS:-510}" \
+        "$QUORUMFS_TESTS/bench/bench_rollout" hosts "$T/many.key" "${HOSTS:-510}" \
+        "127.0.0.1:${CLIENT_PORTS[1]}" "127.0.0.1:${CLIENT_PORTS[2]}" 3>&- 8>&-
+}
+
+@test "the page gets no writer, earlier version or size that is not public" {
+    give_http_ports 1
+    start_ensemble 1
+    wait_for 20 has_level 1 14
+    ctl 1 create --dir /config
+    ctl 1 history --keep 1d /config
+    mount_tree a 1
+    umask 022
+    (umask 077 && mkdir "$T/a/config/closed" && echo secret | tee "$T/a/config/"{closed/file,hidden,opened})
+    echo public >"$T/a/config/opened"
+    chmod 644 "$T/a/config/opened"
+    sync "$T/a/config"
+    tree_has /config/hidden '.data == null and .writer == null and .last_change == null'
+    tree_has /config/opened '.data == "public\n" and .last_change.event == "written" and .last_change.data == null'
+    tree_has /config '.total == {bytes: 14, nodes: 3, is_partial: true}'
+}
+
+own_network() { echo "nsenter --net=/proc/$NETWORK/ns/net"; }
+
+@test "the page names keys only on the loopback interface" {
+    unshare -n true || skip "needs a network namespace"
+    in_background unshare -n sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && : >"$1" && exec sleep 600' - "$T/up"
+    NETWORK=$!
+    wait_for 10 test -e "$T/up"
+    HTTP=(none 0.0.0.0:8080)
+    PREFIX=own_network start_ensemble 1
+    wait_for 20 has_level 1 14
+    ctl 1 key add web1 >"$T/web1.key"
+    ctl 1 key add spare >/dev/null
+    ctl 1 --key "$T/web1.key" ls /
+    keys_are() { $(own_network) curl -sf "http://$1:8080/hosts" | is_true "[.hosts[].key, .unused_keys[].key] == $2"; }
+    keys_are 127.0.0.1 '["web1", "spare"]'
+    keys_are 192.0.2.1 '[null, null]'
+}
