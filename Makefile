@@ -7,7 +7,7 @@
 #   make SAN=address,undefined ...  builds and tests with sanitizers
 #   make CC=clang ...               builds and tests with clang
 #   make ARCH=arm64 deb             builds for arm64; `unit` runs its tests under qemu-user
-#   make PGO=1 ...                  optimises with the profile of a short load; also for `deb` and `check`
+#   make PGO=1 ...                  optimises quorumd as a whole, with the profile of a short load; `deb` does so unless PGO=
 #   make ROCKSDB=PREFIX ...         links the static RocksDB that is installed in PREFIX
 
 # ARCH counts only on the command line: other tools export ARCH with different architecture names.
@@ -43,6 +43,9 @@ JOBS ?= $(shell nproc)
 comma := ,
 dash_san := $(subst $(comma),-,$(SAN))
 compiler := $(or $(QUORUMFS_CROSS),$(filter-out gcc,$(notdir $(CC))))
+ifneq ($(and $(filter deb image,$(MAKECMDGOALS)),$(if $(compiler)$(SAN),,gcc)),)
+export PGO ?= 1
+endif
 ifdef FUZZ
 BUILD := build/fuzz
 else ifdef COVERAGE
@@ -90,6 +93,7 @@ LINKING += -fprofile-generate
 else ifeq ($(BUILD),build/pgo)
 # Code that the load does not reach is optimised as usual. Threads race on the counters, hence the correction.
 HARDENING += -fprofile-use -fprofile-partial-training -fprofile-correction -Wno-missing-profile
+LINKING += -fno-lto
 endif
 ifdef FUZZ
 HARDENING += -fsanitize=fuzzer-no-link
@@ -363,10 +367,21 @@ $(BUILD)/obj/tests/unit/%.o: private C_FLAGS += -O0 -U_FORTIFY_SOURCE
 $(WIRE).o: $(WIRE).c $(WIRE).h $(BUILD)/flags
 	$(call say,CC,$<) $(CC) $(C_FLAGS) -w -c -o $@ $<
 
+OBJECTS_quorumd := $(call objects,$(SOURCES_common) $(SOURCES_net) $(SOURCES_server) server/host/main.c) $(WIRE).o
+ifdef PGO
+# Which false warnings gcc gives at this level depends on the profile.
+$(OBJECTS_quorumd): private C_FLAGS += -O3
+$(OBJECTS_quorumd): private WARNINGS := -w
+endif
 ifeq ($(BUILD),build/pgo)
-$(call objects,$(SOURCES_common) $(SOURCES_net) $(SOURCES_server) server/host/main.c) $(WIRE).o: $(BUILD)/profile
+# Only quorumd is optimised at link time; the other programs link the ordinary code of the same objects. Left out are the
+# files that embed others, and those that interpose functions of the C library.
+not_at_link_time := $(addprefix server/,http/page.c store/disk_quota.c store/ingest_guard.c store/no_wait.c)
+$(filter-out $(call objects,$(not_at_link_time)),$(OBJECTS_quorumd)): private C_FLAGS += -flto -ffat-lto-objects
+$(BUILD)/bin/quorumd: private LD_FLAGS := $(filter-out -fno-lto,$(LD_FLAGS)) -O3 -flto=auto -g -w
+$(OBJECTS_quorumd): $(BUILD)/profile
 $(BUILD)/profile: FORCE
-	@packaging/deps.sh test
+	@packaging/deps.sh package
 	@$(MAKE) PGO=training build/pgo-training/bin/quorumd
 	@$(MAKE) PGO= $(addprefix build/release/,bin/quorumctl tests/cluster/free_ports tests/bench/bench_zookeeper)
 	@test $@ -nt build/pgo-training/bin/quorumd || { packaging/profile.sh && touch $@; }

@@ -19,7 +19,8 @@ tools="fuse3 libsasl2-modules libsasl2-modules-gssapi-mit
 libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/../debian/control")
 to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
     ${cross:+crossbuild-essential-$cross}"
-to_package="build-essential debhelper po-debconf"
+to_package="build-essential debhelper po-debconf
+    libcmocka-dev procps" # the load that `make PGO=1` profiles needs these two
 # Install runc only if it is missing. Docker ships its own runc, which Debian's package would remove.
 runc=$(command -v runc >/dev/null || echo runc)
 # Tests run Linux 6.1 as a process. Only Debian 12 has that package, and not for arm64; other releases unpack it.
@@ -29,8 +30,8 @@ case $(uname -m)/$release in
 x86_64/bookworm) uml=user-mode-linux ;;
 x86_64/*) kernel=/usr/local/lib/quorumfs-tests/linux-6.1 ;;
 esac
-to_test="lld clang clang-format clang-tidy libclang-rt-dev libcmocka-dev shellcheck pyflakes3 openssl
-    faketime chromium curl prometheus e2fsprogs iproute2 nftables procps rsync python3 jq nginx-light
+to_test="lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyflakes3 openssl
+    faketime chromium curl prometheus e2fsprogs iproute2 nftables rsync python3 jq nginx-light
     lockfile-progs procmail openssh-client openssh-server
     zookeeper python3-kazoo default-jre-headless ecj libcurator-recipes-java libnetty-java
     krb5-kdc krb5-admin-server
