@@ -144,6 +144,21 @@ static void bench_scan(struct bench *bench)
     report("scan_row", middle - start, now_s() - middle, seen);
 }
 
+/* The overlay orders its rows when they are first scanned. Measures that for a full overlay. */
+static void bench_first_scan(struct bench *bench)
+{
+    struct kv *kv = &bench->fixture.kv;
+    uint8_t value[ROW_BYTES] = {1};
+    uint8_t key[32];
+
+    for (uint64_t i = 0; i < STORE_FLUSH_BYTES / (2 * ROW_BYTES); i++) {
+        kv->put(kv->context, key, make_key(bench, i, key), value, sizeof(value));
+    }
+    double start = now_s();
+    kv->scan(kv->context, key, 9, 9, count_row, bench);
+    printf("first_scan_ms=%.1f\n", (now_s() - start) * 1e3);
+}
+
 int main(int argc, char **argv)
 {
     struct bench bench = {.rows = ROWS_DEFAULT};
@@ -167,6 +182,7 @@ int main(int argc, char **argv)
     double start = now_s();
     store_fixture_open(&bench.fixture);
     printf("open_ms=%.1f\n", (now_s() - start) * 1e3);
+    bench_first_scan(&bench);
     store_fixture_done(&bench.fixture);
     omap_free(bench.map);
     return 0;

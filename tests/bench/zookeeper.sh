@@ -9,7 +9,7 @@
 # Each load runs for SECONDS (3) seconds, split into ROUNDS (5) rounds. SIZES="1024 100" sets the sizes of the values.
 # LOADS="set:1 set:64 ..." sets the loads, as REQUEST:NUMBER_IN_FLIGHT. QUICK=1 uses a tenth of the sessions.
 # ONLY_LOADS=1 stops after the loads. `tests/bench/zookeeper.sh writes` measures only `set` and `create` of 1 KiB, for
-# 5 seconds each, and ends within four minutes.
+# 4 seconds each, and ends within four minutes.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -18,7 +18,7 @@ cd "$(dirname "$0")/../.."
 LOAD=$QUORUMFS_TESTS/bench/bench_zookeeper
 TIME=${1:-3}
 if [ "$TIME" = writes ]; then
-    TIME=5 SIZES=1024 LOADS=$(echo {set,create}:{1,64,256}) ONLY_LOADS=1
+    TIME=4 SIZES=1024 LOADS=$(echo {set,create}:{1,64,256}) ONLY_LOADS=1
 fi
 ROUNDS=${ROUNDS:-5}
 read -ra LOADS <<<"${LOADS:-$(echo {set,get,create}:{1,64,256})}"
