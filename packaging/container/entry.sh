@@ -27,7 +27,7 @@ put()
 }
 
 # Prints a text that changes whenever a secret does.
-stamp_of_secrets() { stat --dereference --format '%n %i %s %z' "$secrets"/* 2>/dev/null || true; }
+stamp_of_secrets() { stat --dereference --format '%n %i %s %y' "$secrets"/* 2>/dev/null || true; }
 
 # Copies the secrets, and sets `copied` to their stamp. Container tools make secrets readable by a group or by
 # everybody, and quorumfs refuses such keys.

@@ -199,15 +199,29 @@ hurry() { kubectl annotate --overwrite pods --all "renewed=$EPOCHREALTIME"; }
     [ "$(kubectl get pods quorumfs-{1,2} --output 'jsonpath={..restartCount}')" = "0 0" ]
 }
 
-@test "a mount uses a renewed key without a restart" {
-    local pod key
-    pod=$(mount_pod web)
-    key=$(quorumctl key add --path /web --read-only web-2)
-    put_secret quorumfs-web "mount.key=$key"
+# renew_mount_key TEAM KEY: returns when the team's mount has copied the key.
+renew_mount_key()
+{
+    put_secret "quorumfs-$1" "mount.key=$2"
     hurry
-    eventually has_copied "$pod" mount.key "$key"
+    eventually has_copied "$(mount_pod "$1")" mount.key "$2"
+}
+
+@test "a mount takes another key without a restart" {
+    local pod
+    pod=$(mount_pod web)
+    renew_mount_key web "$(quorumctl key add --path /web --read-only web-2)"
     quorumctl key rm web
     quorumctl set /web/conf v2
     eventually in_pod web '[ "$(cat /q/tree/conf)" = v2 ]'
     [ "$(kubectl get "$pod" --output 'jsonpath={..restartCount}')" = 0 ]
+}
+
+@test "a mount keeps its locks while the secret of its key is replaced" {
+    in_pod jobs 'flock /q/tree/during sleep 1000 &>/dev/null &'
+    eventually in_pod jobs '! flock -n /q/tree/during true'
+    renew_mount_key jobs "$(quorumctl key replace jobs)"
+    quorumctl key retire jobs
+    eventually in_pod jobs 'quorumctl lock /q/tree/lock -- true'
+    run -122 quorumctl lock --nowait /jobs/during -- true
 }
