@@ -145,6 +145,7 @@ get()
 @test "quorumctl lock and run work in a pod, with the rights of its user" {
     [ "$(in_pod jobs 'quorumctl lock /q/tree/lock -- sh -c "flock -n /q/tree/lock true || echo held"')" = held ]
     [ "$(in_pod jobs 'quorumctl run -r /q/tree/web1=up -- sh -c "until cat /q/tree/web1; do :; done 2>&-"')" = up ]
+    quorumctl sync
     run ! quorumctl stat /jobs/web1
     run -125 in_pod jobs 'quorumctl lock /q/tree/root/lock -- true'
     [[ $output == *"(ACCESS)"* ]]

@@ -44,8 +44,10 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
 @test "a user without the key waits in the queue of a lock, and takes slots" {
     guest_holds lock "$K/team/l"
     local holder=$! waiter
+    sync "$K"
     is_locked "$K/team/l"
     [ "$(stat -c %u:%g "$K/team/l")" = 1000:1000 ]
+    ctl_any sync
     ctl_any locks /team/l | grep -E '^holds .* node1 '
     in_background "${GUEST[@]}" lock "$K/team/l" -- sh -c 'test "$QUORUMFS_FENCE" -gt 0'
     waiter=$!
@@ -60,7 +62,7 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
 @test "run and elect work without the key, and run waits for the node of another session" {
     guest_holds run --register "$K/team/web=first"
     local first=$!
-    prints first ctl_any get /team/web
+    wait_for 10 prints first ctl_any get /team/web
     run -125 guest run --session-timeout 1 --register "$K/team/web" -- true
     [[ $output == *"(EXISTS)"* ]]
     in_background "${GUEST[@]}" run --session-timeout 60 --register "$K/team/web=second" -- sleep 1000
@@ -86,7 +88,7 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
 @test "a bind mount of one directory is enough and reaches nothing else; a read-only one says why not" {
     mount_other part --bind "$K/team"
     guest lock "$T/part/l" -- true
-    ctl_any stat /team/l
+    wait_for 10 ctl_any stat /team/l
     fails_with "(ACCESS)" guest --mount "$T/part" lock /roots -- true
     mount -o remount,bind,ro "$T/part"
     fails_with "the mount is read-only; use --key" guest lock "$T/part/l" -- true
@@ -96,7 +98,7 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     mount_tree a
     unshare --mount sh -ec 'for folder in "$SHARED"/[0-9]; do mount -t tmpfs tmpfs "$folder"; done; exec "$@"' - \
         "${GUEST[@]}" lock "$A/team/l" -- true
-    ctl_any stat /team/l
+    wait_for 10 ctl_any stat /team/l
 }
 
 @test "a lock and a place in its queue outlast the mount's replica and the mount itself" {
