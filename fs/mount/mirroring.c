@@ -555,8 +555,12 @@ void mirroring_event(struct mount *mount, const Wire__Event *event)
     }
     if (!event->own && !holds_back(mirror) && !mount->is_offline) {
         Wire__Event rest = *event;
-        /* The mount shares the copy's content, and need not build its own. */
-        rest.data.len = mirror_covers(mount, event->ino) ? 0 : event->data.len;
+        /* The mount shares the copy's content, and need not build its own. Without its bytes, a change in place would
+         * read as one that has changed none. */
+        if (mirror_covers(mount, event->ino)) {
+            rest.data.len = 0;
+            rest.changed_mzxid = 0;
+        }
         changes_event(mount, &rest);
     }
     reclaim_if_needed(mirror);

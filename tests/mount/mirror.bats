@@ -323,6 +323,19 @@ PYTHON
     cmp -n "$(stat -c %s "$B/log")" "$T/log" "$B/log"
 }
 
+@test "a mirror shows a change in place of a file that was read, whether or not the event has its bytes" {
+    local bytes
+    head -c 20000 /dev/zero >"$A/etc/file"
+    mount_mirror
+    for bytes in 1 5000; do
+        wait_for 20 is_current
+        cmp "$A/etc/file" "$B/file"
+        seq 2000 | dd of="$A/etc/file" bs="$bytes" count=1 seek=2 iflag=fullblock conv=notrunc,fsync
+        sync "$B"
+        cmp "$A/etc/file" "$B/file"
+    done
+}
+
 @test "without a mirror, a file that was read stays readable in an outage, however it was edited since" {
     local names=(appended long rewritten renamed recreated large acl) name
     cd "$A/etc"
