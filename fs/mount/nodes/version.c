@@ -192,6 +192,7 @@ static bool begins_file(struct mount *mount, const struct inode *inode, const st
 
 void versions_recover(struct mount *mount, struct inode *inode)
 {
+    CHECK(inode != NULL);
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
         if (version_is_lost(&kinode->version) && begins_file(mount, inode, kinode)) {
             version_drop(mount, inode, kinode, NULL);
