@@ -104,6 +104,7 @@ UNIT
     timeout -s KILL "$MACHINE_SECONDS" unshare --mount --pid --net --cgroup --uts --ipc --fork --kill-child bash -e -c '
         prepare_machine
         mount --bind "$T/console" dev/console
+        mount --bind -o ro proc/sys proc/sys # systemd would change the sysctls of the real machine
         mount -t sysfs sysfs sys
         mount -t cgroup2 cgroup2 sys/fs/cgroup
         cp "$T/script.service" etc/systemd/system
