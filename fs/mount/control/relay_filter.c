@@ -51,8 +51,8 @@ static bool is_inside(const struct passing *passing, const Wire__Address *at)
  * effect already gets its saved answer. */
 static enum err refuse_change(const struct passing *passing, enum err err)
 {
-    return pass_request(passing,
-                        REQUEST_OP(REFUSED, refused, WIRE(RefusedOp, refused_op, .err = err)));
+    return pass_request(
+        passing, REQUEST_OP(REFUSED, refused, WIRE(RefusedOp, refused_op, .err = (int32_t)err)));
 }
 
 static enum err pass_create(const struct passing *passing, const Wire__CreateOp *op)
