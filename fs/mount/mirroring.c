@@ -431,7 +431,7 @@ static void turn(struct mirror *mirror)
     }
     catch_up(mirror);
     bool is_current = mirror->state == CURRENT && mount_status(mount).stale_since_ms == 0;
-    bool is_busy = saver_turn(&mirror->saver, copy_to_save(mirror), is_current);
+    bool is_busy = saver_step(&mirror->saver, copy_to_save(mirror), is_current);
     update_status(mirror);
     mirror->was_reached = mirror->was_reached || status.is_reached;
     if (mirror->start.may_mount != NULL && is_start_over(mirror)) {

@@ -134,7 +134,7 @@ void folder_close(struct folder *folder)
 
 /* ---- reading ---- */
 
-int folder_read(const struct folder *folder, struct buffer *out)
+int folder_load(const struct folder *folder, struct buffer *out)
 {
     struct stat status;
     if (folder->fd < 0) {

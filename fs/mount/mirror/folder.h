@@ -21,7 +21,7 @@ enum err folder_open(const char *path, const char *mountpoint, bool is_required,
 void folder_close(struct folder *folder);
 
 /* Appends the content of the file to `out`. Returns 0, or an errno. */
-int folder_read(const struct folder *folder, struct buffer *out);
+int folder_load(const struct folder *folder, struct buffer *out);
 
 /* Starts to replace the file with these bytes, or to append them, and to sync it. Takes over the memory of `bytes`. No
  * other write may be running. */

@@ -81,7 +81,7 @@ struct copy *saver_load(struct saver *saver)
 {
     struct buffer bytes = {0};
     struct copy_loaded loaded = {0};
-    int read_errno = folder_read(saver->folder, &bytes);
+    int read_errno = folder_load(saver->folder, &bytes);
     enum err err = read_errno == 0 ? copy_file_decode(bytes.data, bytes.len, &loaded) : ERR_IO;
     const char *reason = read_errno != 0 ? strerror(read_errno)
                          : err != ERR_OK ? err_text(err)
@@ -169,7 +169,7 @@ static bool awaits_content(const struct saver *saver, const struct copy *copy)
            now_ms - saver->changed_ms < UNFINISHED_MS;
 }
 
-bool saver_turn(struct saver *saver, struct copy *copy, bool is_current)
+bool saver_step(struct saver *saver, struct copy *copy, bool is_current)
 {
     end_save(saver, false /* waits */);
     if (copy == NULL) {

@@ -49,4 +49,4 @@ void saver_note_change(struct saver *saver);
 
 /* Ends and starts saves. `copy` is NULL while it is not a state that the tree has had. `is_current` is true while it
  * follows the tree. Returns true if the function should be called again soon. */
-bool saver_turn(struct saver *saver, struct copy *copy, bool is_current);
+bool saver_step(struct saver *saver, struct copy *copy, bool is_current);
