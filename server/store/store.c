@@ -36,6 +36,7 @@
 
 #define UPDATES_IN_A_TURN 1024u  /* rows updated in the cache per turn */
 #define COLD_MS           10000u /* how long has_cold_rows stays set after a cold row was seen */
+#define FLUSH_PART        8u /* a flush comes at the latest after this part of the disk's headroom */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
@@ -57,6 +58,7 @@ struct store {
     bool has_cold_rows;          /* a cold row was seen recently */
     uint64_t cold_ms;            /* when the last cold row was seen */
     bool read_only;
+    uint64_t flush_bytes;       /* the growth after which the store is flushed */
     uint64_t flushed_log_bytes; /* log_bytes when the last flush was asked for */
     bool has_log_bytes;         /* store_poll was called */
     uint64_t head_start_bytes;  /* the next flush comes this much earlier */
@@ -351,11 +353,20 @@ static void advance(struct store *store)
     CHECK(store->overlay.frozen[0] == NULL || store_is_writing(store));
 }
 
+/* Returns the growth after which the store is flushed. Unflushed rows keep their entries in the log, and the room for
+ * their copy in a compaction is set aside only once they are in a table. The headroom must cover both. */
+static uint64_t flush_bytes_for(uint64_t disk_bytes)
+{
+    uint64_t part = disk_headroom(disk_bytes) / FLUSH_PART;
+
+    return part != 0 ? MIN(part, STORE_FLUSH_BYTES) : STORE_FLUSH_BYTES;
+}
+
 /* Returns the head start of a replica's first flush. A flush slows a replica down for a moment. If the replicas flush
  * at different times, a majority is always fast. The multiples of the golden ratio spread any number of ids evenly. */
-static uint64_t first_head_start(uint64_t replica_id)
+static uint64_t first_head_start(uint64_t replica_id, uint64_t flush_bytes)
 {
-    return replica_id * (STORE_FLUSH_BYTES * UINT64_C(618) / 1000) % STORE_FLUSH_BYTES;
+    return replica_id * (flush_bytes * 618 / 1000) % flush_bytes;
 }
 
 void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
@@ -373,11 +384,11 @@ void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes)
     const struct row_map *active = store->overlay.active;
     uint64_t grown =
         store->head_start_bytes + MAX(log_bytes - store->flushed_log_bytes, row_map_bytes(active));
-    bool flush = grown >= STORE_FLUSH_BYTES;
+    bool flush = grown >= store->flush_bytes;
     if (flush) {
         store->flushed_log_bytes = log_bytes;
         /* The next flush makes up for the delay of this one, so that the replicas keep their distance. */
-        store->head_start_bytes = grown % STORE_FLUSH_BYTES;
+        store->head_start_bytes = grown % store->flush_bytes;
     }
     if (flush || row_map_large_bytes(active) >= OVERLAY_LARGE_BYTES) {
         freeze(store);
@@ -488,6 +499,8 @@ static enum err start(struct store *store, const struct store_options *options,
         (void)buffer_printf(error, "cannot start the store thread: %s", err_text(err));
         return err;
     }
+    store->flush_bytes = flush_bytes_for(meter_get(store->meter).total);
+    store->head_start_bytes = first_head_start(options->replica_id, store->flush_bytes);
     if (options->wake != NULL) {
         store->fetch = fetch_new(store->database, options->wake, options->wake_arg);
     }
@@ -508,7 +521,6 @@ enum err store_open(const struct store_options *options, struct store **out, str
         (void)buffer_printf(error, "cannot open the store: %s", err_text(err));
     } else {
         store->read_only = options->read_only;
-        store->head_start_bytes = first_head_start(options->replica_id);
         store->wake = options->wake;
         store->wake_arg = options->wake_arg;
         /* Block all signals while the threads are created. They inherit the mask, so only the main thread receives

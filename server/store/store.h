@@ -49,8 +49,8 @@ struct kv store_kv(struct store *store);
 
 /* Does the periodic work of the store. Call between two log entries, never while one is being applied.
  *   - Frees a frozen overlay that has been written.
- *   - Freezes and flushes the active overlay when it or the log has grown by STORE_FLUSH_BYTES. The first flush comes
- *     earlier, depending on replica_id.
+ *   - Freezes and flushes the active overlay when it or the log has grown by STORE_FLUSH_BYTES, or by less on a small
+ *     disk. The first flush comes earlier, depending on replica_id.
  *   - Freezes the active overlay when it has OVERLAY_LARGE_BYTES of large values.
  * It freezes nothing while another overlay is being written.
  * `now_ms` is monotonic. `log_bytes` counts the bytes appended to the log so far, from any starting value. */

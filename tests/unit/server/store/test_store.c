@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the store on a real folder: its three layers together, freezing, and errors of opening.
+ *
+ * link: -Wl,--wrap=statvfs
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -10,6 +12,7 @@
 #include <sys/mman.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -22,9 +25,25 @@
 
 static struct store_fixture local;
 static uint8_t large[FILE_BYTES_MAX];
+static _Atomic uint64_t disk_bytes; /* the size of the disk, as the store sees it */
+
+int __real_statvfs(const char *path, struct statvfs *out);
+int __wrap_statvfs(const char *path, struct statvfs *out);
+
+int __wrap_statvfs(const char *path, struct statvfs *out)
+{
+    int result = __real_statvfs(path, out);
+
+    if (result == 0 && disk_bytes != 0) {
+        out->f_blocks = disk_bytes / out->f_frsize;
+        out->f_bavail = out->f_blocks;
+    }
+    return result;
+}
 
 static int setup(UNUSED void **state)
 {
+    disk_bytes = 4096ull * MIB;
     store_fixture_init(&local);
     store_fixture_open(&local);
     return 0;
@@ -212,6 +231,14 @@ TEST_F(a_growing_log_forces_a_flush)
     assert_int_equal(next_flush_mib(1000), 1000 + STORE_FLUSH_BYTES / MIB);
     /* A log size that drops back starts the count again. */
     assert_int_equal(next_flush_mib(0), STORE_FLUSH_BYTES / MIB);
+}
+
+TEST_F(a_small_disk_is_flushed_before_the_log_and_the_rows_use_up_its_headroom)
+{
+    disk_bytes = 64 * MIB;
+    store_fixture_reopen(&local);
+    assert_int_equal(next_flush_mib(0), 2);
+    assert_int_equal(next_flush_mib(2), 4);
 }
 
 TEST_F(five_replicas_flush_at_different_places_and_keep_their_distance)
