@@ -563,8 +563,9 @@ static uint64_t run_steps(struct replica *replica)
     }
 
     /* Unlike the steps in the loop above, the following steps run only once per turn. */
+    removed_nodes_fit_disk(replica->removed_nodes, replica->space.use.total,
+                           space_removed_bytes_max(replica));
     deadline = least(deadline, space_turn(replica, removed_nodes_bytes(replica->removed_nodes)));
-    removed_nodes_fit_disk(replica->removed_nodes, replica->space.use.total);
     if (space_is_short(replica)) {
         removed_nodes_make_room(replica->removed_nodes);
     }

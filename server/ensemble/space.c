@@ -8,6 +8,7 @@
  * Two rules keep the disk from filling up.
  *   1. The tree must stay within the capacity, or writes are refused. The capacity does not depend on garbage or on the
  *      length of the log, so it is steady. Replicas report it to each other, and each compares it with its own tree.
+ *      Removed files that are kept for readers borrow the room, and must go when the tree needs it.
  *   2. Garbage and log can grow faster than they are removed. If they leave less than half of the headroom free, the
  *      replica is "short". It then frees all that it can, and writes wait.
  */
@@ -89,6 +90,21 @@ static uint64_t room_in(const struct replica *replica, uint64_t capacity)
     uint64_t room = less(capacity, tree_bytes(replica) + copy);
 
     return room < ROOM_BYTES_MIN ? 0 : room;
+}
+
+/* Returns the room on this replica's disk that removed files leave to the log and to garbage. */
+static uint64_t unused_room(const struct replica *replica)
+{
+    return less(room_in(replica, replica->space.report.capacity), replica->space.removed_bytes);
+}
+
+uint64_t space_removed_bytes_max(const struct replica *replica)
+{
+    const struct space *space = &replica->space;
+
+    return space->use.total == 0
+               ? SPACE_UNLIMITED
+               : room_in(replica, space->report.capacity) + headroom(space) / SMALL_PART;
 }
 
 /* ---- the ensemble ---- */
@@ -219,7 +235,7 @@ static void reclaim_if_due(struct replica *replica, uint64_t expected)
 {
     struct space *space = &replica->space;
     const struct disk_use *use = &space->use;
-    uint64_t room = room_in(replica, space->report.capacity);
+    uint64_t room = unused_room(replica);
     uint64_t garbage_max = MAX(MIN(space->live, room) / 2, headroom(space) / SMALL_PART);
     bool has_changed =
         space->reclaimed_index != replica->applied_index || space->reclaimed_bytes != expected;
@@ -290,7 +306,7 @@ uint64_t space_log_start(const struct replica *replica)
     if (space->use.total == 0) {
         return oldest;
     }
-    uint64_t keep = less(room_in(replica, space->report.capacity), headroom(space));
+    uint64_t keep = less(unused_room(replica), headroom(space));
     keep = MIN(MAX(keep, headroom(space) / SMALL_PART), replica->options.log_keep_bytes);
     uint64_t index = env->log_index_of_bytes(env->context, keep);
     replica_raft_status(replica, &raft);

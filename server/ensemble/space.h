@@ -28,6 +28,9 @@ uint64_t space_turn(struct replica *replica, uint64_t removed_bytes);
 /* Returns how many bytes clients may still add to the tree, or SPACE_UNLIMITED if the disks are not known. */
 uint64_t space_room(const struct replica *replica);
 
+/* Returns how much data of removed files this replica's disk can keep, or SPACE_UNLIMITED if the disk is not known. */
+uint64_t space_removed_bytes_max(const struct replica *replica);
+
 /* True if the tree has nearly reached the size that the disk of replica `id` allows. */
 bool space_is_nearly_used(const struct replica *replica, uint64_t id);
 

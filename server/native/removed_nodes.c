@@ -9,6 +9,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -84,6 +85,7 @@ static void entry_free(struct removed_nodes *removed, struct removed_node *entry
         return;
     }
     struct list *list = list_of(removed, entry);
+    // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): uthash
     HASH_DELETE(by_key, removed->by_key, entry);
     // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): uthash
     HASH_DELETE(by_id, removed->by_id, entry);
@@ -200,7 +202,7 @@ enum err removed_nodes_read(struct removed_nodes *removed, const struct node_att
 }
 
 /* Drops the entries that have expired, and the oldest entries beyond bytes_max that are at least ms_min old. */
-static void drop_oldest(struct removed_nodes *removed, struct list *list, size_t bytes_max,
+static void drop_oldest(struct removed_nodes *removed, struct list *list, uint64_t bytes_max,
                         uint64_t ms_min)
 {
     if (tree_waits(removed->tree)) {
@@ -234,8 +236,10 @@ void removed_nodes_make_room(struct removed_nodes *removed)
     drop_oldest(removed, &removed->large, 0, KEPT_DATA_MS_MIN);
 }
 
-void removed_nodes_fit_disk(struct removed_nodes *removed, uint64_t disk_bytes)
+void removed_nodes_fit_disk(struct removed_nodes *removed, uint64_t disk_bytes, uint64_t bytes_max)
 {
+    drop_oldest(removed, &removed->small, bytes_max, 0);
+    drop_oldest(removed, &removed->large, bytes_max - MIN(bytes_max, removed->small.bytes), 0);
     if (disk_bytes != 0) {
         drop_oldest(removed, &removed->large, disk_bytes / DISK_PART, KEPT_DATA_MS_MIN);
     }

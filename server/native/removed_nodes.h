@@ -39,7 +39,8 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms);
 /* Drops the nodes early, because the disk is needed. Data of several chunks stays for KEPT_DATA_MS_MIN. */
 void removed_nodes_make_room(struct removed_nodes *removed);
 
-/* Drops data of several chunks early, if it takes much of a disk of this size. 0 means that the size is unknown. */
-void removed_nodes_fit_disk(struct removed_nodes *removed, uint64_t disk_bytes);
+/* Drops data of several chunks early, if it takes much of a disk of this size. 0 means that the size is unknown. Drops
+ * the oldest nodes beyond `bytes_max` at once, even if they are being read. */
+void removed_nodes_fit_disk(struct removed_nodes *removed, uint64_t disk_bytes, uint64_t bytes_max);
 
 size_t removed_nodes_bytes(const struct removed_nodes *removed);

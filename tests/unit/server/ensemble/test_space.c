@@ -141,6 +141,21 @@ TEST_F(garbage_is_reclaimed_without_a_request_but_not_all_the_time)
     assert_int_equal(fixture->reclaims, 1);
 }
 
+TEST_F(removed_files_are_kept_only_in_the_room_that_the_tree_leaves)
+{
+    struct client_conn *conn = with_two_files();
+    const struct space *space = &fixture->replica->space;
+
+    set_disk(2 * MIB + 4 * KIB, 8 * MIB + MIB / 2); /* room for 1.5 MiB */
+    for (size_t i = 0; i < 4; i++) {
+        assert_ok(resize(conn, "/b", DATA_CHUNK_BYTES + 1)); /* large data is always kept */
+        assert_ok(conn_ask(conn, REQUEST_REMOVE(AT("/b"))));
+        assert_ok(create(conn, "/b", MIB));
+        set_disk(2 * MIB + 4 * KIB + space->removed_bytes, 8 * MIB + MIB / 2);
+    }
+    assert_in_range(space->removed_bytes, MIB, MIB + KIB);
+}
+
 TEST_F(writes_wait_while_garbage_fills_the_headroom_and_removals_do_not)
 {
     struct client_conn *conn = with_two_files();
