@@ -276,3 +276,12 @@ expect()
     "$QUORUMFS_BIN/quorumfs" -o noatime "$(servers 1)" "$T/m"
     [[ $(findmnt -no VFS-OPTIONS "$T/m") == *noatime* ]]
 }
+
+@test "quorumctl rm does not mix files of a mount with paths in the tree" {
+    mount_tree c
+    touch "$T/c/a" "$T/c/b"
+    run -2 "$QUORUMFS_BIN/quorumctl" rm /b "$T/c/a"
+    [[ $output == *"/b is not in the mount $T/c"* ]]
+    run -2 "$QUORUMFS_BIN/quorumctl" rm "$T/c/a" /b
+    "$QUORUMFS_BIN/quorumctl" rm "$T/c/a" "$T/c/b"
+}

@@ -77,6 +77,7 @@ struct ctl {
     struct buffer subtree;    /* the directory of the tree that is mounted there */
     struct buffer named_mountpoint; /* the mountpoint that --mount has chosen */
     struct buffer path;             /* the path in the tree that the command works on */
+    bool is_path_in_mount;          /* the last argument of ctl_path was a file in a mount */
     bool is_ensemble_chosen;        /* --server or --mount has chosen the ensemble */
     struct buffer relay_found; /* the relay file of the mount that the user named; may be empty */
     const char *relay;         /* see client_options.relay; set by ctl_allow_relay */

@@ -216,6 +216,7 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
     enum err err = ctl->is_ensemble_chosen ? ERR_OK : use_mount_of(ctl, argument, &real, &found);
 
     buffer_clear(out);
+    ctl->is_path_in_mount = found;
     if (err == ERR_OK && found) {
         rest = (const char *)real.data + ctl->mountpoint.len;
         err = buffer_append(out, ctl->subtree.data, ctl->subtree.len);

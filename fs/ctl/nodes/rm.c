@@ -6,6 +6,8 @@
  * feature level FEATURE_SUBTREES cannot do that, so this command then lists the subtree and removes the nodes one by
  * one. The requests for one directory are pipelined, so that they can share a disk flush.
  */
+#include <string.h>
+
 #include "common/limits.h"
 #include "common/version.h"
 #include "fs/ctl/core/node.h"
@@ -187,6 +189,26 @@ static enum ctl_exit remove_arguments(struct ctl *ctl, Wire__Request *remove)
     return code;
 }
 
+/* Finds a wrong argument before the first removal. A file in a mount selects the ensemble for all arguments, so a path
+ * in the tree beside it could name a node of the wrong ensemble, or outside the mount's subtree. */
+static enum ctl_exit check_arguments(struct ctl *ctl)
+{
+    const char *outside = NULL;
+
+    for (int i = 0; i < ctl->argc; i++) {
+        enum err err = ctl_path(ctl, ctl->argv[i], &ctl->path);
+        if (err != ERR_OK) {
+            return ctl_fail(ctl, ctl->argv[i], err);
+        }
+        outside = ctl->is_path_in_mount ? outside : ctl->argv[i];
+    }
+    if (outside != NULL && ctl->mountpoint.len != 0) {
+        return ctl_usage(ctl, "%s is not in the mount %s: remove it with a command of its own",
+                         ctl_escape(outside, strlen(outside)), ESCAPED(ctl->mountpoint));
+    }
+    return CTL_OK;
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
     Wire__Request *request = REQUEST_REMOVE(NULL);
@@ -201,12 +223,9 @@ static enum ctl_exit run(struct ctl *ctl)
     if (remove->if_version && ctl->argc > 1) {
         return ctl_usage(ctl, "-v needs exactly one PATH");
     }
-    /* Any argument can select the ensemble, and a wrong one must be noticed before the first removal. */
-    for (int i = 0; i < ctl->argc; i++) {
-        enum err err = ctl_path(ctl, ctl->argv[i], &ctl->path);
-        if (err != ERR_OK) {
-            return ctl_fail(ctl, ctl->argv[i], err);
-        }
+    enum ctl_exit code = check_arguments(ctl);
+    if (code != CTL_OK) {
+        return code;
     }
     return ctl_connect(ctl, /* session */ true) ? remove_arguments(ctl, request) : CTL_FAILED;
 }
