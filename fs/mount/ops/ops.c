@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/limits.h"
+#include "fs/mount/control/own.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"
@@ -48,7 +49,7 @@ bool ops_name_fits(fuse_req_t req, const char *name)
 
 bool ops_name_is_free(fuse_req_t req, const char *name)
 {
-    if (ops_data_is_name(name) || strcmp(name, OWN_NAME) == 0) {
+    if (ops_data_is_name(name) || strcmp(name, OWN_NAME) == 0 || strcmp(name, RELAY_NAME) == 0) {
         (void)fuse_reply_err(req, EINVAL);
         return false;
     }

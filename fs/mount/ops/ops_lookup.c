@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/check.h"
+#include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
@@ -281,7 +282,8 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     const struct task *task = &fill->list->task;
     struct mount *mount = task->mount;
     struct fuse_entry_param entry = {0};
-    if (!fill->counts_lookups) {
+    /* Other clients can make a node with the relay's name. The kernel must not take it for the relay. */
+    if (!fill->counts_lookups || strcmp(child->name, RELAY_NAME) == 0) {
         /* The page stays cached when a plain node gains or loses children, although its type can change then. */
         const struct inode *known = inode_find(mount, child->attr.ino);
         enum face face = inode_face(known != NULL ? &known->attr : &child->attr);
