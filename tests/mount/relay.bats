@@ -131,3 +131,64 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     fails_with "Broken pipe" bash -ec 'exec 3<>"$0"; while :; do printf nonsense >&3; done' "$K/.quorumfs?relay"
     guest lock "$K/team/l" -- true
 }
+
+@test "root without the capability to override modes gets no more than the modes allow" {
+    local pod=(setpriv --bounding-set -all --inh-caps -all)
+    install -m 600 -o 1000 /dev/null "$K/team/private"
+    chown 1000 "$T/k.key"
+    fails_with "Permission denied" "${pod[@]}" cat "$K/team/private"
+    fails_with "(ACCESS)" "${pod[@]}" "$T/quorumctl" lock "$K/team/private" -- true
+    fails_with "(ACCESS)" "${pod[@]}" "$T/quorumctl" lock "$K/team/new" -- true
+    "${pod[@]}" "$T/quorumctl" lock "$K/roots/new" -- true
+    rm "$T/k.key"
+    "$T/quorumctl" lock "$K/team/private" -- true
+}
+
+@test "a mount whose rights the replica cannot check passes on no request of another user" {
+    install -m 600 -o 65534 /dev/null "$K/of-nobody"
+    mount_with anonymous "127.0.0.1:${CLIENT_PORTS[1]}"
+    run -125 guest --timeout 1 lock "$T/anonymous/of-nobody" -- true
+    mount_with shown -o "key=$T/k.key,uid=0" "127.0.0.1:${CLIENT_PORTS[1]}"
+    fails_with "Permission denied; use --key" guest lock "$T/shown/team/l" -- true
+    lists "$K/team"
+}
+
+@test "no file takes the name of the relay" {
+    echo text >"$K/file"
+    run -1 mv "$K/file" "$K/.quorumfs?relay"
+    has "$K/file" text
+    ctl_any create '/.quorumfs?relay' text
+    sync "$K"
+    ls -l "$K"
+    [ "$(stat -c %s "$K/.quorumfs?relay")" = 0 ]
+    guest lock "$K/team/l" -- true
+    rm "$K/.quorumfs?relay"
+    fails_with "(NO_NODE)" ctl_any stat '/.quorumfs?relay'
+}
+
+@test "one user takes neither all relays nor much of the mount's memory" {
+    install -d -o 1001 "$K/other"
+    python3 - "$K" "$T/quorumctl" <<'END'
+import os, resource, struct, subprocess, sys
+mount, quorumctl = sys.argv[1:]
+resource.setrlimit(resource.RLIMIT_NOFILE, (2048, 2048))
+os.seteuid(1000)
+relays = []
+try:
+    while True:
+        relays.append(os.open(mount + "/.quorumfs?relay", os.O_RDWR))
+except OSError as error:
+    assert error.strerror == "Too many open files in system", error
+unfinished_frame = b"\xd1QF\x01" + struct.pack(">I", 2 << 20) + bytes(1 << 20)
+held = 0
+for relay in relays[:48]:
+    try:
+        held += os.write(relay, unfinished_frame)
+    except BrokenPipeError:
+        pass
+print(len(relays), "relays hold", held, "bytes")
+os.seteuid(0)
+subprocess.run([quorumctl, "lock", mount + "/other/l", "--", "true"], user=1001, check=True)
+assert 1 << 20 < held < 40 << 20
+END
+}

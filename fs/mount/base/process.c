@@ -17,7 +17,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <linux/capability.h>
 #include <poll.h>
 #include <sched.h>
 #include <signal.h>
@@ -182,7 +181,7 @@ uint64_t process_started(pid_t tgid)
     return read_stat(tgid, STAT_START);
 }
 
-bool process_is_admin(pid_t tid)
+bool process_has_capability(pid_t tid, int capability)
 {
     char path[64];
     char status[4096];
@@ -190,7 +189,7 @@ bool process_is_admin(pid_t tid)
     struct stat ours;
     (void)snprintf(path, sizeof path, "/proc/%d/ns/user", (int)tid);
     return read_proc(tid, "status", status, sizeof status) &&
-           (number_after(status, "\nCapEff:", 16) >> CAP_SYS_ADMIN & 1u) != 0 &&
+           (number_after(status, "\nCapEff:", 16) >> capability & 1u) != 0 &&
            stat(path, &theirs) == 0 && stat("/proc/self/ns/user", &ours) == 0 &&
            theirs.st_ino == ours.st_ino;
 }

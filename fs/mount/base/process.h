@@ -8,6 +8,7 @@
 #pragma once
 
 #include <fcntl.h>
+#include <linux/capability.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -124,9 +125,9 @@ bool process_opens(pid_t tid);
  * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
 
-/* True if thread `tid` has CAP_SYS_ADMIN and is in the user namespace of the mount process. False if the answer is
+/* True if thread `tid` has the capability and is in the user namespace of the mount process. False if the answer is
  * unknown. */
-bool process_is_admin(pid_t tid);
+bool process_has_capability(pid_t tid, int capability);
 
 /* Writes the name of the thread's process as a C string, which is empty if the process is unknown. */
 void process_name(pid_t tid, char *name, size_t name_bytes);

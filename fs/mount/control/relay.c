@@ -10,6 +10,8 @@
  *
  * Invariant 1: bytes of the caller reach the replica only through relay_filter.
  * Invariant 2: a relay is freed once its file is closed, its question is answered and its stream is gone.
+ * Invariant 3: the replica grants the caller nothing that the kernel would refuse by modes. The replica checks the
+ * caller's identity against the real modes, so a mount on which other rules apply serves only root.
  */
 #include "fs/mount/control/own.h"
 
@@ -24,7 +26,12 @@
 #include <utlist.h>
 
 #include "common/net/stream.h"
+#include "fs/mount/base/process.h"
 #include "fs/mount/control/relay_filter.h"
+
+#define RELAYS_USER_MAX  (RELAYS_MAX / 4) /* so that one user cannot shut out the others */
+#define RELAYS_BYTES_MAX (32u * MIB)      /* bytes that wait in all relays together */
+#define RELAY_SURE_BYTES (16u * KIB)      /* a relay may hold these even beyond that limit */
 
 struct relay {
     struct mount *mount;
@@ -80,15 +87,52 @@ static void end(struct relay *relay)
     wake(relay);
 }
 
+static size_t waiting_bytes(const struct relay *relay)
+{
+    size_t unsent = relay->stream != NULL ? stream_unsent_bytes(relay->stream) : 0;
+    return relay->input.len + relay->output.len + unsent;
+}
+
+static bool is_overfull(const struct relay *relay)
+{
+    size_t bytes = waiting_bytes(relay);
+    size_t total = 0;
+    if (bytes <= RELAY_SURE_BYTES) {
+        return false;
+    }
+    for (const struct relay *each = relay->mount->relays; each != NULL; each = each->next) {
+        total += waiting_bytes(each);
+    }
+    return bytes > RELAY_BYTES_MAX || total > RELAYS_BYTES_MAX;
+}
+
+/* An empty buffer must keep no memory, because the limits count only its bytes. */
+static void consume(struct buffer *buffer, size_t len)
+{
+    buffer_consume(buffer, len);
+    if (buffer->len == 0) {
+        buffer_done(buffer);
+    }
+}
+
 /* Ends the relay after an error, or if one side does not take what the other sends. */
 static void settle(struct relay *relay, enum err err)
 {
-    size_t unsent = relay->stream != NULL ? stream_unsent_bytes(relay->stream) : 0;
-    if (err != ERR_OK || relay->input.len + relay->output.len + unsent > RELAY_BYTES_MAX) {
+    if (is_overfull(relay)) {
+        buffer_done(&relay->input);
+        buffer_done(&relay->output);
+        end(relay);
+    } else if (err != ERR_OK) {
         end(relay);
     } else if (relay->output.len != 0) {
         wake(relay);
     }
+}
+
+/* True if the kernel lets this caller do less than the mount itself may. */
+static bool is_restricted(const struct mount *mount, const struct caller *caller)
+{
+    return mount->options->default_permissions && !caller->identity.trusted;
 }
 
 /* ---- from the caller ---- */
@@ -132,7 +176,7 @@ static enum err pass_input(struct relay *relay)
         err = pass_frame(relay, &frame);
         at += frame.total_len;
     }
-    buffer_consume(input, at);
+    consume(input, at);
     return state == FRAME_MALFORMED ? ERR_MALFORMED : err;
 }
 
@@ -186,7 +230,10 @@ static void path_answered(void *arg, enum err err, const Wire__Answer *answer)
                                                 .closed = on_closed};
     struct relay *relay = arg;
     relay->asks = false;
-    if (err == ERR_OK && !relay->has_ended && answer->name.len != 0 &&
+    /* A replica that does not trust the mount ignores the caller's identity, and uses that of the mount. */
+    bool is_safe =
+        mount_status(relay->mount).trusted || !is_restricted(relay->mount, relay->caller);
+    if (err == ERR_OK && is_safe && !relay->has_ended && answer->name.len != 0 &&
         buffer_append(&relay->dir_path, answer->name.data, answer->name.len) == ERR_OK) {
         relay->stream = client_dial(relay->mount->client, &events, relay);
     }
@@ -198,24 +245,41 @@ static void path_answered(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- operations ---- */
 
+/* Returns 0 if the caller may open another relay, or else an errno. */
+static int find_refusal(const struct mount *mount, const struct caller *caller)
+{
+    const struct mount_options *options = mount->options;
+    size_t count = 0;
+    size_t of_user = 0;
+    if ((options->show_uid || options->show_gid || options->show_mode) &&
+        is_restricted(mount, caller)) {
+        return EACCES;
+    }
+    for (const struct relay *each = mount->relays; each != NULL; each = each->next) {
+        count++;
+        of_user += each->caller->identity.uid == caller->identity.uid ? 1 : 0;
+    }
+    return count < RELAYS_MAX && of_user < RELAYS_USER_MAX ? 0 : ENFILE;
+}
+
 static void relay_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
-    struct relay *relay = NULL;
-    size_t count = 0;
-    DL_COUNT(mount->relays, relay, count);
-    if (count >= RELAYS_MAX) {
-        (void)fuse_reply_err(req, ENFILE);
-        return;
-    }
     struct caller *caller = task_read_caller(req);
-    relay = caller != NULL ? malloc(sizeof *relay) : NULL;
-    if (relay == NULL) {
-        caller_unref(caller);
+    if (caller == NULL) {
         (void)fuse_reply_err(req, ENOMEM);
         return;
     }
-    caller->identity.trusted = caller->identity.uid == 0;
+    /* Root in a container often lacks this capability, and the kernel then applies modes to it. */
+    caller->identity.trusted = caller->identity.uid == 0 &&
+                               process_has_capability(fuse_req_ctx(req)->pid, CAP_DAC_OVERRIDE);
+    int refusal = find_refusal(mount, caller);
+    struct relay *relay = refusal == 0 ? malloc(sizeof *relay) : NULL;
+    if (relay == NULL) {
+        caller_unref(caller);
+        (void)fuse_reply_err(req, refusal != 0 ? refusal : ENOMEM);
+        return;
+    }
     *relay = (struct relay){.mount = mount,
                             .caller = caller,
                             .dir_ino = own_number(nodeid) - 1,
@@ -250,7 +314,7 @@ static void relay_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
     if (len == 0 && !relay->has_ended) {
         (void)fuse_reply_err(req, EAGAIN);
     } else if (fuse_reply_buf(req, (const char *)relay->output.data, len) == 0) {
-        buffer_consume(&relay->output, len);
+        consume(&relay->output, len);
     }
 }
 
