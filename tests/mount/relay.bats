@@ -12,7 +12,8 @@ setup()
 {
     join_replicas
     export_folders
-    ctl 1 key add "host-$RANDOM" >"$T/k.key"
+    KEY=host-$RANDOM
+    ctl 1 key add "$KEY" >"$T/k.key"
     chmod 600 "$T/k.key"
     mount_k
     K=$T/k
@@ -191,4 +192,17 @@ os.seteuid(0)
 subprocess.run([quorumctl, "lock", mount + "/other/l", "--", "true"], user=1001, check=True)
 assert 1 << 20 < held < 40 << 20
 END
+}
+
+@test "a lock outlasts the replacement of the mount's key, and the host keeps its version" {
+    guest_holds lock --session-timeout 120 "$K/team/l"
+    local holder=$!
+    ctl_any key replace "$KEY" >"$T/k.key"
+    ctl_any key retire "$KEY"
+    guest lock "$K/team/other" -- true
+    is_held /team/l
+    guest_holds lock "$K/team/other"
+    ctl_any --json hosts | jq -e --arg key "$KEY" '.hosts[] | select(.key == $key).version'
+    kill "$holder"
+    ends_with 143 "$holder"
 }

@@ -6,6 +6,7 @@
 #include "fs/mount/control/relay_filter.h"
 
 #include "common/path.h"
+#include "common/version.h"
 #include "fs/client/link.h"
 
 #define PERMISSION_BITS 0777u
@@ -138,7 +139,8 @@ static enum err pass_hello(const struct passing *passing, const Wire__ClientHell
     return pass(passing,
                 TO_REPLICA(HELLO, hello,
                            WIRE(ClientHello, client_hello, .version = hello->version,
-                                .program = wire_text("quorumctl"), .faces = hello->faces,
+                                .program = wire_text("quorumctl"),
+                                .release = wire_text(version_text), .faces = hello->faces,
                                 .name_bytes_max = hello->name_bytes_max, .health = hello->health,
                                 .host = wire_text(passing->scope->host), .errors = hello->errors)));
 }
