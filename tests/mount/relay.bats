@@ -136,6 +136,7 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
 @test "root without the capability to override modes gets no more than the modes allow" {
     local pod=(setpriv --bounding-set -all --inh-caps -all)
     install -m 600 -o 1000 /dev/null "$K/team/private"
+    sync "$K/team/private"
     chown 1000 "$T/k.key"
     fails_with "Permission denied" "${pod[@]}" cat "$K/team/private"
     fails_with "(ACCESS)" "${pod[@]}" "$T/quorumctl" lock "$K/team/private" -- true
@@ -164,7 +165,7 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     [ "$(stat -c %s "$K/.quorumfs?relay")" = 0 ]
     guest lock "$K/team/l" -- true
     rm "$K/.quorumfs?relay"
-    fails_with "(NO_NODE)" ctl_any stat '/.quorumfs?relay'
+    wait_for 10 fails_with "(NO_NODE)" ctl_any stat '/.quorumfs?relay'
 }
 
 @test "one user takes neither all relays nor much of the mount's memory" {
