@@ -34,6 +34,8 @@
 #define OTHER_FILES_PART 4u
 /* One compaction rewrites at most about this much (max_compaction_bytes of RocksDB). */
 #define TABLES_COPY_BYTES_MAX (2048ull * MIB)
+/* The live rows may exceed their estimate by this part. */
+#define LIVE_ERROR_PART 3u
 /* Less room counts as none, so that the ensemble does not hover between full and not full. */
 #define ROOM_BYTES_MIN (64u * KIB)
 /* Writes wait at most this long for a short replica, and are refused after that. The time is well below a lease. */
@@ -249,8 +251,10 @@ static void reclaim_if_due(struct replica *replica, uint64_t expected)
                      (has_changed && (room == 0 || space_is_short(replica)));
     bool is_time =
         replica->now_ms >= space->reclaim_due_ms || (space->report.wants_pause && has_changed);
-    /* A compaction that fails for lack of space would only take the last space from the log. */
-    bool fits = use->free > MIN(tables_copy(space), space->live) + use->unflushed + ROOM_BYTES_MIN;
+    /* A compaction that fails for lack of space takes the last space from the log, and RocksDB then refuses writes until
+     * the disk has more. `live` is only an estimate, so it gets a margin. */
+    uint64_t copy = MIN(tables_copy(space), space->live + space->live / LIVE_ERROR_PART);
+    bool fits = use->free > copy + use->unflushed + ROOM_BYTES_MIN;
     const struct reclaim_request request = {.expected_live = expected,
                                             .garbage_max = garbage_max / 2};
     if (is_wanted && is_time && fits && replica->env.reclaim(replica->env.context, &request)) {

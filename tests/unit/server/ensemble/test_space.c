@@ -141,6 +141,19 @@ TEST_F(garbage_is_reclaimed_without_a_request_but_not_all_the_time)
     assert_int_equal(fixture->reclaims, 1);
 }
 
+TEST_F(no_reclaim_starts_if_the_copy_of_the_live_rows_barely_fits)
+{
+    (void)with_two_files();
+    fixture->disk.blobs = 0;
+    fixture->disk.tables = fixture->disk.store = 8 * MIB;
+    fixture->disk.free = 2 * MIB + MIB / 4;
+    replica_fixture_pass_time(fixture, 100);
+    assert_int_equal(fixture->reclaims, 0);
+    fixture->disk.free = 3 * MIB;
+    replica_fixture_pass_time(fixture, 100);
+    assert_int_equal(fixture->reclaims, 1);
+}
+
 TEST_F(removed_files_are_kept_only_in_the_room_that_the_tree_leaves)
 {
     struct client_conn *conn = with_two_files();
