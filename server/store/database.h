@@ -55,6 +55,9 @@ bool database_get_persisted(const struct database *database, const void *key, si
  *                 be in its memtables, so they are lost only if the database is closed now. Do not close it. */
 enum err database_write(struct database *database, const struct row_map *map);
 
+/* Returns the growth after which the store must be flushed: STORE_FLUSH_BYTES, or less on a small disk. */
+uint64_t database_flush_bytes(const struct database *database);
+
 /* True if RocksDB slows down or stops writes. Any thread may call this. */
 bool database_is_stalled(const struct database *database);
 

@@ -21,6 +21,7 @@ struct database {
     rocksdb_readoptions_t *persisted_options; /* owned; for reads of single flushed rows */
     rocksdb_writeoptions_t *write_options;    /* owned */
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
+    uint64_t flush_bytes;
     _Atomic uint64_t written_bytes;
     bool was_full; /* a write or a flush has failed on a full disk */
 };

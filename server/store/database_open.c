@@ -35,9 +35,14 @@
 #define WRITE_BUFFERS_MAX          2           /* one being filled, one being flushed */
 /* Maximum size of the memory blocks that a memtable allocates. RocksDB's default is an eighth of the write buffer. */
 #define ARENA_BLOCK_BYTES_MAX (256u * KIB)
-#define OPEN_FILES_MAX        256
-#define BLOOM_BITS_PER_KEY    10.0
-#define BLOB_CACHE_BYTES      (32u * MIB) /* large values that were read lately */
+#define FLUSH_PART            8u /* a flush comes at the latest after this part of the disk's headroom */
+/* With so many full-sized tables in level 0, RocksDB compacts, slows down writes, and stops them. */
+#define LEVEL0_COMPACT     8
+#define LEVEL0_SLOW        20
+#define LEVEL0_STOP        36
+#define OPEN_FILES_MAX     256
+#define BLOOM_BITS_PER_KEY 10.0
+#define BLOB_CACHE_BYTES   (32u * MIB) /* large values that were read lately */
 /* Rewriting one blob file must fit into the headroom of the disk. */
 #define BLOB_FILE_BYTES_MAX (16u * MIB)
 #define BLOB_FILE_PART      16u
@@ -94,7 +99,6 @@ static void set_memory_options(rocksdb_options_t *options, size_t buffer_bytes)
     rocksdb_options_set_enable_write_thread_adaptive_yield(options, 0);
     rocksdb_options_set_max_open_files(options, OPEN_FILES_MAX);
     rocksdb_options_set_max_background_jobs(options, BACKGROUND_JOBS_MAX);
-    rocksdb_options_set_level0_file_num_compaction_trigger(options, 8);
     rocksdb_options_set_stats_dump_period_sec(options, 0); /* saves a thread */
     rocksdb_options_set_stats_persist_period_sec(options, 0);
 }
@@ -113,15 +117,34 @@ static void set_blob_cache(rocksdb_options_t *options)
     rocksdb_lru_cache_options_destroy(lru);
 }
 
-static uint64_t blob_file_bytes(const char *folder)
+/* Returns this part of the disk's headroom, but at most bytes_max. */
+static uint64_t headroom_part(const char *folder, unsigned part, uint64_t bytes_max)
 {
     struct statvfs disk;
 
     if (statvfs(folder, &disk) != 0 || disk.f_blocks == 0) {
-        return BLOB_FILE_BYTES_MAX;
+        return bytes_max;
     }
-    return MIN(disk_headroom((uint64_t)disk.f_blocks * disk.f_frsize) / BLOB_FILE_PART,
-               BLOB_FILE_BYTES_MAX);
+    return MIN(disk_headroom((uint64_t)disk.f_blocks * disk.f_frsize) / part, bytes_max);
+}
+
+uint64_t database_flush_bytes(const struct database *database)
+{
+    return database->flush_bytes;
+}
+
+/* Unflushed rows keep their entries in the log, and the room for their copy in a compaction is set aside only once they
+ * are in a table. So a small disk is flushed sooner. Its level 0 takes more tables in return, because RocksDB does not
+ * check whether its own compactions fit, as a reclaim does. */
+static void fit_flushes_to_disk(struct database *database)
+{
+    database->flush_bytes = headroom_part(database->folder, FLUSH_PART, STORE_FLUSH_BYTES);
+    int factor = (int)howmany(STORE_FLUSH_BYTES, database->flush_bytes);
+
+    rocksdb_options_set_level0_file_num_compaction_trigger(database->options,
+                                                           LEVEL0_COMPACT * factor);
+    rocksdb_options_set_level0_slowdown_writes_trigger(database->options, LEVEL0_SLOW * factor);
+    rocksdb_options_set_level0_stop_writes_trigger(database->options, LEVEL0_STOP * factor);
 }
 
 static void set_file_options(rocksdb_options_t *options, const char *folder)
@@ -131,7 +154,8 @@ static void set_file_options(rocksdb_options_t *options, const char *folder)
     rocksdb_options_set_enable_blob_files(options, 1);
     rocksdb_options_set_min_blob_size(options, LARGE_VALUE_BYTES);
     set_blob_cache(options);
-    rocksdb_options_set_blob_file_size(options, blob_file_bytes(folder));
+    rocksdb_options_set_blob_file_size(options,
+                                       headroom_part(folder, BLOB_FILE_PART, BLOB_FILE_BYTES_MAX));
     rocksdb_options_set_blob_compression_type(options, rocksdb_no_compression);
     rocksdb_options_set_enable_blob_gc(options, 1);
     rocksdb_options_set_blob_gc_age_cutoff(options, 0); /* see database_compact.c */
@@ -314,6 +338,7 @@ enum err database_open(const struct store_options *options, struct database **ou
         return ERR_MEMORY;
     }
     database->options = make_options(options);
+    fit_flushes_to_disk(database);
     database->read_options = rocksdb_readoptions_create();
     database->persisted_options = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(database->persisted_options, READ_TIER_PERSISTED);

@@ -36,7 +36,6 @@
 
 #define UPDATES_IN_A_TURN 1024u  /* rows updated in the cache per turn */
 #define COLD_MS           10000u /* how long has_cold_rows stays set after a cold row was seen */
-#define FLUSH_PART        8u /* a flush comes at the latest after this part of the disk's headroom */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
@@ -353,15 +352,6 @@ static void advance(struct store *store)
     CHECK(store->overlay.frozen[0] == NULL || store_is_writing(store));
 }
 
-/* Returns the growth after which the store is flushed. Unflushed rows keep their entries in the log, and the room for
- * their copy in a compaction is set aside only once they are in a table. The headroom must cover both. */
-static uint64_t flush_bytes_for(uint64_t disk_bytes)
-{
-    uint64_t part = disk_headroom(disk_bytes) / FLUSH_PART;
-
-    return part != 0 ? MIN(part, STORE_FLUSH_BYTES) : STORE_FLUSH_BYTES;
-}
-
 /* Returns the head start of a replica's first flush. A flush slows a replica down for a moment. If the replicas flush
  * at different times, a majority is always fast. The multiples of the golden ratio spread any number of ids evenly. */
 static uint64_t first_head_start(uint64_t replica_id, uint64_t flush_bytes)
@@ -499,7 +489,7 @@ static enum err start(struct store *store, const struct store_options *options,
         (void)buffer_printf(error, "cannot start the store thread: %s", err_text(err));
         return err;
     }
-    store->flush_bytes = flush_bytes_for(meter_get(store->meter).total);
+    store->flush_bytes = database_flush_bytes(store->database);
     store->head_start_bytes = first_head_start(options->replica_id, store->flush_bytes);
     if (options->wake != NULL) {
         store->fetch = fetch_new(store->database, options->wake, options->wake_arg);

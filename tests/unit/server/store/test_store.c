@@ -241,6 +241,21 @@ TEST_F(a_small_disk_is_flushed_before_the_log_and_the_rows_use_up_its_headroom)
     assert_int_equal(next_flush_mib(2), 4);
 }
 
+TEST_F(the_small_tables_of_a_small_disk_cause_no_early_compaction)
+{
+    glob_t found;
+
+    disk_bytes = 64 * MIB;
+    store_fixture_reopen(&local);
+    for (uint64_t mib = 0; mib < 80;) {
+        store_fixture_put(&local, "a", "v"); /* so that the tables overlap */
+        mib = next_flush_mib(mib);
+    }
+    assert_int_equal(glob(formatted("%s/*.sst", local.folder), 0, NULL, &found), 0);
+    assert_int_equal(found.gl_pathc, 40);
+    globfree(&found);
+}
+
 TEST_F(five_replicas_flush_at_different_places_and_keep_their_distance)
 {
     bool is_taken[STORE_FLUSH_BYTES / MIB + 1] = {false};
