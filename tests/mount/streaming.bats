@@ -86,6 +86,19 @@ assert rest(fd) == data
 PYTHON
 }
 
+@test "a reader sees what its host appends to the file after a removal, whoever has opened it first" {
+    python <<'PYTHON'
+APPEND = os.O_WRONLY | os.O_APPEND
+for name, order in ('reader', (O_RDONLY, APPEND)), ('appender', (APPEND, O_RDONLY)):
+    data = make(name, 16)
+    fds = {flags: os.open(f'{B}/{name}', flags) for flags in order}
+    os.unlink(f'{B}/{name}')
+    os.write(fds[APPEND], b'line')
+    os.fsync(fds[APPEND])
+    assert rest(fds[O_RDONLY]) == data + b'line', name
+PYTHON
+}
+
 @test "a reader keeps its version if the file is replaced while its replica dies" {
     start_python <<<"$PRELUDE"'
 data = make("f")

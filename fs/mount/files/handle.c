@@ -75,6 +75,11 @@ void handle_close_all(struct mount *mount)
     }
 }
 
+bool handle_has_changers(const struct inode *inode)
+{
+    return inode->handles != NULL && handle_may_change(inode->handles->flags);
+}
+
 void handle_kill(struct handle *handle)
 {
     handle->inode->dead_handles += handle->dead ? 0 : 1;

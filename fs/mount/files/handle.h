@@ -80,6 +80,9 @@ struct handle {
     for (struct handle * (each) = (inode)->handles; \
          (each) != NULL && handle_may_change((each)->flags); (each) = (each)->next)
 
+/* True if FOR_EACH_CHANGER would visit an open file. */
+bool handle_has_changers(const struct inode *inode);
+
 /* Registers a file that thread `tid` has opened. Returns NULL if memory runs out. */
 struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, pid_t tid);
 void handle_close(struct mount *mount, struct handle *handle);

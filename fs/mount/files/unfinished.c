@@ -102,8 +102,7 @@ bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)
         mount_time_ns(mount) - inode->attr.birth_ns > ABANDONED_NS) {
         return false;
     }
-    bool is_written_here = inode->handles != NULL && handle_may_change(inode->handles->flags);
-    return !is_written_here && inode->publish == NULL;
+    return !handle_has_changers(inode) && inode->publish == NULL;
 }
 
 enum err unfinished_new(struct mount *mount)

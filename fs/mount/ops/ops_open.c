@@ -133,22 +133,24 @@ static bool needs_content(const struct inode *inode, int flags)
     if (!handle_may_change(flags)) {
         return publish_needs_base(inode, NULL) || publish_replaces_since_ns(inode) != 0;
     }
-    if ((flags & O_TRUNC) != 0) {
-        /* Readers can keep a content across a change by this host only if it is complete. */
-        return fetch_can_complete(inode) && kinodes_have_readers(inode);
-    }
     /* A program that only appends needs no content, unless the file has been removed. The appends to a removed file are
      * applied on this host, which needs the old content for that. */
     bool appends = (flags & O_APPEND) != 0 && (flags & O_ACCMODE) == O_WRONLY && !inode->gone;
-    return !appends && publish_needs_base(inode, NULL);
+    if ((flags & O_TRUNC) != 0 || appends) {
+        /* Readers need a complete content to keep it across a replacement by this host, and to see the appends after a
+         * removal. */
+        return fetch_can_complete(inode) && kinodes_have_readers(inode);
+    }
+    return publish_needs_base(inode, NULL);
 }
 
 /* True if the open need not wait for the whole content. A running program must keep its content across changes in
- * place too, and the replica keeps no data for those. Unpublished changes are built on the whole content. And the kernel
+ * place too, and the replica keeps no data for those. Changes by this host are built on the whole content. And the kernel
  * learns a new length only together with the last byte (inval_extend). */
 static bool may_stream(const struct inode *inode, int flags)
 {
     return !handle_may_change(flags) && !handle_executes(flags) && inode->publish == NULL &&
+           !handle_has_changers(inode) &&
            (inode->last_byte_mzxid == inode->attr.mzxid || !kinodes_are_outdated(inode));
 }
 
