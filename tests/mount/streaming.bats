@@ -13,7 +13,8 @@ setup()
     ln -s "$SHARED/2/sock" "$T/valve.to"
     in_background python3 -S "$BATS_TEST_DIRNAME/valve.py"
     wait_for 20 test -S "$T/valve.sock"
-    mount_with b -o timeo=60,session_timeout=60 "unix:$T/valve.sock"
+    # Replays would show new files to the kernel while they are empty. An open can then need the whole file.
+    mount_with b -o inotify=off,timeo=60,session_timeout=60 "unix:$T/valve.sock"
 }
 
 PRELUDE="
