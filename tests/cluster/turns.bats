@@ -13,7 +13,7 @@ PREFIX=with_turns
 
 setup_file()
 {
-    [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers take time of their own"
+    [[ -z ${QUORUMFS_SAN:-} && $QUORUMFS_BIN != */coverage/* ]] || skip "instrumented code takes time of its own"
     write_turns_library
 }
 
