@@ -586,6 +586,23 @@ static void run_idle(void)
     (void)printf("idle sessions=%zu expired=%" PRIu64 "\n", bench.open, bench.expired);
 }
 
+/* Waits until every server has the last node. A get of a missing node would set no watch. */
+static void wait_for_nodes(void)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof(path), FOLDER "/n%" PRIu64, bench.nodes - 1);
+    for (size_t i = 0; i < bench.host_count && i < bench.session_count; i++) {
+        struct session *session = &bench.sessions[i];
+        do {
+            send_request(session, TYPE_EXISTS, path, false);
+            flush(session);
+            RUN_UNTIL(session->in_flight == 0, path);
+            bench.errors -= bench.code == NO_NODE ? 1 : 0;
+        } while (bench.code == NO_NODE);
+    }
+}
+
 /* Every session watches data and children of FOLDER, or the data of `nodes` nodes below it. */
 static void run_watch(void)
 {
@@ -711,6 +728,7 @@ int main(int argc, char **argv)
         run_return();
     } else {
         make_nodes();
+        wait_for_nodes();
         bench.done = 0;
         if (strcmp(bench.what, "watch") == 0) {
             run_watch();
