@@ -69,6 +69,14 @@ add_team()
     eventually apply_for "$1" application.yaml
 }
 
+# describe_team TEAM: prints why the team's pods do not run.
+describe_team()
+{
+    kubectl get pods --all-namespaces
+    kubectl get events --all-namespaces --sort-by .lastTimestamp | grep -e "$1" | tail -n 20
+    kubectl logs --selector "app=quorumfs-$1" --tail 20
+}
+
 setup_file()
 {
     local i team
@@ -93,7 +101,7 @@ setup_file()
     put_secret quorumfs-jobs "mount.key=$(quorumctl key add --path /jobs jobs)"
     kubectl delete pod --selector 'app in (quorumfs-web, quorumfs-jobs)'
     for team in web jobs; do
-        kubectl --namespace "$team" wait --for=condition=Ready --timeout=2m pod/application
+        kubectl --namespace "$team" wait --for=condition=Ready --timeout=2m pod/application || { describe_team "$team" && false; }
     done
 }
 
