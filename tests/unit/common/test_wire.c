@@ -113,6 +113,7 @@ TEST_F(the_bytes_of_a_plain_command_are_not_copied)
         Command, command, .op = REQUEST_WRITE(AT("/a"), .append = wire_bytes("content", 7))->op);
 
     assert_ok(wire_pack(&command->base, &packed));
+    wire_free(message);
     assert_ok(wire_unpack_in_place(COMMAND, packed.data, packed.len, &message));
     command = (const Wire__Command *)message;
     assert_ptr_equal(command->op->write->append.data,
