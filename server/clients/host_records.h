@@ -16,7 +16,7 @@ struct host_records;
 struct peer;
 struct replica;
 
-/* What a connection does. */
+/* The purpose of a connection. */
 enum host_role {
     HOST_MOUNT,
     HOST_WATCH,

@@ -27,19 +27,19 @@ struct prefetch {
     struct caller *caller; /* the requests carry this identity; one reference, or NULL */
     uint64_t until_ms;     /* when the prefetch is dropped */
 
-    /* What programs have done (prefetch.c). */
+    /* The accesses of programs (prefetch.c). */
     uint64_t first[CHILD_KINDS]; /* ino of the first child that was missed or walked, or 0 */
     uint32_t uses[CHILD_KINDS];  /* nodes below `dir` that were read, or for CHILD_DIR looked up */
     uint32_t misses;             /* cache misses in quick succession */
     uint64_t missed_ms;          /* loop time of the last one */
     bool is_walked;
 
-    /* What is wanted. */
+    /* The nodes to fetch. */
     bool wants_listing;
     unsigned kinds;      /* these children are fetched */
     unsigned tree_kinds; /* these nodes are fetched in the whole subtree */
 
-    /* What has been fetched (prefetch_run.c). */
+    /* The progress of the fetch (prefetch_run.c). */
     uint64_t guessed;       /* this directory's share of prefetches->guessed */
     struct buffer children; /* struct inode *; each is counted like `dir` */
     size_t next_child;      /* the wanted ones among the earlier children have been requested */

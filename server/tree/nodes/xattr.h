@@ -33,7 +33,7 @@ bool xattrs_are_valid(Wire__XattrOp *const *ops, size_t count);
 enum err xattrs_check_new(const struct apply *apply, Wire__XattrOp *const *ops, size_t count);
 void xattrs_give(struct tree *tree, struct node *node, Wire__XattrOp *const *ops, size_t count);
 
-/* What a change of an extended attribute means for the other attributes of the node. */
+/* The effect of a changed extended attribute on the other attributes of the node. */
 struct xattr_effect {
     bool is_acl;
     bool sets_mode;
