@@ -53,4 +53,5 @@ extern const char version_text[];
 #define FEATURE_KEPT_DATA   14u
 #define FEATURE_HOSTS       14u /* replicas tell each other which hosts are connected */
 #define FEATURE_NEW_SECRETS 14u /* a key can get a new secret */
-#define FEATURE_LEVEL_MAX   FEATURE_RECONFIGS
+#define FEATURE_FLEETS      15u /* higher limits for sessions, keys and reports */
+#define FEATURE_LEVEL_MAX   FEATURE_FLEETS
