@@ -243,6 +243,8 @@ int ctl_main(int argc, char **argv)
     buffer_done(&ctl.mountpoint);
     buffer_done(&ctl.subtree);
     buffer_done(&ctl.path);
+    buffer_done(&ctl.unresolved);
+    buffer_done(&ctl.link_problem);
     buffer_done(&ctl.named_mountpoint);
     return (int)code;
 }

@@ -7,6 +7,7 @@
 
 #include "common/path.h"
 #include "fs/client/request.h"
+#include "fs/ctl/core/resolve.h"
 #include "fs/migrate/migrate.h"
 
 /* Ids of the options that have no short form. */
@@ -119,7 +120,8 @@ static enum ctl_exit run(struct ctl *ctl, bool imports, const char *there, const
     struct buffer path = {0};
     enum ctl_exit code = take_places(&migration, there, here, &path);
 
-    if (code == CTL_OK && open_sides(&migration, &zookeeper)) {
+    if (code == CTL_OK && open_sides(&migration, &zookeeper) &&
+        ctl_end(ctl, here, resolve_now(ctl, FOLLOW_ALL, /* changes */ imports, &path)) == CTL_OK) {
         migration.source = imports ? zookeeper : &ensemble;
         migration.target = imports ? &ensemble : zookeeper;
         migration.from = (const char *)(imports ? migration.place.path.data : path.data);

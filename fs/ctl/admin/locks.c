@@ -121,5 +121,6 @@ const struct command command_locks = {
             "That process is the holder if the node itself serves as a lock, as with mkdir.\n",
     .arguments_min = 1,
     .arguments_max = 1,
+    .follows_link = true,
     .run = run,
 };

@@ -11,7 +11,7 @@
 #include "common/key_file.h"
 #include "common/limits.h"
 #include "common/omap.h"
-#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/core/resolve.h"
 
 #define READ_BYTES         65536u
 #define PAUSE_MS           100u
@@ -74,7 +74,11 @@ bool ctl_open(struct ctl *ctl, const char *argument, bool session)
         (void)ctl_fail(ctl, argument, err);
         return false;
     }
-    return ctl_connect(ctl, session);
+    if (!ctl_connect(ctl, session)) {
+        return false;
+    }
+    err = resolve_now(ctl, resolve_default(ctl), /* changes */ session, &ctl->path);
+    return ctl_end(ctl, argument, err) == CTL_OK;
 }
 
 static void on_signal(uv_signal_t *handle, int number)

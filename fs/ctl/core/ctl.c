@@ -62,6 +62,8 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
                       err == ERR_NO_LEADER ? " and nothing was changed" : "") == ERR_OK) {
         client_explain(ctl->client, &reasons);
         text = (const char *)reasons.data;
+    } else if (err != ERR_OK && err == ctl->link_err) {
+        text = (const char *)ctl->link_problem.data;
     } else if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
         text = "invalid path: it must begin with / or be inside a mount";
     }

@@ -33,6 +33,7 @@ enum ctl_exit {
 #define CTL_OPTIONS_MAX   12u
 #define CTL_ARGUMENTS_MAX INT_MAX /* arguments of a program; the kernel's limit is lower */
 #define CTL_LIST_MAX      64u     /* limit on the values of a repeatable option */
+#define CTL_LINKS_MAX     40u     /* symbolic links in one path, as in the kernel */
 #define CTL_SIGNALS       3u
 #define SECOND_MS         1000u
 
@@ -77,8 +78,14 @@ struct ctl {
     struct buffer subtree;    /* the directory of the tree that is mounted there */
     struct buffer named_mountpoint; /* the mountpoint that --mount has chosen */
     struct buffer path;             /* the path in the tree that the command works on */
-    bool is_path_in_mount;          /* the last argument of ctl_path was a file in a mount */
-    bool is_ensemble_chosen;        /* --server or --mount has chosen the ensemble */
+    struct buffer
+        unresolved; /* the last argument of ctl_path, as a path in the tree that still has its ".." */
+    enum err link_err; /* the error with which resolve_path has last refused a link, or ERR_OK */
+    struct buffer link_problem; /* the message for link_err */
+    bool is_path_in_mount;      /* the last argument of ctl_path was a file in a mount */
+    bool
+        has_checked_mistake; /* ctl_path has looked for a path that was meant as a file of --mount */
+    bool is_ensemble_chosen;   /* --server or --mount has chosen the ensemble */
     struct buffer relay_found; /* the relay file of the mount that the user named; may be empty */
     const char *relay;         /* see client_options.relay; set by ctl_allow_relay */
     uv_loop_t loop;
@@ -106,6 +113,7 @@ struct command {
     char many; /* the option that may be given more than once: all its values are in `list` */
     int arguments_min;
     int arguments_max;
+    bool follows_link;    /* a symbolic link at the end of the path stands for its target */
     enum ctl_exit failed; /* exit code on failure; 0 means CTL_FAILED */
     enum ctl_exit (*run)(struct ctl *ctl);
 };
@@ -162,8 +170,8 @@ bool ctl_connect_as(struct ctl *ctl, const struct client_options *options);
  * new client. */
 bool ctl_client_new(struct ctl *ctl, const struct client_options *options, struct client **out);
 
-/* Starts a command that works on a node: resolves `argument` into ctl->path and connects. On failure, prints an error
- * and returns false. */
+/* Starts a command that works on a node: connects, and resolves `argument` into ctl->path (resolve.h). On failure,
+ * prints an error and returns false. */
 bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 
 /* From now on the signal sets ctl->interrupted instead of ending the program. Call after ctl_connect. */
@@ -243,10 +251,15 @@ enum err pipeline_wait(struct pipeline *pipeline);
  * false. */
 bool ctl_use_mount(struct ctl *ctl, const char *path);
 
-/* Converts an argument to a path in the tree, and stores the path in `out` as a C string. Call this before ctl_connect.
+/* Converts an argument to a path in the tree, and stores the path in `out` as a C string. Follows no link in the
+ * tree; resolve.h does that. Call this before ctl_connect.
  * Without --server and --mount, a path inside a quorumfs mount also selects the ensemble of that mount. Fails with
  * ERR_BAD_NAME or ERR_NAME_TOO_LONG. Fails with ERR_INVALID if an earlier argument was in a different mount. */
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
+
+/* Converts the absolute target of a link, a C string, in place to a path in the tree that still has its "..". Fails with
+ * ERR_ACCESS if the target is not in the mount that the user named. */
+enum err ctl_path_of_target(const struct ctl *ctl, struct buffer *target);
 
 /* Lets a command that needs only locks and ephemeral nodes go through the mount that the user named. The command does
  * so if it cannot read the mount's key, or if the mount has none and its servers do not answer. Call after ctl_path and

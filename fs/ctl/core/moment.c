@@ -5,6 +5,7 @@
 #include "fs/ctl/core/moment.h"
 
 #include "common/clock.h"
+#include "fs/ctl/core/resolve.h"
 
 #define NS_PER_S 1000000000
 
@@ -80,15 +81,47 @@ static void explain(const struct ctl *ctl, const char *argument, enum err err,
     }
 }
 
-bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
-                 struct moment *moment)
+static enum err ask_synced(struct ctl *ctl, const struct buffer *path, struct moment *moment,
+                           Wire__Answer **out)
 {
-    Wire__Answer *answer = NULL;
-    enum err err = ask(ctl, path, moment, &answer);
+    enum err err = ask(ctl, path, moment, out);
 
     /* This replica might lag behind the replica from which the user got the moment. Sync and ask again. */
     if (err == ERR_HISTORY_FUTURE && ctl_ask(ctl, REQUEST_SYNC(), NULL) == ERR_OK) {
-        err = ask(ctl, path, moment, &answer);
+        err = ask(ctl, path, moment, out);
+    }
+    return err;
+}
+
+/* Resolves the path in another way. If it then leads elsewhere, asks the history there; otherwise returns `err`. */
+static enum err ask_elsewhere(struct ctl *ctl, const struct resolve_options *options, enum err err,
+                              struct buffer *path, struct moment *moment, Wire__Answer **out)
+{
+    struct buffer other = {0};
+    enum err resolved = resolve_path(ctl, options, &other);
+
+    if (resolved != ERR_OK || strcmp((const char *)other.data, (const char *)path->data) == 0) {
+        buffer_done(&other);
+        return resolved != ERR_OK ? resolved : err;
+    }
+    buffer_done(path);
+    *path = other;
+    return ask_synced(ctl, path, moment, out);
+}
+
+bool moment_find(struct ctl *ctl, struct buffer *path, const char *argument, struct moment *moment)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ask_synced(ctl, path, moment, &answer);
+
+    if (err == ERR_NO_HISTORY) {
+        /* Today's link leads out of the histories, but it might not have been there at that moment. */
+        err = ask_elsewhere(ctl, &(struct resolve_options){.follow = FOLLOW_NONE}, err, path,
+                            moment, &answer);
+    }
+    if (err == ERR_OK && (moment->when.zxid != 0 || moment->when.time_ns != 0)) {
+        const struct resolve_options then = {.follow = resolve_default(ctl), .zxid = moment->zxid};
+        err = ask_elsewhere(ctl, &then, err, path, moment, &answer);
     }
     if (err != ERR_OK) {
         explain(ctl, argument, err, answer);

@@ -28,10 +28,10 @@ struct moment {
  * with CTL_USAGE. */
 bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
 
-/* Finds the moment in the history of `path`. If the user gave no WHEN, the moment is the newest state. On failure,
- * prints an error and returns false. `argument` is the path as the user typed it, for that message. */
-bool moment_find(struct ctl *ctl, const struct buffer *path, const char *argument,
-                 struct moment *moment);
+/* Finds the moment for the last argument of ctl_path. If the user gave no WHEN, the moment is the newest state. `path` is
+ * that argument with today's links resolved, and is set to the argument with the links of that moment resolved. On
+ * failure, prints an error and returns false. `argument` is the path as the user typed it, for that message. */
+bool moment_find(struct ctl *ctl, struct buffer *path, const char *argument, struct moment *moment);
 
 /* Sets moment->time_ns to the time at which `path` got the state that moment_find has found: that of its last change up to
  * then, or the beginning of the history. */

@@ -16,8 +16,6 @@
 #include "fs/client/relay_socket.h"
 #include "fs/ctl/core/ctl.h"
 
-#define LINKS_MAX 40 /* as in the kernel */
-
 /* True if the path is in a quorumfs mount, and no other filesystem covers the path. Overwrites *out. The caller frees
  * *out with mounted_done. */
 static bool find_mount(const struct buffer *path, struct mounted *out)
@@ -26,15 +24,15 @@ static bool find_mount(const struct buffer *path, struct mounted *out)
     return mounted_find((const char *)path->data, out) && out->is_ours;
 }
 
-/* Appends `path` in normalized form, without empty names, "." and "..". The root becomes "". A ".." in the root has no
- * effect. */
-static enum err append_clean(const char *path, struct buffer *out)
+/* Appends `path` without empty names and ".". The root becomes "". Unless `keeps_dots` is set, ".." removes the name
+ * before it, and has no effect in the root. */
+static enum err append_names(const char *path, bool keeps_dots, struct buffer *out)
 {
     while (*path != '\0') {
         size_t len = strcspn(path, "/");
         enum err err = ERR_OK;
 
-        if (len == 2 && strncmp(path, "..", 2) == 0) {
+        if (!keeps_dots && len == 2 && strncmp(path, "..", 2) == 0) {
             while (out->len > 0 && out->data[out->len - 1] != '/') {
                 out->len--;
             }
@@ -50,6 +48,11 @@ static enum err append_clean(const char *path, struct buffer *out)
     return ERR_OK;
 }
 
+static enum err append_clean(const char *path, struct buffer *out)
+{
+    return append_names(path, /* keeps_dots */ false, out);
+}
+
 /* Appends a path as append_clean does, and terminates `out` as a C string. The root becomes "/". */
 static enum err append_last(const char *path, struct buffer *out)
 {
@@ -60,7 +63,7 @@ static enum err append_last(const char *path, struct buffer *out)
 
 /* Resolves one name by moving it from the start of `rest` to the end of `real`. `real` never contains symbolic links.
  * So if the name is a symbolic link, the link's target is prepended to `rest` instead. */
-static enum err enter(struct buffer *real, struct buffer *rest, int *links)
+static enum err enter(struct buffer *real, struct buffer *rest, unsigned *links)
 {
     char target[PATH_BYTES_MAX + 1];
     char *text = (char *)rest->data;
@@ -81,7 +84,7 @@ static enum err enter(struct buffer *real, struct buffer *rest, int *links)
     }
     if (target_len >= 0) {
         target[target_len] = '\0';
-        err = ++*links > LINKS_MAX ? err_from_errno(ELOOP) : append_clean("..", real);
+        err = ++*links > CTL_LINKS_MAX ? err_from_errno(ELOOP) : append_clean("..", real);
         real->len = target[0] == '/' ? 0 : real->len;
         if (err == ERR_OK) {
             err = buffer_printf(&left, "%s/", target);
@@ -96,11 +99,12 @@ static enum err enter(struct buffer *real, struct buffer *rest, int *links)
 }
 
 /* Resolves the symbolic links and ".." in an absolute path, up to the first directory that is inside a quorumfs mount.
- * The rest of the path is not accessed. */
-static enum err find_real(struct buffer *path, struct mounted *out, bool *out_found)
+ * The rest of the path is not accessed. *out_rest gets that rest as it was written, and the caller frees it. */
+static enum err find_real(struct buffer *path, struct mounted *out, bool *out_found,
+                          struct buffer *out_rest)
 {
     struct buffer real = {0};
-    int links = 0;
+    unsigned links = 0;
     enum err err = ERR_OK;
 
     *out_found = false;
@@ -113,7 +117,7 @@ static enum err find_real(struct buffer *path, struct mounted *out, bool *out_fo
     }
     /* Check the full path again, because a different filesystem might be mounted inside the quorumfs mount. */
     *out_found = err == ERR_OK && *out_found && find_mount(&real, out);
-    buffer_done(path);
+    *out_rest = *path;
     *path = real;
     return err;
 }
@@ -138,10 +142,10 @@ static enum err take_source(struct ctl *ctl, const struct mounted *found)
     return ERR_OK;
 }
 
-/* Resolves the local path into `real`. If the path is inside a quorumfs mount, selects that mount. Fails with
+/* Resolves the local path into `real`, and sets *out_rest as find_real does. If the path is inside a quorumfs mount, selects that mount. Fails with
  * ERR_INVALID if a different mount is already selected. */
 static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *real,
-                             bool *out_found)
+                             bool *out_found, struct buffer *out_rest)
 {
     char folder[PATH_BYTES_MAX] = "";
     struct mounted found = {0};
@@ -151,7 +155,7 @@ static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *r
     }
     enum err err = buffer_printf(real, "%s/%s", folder, path);
     if (err == ERR_OK) {
-        err = find_real(real, &found, out_found);
+        err = find_real(real, &found, out_found, out_rest);
     }
     if (*out_found && ctl->mountpoint.len == 0) {
         err = take_source(ctl, &found);
@@ -165,9 +169,11 @@ static enum err use_mount_of(struct ctl *ctl, const char *path, struct buffer *r
 bool ctl_use_mount(struct ctl *ctl, const char *path)
 {
     struct buffer real = {0};
+    struct buffer rest = {0};
     bool found = false;
-    enum err err = use_mount_of(ctl, path, &real, &found);
+    enum err err = use_mount_of(ctl, path, &real, &found, &rest);
 
+    buffer_done(&rest);
     buffer_done(&real);
     /* With --mount, arguments are paths in the tree. */
     ctl->named_mountpoint = ctl->mountpoint;
@@ -186,7 +192,7 @@ static void warn_if_mistaken(struct ctl *ctl, const struct buffer *path)
 {
     size_t top_len = ctl->named_mountpoint.len;
 
-    if (top_len <= 1 || path->len < top_len ||
+    if (ctl->has_checked_mistake || top_len <= 1 || path->len < top_len ||
         memcmp(path->data, ctl->named_mountpoint.data, top_len) != 0 ||
         (path->len > top_len && path->data[top_len] != '/')) {
         return;
@@ -205,15 +211,37 @@ static void warn_if_mistaken(struct ctl *ctl, const struct buffer *path)
                       ctl->subtree.len == 0 && path->len == top_len ? "/" : "");
     }
     ctl_close(&probe);
-    buffer_done(&ctl->named_mountpoint);
+    ctl->has_checked_mistake = true;
+}
+
+/* Sets `out` to the path of the tree that `written` names below the directory `top`. It keeps its "..", because a name
+ * before one might be a link. `clean` is the same path without them. It is taken instead if `written` leaves the mount
+ * and enters it again. */
+static enum err keep_dots(const struct buffer *top, const char *written, const struct buffer *clean,
+                          struct buffer *out)
+{
+    buffer_clear(out);
+    enum err err = buffer_append(out, top->data, top->len);
+    if (err == ERR_OK) {
+        err = append_last(written, out);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    bool is_same = strcmp((const char *)out->data, (const char *)clean->data) == 0;
+    out->len = is_same ? top->len : 0;
+    err = append_names(is_same ? written : (const char *)clean->data, /* keeps_dots */ true, out);
+    return err == ERR_OK ? buffer_printf(out, "%s", out->len == 0 ? "/" : "") : err;
 }
 
 enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
 {
     struct buffer real = {0};
+    struct buffer written = {0};
     const char *rest = argument;
     bool found = false;
-    enum err err = ctl->is_ensemble_chosen ? ERR_OK : use_mount_of(ctl, argument, &real, &found);
+    enum err err =
+        ctl->is_ensemble_chosen ? ERR_OK : use_mount_of(ctl, argument, &real, &found, &written);
 
     buffer_clear(out);
     ctl->is_path_in_mount = found;
@@ -228,9 +256,41 @@ enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out)
     }
     if (err == ERR_OK) {
         warn_if_mistaken(ctl, out);
+        err = found ? keep_dots(&ctl->subtree, (const char *)written.data, out, &ctl->unresolved)
+                    : keep_dots(&(struct buffer){0}, argument, out, &ctl->unresolved);
     }
+    buffer_done(&written);
     buffer_done(&real);
     return err == ERR_OK ? path_check((const char *)out->data, out->len, NAME_BYTES_MAX) : err;
+}
+
+enum err ctl_path_of_target(const struct ctl *ctl, struct buffer *target)
+{
+    const struct buffer *mountpoint =
+        ctl->mountpoint.len != 0 ? &ctl->mountpoint : &ctl->named_mountpoint;
+    struct mounted mount = {0};
+    struct buffer written = {0};
+    struct buffer clean = {0};
+    bool found = false;
+    enum err err = find_real(target, &mount, &found, &written);
+
+    if (err != ERR_MEMORY && (!found || mountpoint->len == 0 ||
+                              strcmp(mount.path, (const char *)mountpoint->data) != 0)) {
+        err = ERR_ACCESS;
+    }
+    if (err == ERR_OK) {
+        err = buffer_append(&clean, ctl->subtree.data, ctl->subtree.len);
+    }
+    if (err == ERR_OK) {
+        err = append_last((const char *)target->data + mountpoint->len, &clean);
+    }
+    if (err == ERR_OK) {
+        err = keep_dots(&ctl->subtree, (const char *)written.data, &clean, target);
+    }
+    mounted_done(&mount);
+    buffer_done(&written);
+    buffer_done(&clean);
+    return err;
 }
 
 static const char *why_no_relay(int errno_value)

@@ -23,6 +23,7 @@
 
 struct side {
     struct moment moment;
+    struct buffer top; /* the argument, with the links of that moment resolved */
     struct subtree subtree;
     /* the node at the current path, or NULL if this side has none */
     const struct subtree_node *node;
@@ -243,7 +244,7 @@ static enum err compare_path(struct comparison *comparison)
     const struct subtree_node *either = old != NULL ? old : new;
 
     CHECK(either != NULL);
-    enum err err = subtree_join(comparison->sides[0].subtree.top, either->path, &comparison->path);
+    enum err err = subtree_join(comparison->sides[1].subtree.top, either->path, &comparison->path);
 
     if (err != ERR_OK) {
         return err;
@@ -288,11 +289,13 @@ static enum ctl_exit read_and_compare(struct comparison *comparison, const char 
     struct side *sides = comparison->sides;
 
     for (size_t i = 0; i < 2; i++) {
-        if (!moment_find(ctl, &ctl->path, argument, &sides[i].moment)) {
+        if (ctl_end(ctl, argument, subtree_join((const char *)ctl->path.data, "", &sides[i].top)) !=
+                CTL_OK ||
+            !moment_find(ctl, &sides[i].top, argument, &sides[i].moment)) {
             return EXIT_TROUBLE;
         }
         sides[i].subtree = (struct subtree){
-            .ctl = ctl, .top = (const char *)ctl->path.data, .zxid = sides[i].moment.zxid};
+            .ctl = ctl, .top = (const char *)sides[i].top.data, .zxid = sides[i].moment.zxid};
         enum err err = subtree_read(&sides[i].subtree);
         if (err != ERR_OK) {
             return subtree_fail(&sides[i].subtree, err);
@@ -331,6 +334,7 @@ static enum ctl_exit run(struct ctl *ctl)
     for (size_t i = 0; i < 2; i++) {
         subtree_done(&comparison.sides[i].subtree);
         buffer_done(&comparison.sides[i].data);
+        buffer_done(&comparison.sides[i].top);
     }
     json_decref(comparison.paths);
     buffer_done(&comparison.path);

@@ -311,5 +311,6 @@ const struct command command_history = {
                 {FORGET, "forget", false}},
     .arguments_min = 1,
     .arguments_max = 1,
+    .follows_link = true,
     .run = run,
 };

@@ -7,6 +7,7 @@
 #include "common/word.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
+#include "fs/ctl/core/resolve.h"
 
 static void print_entries(const struct ctl *ctl, Wire__Entry *const *entries, size_t count)
 {
@@ -34,6 +35,24 @@ static void print_entries(const struct ctl *ctl, Wire__Entry *const *entries, si
     }
 }
 
+/* Like ls(1), takes a link to a directory for that directory, unless -l asks about the link itself. */
+static void enter_link(struct ctl *ctl, uint64_t zxid)
+{
+    const struct resolve_options options = {.follow = FOLLOW_ALL, .zxid = zxid};
+    struct buffer target = {0};
+    Wire__Attr attr;
+
+    if (!ctl->given['l'] && resolve_path(ctl, &options, &target) == ERR_OK &&
+        strcmp((const char *)target.data, (const char *)ctl->path.data) != 0 &&
+        node_stat(ctl, AT_PAST(target.data, target.len, zxid), &attr) == ERR_OK &&
+        (attr.kind == WIRE__KIND__KIND_DIR || attr.kind == WIRE__KIND__KIND_PLAIN)) {
+        buffer_done(&ctl->path);
+        ctl->path = target;
+    } else {
+        buffer_done(&target);
+    }
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct list list = {0};
@@ -44,8 +63,12 @@ static enum ctl_exit run(struct ctl *ctl)
     if (code != CTL_OK) {
         return code;
     }
+    enum err err = list_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &list);
+    if (err == ERR_NOT_DIR) {
+        enter_link(ctl, zxid);
+        err = list_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &list);
+    }
     Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
-    enum err err = list_read(ctl, at, &list);
     if (err == ERR_OK) {
         list_sort(&list);
         print_entries(ctl, list.entries, list.count);

@@ -3,14 +3,16 @@
  * quorumctl mv: renames a node or moves it to another directory, atomically.
  */
 #include "fs/ctl/core/node.h"
+#include "fs/ctl/core/resolve.h"
 
 /* Renames ctl->path to `to`. */
-static enum ctl_exit move(struct ctl *ctl, const struct buffer *to)
+static enum ctl_exit move(struct ctl *ctl, struct buffer *to)
 {
     Wire__Answer *answer = NULL;
     Wire__Attr attr;
 
-    if (!ctl_connect(ctl, /* session */ true)) {
+    if (!ctl_open(ctl, ctl->argv[0], /* session */ true) ||
+        ctl_end(ctl, ctl->argv[1], resolve_argument(ctl, ctl->argv[1], to)) != CTL_OK) {
         return CTL_FAILED;
     }
     enum err err = ctl_fetch(ctl,

@@ -83,5 +83,6 @@ const struct command command_quota = {
     .options = {{'n', "nodes", true}, {'b', "bytes", true}, {NONE, "none", false}},
     .arguments_min = 1,
     .arguments_max = 1,
+    .follows_link = true,
     .run = run,
 };

@@ -11,6 +11,7 @@
 #include "common/limits.h"
 #include "common/version.h"
 #include "fs/ctl/core/node.h"
+#include "fs/ctl/core/resolve.h"
 
 #define DEPTH_MAX (PATH_BYTES_MAX / 2) /* maximum number of names in a path */
 
@@ -178,7 +179,7 @@ static enum ctl_exit remove_arguments(struct ctl *ctl, Wire__Request *remove)
     enum err err = ERR_OK;
 
     for (int i = 0; i < ctl->argc && err != ERR_TIMEOUT && err != ERR_NO_LEADER; i++) {
-        err = ctl_path(ctl, ctl->argv[i], &ctl->path);
+        err = resolve_argument(ctl, ctl->argv[i], &ctl->path);
         if (err == ERR_OK) {
             err = remove_all(ctl, ctl->argv[i], remove);
         } else {

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/ctl/core/resolve.h"
 #include "fs/ctl/restore/restore_plan.h"
 
 #define DELETE     1 /* id of --delete, which has no short option */
@@ -274,7 +275,13 @@ static enum ctl_exit connect_and_put(struct put *put)
     if (!ctl_open(ctl, put->to, /* session */ !ctl->given['n'])) {
         return CTL_FAILED;
     }
-    enum err err = plan_prepare(&empty, ctl);
+    /* Like cp(1), copy a directory into the directory to which a link leads. A file replaces the link. */
+    enum err err = subtree_is_dir(&put->folder.subtree.nodes[0])
+                       ? resolve_now(ctl, FOLLOW_ALL, /* changes */ true, &ctl->path)
+                       : ERR_OK;
+    if (err == ERR_OK) {
+        err = plan_prepare(&empty, ctl);
+    }
     if (err != ERR_OK || empty.is_old) {
         return ctl_fail(ctl, put->to, err != ERR_OK ? err : ERR_OLD_REPLICAS);
     }

@@ -10,6 +10,7 @@
 
 #include "common/omap.h"
 #include "fs/ctl/core/moment.h"
+#include "fs/ctl/core/resolve.h"
 #include "fs/ctl/history/journal.h"
 #include "fs/ctl/restore/restore_plan.h"
 
@@ -252,6 +253,7 @@ static enum ctl_exit run(struct restore *restore, const char *argument)
         return ctl_fail(ctl, argument, err);
     }
     if (!ctl_open(ctl, restore->to, /* session */ !restore->is_dry_run) ||
+        ctl_end(ctl, argument, resolve_argument(ctl, argument, &restore->from)) != CTL_OK ||
         !moment_find(ctl, &restore->from, argument, &restore->moment)) {
         return CTL_FAILED;
     }

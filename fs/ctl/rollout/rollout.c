@@ -375,5 +375,6 @@ const struct command command_rollout = {
                 {UNDO, "undo", false}},
     .arguments_min = 1,
     .arguments_max = 3,
+    .follows_link = true,
     .run = run,
 };

@@ -14,6 +14,7 @@
 
 #include "common/check.h"
 #include "fs/ctl/core/node.h"
+#include "fs/ctl/core/resolve.h"
 
 /* Requests the lock, or releases it if `wanted` is NULL. */
 static enum err request_lock(struct ctl *ctl, const struct queue_lock *lock,
@@ -96,12 +97,25 @@ static enum err await_lease(struct keeper *keeper, const struct queue_lock *lock
     return ERR_OK;
 }
 
+/* Sets ctl->path to the node that the argument leads to now. */
+static enum err follow_links(struct keeper *keeper)
+{
+    struct ctl *ctl = keeper->ctl;
+    enum err err = resolve_path(ctl, &(struct resolve_options){.follow = FOLLOW_ALL}, &ctl->path);
+
+    keeper->path = (const char *)ctl->path.data;
+    return err;
+}
+
 /* Fails with ERR_STALE if the path no longer leads to the node `ino`. */
-static enum err check_path(struct ctl *ctl, uint64_t ino)
+static enum err check_path(struct keeper *keeper, uint64_t ino)
 {
     Wire__Attr attr;
-    enum err err = node_stat(ctl, AT_TARGET(ctl), &attr);
+    enum err err = follow_links(keeper);
 
+    if (err == ERR_OK) {
+        err = node_stat(keeper->ctl, AT_TARGET(keeper->ctl), &attr);
+    }
     return err == ERR_NO_NODE || (err == ERR_OK && attr.ino != ino) ? ERR_STALE : err;
 }
 
@@ -115,7 +129,10 @@ static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wa
     Wire__Attr attr;
 
     lock->losses = keeper->losses;
-    enum err err = node_ensure(keeper->ctl, AT_TARGET(keeper->ctl), wanted->kind, &attr);
+    enum err err = follow_links(keeper);
+    if (err == ERR_OK) {
+        err = node_ensure(keeper->ctl, AT_TARGET(keeper->ctl), wanted->kind, &attr);
+    }
     if (err != ERR_OK) {
         return err;
     }
@@ -140,7 +157,7 @@ static enum err try_acquire(struct keeper *keeper, const struct queue_wanted *wa
         err = await_lease(keeper, lock);
     }
     if (err == ERR_OK) {
-        err = check_path(keeper->ctl, lock->ino);
+        err = check_path(keeper, lock->ino);
     }
     if (err == ERR_STALE) {
         *old = *lock;

@@ -24,7 +24,7 @@ struct queue_lock {
     uint64_t losses; /* value of keeper->losses before the lock was requested */
 };
 
-/* Acquires the lock of ctl->path. On success, a session with a valid lease holds the lock, and the path still names the
+/* Resolves the last argument of ctl_path into ctl->path, and acquires its lock. On success, a session with a valid lease holds the lock, and the path still names the
  * locked node. The timeout of keeper_limit_wait is canceled. QUORUMFS_LOCK and QUORUMFS_FENCE are set in the
  * environment for the program.
  *

@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "fs/ctl/core/node.h"
+#include "fs/ctl/core/resolve.h"
+#include "fs/ctl/core/subtree.h"
 #include "fs/ctl/run/acquire.h"
 #include "fs/ctl/run/register.h"
 
@@ -16,6 +18,12 @@ struct electing {
     struct keeper keeper; /* must be first: campaign_and_run casts its address to this struct */
     struct registration leader;
 };
+
+/* Sets `out` to the path of the node `leader` in the directory ctl->path. */
+static enum err find_leader(const struct ctl *ctl, struct buffer *out)
+{
+    return subtree_join((const char *)ctl->path.data, "/leader", out);
+}
 
 /* Acquires the lock and creates the node `leader`. After ERR_SESSION_EXPIRED the caller starts over. */
 static enum err campaign(struct electing *electing, struct queue_lock *lock)
@@ -27,6 +35,9 @@ static enum err campaign(struct electing *electing, struct queue_lock *lock)
     char host[65] = "";
     enum err err = queue_acquire(keeper, &wanted, lock);
 
+    if (err == ERR_OK) {
+        err = find_leader(keeper->ctl, &electing->leader.path);
+    }
     if (err != ERR_OK) {
         return err;
     }
@@ -64,7 +75,7 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
 }
 
 /* Prints the current leader; used when no program is given. */
-static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
+static enum ctl_exit show(struct ctl *ctl, struct buffer *path)
 {
     struct buffer data = {0};
     struct node_version version;
@@ -72,7 +83,14 @@ static enum ctl_exit show(struct ctl *ctl, const struct buffer *path)
     if (!ctl_allow_relay(ctl) || !ctl_connect(ctl, /* session */ false)) {
         return CTL_BROKEN;
     }
-    enum err err = node_read(ctl, AT_PATH(path->data, path->len), &data, &version);
+    enum err err = resolve_now(ctl, FOLLOW_ALL, /* changes */ false, &ctl->path);
+    if (err == ERR_OK) {
+        err = find_leader(ctl, path);
+    }
+    if (err != ERR_OK) {
+        return ctl_fail(ctl, ctl->argv[0], err);
+    }
+    err = node_read(ctl, AT_PATH(path->data, path->len), &data, &version);
     if (data.len > 0 && data.data[data.len - 1] == '\n') {
         data.len--;
     }
@@ -93,7 +111,6 @@ static enum ctl_exit run(struct ctl *ctl)
     struct electing electing = {
         .keeper = {
             .ctl = ctl, .needs_session = true, .program = ctl->argv + 1, .work = campaign_and_run}};
-    struct buffer *leader = &electing.leader.path;
 
     if (!keeper_take_options(&electing.keeper)) {
         return CTL_USAGE;
@@ -102,15 +119,12 @@ static enum ctl_exit run(struct ctl *ctl)
         return ctl_usage(ctl, "put -- before the program");
     }
     enum err err = ctl_path(ctl, ctl->argv[0], &ctl->path);
-    if (err == ERR_OK) {
-        electing.keeper.path = (const char *)ctl->path.data;
-        err = buffer_printf(leader, "%s/leader", ctl->path.len == 1 ? "" : electing.keeper.path);
-    }
     if (err != ERR_OK) {
         return ctl_fail(ctl, ctl->argv[0], err);
     }
-    enum ctl_exit code =
-        ctl->argc == 1 ? show(ctl, leader) : keeper_launch(&electing.keeper, /* again */ true);
+    electing.keeper.path = (const char *)ctl->path.data;
+    enum ctl_exit code = ctl->argc == 1 ? show(ctl, &electing.leader.path)
+                                        : keeper_launch(&electing.keeper, /* again */ true);
     register_done(&electing.leader);
     return code;
 }

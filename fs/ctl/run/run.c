@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/limits.h"
+#include "fs/ctl/core/resolve.h"
 #include "fs/ctl/run/register.h"
 
 #define WAIT_MS_MAX 1000u /* extra time for the ensemble to expire a session */
@@ -59,13 +60,35 @@ static void turn(struct keeper *keeper)
     }
 }
 
+/* Returns the PATH of PATH[=DATA], which the caller frees, or NULL if memory runs out. */
+static char *path_of(const char *text)
+{
+    return strndup(text, strcspn(text, "="));
+}
+
+static enum err follow_links(struct running *running)
+{
+    struct ctl *ctl = running->keeper.ctl;
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < ctl->list_count; i++) {
+        char *path = path_of(ctl->list[i]);
+        err = path != NULL ? resolve_argument(ctl, path, &running->list[i].path) : ERR_MEMORY;
+        running->failed = (const char *)running->list[i].path.data;
+        free(path);
+    }
+    running->keeper.path = (const char *)running->list[0].path.data;
+    return err;
+}
+
 static enum ctl_exit register_and_run(struct keeper *keeper)
 {
     struct running *running = (struct running *)keeper;
     enum err err = ERR_SESSION_EXPIRED;
 
     while (err == ERR_SESSION_EXPIRED) {
-        err = register_all(running);
+        err = follow_links(running);
+        err = err == ERR_OK ? register_all(running) : err;
     }
     if (err != ERR_OK && keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
         /* The wait has timed out, which means that another session still owns the node. */
@@ -88,7 +111,7 @@ static enum ctl_exit register_and_run(struct keeper *keeper)
 static enum err take_registration(struct ctl *ctl, const char *text, struct registration *out)
 {
     size_t len = strcspn(text, "=");
-    char *path = strndup(text, len);
+    char *path = path_of(text);
     enum err err = path != NULL ? ctl_path(ctl, path, &out->path) : ERR_MEMORY;
 
     free(path);
