@@ -187,7 +187,7 @@ parallel = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))
 .SECONDARY:
 .SUFFIXES:
 .PHONY: all everything unit-programs objects fuzzers deps up down check unit sim sim-teeth \
-	mount-tests cluster-tests mixed-tests soak soak-faults coverage format tidy analyze bench fuzz install uninstall deb image \
+	mount-tests cluster-tests mixed-tests soak soak-faults soak-promises coverage format tidy analyze bench fuzz install uninstall deb image \
 	help clean rocksdb-version FORCE
 
 all: $(PROGRAMS) ## build quorumd, quorumfs and quorumctl
@@ -236,10 +236,11 @@ mixed-tests:
 	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,mixed)
 
 soak: export SOAK := 1
-soak: ## run `check` strictly and the slow tests: faults, sanitizers, upgrade, Kubernetes, libfuse, Debian 13, arm64
+soak: ## run `check` strictly and the slow tests: faults, promises, sanitizers, upgrade, Kubernetes, libfuse, Debian 13, arm64
 	@packaging/deps.sh soak
 	@$(MAKE) check
 	@$(MAKE) soak-faults
+	@$(MAKE) soak-promises
 	@$(MAKE) SAN=address,undefined mount-tests
 	@tests/upgrade.sh
 	@tests/libfuse.sh
@@ -251,6 +252,10 @@ soak-faults: ## inject random faults into real replicas (SECONDS=300, SEED=n)
 	@packaging/deps.sh test
 	@$(parallel) everything
 	@tests/cluster/soak.sh $(or $(SECONDS),300) $(SEED)
+
+soak-promises: export PROMISE_SECONDS := $(or $(SECONDS),1800)
+soak-promises: ## check the README's promises on real mounts (SECONDS=1800, SEED=n)
+	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,promises)
 
 coverage: ## run the tests, and show the lines of the programs that none reaches
 	@packaging/deps.sh soak

@@ -32,7 +32,7 @@ cd "$(dirname "$0")/.." || exit 1
 kinds=${*:-unit raft fuzz kernel sim clients cluster mount mount@6.1 tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end.
-longest='kernel/debian tidy cluster/boot cluster/containers cluster/packages clients/differential clients/import mount/posix
+longest='kernel/debian tidy promises/ cluster/boot cluster/containers cluster/packages clients/differential clients/import mount/posix
     mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/rollouts mount/failover mount/files. cluster/health
     mount/removed cluster/replica mount/lifetimes mount/inotify cluster/network cluster/members
     mount/large. cluster/watch cluster/reload clients/words mount/counted mount/replay mount/locks cluster/lock. clients/kazoo
@@ -53,6 +53,7 @@ fi
 limit_of()
 {
     case $1 in
+    */promises.bats) seconds=$((1800 + ${PROMISE_SECONDS:-0})) ;;
     *.bats* | */sim/sim | */kernel/*) seconds=1800 ;;
     *tidy.sh) seconds=2700 ;;
     *) seconds=300 ;;
@@ -214,7 +215,7 @@ files_of()
         [ -e tests/sim/sim_main.c ] && echo "$BUILD/tests/sim/sim"
         ;;
     cluster) bats_files '' tests/*.bats tests/cluster/*.bats ;;
-    clients | mixed | mount) bats_files '' tests/"$1"/*.bats ;;
+    clients | mixed | mount | promises) bats_files '' tests/"$1"/*.bats ;;
     mount@*) bats_files "${1#mount}" tests/mount/*.bats ;;
     kernel) [ -n "${QUORUMFS_SAN:-}" ] || [ "$(uname -m)" != x86_64 ] || echo tests/kernel/debian.sh ;;
     tidy) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/tidy.sh ;;

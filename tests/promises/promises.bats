@@ -1,0 +1,23 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# The promises of README.md as one random test; the head of run.py explains it. `make soak` runs it for 30 minutes.
+#
+#   SUBJECTS='names watchers' make soak-promises SEED=n SECONDS=60
+
+load ../lib/ensemble
+
+: "${SEED:=$((RANDOM * 32768 + RANDOM))}" "${PROMISE_SECONDS:=30}"
+
+setup() { ensemble_setup; }
+teardown() { ensemble_teardown; }
+
+@test "programs get the promises of the README while links, replicas and mounts fail" {
+    write_configs 3
+    # The test unmounts these itself, unless it is killed.
+    MOUNTS+=(near far cut hasty)
+    # shellcheck disable=SC2086 # words are wanted
+    T=$T python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
+        { cat "$T/result"; false; }
+    sed 's/^/# /' "$T/result" >&3
+}

@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""run.py SEED SECONDS [SUBJECT...]: checks the sentences of "What it promises" in README.md on real mounts.
+
+The test runs in rounds. Each round has a new directory, and three phases:
+
+1. Programs work on all hosts at once, while troubles.py disturbs links, replicas and mounts.
+2. The troubles end, all hosts pass a barrier, and each program checks the result of its work.
+3. Scenes run, one at a time. A scene is a trouble so severe that the manual allows errors, such as an outage.
+
+A subject is a file that is named in SUBJECTS. It may define:
+
+    prepare(directory)        fills the subject's directory, through the host `near`
+    subclasses of Program     see program.py
+    SCENES                    a list of functions (world, path, random); `path` is the directory within the tree
+
+The seed decides what programs and troubles do, but not their timing. So a seed repeats a failure often, not always.
+"""
+import importlib
+import multiprocessing
+import os
+import random
+import shutil
+import signal
+import sys
+import time
+import traceback
+
+import journal
+import troubles
+from program import Crowd, Program
+from world import World, sync
+
+SUBJECTS = [
+    'durability',
+    'order',
+    'whole_files',
+    'names',
+    'watchers',
+    'locks',
+    'outage',
+]
+ROUND_SECONDS = 4
+SCENE_CHANCE = 0.2  # of each scene, in each round but the first
+
+
+def programs_of(subject):
+    return [value for value in vars(subject).values()
+            if isinstance(value, type) and issubclass(value, Program) and value.hosts]
+
+
+def play_round(world, subjects, seed, number):
+    choices = random.Random(f'{seed} {number}')
+    paths = {subject: f'{number}/{subject.__name__}' for subject in subjects}
+    journal.begin(f'round {number}')
+    for subject, path in paths.items():
+        os.makedirs(f'{world.near.root}/{path}')
+        if hasattr(subject, 'prepare'):
+            subject.prepare(f'{world.near.root}/{path}')
+    world.settle()
+
+    programs = [kind(world.hosts[host], path, place, f'{seed} {number}')
+                for subject, path in paths.items()
+                for kind in programs_of(subject)
+                for place, host in enumerate(kind.hosts)]
+    with Crowd(programs) as crowd:
+        end = time.monotonic() + ROUND_SECONDS
+        while time.monotonic() < end and crowd.is_well():
+            troubles.cause_one(world, choices)
+        world.heal()
+        crowd.stop()
+        world.settle()
+        crowd.check()
+
+    for subject, path in paths.items():
+        for scene in getattr(subject, 'SCENES', []):
+            if choices.random() < SCENE_CHANCE or number == 0:
+                journal.note('scene', f'{subject.__name__}.{scene.__name__}')
+                scene(world, path, choices)
+                world.heal()
+                world.settle()
+    shutil.rmtree(f'{world.near.root}/{number}')
+    sync(world.near.root)
+
+
+def main(seed, seconds, *names):
+    multiprocessing.set_start_method('fork')
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit('ended by SIGTERM'))
+    subjects = [importlib.import_module(name) for name in names or SUBJECTS]
+    rounds = 0
+    with World() as world:
+        try:
+            world.start()
+            end = time.monotonic() + float(seconds)
+            while time.monotonic() < end:
+                play_round(world, subjects, seed, rounds)
+                rounds += 1
+        except Exception:
+            print(f'{journal.last_lines()}\n{traceback.format_exc()}\nSEED={seed} fails in round {rounds}')
+            return 1
+    print(f'SEED={seed}: {rounds} rounds, {world.counts()}')
+    return 0
+
+
+if __name__ == '__main__':
+    sys.exit(main(*sys.argv[1:]))

@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The troubles that programs must not notice, except by waiting. Each pause here is the length of a trouble."""
+import signal
+import time
+
+import journal
+
+
+def change_delay(world, random):
+    seconds = random.choice([0, 0, 0.002, 0.01, 0.01, 0.05, 0.2])
+    journal.note('trouble', f'the link takes {seconds} s')
+    world.far.link.delay(seconds)
+
+
+def stall_link(world, random):
+    world.far.link.stall()
+    time.sleep(random.uniform(0.1, 1.5))
+    world.far.link.heal()
+
+
+def break_link(world, random):
+    world.far.link.stall()
+    time.sleep(random.uniform(0, 0.3))
+    world.far.link.break_connections()
+    world.far.link.heal()
+
+
+def restart(replicas, how, random):
+    journal.note('trouble', f'{how.name} for the replicas {[replica.number for replica in replicas]}')
+    for replica in replicas:
+        replica.end(how)
+    time.sleep(random.uniform(0, 0.5))
+    for replica in replicas:
+        replica.start()
+
+
+def restart_replica(world, random):
+    restart(random.sample(world.replicas, 1), signal.SIGTERM, random)
+
+
+def kill_replica(world, random):
+    restart(random.sample(world.replicas, 1), signal.SIGKILL, random)
+
+
+def kill_all_replicas(world, random):
+    restart(world.replicas, signal.SIGKILL, random)
+
+
+def reload_mount(world, random):
+    host = random.choice([world.near, world.far])
+    journal.note('trouble', f'SIGHUP for {host.name}')
+    host.reload()
+
+
+WEIGHTS = {
+    change_delay: 20,
+    stall_link: 3,
+    break_link: 4,
+    restart_replica: 3,
+    kill_replica: 3,
+    kill_all_replicas: 1,
+    reload_mount: 3,
+}
+
+
+def cause_one(world, random):
+    trouble, = random.choices(list(WEIGHTS), WEIGHTS.values())
+    journal.note('trouble', trouble.__name__)
+    world.troubles[trouble.__name__] += 1
+    trouble(world, random)
+    time.sleep(random.uniform(0, 0.4))

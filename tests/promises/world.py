@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Three replicas, and the hosts that mount their tree. promises.bats has written the configurations into $T."""
+import collections
+import ctypes
+import os
+import signal
+import subprocess
+import time
+
+from link import Link
+
+T, BIN = os.environ['T'], os.environ['QUORUMFS_BIN']
+PATIENCE = 30 * int(os.environ.get('SLOWNESS', 1))  # seconds
+LIBC = ctypes.CDLL(None, use_errno=True)
+# No trouble lasts this long, so programs on such a host may get only the errors of a local disk.
+PATIENT = f'timeo={PATIENCE},session_timeout=60'
+
+
+def read(path):
+    with open(path, 'rb') as file:
+        return file.read()
+
+
+def write(path, data, mode='wb'):
+    with open(path, mode) as file:
+        file.write(data)
+
+
+def append(path, data):
+    write(path, data, 'ab')
+
+
+def sync(path):
+    fd = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(fd)
+    finally:
+        os.close(fd)
+
+
+def error_of(function, *arguments):
+    """Returns the errno of a call, or 0 if it succeeds."""
+    try:
+        function(*arguments)
+    except OSError as error:
+        return error.errno
+    return 0
+
+
+def wait_until(condition, what):
+    end = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < end, f'timed out waiting until {what}'
+        time.sleep(0.02)
+
+
+def die_with_parent():
+    PR_SET_PDEATHSIG = 1
+    LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+def start_daemon(log, *command):
+    with open(log, 'a') as file:
+        return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, preexec_fn=die_with_parent)
+
+
+class Replica:
+    def __init__(self, number):
+        self.number = number
+        self.socket = f'{T}/{number}/sock'
+        self.process = None
+
+    def start(self):
+        if self.process is None:
+            folder = f'{T}/{self.number}'
+            self.process = start_daemon(f'{folder}/log', f'{BIN}/quorumd', '--config', f'{folder}/conf')
+
+    def end(self, how=signal.SIGKILL):
+        if self.process is not None:
+            process, self.process = self.process, None
+            process.send_signal(how)
+            status = process.wait(PATIENCE)
+            assert status in (0, -how), f'replica {self.number} has ended with status {status}'
+
+    def ctl(self, *command):
+        line = [f'{BIN}/quorumctl', '--timeout', str(PATIENCE), '--server', f'unix:{self.socket}', *command]
+        return subprocess.run(line, stdout=subprocess.PIPE, check=True).stdout
+
+
+class Host:
+    """A mount at `root`. It tries replica `first` first, and has a `link` if it is remote."""
+
+    def __init__(self, name, replicas, first, options, is_remote):
+        self.name, self.root, self.options = name, f'{T}/{name}', options
+        sockets = [replica.socket for replica in replicas[first - 1:] + replicas[:first - 1]]
+        self.link = None
+        if is_remote:
+            ends = {f'{self.root}.{place}.sock': to for place, to in enumerate(sockets)}
+            self.link, sockets = Link(ends, die_with_parent), list(ends)
+        self.servers = ','.join(f'unix:{path}' for path in sockets)
+        self.holder = None
+        os.mkdir(self.root)
+
+    def mount(self):
+        self.holder = start_daemon(f'{self.root}.log', f'{BIN}/quorumfs', '-f', '-o', self.options, self.servers, self.root)
+        wait_until(lambda: os.path.ismount(self.root), f'{self.name} is mounted')
+
+    def unmount(self):
+        if self.holder is not None:
+            holder, self.holder = self.holder, None
+            subprocess.run(['umount', '--lazy', '--no-canonicalize', self.root], stderr=subprocess.DEVNULL)
+            holder.terminate()
+            try:
+                holder.wait(PATIENCE)
+            finally:
+                holder.kill()
+
+    def reload(self):
+        self.holder.send_signal(signal.SIGHUP)
+
+    def status(self, name):
+        lines = read(f'{self.root}/.quorumfs/status').decode().splitlines()
+        return dict(line.partition(' ')[::2] for line in lines)[name]
+
+
+class World:
+    def __init__(self):
+        self.replicas = [Replica(number) for number in (1, 2, 3)]
+        self.hosts = {}
+        self.troubles = collections.Counter()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for host in self.hosts.values():
+            if host.link is not None:
+                host.link.heal()
+            host.unmount()
+        for replica in self.replicas:
+            replica.end()
+
+    def start(self):
+        self.heal()
+        self.near = self.host('near', 1, PATIENT)
+        self.far = self.host('far', 2, PATIENT, is_remote=True)
+
+    def host(self, name, first, options, is_remote=False):
+        """Returns the host of this name, mounted. A scene that needs a host of its own unmounts it at its end."""
+        if name not in self.hosts:
+            self.hosts[name] = Host(name, self.replicas, first, options, is_remote)
+        if self.hosts[name].holder is None:
+            self.hosts[name].mount()
+        return self.hosts[name]
+
+    def heal(self):
+        """Ends all troubles, and waits until every replica serves."""
+        for host in self.hosts.values():
+            if host.link is not None:
+                host.link.heal()
+        for replica in self.replicas:
+            replica.start()
+        for replica in self.replicas:
+            replica.ctl('sync')
+
+    def settle(self):
+        """Waits until every host shows all changes."""
+        for host in self.hosts.values():
+            if host.holder is not None:
+                sync(host.root)
+
+    def counts(self):
+        return ', '.join(f'{count} {name}' for name, count in sorted(self.troubles.items()))
