@@ -44,9 +44,10 @@
 #define WRITER_BYTES_MAX 160u
 #define ACL_BYTES_MAX    (16u * KIB) /* a node's ACL, or a ZooKeeper client's ids */
 #define ACL_LINES_MAX    256u        /* lines that a client may set at once */
-#define GROUPS_MAX       64u         /* supplementary groups in an identity */
-#define PATCH_RANGES_MAX 4096u       /* ranges in one write command */
-#define MULTI_PARTS_MAX  4096u       /* changes in one transaction */
+#define GROUPS_MAX       1024u /* supplementary groups in an identity; each change carries them */
+#define GROUPS_OLD_MAX   64u   /* the same below FEATURE_CALLERS */
+#define PATCH_RANGES_MAX 4096u /* ranges in one write command */
+#define MULTI_PARTS_MAX  4096u /* changes in one transaction */
 /* Changes in one transaction of a ZooKeeper client or of quorumctl. No request of ZK_PACKET_BYTES_MAX can hold more. */
 #define MULTI_PARTS_LIMIT 65536u
 /* Maximum size of the rows that one transaction writes. All these rows are held in memory. */

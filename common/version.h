@@ -53,5 +53,7 @@ extern const char version_text[];
 #define FEATURE_KEPT_DATA   14u
 #define FEATURE_HOSTS       14u /* replicas tell each other which hosts are connected */
 #define FEATURE_NEW_SECRETS 14u /* a key can get a new secret */
-#define FEATURE_FLEETS      15u /* higher limits for sessions, keys and reports */
-#define FEATURE_LEVEL_MAX   FEATURE_FLEETS
+/* An identity has up to GROUPS_MAX groups, also on a unix socket. An ACL with an empty mask is ignored, as in Linux. */
+#define FEATURE_CALLERS   15u
+#define FEATURE_FLEETS    15u /* higher limits for sessions, keys and reports */
+#define FEATURE_LEVEL_MAX FEATURE_FLEETS

@@ -371,6 +371,7 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     client->replica = welcome->replica;
     client->status.replica_zxid = welcome->applied_zxid;
     client->status.file_bytes_max = welcome->file_bytes_max;
+    client->status.is_unix = client_server(client)->host[0] == '/';
     client->status.trusted = welcome->trusted;
     client->status.read_only = welcome->read_only;
     client->status.no_root = welcome->no_root;

@@ -7,6 +7,7 @@
  * Invariants: see struct client.
  */
 #include <stdlib.h>
+#include <unistd.h>
 #include <utlist.h>
 
 #include "common/check.h"
@@ -125,6 +126,9 @@ static enum err downgrade(const struct client *client, Wire__Request *request)
     uint32_t level = client->replica_level == 0 ? FEATURE_ZOOKEEPER
                                                 : MAX(client->replica_level, FEATURE_CANCELS);
 
+    if (level < FEATURE_CALLERS && request->identity != NULL) {
+        request->identity->n_groups = MIN(request->identity->n_groups, GROUPS_OLD_MAX);
+    }
     return level >= FEATURE_LEVEL_MAX ? ERR_OK : wire_downgrade(&request->base, level);
 }
 
@@ -343,6 +347,11 @@ struct call *client_call(struct client *client, Wire__Request *request,
 {
     bool write = request->body_case == WIRE__REQUEST__BODY_OP;
 
+    if (write && request->program.len == 0 && client->options.key != NULL) {
+        /* A key does not tell the replica which user runs this program. */
+        request->program = wire_text(client->options.program);
+        request->program_uid = geteuid();
+    }
     *out_err = call_admit(client, request);
     if (*out_err != ERR_OK) {
         return NULL;

@@ -201,6 +201,7 @@ struct client_status {
     const uint8_t *ensemble; /* its id; zeros until a replica has answered */
     bool is_reached;         /* a server has accepted the connection, but need not have answered */
     size_t failed_rounds;    /* how often all servers have failed in turn, recently */
+    bool is_unix;            /* the connection is on a unix socket, so the replica knows the user */
     bool trusted;
     bool read_only;   /* the key may only read */
     bool no_root;     /* the key may not act as root: requests must set Request.identity */

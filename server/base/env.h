@@ -239,6 +239,8 @@ struct client_origin {
     bool trusted; /* the client uses the unix socket, and has uid 0 or this daemon's uid */
     uint32_t uid; /* SO_PEERCRED; 65534 over TCP without a certificate */
     uint32_t gid;
+    uint32_t *groups; /* the supplementary groups of an untrusted user; owned by the connection */
+    size_t group_count;
     uint64_t key; /* id of the client's key; 0: none */
     /* the key confines the client to a directory (nodes/client_key.h) */
     bool is_bound;

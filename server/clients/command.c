@@ -164,6 +164,9 @@ enum err command_change(struct replica *replica, struct client *client, const st
     };
     char writer[WRITER_BYTES_MAX];
     Wire__Identity identity = *change->identity;
+    if (tree_feature_level(replica->tree) < FEATURE_CALLERS && identity.n_groups > GROUPS_OLD_MAX) {
+        identity.n_groups = GROUPS_OLD_MAX;
+    }
     identity.key = client->origin.key;
     identity.writer = writer_of(replica, client, change, writer);
     Wire__Command *command =

@@ -41,7 +41,7 @@ static size_t add_number(char *text, size_t len, uint32_t number)
 }
 
 /* Appends the writer's uid, or '-' for a ZooKeeper client. A client can claim a uid for the requesting program. That
- * claim is used only if the client is allowed to act for all users. */
+ * claim is used only if the client is allowed to act for that user. */
 static size_t add_user(const struct client *client, const struct change *change, char *text,
                        size_t len)
 {
@@ -52,7 +52,9 @@ static size_t add_user(const struct client *client, const struct change *change,
         text[len] = '-';
         return len + 1;
     }
-    return add_number(text, len, identity->trusted ? uid : identity->uid);
+    bool may_claim =
+        identity->trusted || (client->origin.no_root && change->program.len != 0 && uid != 0);
+    return add_number(text, len, may_claim ? uid : identity->uid);
 }
 
 ProtobufCBinaryData writer_of(const struct replica *replica, const struct client *client,

@@ -148,7 +148,7 @@ Wire__Identity request_identity(const struct client *client, const Wire__Identit
         return *claimed;
     }
     return *WIRE(Identity, identity, .trusted = origin->trusted, .uid = origin->uid,
-                 .gid = origin->gid);
+                 .gid = origin->gid, .groups = origin->groups, .n_groups = origin->group_count);
 }
 
 /* Completes the request's operation and proposes it for the log. */

@@ -182,6 +182,7 @@ static void on_closed(void *arg)
     conn->conns->count--;
     set_watches_done(&conn->set_watches);
     large_request_done(&conn->large);
+    free(conn->origin.groups);
     free(conn);
 }
 
@@ -377,8 +378,26 @@ void client_conn_resume(struct client_conn *conn)
 
 /* ---- accepting ---- */
 
-/* Fills in the client's address and, for a unix socket, its credentials. */
-static void find_origin(struct client_conn *conn)
+/* Fills in the supplementary groups of the user on a unix socket. */
+static bool find_groups(int fd, struct client_origin *origin)
+{
+    uint32_t groups[GROUPS_MAX];
+    socklen_t len = sizeof(groups);
+
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERGROUPS, groups, &len) != 0) {
+        return false;
+    }
+    origin->groups = malloc(len + 1);
+    if (origin->groups != NULL) {
+        memcpy(origin->groups, groups, len);
+        origin->group_count = len / sizeof(*groups);
+    }
+    return origin->groups != NULL;
+}
+
+/* Fills in the client's address and, for a unix socket, its credentials. Returns false if the user's groups are not
+ * known. Such a user is refused, because a group can also take permissions away. */
+static bool find_origin(struct client_conn *conn)
 {
     struct client_origin *origin = &conn->origin;
     struct ucred peer = {.uid = UID_NOBODY, .gid = UID_NOBODY};
@@ -392,7 +411,9 @@ static void find_origin(struct client_conn *conn)
         origin->gid = peer.gid;
         origin->trusted = peer.uid == 0 || peer.uid == geteuid();
         origin->admin = origin->trusted;
+        return origin->trusted || find_groups(stream_fd(conn->stream), origin);
     }
+    return true;
 }
 
 /* True if both ends of the connection have the same IP address, which shows that the client runs on this host. */
@@ -525,7 +546,10 @@ void client_conns_accept(void *arg, int fd)
                                     .arg = conn,
                                     .certificates = conns->certificates};
     stream_offer_tls(conn->stream, &conn->tls);
-    find_origin(conn);
+    if (!find_origin(conn)) {
+        refuse(conn, "its user is in too many groups");
+        return;
+    }
     conn->is_refused = !conns->plain_everywhere && !is_from_here(conn);
     replica_time(conns->replica, clock_monotonic_ms());
     bool is_full = conns->count > conns->count_max;

@@ -34,7 +34,8 @@ static bool command_is_valid(const Wire__Command *command, uint32_t level)
     }
     /* The identity is required, because a missing identity would be treated as uid 0 (root). */
     return command->sequence != 0 && command->identity != NULL &&
-           command->identity->n_groups <= GROUPS_MAX &&
+           command->identity->n_groups <=
+               (level >= FEATURE_CALLERS ? GROUPS_MAX : GROUPS_OLD_MAX) &&
            command->identity->writer.len <= WRITER_BYTES_MAX &&
            acl_is_valid(command->identity->zookeeper.data, command->identity->zookeeper.len) &&
            !(command->identity->trusted && command->identity->zookeeper.len != 0);

@@ -14,6 +14,7 @@
 
 #include "common/limits.h"
 #include "common/path.h"
+#include "common/posix_acl.h"
 #include "fs/ctl/core/node.h"
 
 /* The address of the node at subtree->path. Call subtree_join first to set that path. */
@@ -77,6 +78,7 @@ struct step {
     enum {
         STEP_SETTING,
         STEP_TARGET,
+        STEP_ACLS,
         STEP_CHILDREN
     } kind;
     size_t index;
@@ -116,13 +118,18 @@ static bool mark(const struct subtree *subtree, struct subtree_node *node)
     return !node->is_unrecorded && !is_local && node->path[0] != '\0' && subtree_is_dir(node);
 }
 
-/* Adds the first step for a new node, if it needs one. */
+/* Adds the first steps for a new node. */
 static enum err visit(struct reader *reader, size_t index)
 {
     struct subtree *subtree = reader->subtree;
     struct subtree_node *node = &subtree->nodes[index];
+    bool asks_setting = subtree->marks_unrecorded && mark(subtree, node);
 
-    if (subtree->marks_unrecorded && mark(subtree, node)) {
+    if (subtree->reads_acls && node->attr.has_xattrs && !node->is_unrecorded &&
+        add_step(reader, (struct step){.kind = STEP_ACLS, .index = index}) != ERR_OK) {
+        return ERR_MEMORY;
+    }
+    if (asks_setting) {
         return add_step(reader, (struct step){.kind = STEP_SETTING, .index = index});
     }
     if (node->attr.kind == WIRE__KIND__KIND_SYMLINK) {
@@ -155,6 +162,18 @@ static enum err take_target(struct subtree_node *node, const Wire__Answer *answe
     node->target =
         strndup(answer->data.len != 0 ? (const char *)answer->data.data : "", answer->data.len);
     return node->target != NULL ? ERR_OK : ERR_MEMORY;
+}
+
+static enum err take_acls(struct subtree_node *node, const Wire__Answer *answer)
+{
+    if (answer->attr == NULL) {
+        return ERR_MALFORMED;
+    }
+    if (answer->attr->ino != node->attr.ino || answer->attr->aversion != node->attr.aversion) {
+        return ERR_BAD_VERSION;
+    }
+    enum err err = subtree_take_acl(answer, POSIX_ACL_ACCESS, &node->acl);
+    return err == ERR_OK ? subtree_take_acl(answer, POSIX_ACL_DEFAULT, &node->default_acl) : err;
 }
 
 static enum err take_children(struct reader *reader, struct step step, const Wire__Answer *page)
@@ -192,6 +211,9 @@ static enum err take_answer(void *arg, size_t item, enum err err, const Wire__An
         err = take_setting(reader, step->index, answer);
     } else if (step->kind == STEP_TARGET && err == ERR_OK) {
         err = take_target(&reader->subtree->nodes[step->index], answer);
+    } else if (step->kind == STEP_ACLS && (err == ERR_OK || err == ERR_ACCESS)) {
+        /* Replicas show an access ACL even without read permission, so a refusal means that there is none. */
+        err = err == ERR_OK ? take_acls(&reader->subtree->nodes[step->index], answer) : ERR_OK;
     } else if (err == ERR_OK) {
         err = take_children(reader, *step, answer);
     }
@@ -219,6 +241,9 @@ static void send_step(const struct reader *reader, struct pipeline *pipeline, si
         break;
     case STEP_TARGET:
         pipeline_add(pipeline, REQUEST_LOOKUP(at), item, 0);
+        break;
+    case STEP_ACLS:
+        pipeline_add(pipeline, REQUEST_XATTRS(at), item, POSIX_ACL_BYTES_MAX);
         break;
     case STEP_CHILDREN:
         pipeline_add(pipeline,
@@ -313,6 +338,8 @@ void subtree_done(struct subtree *subtree)
     for (size_t i = 0; i < subtree->count; i++) {
         free(subtree->nodes[i].path);
         free(subtree->nodes[i].target);
+        buffer_done(&subtree->nodes[i].acl);
+        buffer_done(&subtree->nodes[i].default_acl);
     }
     free(subtree->nodes);
     subtree->nodes = NULL;
@@ -427,6 +454,19 @@ bool subtree_has_xattr(const Wire__Answer *answer, const Wire__Xattr *xattr)
     const Wire__Xattr *found = subtree_find_xattr(answer, xattr->name);
 
     return found != NULL && ctl_is_equal(found->value, xattr->value);
+}
+
+enum err subtree_take_acl(const Wire__Answer *answer, const char *name, struct buffer *out)
+{
+    const Wire__Xattr *xattr = subtree_find_xattr(answer, wire_text(name));
+
+    buffer_clear(out);
+    if (xattr == NULL) {
+        return ERR_OK;
+    }
+    return posix_acl_is_valid(xattr->value.data, xattr->value.len)
+               ? buffer_append(out, xattr->value.data, xattr->value.len)
+               : ERR_MALFORMED;
 }
 
 bool subtree_has_same_acl(const Wire__Answer *a, const Wire__Answer *b)

@@ -15,12 +15,16 @@ struct subtree_node {
     size_t parent; /* index of the parent; SUBTREE_NONE for the top node */
     Wire__Attr attr;
     char *target; /* target of a symbolic link (owned); NULL for other nodes */
+    /* The POSIX ACLs, valid or empty. They are set only if subtree.reads_acls is set. */
+    struct buffer acl;
+    struct buffer default_acl;
     /* True for a node that the history does not record: an ephemeral node, or a directory with its own history setting.
      * This flag is set only if subtree.marks_unrecorded is set. subtree_read skips the children of such a node. */
     bool is_unrecorded;
     /* A plan (restore_plan.h) can put the node's data into a stage of the session, where later plans find it. */
     uint64_t stage; /* the number of that stage, or 0 */
     bool is_staged;
+    bool is_replaced; /* a plan must not reuse this current node */
 };
 
 /* The caller sets the fields before `nodes` and zeroes the rest. */
@@ -30,6 +34,7 @@ struct subtree {
     /* zxid to read at; 0 reads the current state, which might change during the read */
     uint64_t zxid;
     bool marks_unrecorded;
+    bool reads_acls;
     /* For `put`: the local directory that is to replace this subtree. A directory that it has too is read even if it has
      * its own history setting. With keeps_others, the nodes that it lacks are marked as unrecorded. */
     const struct subtree *local;
@@ -96,6 +101,9 @@ const Wire__Xattr *subtree_find_xattr(const Wire__Answer *answer, ProtobufCBinar
 
 /* True if the answer has an attribute with the same name and value. */
 bool subtree_has_xattr(const Wire__Answer *answer, const Wire__Xattr *xattr);
+
+/* Sets `out` to the POSIX ACL with this name, or empties it. Fails with ERR_MALFORMED or ERR_MEMORY. */
+enum err subtree_take_acl(const Wire__Answer *answer, const char *name, struct buffer *out);
 
 /* True if the ZooKeeper ACLs are equal. */
 bool subtree_has_same_acl(const Wire__Answer *a, const Wire__Answer *b);

@@ -16,6 +16,7 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
+#include "fs/ctl/core/rights.h"
 
 #define FIRST_INO (UINT64_C(1) << 63)
 
@@ -97,9 +98,15 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
     }
     entry->fts_number = (long)subtree->count;
     enum err err = subtree_add(subtree, path, &attr);
-    return err == ERR_OK && S_ISLNK(status->st_mode)
-               ? read_target(folder, entry->fts_accpath, &subtree->nodes[subtree->count - 1])
-               : err;
+    if (err != ERR_OK) {
+        return err;
+    }
+    struct subtree_node *node = &subtree->nodes[subtree->count - 1];
+    if (S_ISLNK(status->st_mode)) {
+        return read_target(folder, entry->fts_accpath, node);
+    }
+    return rights_read_local(entry->fts_accpath, &node->acl) ? ERR_OK
+                                                             : fail(folder, strerror(errno));
 }
 
 static enum err take_entry(struct folder *folder, FTSENT *entry)

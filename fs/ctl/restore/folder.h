@@ -14,7 +14,7 @@ struct folder {
     const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */
 };
 
-/* Reads the names and metadata. Follows a symbolic link only at the top. Fails with ERR_IO, ERR_MEMORY, or ERR_TOO_BIG
+/* Reads the names, metadata and access ACLs. Follows a symbolic link only at the top. Fails with ERR_IO, ERR_MEMORY, or ERR_TOO_BIG
  * if there are more than SUBTREE_NODES_MAX nodes. Free the result with subtree_done. */
 enum err folder_read(struct folder *folder);
 

@@ -18,11 +18,19 @@
 #define DELETE     1 /* id of --delete, which has no short option */
 #define CHUNKS_MAX (FILE_BYTES_LIMIT / DATA_CHUNK_BYTES)
 
+/* What a directory of the tree passes on to new nodes. */
+struct place {
+    const struct buffer *default_acl;
+    bool passes_group; /* it has set-group-ID */
+    uint32_t gid;
+};
+
 /* A local node and the current node with its path. */
 struct pair {
-    Wire__Attr local;                 /* the attributes as folder_read gave them */
-    const struct subtree_node *today; /* NULL if there is no such node, or none of the same type */
+    struct subtree_node local;  /* the attributes and the ACL (owned) as folder_read gave them */
+    struct subtree_node *today; /* NULL if there is no such node, or none of the same type */
     bool has_same_data;
+    struct place inside; /* for a directory */
 };
 
 struct put {
@@ -32,6 +40,7 @@ struct put {
     struct pair *pairs; /* one for each node of the folder */
     struct subtree today;
     struct plan plan;
+    struct buffer above_acl; /* the default ACL of plan.above */
     struct buffer chunk;
     uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
 };
@@ -70,11 +79,11 @@ static void compare(struct put *put, struct pipeline *pipeline, size_t index)
     struct subtree_node *node = &put->folder.subtree.nodes[index];
     struct pair *pair = &put->pairs[index];
     size_t found = subtree_find(&put->today, node->path);
-    const struct subtree_node *today = found != SUBTREE_NONE ? &put->today.nodes[found] : NULL;
-    uint64_t bytes = pair->local.data_bytes;
+    struct subtree_node *today = found != SUBTREE_NONE ? &put->today.nodes[found] : NULL;
+    uint64_t bytes = pair->local.attr.data_bytes;
 
-    node->attr = pair->local;
-    if (today == NULL || today->is_unrecorded || !is_same_type(&pair->local, today) ||
+    node->attr = pair->local.attr;
+    if (today == NULL || today->is_unrecorded || !is_same_type(&pair->local.attr, today) ||
         (node->target != NULL && strcmp(node->target, today->target) != 0)) {
         pair->today = NULL;
         return;
@@ -90,57 +99,118 @@ static void compare(struct put *put, struct pipeline *pipeline, size_t index)
     }
 }
 
-/* True if a node that differs must be replaced by a new one. A write would change its other names too, or the user
- * lacks the right to change the node itself. */
-static bool must_replace(const struct pair *pair, const struct restore_user *user,
-                         bool has_same_mode)
-{
-    const Wire__Attr *today = &pair->today->attr;
-    bool is_member = today->gid == user->gid || group_member(today->gid) != 0;
-    bool may_write = (today->mode & (is_member ? S_IWGRP : S_IWOTH)) != 0;
-    bool has_same_owner = today->uid == pair->local.uid && today->gid == pair->local.gid;
+/* ---- rights ---- */
 
-    if (pair->has_same_data && has_same_mode && (has_same_owner || !user->is_root)) {
-        return false;
-    }
-    return today->links > 1 ||
-           (!user->is_root && today->uid != user->uid && !(has_same_mode && may_write));
+static struct place place_in(const Wire__Attr *dir, const struct buffer *default_acl)
+{
+    return (struct place){
+        .default_acl = default_acl, .passes_group = (dir->mode & S_ISGID) != 0, .gid = dir->gid};
 }
 
-/* Makes a local node an earlier state of its current node, unless that node must be replaced. */
-static void adopt(const struct put *put, const struct pair *pair, struct subtree_node *node)
+/* Chooses the group of a copy by a user other than root. A group that the tree has chosen stays: that of a directory with
+ * set-group-ID, or of a current node. Otherwise the plan sets the local group, or narrows the mode. */
+static uint32_t choose_group(const struct restore_user *user, const struct pair *pair,
+                             const struct place *place)
+{
+    const Wire__Attr *today = pair->today != NULL ? &pair->today->attr : NULL;
+
+    if (today != NULL &&
+        (place->passes_group || today->uid != user->uid || today->gid != user->gid)) {
+        return today->gid;
+    }
+    return place->passes_group ? place->gid : pair->local.attr.gid;
+}
+
+/* Gets the rights that the copy of a local node is to have. `old` are those of pair->today, or NULL. */
+static void choose_rights(const struct put *put, const struct pair *pair, const struct place *place,
+                          const struct rights *old, struct rights *out)
 {
     const struct restore_user *user = &put->plan.user;
+    const Wire__Attr *local = &pair->local.attr;
+    bool is_dir = local->kind == WIRE__KIND__KIND_DIR;
+
+    if (is_dir && pair == put->pairs && old != NULL) {
+        *out = *old;
+        return;
+    }
+    rights_init(out, &pair->local);
+    if (local->kind != WIRE__KIND__KIND_SYMLINK) {
+        rights_merge(out, old, place->default_acl);
+    }
+    if (!user->is_root) {
+        out->uid = old != NULL ? old->uid : user->uid;
+        out->gid = choose_group(user, pair, place);
+        /* As with cp -p, a copy does not run with the rights of another user or group than the original. */
+        out->mode &= is_dir || local->uid == user->uid ? ALLPERMS : ACCESSPERMS;
+        out->mode &= is_dir || local->gid == out->gid ? ALLPERMS : ~(uint32_t)S_ISGID;
+    }
+}
+
+/* True if a file that differs must be replaced by a new one. A write would change its other names too, or the user
+ * lacks the right to change the file itself. */
+static bool must_replace(const struct pair *pair, const struct restore_user *user,
+                         const struct rights *old, const struct rights *wanted)
+{
+    bool has_same_rights = pair->today->target != NULL ||
+                           (old->mode == wanted->mode && rights_has_same_acl(old, wanted));
+    bool has_same_owner = old->uid == wanted->uid && old->gid == wanted->gid;
+
+    if (pair->has_same_data && has_same_rights && (has_same_owner || !user->is_root)) {
+        return false;
+    }
+    return pair->today->attr.links > 1 ||
+           (!user->is_root && old->uid != user->uid &&
+            !(has_same_rights && rights_grants(old, POSIX_USER(user), W_OK)));
+}
+
+/* Makes a local node an earlier state of its current node. */
+static void adopt(const struct put *put, const struct pair *pair, struct subtree_node *node)
+{
     const struct subtree_node *today = pair->today;
     bool is_dir = subtree_is_dir(node);
-    bool keeps_rights = is_dir && node->parent == SUBTREE_NONE;
     Wire__Attr *attr = &node->attr;
 
-    if (!user->is_root) {
-        /* As with cp -p, a copy does not run with the rights of another user than the original. */
-        attr->mode &= attr->uid == user->uid || is_dir ? ALLPERMS : ACCESSPERMS;
-        attr->uid = user->uid;
-    }
-    if (today == NULL) {
-        return;
-    }
-    bool has_same_mode = attr->mode == subtree_shown_mode(today) || node->target != NULL;
-    if (!is_dir && must_replace(pair, user, has_same_mode)) {
-        return;
-    }
     attr->ino = today->attr.ino;
     attr->kind = today->attr.kind;
     attr->face = is_dir ? WIRE__FACE__FACE_DIR : WIRE__FACE__FACE_FILE;
-    attr->mode = has_same_mode || keeps_rights ? today->attr.mode : attr->mode;
-    if (keeps_rights || !user->is_root) {
-        attr->uid = today->attr.uid;
-        attr->gid = has_same_mode || user->is_root ? today->attr.gid : attr->gid;
+    if (attr->mode == subtree_shown_mode(today) || node->target != NULL) {
+        attr->mode = today->attr.mode;
     }
     /* The data of a directory is like a file in it, which only --delete removes. */
     if (pair->has_same_data || (is_dir && attr->data_bytes == 0 && put->today.keeps_others)) {
         attr->data_bytes = today->attr.data_bytes;
         attr->mzxid = today->attr.mzxid;
     }
+}
+
+/* Turns a local node into the state that the plan is to bring about. Call this for its directory first. */
+static enum err prepare(struct put *put, size_t index)
+{
+    const struct restore_user *user = &put->plan.user;
+    struct subtree_node *node = &put->folder.subtree.nodes[index];
+    struct pair *pair = &put->pairs[index];
+    struct subtree_node *today = pair->today;
+    const struct place place =
+        index != 0 ? put->pairs[node->parent].inside : place_in(&put->plan.above, &put->above_acl);
+    struct rights old;
+    struct rights wanted;
+
+    if (today != NULL) {
+        rights_init(&old, today);
+    }
+    pair->inside = today != NULL ? place_in(&today->attr, &today->default_acl) : place;
+    choose_rights(put, pair, &place, today != NULL ? &old : NULL, &wanted);
+    node->attr.mode = wanted.mode;
+    node->attr.uid = wanted.uid;
+    node->attr.gid = wanted.gid;
+    if (today != NULL && !subtree_is_dir(node) && must_replace(pair, user, &old, &wanted)) {
+        today->is_replaced = true;
+        node->attr.uid = user->is_root ? wanted.uid : user->uid;
+    } else if (today != NULL) {
+        adopt(put, pair, node);
+    }
+    buffer_clear(&node->acl);
+    return buffer_append(&node->acl, wanted.acl, rights_has_acl(&wanted) ? wanted.acl_len : 0);
 }
 
 static enum err compare_all(struct put *put)
@@ -153,7 +223,7 @@ static enum err compare_all(struct put *put)
     }
     enum err err = pipeline_wait(&pipeline);
     for (size_t i = 0; err == ERR_OK && i < local->count; i++) {
-        adopt(put, &put->pairs[i], &local->nodes[i]);
+        err = prepare(put, i);
     }
     return err;
 }
@@ -168,7 +238,7 @@ static enum ctl_exit check_sizes(struct put *put)
 
     client_status(put->ctl->client, &status);
     for (size_t i = 0; i < local->count; i++) {
-        if (put->pairs[i].local.data_bytes > MIN(status.file_bytes_max, FILE_BYTES_LIMIT)) {
+        if (put->pairs[i].local.attr.data_bytes > MIN(status.file_bytes_max, FILE_BYTES_LIMIT)) {
             bool has_path = subtree_join(local->top, local->nodes[i].path, &local->path) == ERR_OK;
             return ctl_fail(put->ctl, has_path ? (const char *)local->path.data : NULL,
                             ERR_FILE_TOO_BIG);
@@ -177,23 +247,42 @@ static enum ctl_exit check_sizes(struct put *put)
     return CTL_OK;
 }
 
-/* Checks that the target can take the local top node. Gets the attributes of its parent if it must be created. */
+/* Gets the attributes and the default ACL of the target's parent. */
+static enum err read_above(struct put *put)
+{
+    const char *top = put->today.top;
+    Wire__Address *at = AT_PATH(top, MAX((size_t)(strrchr(top, '/') - top), 1));
+    Wire__Answer *xattrs = NULL;
+    enum err err = node_stat(put->ctl, at, &put->plan.above);
+
+    buffer_clear(&put->above_acl);
+    if (err != ERR_OK || !put->plan.above.has_xattrs) {
+        return err;
+    }
+    err = ctl_ask(put->ctl, REQUEST_XATTRS(at), &xattrs);
+    if (err == ERR_OK) {
+        err = subtree_take_acl(xattrs, POSIX_ACL_DEFAULT, &put->above_acl);
+    }
+    ctl_free(xattrs);
+    return err == ERR_ACCESS ? ERR_OK
+                             : err; /* A user may write to a directory without reading it. */
+}
+
+/* Checks that the target can take the local top node. Reads its parent, unless the target is an existing directory. */
 static enum ctl_exit check_target(struct put *put)
 {
     struct ctl *ctl = put->ctl;
-    const char *top = put->today.top;
-    bool is_dir = put->pairs[0].local.kind == WIRE__KIND__KIND_DIR;
+    bool is_dir = put->pairs[0].local.attr.kind == WIRE__KIND__KIND_DIR;
 
     if (put->today.count != 0 && is_dir != subtree_is_dir(&put->today.nodes[0])) {
         return is_dir ? ctl_fail(ctl, put->to, ERR_NOT_DIR)
                       : ctl_fail_because(ctl, put->to, ERR_IS_DIR,
                                          "is a directory: give the whole path of the file");
     }
-    if (put->today.count != 0) {
+    if (put->today.count != 0 && is_dir) {
         return CTL_OK;
     }
-    enum err err =
-        node_stat(ctl, AT_PATH(top, MAX((size_t)(strrchr(top, '/') - top), 1)), &put->plan.above);
+    enum err err = read_above(put);
     if (err == ERR_OK && put->plan.above.kind != WIRE__KIND__KIND_DIR &&
         put->plan.above.kind != WIRE__KIND__KIND_PLAIN) {
         err = ERR_NOT_DIR;
@@ -288,6 +377,7 @@ static enum ctl_exit connect_and_put(struct put *put)
     put->today = (struct subtree){.ctl = ctl,
                                   .top = (const char *)ctl->path.data,
                                   .marks_unrecorded = true,
+                                  .reads_acls = true,
                                   .local = &put->folder.subtree,
                                   .keeps_others = !ctl->given[DELETE]};
     enum ctl_exit code = check_sizes(put);
@@ -315,7 +405,9 @@ static enum ctl_exit read_and_put(struct put *put)
         return ctl_fail(ctl, NULL, ERR_MEMORY);
     }
     for (size_t i = 0; i < local->count; i++) {
-        put->pairs[i].local = local->nodes[i].attr;
+        put->pairs[i].local.attr = local->nodes[i].attr;
+        put->pairs[i].local.acl = local->nodes[i].acl;
+        local->nodes[i].acl = (struct buffer){0};
     }
     return connect_and_put(put);
 }
@@ -330,6 +422,10 @@ static enum ctl_exit run(struct ctl *ctl)
     }
     enum ctl_exit code = read_and_put(&put);
     plan_done(&put.plan);
+    for (size_t i = 0; put.pairs != NULL && i < put.folder.subtree.count; i++) {
+        buffer_done(&put.pairs[i].local.acl);
+    }
+    buffer_done(&put.above_acl);
     subtree_done(&put.today);
     subtree_done(&put.folder.subtree);
     buffer_done(&put.chunk);
@@ -342,9 +438,9 @@ const struct command command_put = {
     .arguments = "LOCAL PATH",
     .summary = "copy a local directory or file into the tree in one transaction",
     .help = "Make PATH equal to the local file or directory LOCAL. One transaction changes\n"
-            "only what differs, so others see all of it or nothing. Data, modes and symbolic\n"
-            "links are copied; root also copies owners. If PATH is an existing directory, it\n"
-            "keeps its own mode and owner.\n"
+            "only what differs, so others see all of it or nothing. Data, modes, ACLs and\n"
+            "symbolic links are copied; root also copies owners. If PATH is an existing\n"
+            "directory, it keeps its own rights. ACLs in the tree stay unless LOCAL has one.\n"
             "\n"
             "  -r, --recursive        copy a directory\n"
             "      --delete           remove what LOCAL lacks, except ephemeral nodes and\n"

@@ -2,7 +2,7 @@
  *
  * Plans the operations (parts) that create one node and restore its content. See restore_plan.h.
  *
- * The order is data, kind, owner, attributes, mode. Data and owner come first, because a write or a chown clears set-user-ID
+ * The order is data, kind, owner, attributes, ACL, mode. Data and owner come first, because a write or a chown clears set-user-ID
  * and file capabilities. The mode comes last, because setting an ACL changes the mode.
  *
  * Times are not restored, so that make and rsync notice the change.
@@ -16,8 +16,6 @@
 #include "fs/ctl/restore/restore_plan.h"
 
 #define SET_ID_BITS (uint32_t)(S_ISUID | S_ISGID)
-#define ACL_ACCESS  "system.posix_acl_access"
-#define ACL_DEFAULT "system.posix_acl_default"
 #define CAPABILITY  "security.capability"
 
 /* A transaction holds the data that it writes in a replica's memory, and writes each file in one turn. So it writes only
@@ -34,7 +32,8 @@ struct content {
     const struct subtree_node *today; /* NULL if the plan creates the node */
     /* True if a planned write or chown will clear the node's set-user-ID bit and file capabilities. */
     bool loses_privileges;
-    bool changes_kind; /* the node becomes another kind of node */
+    bool changes_kind;    /* the node becomes another kind of node */
+    struct rights rights; /* those of the past, narrowed if the group cannot be restored */
 };
 
 static bool is_new(const struct content *content)
@@ -137,7 +136,7 @@ static void predict_rights(const struct plan *plan, const struct subtree_node *p
     }
     if (!copies_nodes(plan)) {
         node->passes_acl = dir != NULL ? dir->passes_acl : plan->above.has_xattrs;
-        node->is_mode_uncertain = node->passes_acl || past->attr.kind == WIRE__KIND__KIND_PLAIN;
+        node->is_mode_uncertain = past->attr.kind == WIRE__KIND__KIND_PLAIN;
     }
     if (passes_group && past->attr.kind == WIRE__KIND__KIND_DIR) {
         node->mode |= S_ISGID;
@@ -354,14 +353,11 @@ static void restore_owner(struct content *content)
     const struct restore_user *user = &content->plan->user;
     const Wire__Attr *attr = &content->past->attr;
     struct plan_node *node = content->node;
-    bool may_set_gid = user->is_root || (is_own(content) &&
-                                         (attr->gid == user->gid || group_member(attr->gid) != 0));
+    bool may_set_gid =
+        user->is_root || (is_own(content) && posix_user_is_member(POSIX_USER(user), attr->gid));
     bool sets_uid = node->uid != attr->uid && user->is_root;
     bool sets_gid = node->gid != attr->gid && may_set_gid;
 
-    if (content->plan->folder != NULL && !user->is_root) {
-        return; /* The groups of a user's own copy mean nothing in the tree. */
-    }
     if (sets_uid || sets_gid) {
         add_setattr(content, WIRE(SetattrOp, setattr_op, .set_uid = sets_uid, .uid = attr->uid,
                                   .set_gid = sets_gid, .gid = attr->gid));
@@ -373,9 +369,14 @@ static void restore_owner(struct content *content)
         plan_describe(content->plan, content->index, "owner %u:%u -> %u:%u",
                       content->today->attr.uid, content->today->attr.gid, node->uid, node->gid);
     }
-    if (node->uid != attr->uid || node->gid != attr->gid) {
+    if (content->plan->folder == NULL && (node->uid != attr->uid || node->gid != attr->gid)) {
         plan_describe(content->plan, content->index, "only root can restore the owner %u:%u",
                       attr->uid, attr->gid);
+    }
+    if (attr->kind != WIRE__KIND__KIND_SYMLINK &&
+        rights_change_group(&content->rights, node->gid)) {
+        plan_describe(content->plan, content->index, "narrower mode without the group %u",
+                      attr->gid);
     }
 }
 
@@ -399,8 +400,6 @@ static bool add_xattr(const struct content *content, ProtobufCBinaryData name,
     if (begins_with(name, "user.")) {
         plan_permit(plan, content->index, S_IWUSR);
     }
-    content->node->is_mode_uncertain =
-        content->node->is_mode_uncertain || begins_with(name, ACL_ACCESS);
     Wire__Address at = address_of(content);
     plan_add(plan, content->index,
              PART(XATTR, Xattr, xattr, .at = &at, .name = name, .remove = value == NULL,
@@ -416,9 +415,13 @@ static bool is_cleared(const struct content *content, const Wire__Xattr *xattr)
            begins_with(xattr->name, CAPABILITY);
 }
 
-/* Adds the operations that restore the extended attributes. Returns true if at least one attribute is changed. `today`
- * is NULL for a new node. The attributes are set in reverse order of their names, so that `user.*` comes before the
- * access ACL (`system.*`). Setting `user.*` needs write permission, and the ACL could remove that permission. */
+static bool is_access_acl(const Wire__Xattr *xattr)
+{
+    return ctl_is_equal(xattr->name, wire_text(POSIX_ACL_ACCESS));
+}
+
+/* Adds the operations that restore the extended attributes, except the access ACL. Returns true if at least one
+ * attribute is changed. `today` is NULL for a new node. */
 static bool add_xattrs(const struct content *content, const Wire__Answer *past,
                        const Wire__Answer *today)
 {
@@ -426,28 +429,40 @@ static bool add_xattrs(const struct content *content, const Wire__Answer *past,
 
     for (size_t i = 0; today != NULL && i < today->n_xattrs; i++) {
         const Wire__Xattr *xattr = today->xattrs[i];
-        if (subtree_find_xattr(past, xattr->name) == NULL && !is_cleared(content, xattr)) {
+        if (subtree_find_xattr(past, xattr->name) == NULL && !is_cleared(content, xattr) &&
+            !is_access_acl(xattr)) {
             changes = add_xattr(content, xattr->name, NULL) || changes;
         }
     }
-    for (size_t i = past->n_xattrs; i-- > 0;) {
+    for (size_t i = 0; i < past->n_xattrs; i++) {
         const Wire__Xattr *xattr = past->xattrs[i];
-        if (today == NULL || !subtree_has_xattr(today, xattr) || is_cleared(content, xattr)) {
+        if ((today == NULL || !subtree_has_xattr(today, xattr) || is_cleared(content, xattr)) &&
+            !is_access_acl(xattr)) {
             changes = add_xattr(content, xattr->name, &xattr->value) || changes;
         }
     }
     return changes;
 }
 
-static void drop_inherited_acls(const struct content *content)
+/* Gives a file of `put` the attributes that the replaced file would have kept through a write, if the user can read
+ * them. */
+static void keep_xattrs(const struct content *content)
 {
-    if (!content->node->passes_acl || content->past->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+    const struct subtree_node *replaced = content->node->replaced;
+    Wire__Answer *old = NULL;
+
+    if (replaced == NULL || !replaced->attr.has_xattrs) {
         return;
     }
-    (void)add_xattr(content, wire_bytes(ACL_ACCESS, strlen(ACL_ACCESS)), NULL);
-    if (subtree_is_dir(content->past)) {
-        (void)add_xattr(content, wire_bytes(ACL_DEFAULT, strlen(ACL_DEFAULT)), NULL);
+    enum err err = subtree_xattrs(content->plan->today, replaced, &old);
+    (void)plan_check(content->plan, content->index, err == ERR_ACCESS ? ERR_OK : err);
+    for (size_t i = 0; old != NULL && i < old->n_xattrs; i++) {
+        const Wire__Xattr *xattr = old->xattrs[i];
+        if (!is_access_acl(xattr) && !ctl_is_equal(xattr->name, wire_text(CAPABILITY))) {
+            (void)add_xattr(content, xattr->name, &xattr->value);
+        }
     }
+    ctl_free(old);
 }
 
 static void restore_zookeeper_acl(const struct content *content, const Wire__Answer *past)
@@ -484,10 +499,11 @@ static void restore_xattrs(const struct content *content)
     Wire__Answer *today = NULL;
 
     if (plan->folder != NULL) {
+        keep_xattrs(content);
         return;
     }
-    if (is_new(content)) {
-        drop_inherited_acls(content);
+    if (is_new(content) && content->node->passes_acl && subtree_is_dir(content->past)) {
+        (void)add_xattr(content, wire_text(POSIX_ACL_DEFAULT), NULL);
     }
     if (has_past_xattrs(content)) {
         return;
@@ -497,7 +513,7 @@ static void restore_xattrs(const struct content *content)
         err = subtree_xattrs(plan->today, content->today, &today);
     }
     if (err == ERR_OK && add_xattrs(content, past, today) && !is_new(content)) {
-        plan_describe(plan, content->index, "ACL or attributes");
+        plan_describe(plan, content->index, "attributes");
     }
     if (err == ERR_OK && today != NULL &&
         (content->changes_kind || !subtree_has_same_acl(past, today))) {
@@ -514,7 +530,39 @@ static void restore_xattrs(const struct content *content)
     ctl_free(today);
 }
 
-/* ---- mode ---- */
+/* ---- ACL and mode ---- */
+
+/* True if the node lacks its ACL, or might have inherited another one. */
+static bool needs_acl(const struct content *content)
+{
+    struct rights today;
+
+    if (content->past->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        return false;
+    }
+    if (is_new(content)) {
+        return content->node->passes_acl || rights_has_acl(&content->rights);
+    }
+    rights_init(&today, content->today);
+    return !rights_has_same_acl(&today, &content->rights);
+}
+
+/* Call this after restore_xattrs, because the ACL can remove the write permission that `user.*` attributes need. */
+static void restore_acl(const struct content *content)
+{
+    const struct rights *rights = &content->rights;
+    const ProtobufCBinaryData acl = wire_bytes(rights->acl, rights->acl_len);
+
+    if (!needs_acl(content)) {
+        return;
+    }
+    (void)add_xattr(content, wire_text(POSIX_ACL_ACCESS), &acl);
+    content->node->mode =
+        (content->node->mode & ~(uint32_t)ACCESSPERMS) | (rights->mode & ACCESSPERMS);
+    if (!is_new(content)) {
+        plan_describe(content->plan, content->index, "ACL");
+    }
+}
 
 static void restore_mode(const struct content *content)
 {
@@ -534,6 +582,7 @@ static void restore_mode(const struct content *content)
         content->today->attr.kind == WIRE__KIND__KIND_DIR) {
         mode = subtree_shown_mode(content->past);
     }
+    mode &= content->rights.mode;
     bool is_uncertain =
         node->is_mode_uncertain || (content->loses_privileges && (mode & SET_ID_BITS) != 0);
     if (mode != node->mode || (is_uncertain && is_own(content))) {
@@ -572,11 +621,13 @@ void plan_content(struct plan *plan, size_t index)
         .today = index < plan->today->count ? &plan->today->nodes[index] : NULL,
     };
 
+    rights_init(&content.rights, content.past);
     restore_data(&content);
     restore_kind(&content);
     continue_displaced(&content);
     restore_owner(&content);
     restore_xattrs(&content);
+    restore_acl(&content);
     restore_lifetime(&content);
     restore_mode(&content);
 }

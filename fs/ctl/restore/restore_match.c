@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/omap.h"
 
@@ -20,7 +21,7 @@ struct matching {
     const struct restore_user *user;
     struct restore_match *matches;
     size_t *namesakes; /* for each past name: index of the node that has this name today */
-    bool *is_used;     /* for each current node: whether a past node is matched to it */
+    bool *is_used; /* for each current node: whether it is matched already, or is to be replaced */
     /* keys are be64(ino) be64(index), for all current nodes except the subtree's root */
     struct omap *today_ino;
     struct omap *past_ino; /* like today_ino, for the past nodes */
@@ -229,6 +230,9 @@ static enum err run_passes(struct matching *matching)
     const struct restore_match *matches = matching->matches;
     enum err err = index_all(matching->today_ino, matching->today);
 
+    for (size_t i = 0; i < matching->today->count; i++) {
+        matching->is_used[i] = matching->today->nodes[i].is_replaced;
+    }
     if (err == ERR_OK) {
         err = index_all(matching->past_ino, matching->past);
     }
@@ -245,8 +249,8 @@ static enum err run_passes(struct matching *matching)
     return err;
 }
 
-enum err restore_match(const struct subtree *past, const struct subtree *today,
-                       const struct restore_user *user, struct restore_match *out)
+static enum err match_all(const struct subtree *past, const struct subtree *today,
+                          const struct restore_user *user, struct restore_match *out)
 {
     struct matching matching = {
         .past = past,
@@ -270,6 +274,72 @@ enum err restore_match(const struct subtree *past, const struct subtree *today,
     omap_free(matching.today_ino);
     omap_free(matching.past_ino);
     omap_free(matching.firsts);
+    return err;
+}
+
+/* ---- files that somebody might have open ---- */
+
+/* True if somebody loses access to a file, or to the contents of a directory, when `today` gets the rights of `past`. */
+static bool withdraws_access(const struct subtree_node *past, const struct subtree_node *today,
+                             const struct restore_user *user)
+{
+    struct rights before;
+    struct rights after;
+
+    rights_init(&before, today);
+    rights_init(&after, past);
+    if (!user->is_root) {
+        after.uid = before.uid;
+    }
+    return (user->is_root || before.uid == user->uid) &&
+           rights_withdraws(&before, &after, subtree_is_dir(past) ? X_OK : R_OK | W_OK);
+}
+
+static bool gets_data(const struct subtree_node *past, const struct subtree_node *today)
+{
+    return past->attr.kind <= WIRE__KIND__KIND_FILE && !subtree_is_dir(past) &&
+           today->attr.children == 0 && past->attr.data_bytes != 0 &&
+           !subtree_is_same_version(past, today);
+}
+
+/* Sets is_replaced on the matched files that must not take the past data. Sets *out_is_any if there are such files. */
+static enum err mark_exposed(const struct subtree *past, struct subtree *today,
+                             const struct restore_user *user, const struct restore_match *matches,
+                             bool *out_is_any)
+{
+    bool *is_withdrawn = calloc(past->count + 1, sizeof(bool)); /* at a past name or above it */
+
+    *out_is_any = false;
+    if (is_withdrawn == NULL) {
+        return ERR_MEMORY;
+    }
+    for (size_t i = 0; i < past->count; i++) {
+        const struct subtree_node *node = &past->nodes[i];
+        struct subtree_node *reused =
+            matches[i].today != SUBTREE_NONE ? &today->nodes[matches[i].today] : NULL;
+        is_withdrawn[i] = (i != 0 && is_withdrawn[node->parent]) ||
+                          (reused != NULL && withdraws_access(node, reused, user));
+        if (is_withdrawn[i] && reused != NULL && gets_data(node, reused)) {
+            reused->is_replaced = true;
+            *out_is_any = true;
+        }
+    }
+    free(is_withdrawn);
+    return ERR_OK;
+}
+
+enum err restore_match(const struct subtree *past, struct subtree *today,
+                       const struct restore_user *user, struct restore_match *out)
+{
+    enum err err = ERR_OK;
+
+    /* Each further round has fewer nodes to choose from. */
+    for (bool is_any = true; err == ERR_OK && is_any;) {
+        err = match_all(past, today, user, out);
+        if (err == ERR_OK) {
+            err = mark_exposed(past, today, user, out, &is_any);
+        }
+    }
     return err;
 }
 

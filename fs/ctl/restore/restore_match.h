@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "fs/ctl/core/subtree.h"
+#include "fs/ctl/core/rights.h"
 
 struct restore_match {
     size_t today; /* index of the current node to reuse; SUBTREE_NONE if one must be created */
@@ -19,16 +19,23 @@ struct restore_match {
     bool is_skipped;
 };
 
-/* The user who restores. */
+/* The user who restores, as the replicas see that user. */
 struct restore_user {
     bool is_root;
     uint32_t uid;
     uint32_t gid;
+    size_t group_count;
+    uint32_t groups[GROUPS_MAX];
 };
 
-/* Matches past nodes to current nodes. `out` has one element for each past node. No current node is matched twice.
- * Fails with ERR_MEMORY. */
-enum err restore_match(const struct subtree *past, const struct subtree *today,
+/* A pointer to the struct posix_user of a struct restore_user, as an expression. */
+#define POSIX_USER(user) \
+    (&(const struct posix_user){(user)->uid, (user)->gid, (user)->groups, (user)->group_count})
+
+/* Matches past nodes to current nodes. `out` has one element for each past node. No current node is matched twice,
+ * and none with is_replaced. Also sets that flag on each file that would get new data while somebody loses access to it,
+ * because that user might have the file open. Fails with ERR_MEMORY. */
+enum err restore_match(const struct subtree *past, struct subtree *today,
                        const struct restore_user *user, struct restore_match *out);
 
 /* Looks in the current directory node `dir` for a child with the same name as `past`. Sets *out to the child's index,

@@ -232,8 +232,10 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
 {
     struct ctl *ctl = restore->ctl;
 
-    restore->past = (struct subtree){.ctl = ctl, .top = from, .zxid = restore->moment.zxid};
-    restore->today = (struct subtree){.ctl = ctl, .top = to, .marks_unrecorded = true};
+    restore->past =
+        (struct subtree){.ctl = ctl, .top = from, .zxid = restore->moment.zxid, .reads_acls = true};
+    restore->today =
+        (struct subtree){.ctl = ctl, .top = to, .marks_unrecorded = true, .reads_acls = true};
     enum err err = subtree_read(&restore->past);
     if (err != ERR_OK) {
         return subtree_fail(&restore->past, err);

@@ -4,7 +4,8 @@
  *
  *   1. Remove the nodes that are not needed. This comes first in order to free room in a quota.
  *   2. Put each past name in place. Parents come first, so that a directory never moves into itself. If another node
- *      occupies the name, that node gets a temporary name in its directory.
+ *      occupies the name, that node gets a temporary name in its directory. But `put` renames a new file over a replaced
+ *      one, so that the new file inherits what ZooKeeper clients see of it.
  *   3. Remove the directories that step 2 has emptied.
  *   4. Restore contents. Children come first, so that a directory loses write permission only after all changes in it.
  */
@@ -156,7 +157,14 @@ static void make_model(struct plan *plan)
 
 /* ---- removals ---- */
 
-/* Marks the nodes that are needed or unrecorded, and the directories above them. */
+/* True if `put` has yet to rename a new file over this current node. */
+static bool awaits_successor(const struct plan *plan, size_t index)
+{
+    return plan->folder != NULL && plan->today->nodes[index].is_replaced &&
+           !plan->nodes[index].is_removed;
+}
+
+/* Marks the nodes that are still needed or are unrecorded, and the directories above them. */
 static void mark_kept(struct plan *plan)
 {
     struct plan_node *nodes = plan->nodes;
@@ -165,7 +173,8 @@ static void mark_kept(struct plan *plan)
         nodes[i].is_kept = false;
     }
     for (size_t i = 0; i < plan->count; i++) {
-        if (nodes[i].past == SUBTREE_NONE && !plan->today->nodes[i].is_unrecorded) {
+        if (nodes[i].past == SUBTREE_NONE && !plan->today->nodes[i].is_unrecorded &&
+            !awaits_successor(plan, i)) {
             continue;
         }
         for (size_t at = i; at != SUBTREE_NONE && !nodes[at].is_kept; at = nodes[at].parent) {
@@ -287,6 +296,27 @@ static void add_name(struct plan *plan, size_t past, size_t parent)
     plan_describe(plan, index, "hard link to %s", relative(&plan->past->nodes[first]));
 }
 
+/* Creates the file `past` under a temporary name, and renames it over the current node `old`. */
+static void replace(struct plan *plan, size_t past, size_t old)
+{
+    const struct subtree_node *today = &plan->today->nodes[old];
+    size_t index = plan->count++;
+
+    plan->node_of[past] = index;
+    plan->nodes[index] =
+        (struct plan_node){.parent = plan->nodes[old].parent, .past = past, .replaced = today};
+    plan_permit(plan, plan->nodes[old].parent, DIR_WRITE_BITS);
+    guard(plan, old);
+    plan_create(plan, index);
+    plan_add(
+        plan, index,
+        PART(RENAME, Rename, rename, .from = PLAN_AT(plan, index, 0), .to = PLAN_AT(plan, old, 1)));
+    plan->nodes[index].name = plan->nodes[old].name;
+    plan->nodes[index].is_mode_uncertain = true;
+    plan->nodes[old].is_removed = true;
+    plan->lost_bytes += today->attr.links <= 1 ? today->attr.data_bytes : 0;
+}
+
 static void place(struct plan *plan, size_t past)
 {
     const struct subtree_node *wanted = &plan->past->nodes[past];
@@ -306,6 +336,10 @@ static void place(struct plan *plan, size_t past)
                       plan->today->nodes[occupant].attr.owner != 0
                           ? "it is ephemeral now"
                           : "this history does not cover it");
+        return;
+    }
+    if (occupant != SUBTREE_NONE && awaits_successor(plan, occupant)) {
+        replace(plan, past, occupant);
         return;
     }
     if (occupant != SUBTREE_NONE && occupant != node) {
@@ -347,7 +381,7 @@ static void add_parts(struct plan *plan)
  * if its other names are to be removed. */
 static bool must_stay_unchanged(const struct plan *plan, size_t index)
 {
-    return plan->nodes[index].past != SUBTREE_NONE &&
+    return (plan->nodes[index].past != SUBTREE_NONE || plan->today->nodes[index].is_replaced) &&
            !(plan->today->keeps_others && subtree_is_dir(&plan->today->nodes[index]));
 }
 

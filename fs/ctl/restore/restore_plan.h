@@ -7,8 +7,8 @@
  * Before the transaction writes, renames or removes an existing node, it checks that node's inode number and data
  * version. So the transaction fails if somebody has written such a node since it was read.
  *
- * For `quorumctl put`, a local directory takes the place of the past. It has no extended attributes and ACLs, so those
- * in the tree stay.
+ * For `quorumctl put`, a local directory takes the place of the past. Its nodes already have the rights that they are to
+ * get. They have no other extended attributes, so those in the tree stay.
  */
 #pragma once
 
@@ -23,6 +23,8 @@ struct plan_node {
     const char *name; /* NULL while the node has a temporary name */
     /* index of the past node that this node becomes; SUBTREE_NONE if it is to be removed */
     size_t past;
+    const struct subtree_node
+        *replaced; /* for `put`: the file that this new node is renamed over */
     uint32_t mode;
     uint32_t uid;
     uint32_t gid;

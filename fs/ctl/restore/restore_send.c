@@ -23,16 +23,34 @@
 #define BATCH_CHUNKS 200u
 #define PART_MS      1u /* time that each part adds to the timeout of the transaction */
 
-enum err plan_prepare(struct plan *plan, struct ctl *ctl)
+/* Replicas know who the user is only on a unix socket. */
+static enum err find_user(struct ctl *ctl, struct restore_user *out)
 {
     struct client_status status;
-    enum err err = ctl_require_level(ctl, FEATURE_RESTORES);
 
     client_status(ctl->client, &status);
-    plan->user = (struct restore_user){
+    *out = (struct restore_user){
         .is_root = status.trusted && !status.no_root, .uid = geteuid(), .gid = getegid()};
+    if (out->is_root) {
+        return ERR_OK;
+    }
+    if (!status.is_unix) {
+        out->uid = UID_NOBODY;
+        out->gid = UID_NOBODY;
+        return ERR_OK;
+    }
+    enum err err = ctl_require_level(ctl, FEATURE_CALLERS);
+    int count = err == ERR_OK ? getgroups(GROUPS_MAX, out->groups) : 0;
+    out->group_count = count > 0 ? (size_t)count : 0;
+    return err == ERR_OLD_REPLICAS ? ERR_OK : err;
+}
+
+enum err plan_prepare(struct plan *plan, struct ctl *ctl)
+{
+    enum err err = ctl_require_level(ctl, FEATURE_RESTORES);
+
     plan->is_old = err == ERR_OLD_REPLICAS;
-    return plan->is_old ? ERR_OK : err;
+    return err == ERR_OK || plan->is_old ? find_user(ctl, &plan->user) : err;
 }
 
 bool plan_is_conflict(const struct plan *plan, enum err err)

@@ -13,13 +13,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <xxhash.h>
 
 #include "common/path.h"
 #include "fs/ctl/core/node.h"
-#include "fs/ctl/core/subtree.h"
+#include "fs/ctl/core/rights.h"
 
 #define NS_PER_S  1000000000
 #define OPEN_DIRS 16 /* descriptors for nftw */
@@ -43,26 +44,23 @@ static bool write_file(const char *path, const struct buffer *data)
     return fclose(file) == 0 && is_written;
 }
 
-/* Sets the mode and the mtime of a copied node. If we run as root, also sets the owner. A refused chown is not an
- * error, because the owner might have no mapping in this user namespace. The copy then remains owned by root. */
-static bool set_metadata(const char *path, const Wire__Attr *attr, bool is_dir)
+/* Sets the mtime and the rights of a copied node. If `is_data` is set, the copy is the file with a directory's data. */
+static bool set_metadata(const char *path, const struct subtree_node *node, bool is_data,
+                         struct checkout *checkout)
 {
-    int64_t time_ns = is_dir ? attr->children_mtime_ns : attr->mtime_ns;
+    bool is_dir = subtree_is_dir(node) && !is_data;
+    int64_t time_ns = is_dir ? node->attr.children_mtime_ns : node->attr.mtime_ns;
     int64_t rest_ns = (time_ns % NS_PER_S + NS_PER_S) % NS_PER_S;
     const struct timespec times[2] = {
         {.tv_nsec = UTIME_OMIT},
         {.tv_sec = time_ns / NS_PER_S - (time_ns % NS_PER_S < 0), .tv_nsec = rest_ns}};
-    mode_t mode = (attr->mode & ACCESSPERMS) | (is_dir ? S_IRWXU : S_IRUSR);
+    struct rights rights;
 
-    if (is_dir && attr->kind == WIRE__KIND__KIND_PLAIN) {
-        mode |= (mode & 0444) >> 2; /* Read permission implies search, as in mounts. */
-    }
-    if ((attr->kind != WIRE__KIND__KIND_SYMLINK && chmod(path, mode) != 0) ||
-        utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) != 0) {
-        return false;
-    }
-    return geteuid() != 0 || lchown(path, attr->uid, attr->gid) == 0 || errno == EINVAL ||
-           errno == EPERM;
+    rights_init(&rights, node);
+    rights_chmod(&rights, (rights.mode & (is_data ? DEFFILEMODE : ACCESSPERMS)) |
+                              (is_dir ? S_IRWXU : S_IRUSR));
+    return utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) == 0 &&
+           rights_write_local(path, &rights, &node->default_acl, &checkout->has_lost_acl);
 }
 
 static bool is_copied(const struct subtree_node *node)
@@ -73,7 +71,7 @@ static bool is_copied(const struct subtree_node *node)
 /* Creates the directory, symbolic link or file at the path `local`. If a directory has data of its own, also writes
  * that data to the file SUBTREE_DATA_NAME and appends this name to `local`. */
 static enum err write_node(const struct ctl *ctl, const struct subtree_node *node,
-                           struct buffer *data, struct buffer *local)
+                           struct buffer *data, struct buffer *local, struct checkout *checkout)
 {
     bool is_done = false;
 
@@ -88,18 +86,16 @@ static enum err write_node(const struct ctl *ctl, const struct subtree_node *nod
         is_done = mkdir((const char *)local->data, S_IRWXU) == 0;
     }
     if (is_done && subtree_is_dir(node) && data->len != 0) {
-        Wire__Attr attr = node->attr;
-        attr.mode &= 0666;
         if (buffer_printf(local, "/%s", SUBTREE_DATA_NAME) != ERR_OK) {
             return ERR_MEMORY;
         }
         is_done = write_file((const char *)local->data, data) &&
-                  set_metadata((const char *)local->data, &attr, /* is_dir */ false);
+                  set_metadata((const char *)local->data, node, /* is_data */ true, checkout);
     }
     return is_done ? ERR_OK : local_error(ctl, local);
 }
 
-static enum err write_nodes(struct subtree *subtree, const char *top)
+static enum err write_nodes(struct subtree *subtree, const char *top, struct checkout *checkout)
 {
     struct buffer local = {0};
     struct buffer data = {0};
@@ -116,7 +112,7 @@ static enum err write_nodes(struct subtree *subtree, const char *top)
                 err = subtree_join(top, node->path, &local);
             }
             if (err == ERR_OK) {
-                err = write_node(subtree->ctl, node, &data, &local);
+                err = write_node(subtree->ctl, node, &data, &local, checkout);
             }
         }
     }
@@ -126,7 +122,8 @@ static enum err write_nodes(struct subtree *subtree, const char *top)
 }
 
 /* Call this last, because each new child changes the mtime of its directory. */
-static enum err write_metadata(const struct subtree *subtree, const char *top)
+static enum err write_metadata(const struct subtree *subtree, const char *top,
+                               struct checkout *checkout)
 {
     struct buffer local = {0};
     enum err err = ERR_OK;
@@ -135,7 +132,7 @@ static enum err write_metadata(const struct subtree *subtree, const char *top)
         const struct subtree_node *node = &subtree->nodes[i];
         err = subtree_join(top, node->path, &local);
         if (err == ERR_OK && is_copied(node) &&
-            !set_metadata((const char *)local.data, &node->attr, subtree_is_dir(node))) {
+            !set_metadata((const char *)local.data, node, /* is_data */ false, checkout)) {
             err = local_error(subtree->ctl, &local);
         }
     }
@@ -155,6 +152,11 @@ static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
         buffer_clear(&checkout->folder);
         return err;
     }
+    /* The copy must not inherit an ACL from the temporary folder. */
+    if (removexattr((const char *)checkout->folder.data, POSIX_ACL_DEFAULT) != 0 &&
+        errno != ENODATA && errno != ENOTSUP) {
+        return local_error(ctl, &checkout->folder);
+    }
     return buffer_printf(&checkout->path, "%s/copy", (const char *)checkout->folder.data);
 }
 
@@ -167,6 +169,7 @@ static size_t room_of(const struct checkout *checkout)
 static enum err read_part(struct subtree *subtree, struct checkout *checkout)
 {
     subtree->nodes_max = room_of(checkout);
+    subtree->reads_acls = true;
     enum err err = subtree->nodes_max != 0 ? subtree_read(subtree) : ERR_TOO_BIG;
 
     if (err != ERR_OK || subtree->count == 0) {
@@ -350,13 +353,13 @@ static enum err complete(const struct subtree *past, const char *local, struct c
 /* Writes a subtree to the path `local`. The recursion goes one level deeper for each history inside a history. */
 static enum err write_part(struct subtree *subtree, const char *local, struct checkout *checkout)
 {
-    enum err err = write_nodes(subtree, local);
+    enum err err = write_nodes(subtree, local, checkout);
 
     if (err == ERR_OK && subtree->zxid != 0) {
         err = complete(subtree, local, checkout);
     }
     if (err == ERR_OK) {
-        err = write_metadata(subtree, local);
+        err = write_metadata(subtree, local, checkout);
     }
     if (err == ERR_OK && subtree->zxid == 0 && subtree_is_dir(&subtree->nodes[0])) {
         err = verify(subtree);
@@ -376,6 +379,12 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
     }
     if (err == ERR_OK) {
         err = write_part(&subtree, (const char *)out->path.data, out);
+    }
+    if (err == ERR_OK && out->has_lost_acl) {
+        (void)fprintf(stderr,
+                      "quorumctl: %s: %s: cannot store ACLs there, so some files of the copy have "
+                      "narrower modes; set TMPDIR to a filesystem with ACLs\n",
+                      ctl->command->name, ESCAPED(out->folder));
     }
     subtree_done(&subtree);
     return err;

@@ -2,8 +2,8 @@
  *
  * Copies a file or a directory of the tree, as of one moment, into a private local folder.
  *
- * The copy has the data, permission bits and modification times of the nodes. Owners are copied only if the user is
- * root. Set-user-ID and set-group-ID bits, extended attributes, devices, FIFOs and sockets are not copied. In the copy,
+ * The copy has the data, permission bits, ACLs and modification times of the nodes, and their owners and groups as far as
+ * rights.h can set them. Set-ID bits, other extended attributes, devices, FIFOs and sockets are not copied. In the copy,
  * the owner is always allowed to read each file and change each directory. Symbolic links are copied and never
  * followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
  *
@@ -26,6 +26,7 @@ struct checkout {
     uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
     size_t nodes;         /* number of nodes so far */
     uint64_t bytes;       /* their data */
+    bool has_lost_acl;    /* an ACL could not be stored; a warning was printed on stderr */
 };
 
 /* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state.

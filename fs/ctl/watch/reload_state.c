@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <xxhash.h>
@@ -17,6 +18,7 @@
 #include "common/check.h"
 #include "common/disk.h"
 #include "common/limits.h"
+#include "common/posix_acl.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/subtree.h"
 
@@ -65,6 +67,9 @@ static uint64_t hash_with_entry(uint64_t hash, const FTSENT *entry)
         ssize_t len = readlink(entry->fts_accpath, target, sizeof target);
         return len >= 0 ? hash_with(hash, target, (size_t)len) : 0;
     }
+    uint8_t acl[POSIX_ACL_BYTES_MAX];
+    ssize_t acl_len = getxattr(entry->fts_accpath, POSIX_ACL_ACCESS, acl, sizeof acl);
+    hash = acl_len > 0 ? hash_with(hash, acl, (size_t)acl_len) : hash;
     return entry->fts_info == FTS_F ? hash_with_file(hash, entry->fts_accpath) : hash;
 }
 
@@ -73,7 +78,7 @@ static int by_name(const FTSENT **a, const FTSENT **b)
     return strcmp((*a)->fts_name, (*b)->fts_name);
 }
 
-/* Hashes the local copy in its current state on disk: names, modes, owners and data. Returns 0 if the copy cannot be
+/* Hashes the local copy in its current state on disk: names, modes, ACLs, owners and data. Returns 0 if the copy cannot be
  * read. */
 static uint64_t hash_of_copy(const struct state *state)
 {

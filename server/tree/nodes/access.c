@@ -5,18 +5,21 @@
  * A trusted identity may do everything, because the kernel of its host has already checked. For all other identities
  * uid 0 has no privileges. The rules for ZooKeeper clients are in nodes/acl.h.
  */
-#include "server/tree/nodes/posix_acl.h"
+#include "common/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/tree_internal.h"
 
+static struct posix_user user_of(const struct tree_identity *who)
+{
+    return (struct posix_user){
+        .uid = who->uid, .gid = who->gid, .groups = who->groups, .group_count = who->group_count};
+}
+
 bool access_in_group(const struct tree_identity *who, uint32_t gid)
 {
-    bool is_member = who->gid == gid;
+    const struct posix_user user = user_of(who);
 
-    for (size_t i = 0; i < who->group_count && !is_member; i++) {
-        is_member = who->groups[i] == gid;
-    }
-    return is_member;
+    return posix_user_is_member(&user, gid);
 }
 
 /* True if the POSIX checks do not apply to this identity. */
@@ -51,6 +54,13 @@ enum err access_check_search(struct tree *tree, const struct node_attr *attr,
     return access_check(tree, attr, who, ACCESS_SEARCH);
 }
 
+/* True if the node might have an ACL that counts. Linux ignores an ACL whose mask is empty (acl_permission_check). */
+static bool may_have_acl(const struct tree *tree, const struct node_attr *attr)
+{
+    return attr->has_xattrs &&
+           ((attr->mode & MODE_GROUP) != 0 || tree->feature_level < FEATURE_CALLERS);
+}
+
 enum err access_check(struct tree *tree, const struct node_attr *attr,
                       const struct tree_identity *who, unsigned wanted)
 {
@@ -62,8 +72,11 @@ enum err access_check(struct tree *tree, const struct node_attr *attr,
     }
     if (who->uid == attr->uid) {
         granted = attr->mode >> 6;
-    } else if (attr->has_xattrs && xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        return posix_acl_grants(acl->data, acl->len, attr->gid, who, wanted) ? ERR_OK : ERR_ACCESS;
+    } else if (may_have_acl(tree, attr) &&
+               xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
+        const struct posix_user user = user_of(who);
+        return posix_acl_grants(acl->data, acl->len, attr->gid, &user, wanted) ? ERR_OK
+                                                                               : ERR_ACCESS;
     } else if (access_in_group(who, attr->gid)) {
         granted = attr->mode >> 3;
     }

@@ -9,6 +9,7 @@
 #define MODE_SETUID      04000u
 #define MODE_SETGID      02000u
 #define MODE_STICKY      01000u
+#define MODE_GROUP       00070u
 #define MODE_GROUP_EXECS 00010u
 #define MODE_PERMISSIONS 00777u
 #define MODE_MASK        07777u

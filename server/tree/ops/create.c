@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "common/path.h"
-#include "server/tree/nodes/posix_acl.h"
+#include "common/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/ops/file.h"
 #include "server/tree/ops/operation.h"
