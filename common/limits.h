@@ -247,6 +247,9 @@
 #define KEPT_DATA_BYTES_MAX \
     (256u * MIB) /* exceeded only for data that is younger than KEPT_DATA_MS_MIN */
 #define KEPT_DATA_MS_MIN 5000u
+/* And it keeps the recent versions of smaller files in memory, until mirrors on slow links have fetched them. */
+#define RECENT_DATA_BYTES_MAX (32u * MIB)
+#define RECENT_DATA_KEEP_MS   60000u
 
 /* Mount. */
 #define FETCH_REQUESTS_MAX 8u      /* chunks of one file that are requested at a time */
@@ -264,5 +267,7 @@
 #define PREFETCH_BYTES_MAX      (8u * MIB)  /* data that no program has read */
 #define PREFETCH_FILE_BYTES_MAX (16u * KIB) /* a larger file is fetched only when it is read */
 #define PREFETCH_CALLS_MAX      256u        /* requests in flight */
-/* Nodes of a mirror. They need about 40 MiB, besides their data. Above this number, the mount works without one. */
+/* Nodes of a mirror. They need about 100 MiB, besides their data. Above this number, the mount works without one. */
 #define MIRROR_NODES_MAX 100000u
+/* Memory for the messages that wait for a mirror's next state. Beyond it, the mirror catches up as after a break. */
+#define MIRROR_BACKLOG_BYTES_MAX (64u * MIB)

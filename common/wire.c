@@ -502,3 +502,13 @@ enum err wire_frame(const ProtobufCMessage *message, const void *raw, size_t raw
     out->len = start;
     return err;
 }
+
+const char *wire_mirror_health(Wire__MirrorHealth health)
+{
+    static const char *const words[] = {[WIRE__MIRROR_HEALTH__MIRROR_WHOLE] = "whole",
+                                        [WIRE__MIRROR_HEALTH__MIRROR_PARTIAL] = "partial",
+                                        [WIRE__MIRROR_HEALTH__MIRROR_FAILING] = "failing",
+                                        [WIRE__MIRROR_HEALTH__MIRROR_OFF] = "off"};
+
+    return words[health];
+}

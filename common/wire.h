@@ -38,6 +38,9 @@ enum err wire_unpack_strict(const ProtobufCMessageDescriptor *type, const uint8_
 enum err wire_unpack_in_place(const ProtobufCMessageDescriptor *type, const uint8_t *bytes,
                               size_t len, ProtobufCMessage **out);
 
+/* Returns the word that users see: "whole", "partial", "failing" or "off". Returns NULL for MIRROR_NONE. */
+const char *wire_mirror_health(Wire__MirrorHealth health);
+
 /* Frees the result of an unpack function; accepts NULL. */
 void wire_free(ProtobufCMessage *message);
 

@@ -41,6 +41,7 @@ static const struct row rows[] = {
     {&wire__lookup_read__descriptor, 1, 1, FEATURE_BASE, NEEDED},
     {&wire__data_read__descriptor, 1, 3, FEATURE_BASE, NEEDED},
     {&wire__data_read__descriptor, 4, 4, FEATURE_KEPT_DATA, NEEDED},
+    {&wire__data_read__descriptor, 10, 10, FEATURE_WHOLE_STATES, HINT},
     {&wire__children_read__descriptor, 1, 3, FEATURE_BASE, NEEDED},
     {&wire__children_read__descriptor, 4, 4, FEATURE_MIRRORS, HINT},
     {&wire__mirror_read__descriptor, 1, 1, FEATURE_MIRRORS, NEEDED},

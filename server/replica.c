@@ -39,6 +39,7 @@
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
 #include "server/native/native.h"
+#include "server/native/recent_data.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
 #include "server/replica_internal.h"
@@ -483,6 +484,7 @@ void replica_time(struct replica *replica, uint64_t now_ms)
     uint64_t late = now_ms > replica->loop->deadline_ms ? now_ms - replica->loop->deadline_ms : 0;
     replica->now_ms = now_ms;
     removed_nodes_expire(replica->removed_nodes, now_ms);
+    recent_data_expire(replica->recent_data, now_ms);
     if (late < STALL_MS || replica->raft == NULL) {
         return;
     }

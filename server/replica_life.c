@@ -22,6 +22,7 @@
 #include "server/ensemble/reports.h"
 #include "server/native/feed.h"
 #include "server/native/promises.h"
+#include "server/native/recent_data.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
 #include "server/replica_internal.h"
@@ -51,6 +52,7 @@ static bool make_modules(struct replica *replica)
            (replica->sessions = sessions_new()) != NULL &&
            (replica->watches = watches_new()) != NULL &&
            (replica->subtrees = subtrees_new()) != NULL &&
+           (replica->recent_data = recent_data_new()) != NULL &&
            (replica->proposals = proposals_new(options->seed)) != NULL &&
            (replica->feeds = feeds_new()) != NULL &&
            (replica->zk = zk_new(&options->zookeeper)) != NULL;
@@ -107,6 +109,7 @@ void replica_free(struct replica *replica)
     proposals_free(replica->proposals);
     removed_nodes_free(replica->removed_nodes);
     subtrees_free(replica->subtrees);
+    recent_data_free(replica->recent_data);
     watches_free(replica->watches);
     sessions_free(replica->sessions);
     leases_free(replica->leases);

@@ -122,7 +122,10 @@ static void send_ping(struct client *client, uint64_t now_ms)
     uint64_t number = ++client->last_ping;
 
     client->ping_boot_ms[number % PING_TIMES] = clock_boottime_ms();
-    link_send(client->link, TO_REPLICA(PING, ping, WIRE(Ping, ping, .ping = number)));
+    link_send(client->link,
+              TO_REPLICA(PING, ping,
+                         WIRE(Ping, ping, .ping = number, .mirror = client->mirror_health,
+                              .mirror_age_ms = client->mirror_age_ms)));
     client->ping_last_ms = now_ms;
     client->silent_since_ms = now_ms;
     client->is_behind_events = false;
@@ -418,7 +421,6 @@ static void state_restored(struct client *client, const Wire__Opened *opened)
               (unsigned long long)client->zxid_seen, (unsigned long long)opened->zxid);
     client->status.restores++;
     client->zxid_seen = opened->zxid;
-    client->status.answer_zxid = 0;
     client->marked_zxid = 0;
     client->is_restored = client->options.promises;
     if (client->is_restored) {

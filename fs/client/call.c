@@ -28,7 +28,7 @@ static struct call **call_bucket(struct client *client, uint64_t id)
     return &client->bucket[id % CALL_BUCKETS];
 }
 
-static struct call *call_find(struct client *client, uint64_t id)
+struct call *call_find(struct client *client, uint64_t id)
 {
     struct call *call = *call_bucket(client, id);
 
@@ -285,8 +285,13 @@ void calls_detached(struct client *client)
 {
     struct call *call = NULL;
 
+    DL_FOREACH(client->sent_writes, call)
+    {
+        hold_end(client, call);
+    }
     DL_FOREACH(client->sent_reads, call)
     {
+        hold_end(client, call);
         call->state = CALL_WAITING;
     }
     /* Sent reads go in front of the waiting reads, because they are older. */
@@ -309,6 +314,7 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     call->made_ns = write ? clock_monotonic_ns() : 0;
     call->done = options->done;
     call->arg = options->arg;
+    call->is_impatient = options->is_impatient;
     call->timeout_ms = options->timeout_ms;
     call->deadline_ms =
         options->timeout_ms == 0 ? UINT64_MAX : uv_now(client->loop) + options->timeout_ms;
@@ -361,6 +367,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
         *out_err = ERR_MEMORY;
         return NULL;
     }
+    call->for_mirror = request->for_mirror;
     enum err early_error = call_early_error(client, write, options->timeout_ms);
     if (early_error == ERR_OK && *call_list(client, call) == NULL && may_send(client, write)) {
         call->state = CALL_SENT; /* No call waits in front of this one. */
@@ -392,20 +399,23 @@ struct call *client_call(struct client *client, Wire__Request *request,
 void calls_answer(struct client *client, Wire__Answer *answer)
 {
     enum err err = err_from_number(answer->err);
+    struct call *call = call_find(client, answer->call);
 
-    client->zxid_seen = MAX(client->zxid_seen, answer->zxid);
+    /* These answers overtake the events that are held back. */
+    if (call != NULL && !call->for_mirror) {
+        client_note_seen(client, answer->zxid);
+    }
     client->status.replica_zxid = MAX(client->status.replica_zxid, answer->zxid);
-    client->status.answer_zxid = MAX(client->status.answer_zxid, answer->zxid);
     client->status.quotas = answer->quotas;
     client->status.histories = answer->histories;
     if (client->close_call != 0 && answer->call == client->close_call) {
         client->close_call = 0;
         return;
     }
-    struct call *call = call_find(client, answer->call);
     if (call == NULL || call->state != CALL_SENT) {
         return; /* The call was already given up. */
     }
+    hold_end(client, call);
     if (client->phase != PHASE_OPENED) {
         /* The replica has promised nothing. But a mount may cache the answer like everything else in an outage, because
          * it reclaims all cached nodes after the attach. */

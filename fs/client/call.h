@@ -32,6 +32,9 @@ struct call {
     struct call *target; /* if this call is a cancel request: the write to be canceled */
     enum err end_err;
     bool write;
+    bool for_mirror;     /* its answer is never held back */
+    bool is_impatient;   /* see call_options */
+    bool is_held;        /* its answer is held back, so the deadline does not apply */
     struct buffer frame; /* the ToReplica as it was or will be sent */
     /* NULL for a cancel request, and for a write whose caller already got ERR_TIMEOUT */
     client_answer_fn *done;
@@ -56,6 +59,9 @@ void calls_deliver(struct client *client);
 
 /* Creates a call in the state CALL_WAITING, without adding it to any list or table. Returns NULL if memory runs out. */
 struct call *call_new(struct client *client, bool write, const struct call_options *options);
+
+/* Returns the call with this id, or NULL. */
+struct call *call_find(struct client *client, uint64_t id);
 
 /* call_enter adds a call to the hash table of calls by id, and call_leave removes it. Both update call_count and
  * call_bytes. */

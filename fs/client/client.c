@@ -321,6 +321,17 @@ uint64_t client_zxid_seen(const struct client *client)
     return client->zxid_seen;
 }
 
+void client_note_seen(struct client *client, uint64_t zxid)
+{
+    client->zxid_seen = MAX(client->zxid_seen, zxid);
+}
+
+void client_report_mirror(struct client *client, Wire__MirrorHealth health, uint64_t age_ms)
+{
+    client->mirror_health = health;
+    client->mirror_age_ms = age_ms;
+}
+
 void client_explain(const struct client *client, struct buffer *out)
 {
     servers_explain(&client->servers, out);

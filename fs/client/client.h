@@ -81,6 +81,10 @@ struct client_options {
      * reconnect, a mount must call client_reclaim for the nodes that it has cached. */
     void (*event)(void *arg, const Wire__Event *event);
     void (*state)(void *arg, enum client_state state);
+    /* Sees each event, answer and pong first, but not the answers to calls with Request.for_mirror. It may hold back any
+     * message but a pong: it then returns true, owns the message (wire_free), and must hold back all later ones too,
+     * until it has passed this one to client_deliver. */
+    bool (*holds)(void *arg, Wire__ToClient *message);
     /* Called when a replica is running but not serving. `health` gives the reason and is valid only during the
      * callback. */
     void (*health)(void *arg, const Wire__Health *health);
@@ -114,6 +118,8 @@ struct call_options {
     client_answer_fn *done;
     void *arg;
     bool
+        is_impatient; /* the time limit also applies while the answer is held back (client_options.holds) */
+    bool
         is_upkeep; /* like a heartbeat, the call depends on time only, and client_status.calls leaves it out */
 };
 
@@ -128,6 +134,16 @@ struct call_options {
  * replica names a leader again. Writes without a timeout keep waiting. */
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
+
+/* Handles a message that was held back. Once its connection is gone, only an event has an effect: the calls are sent
+ * again, as if their answers had been lost. */
+void client_deliver(struct client *client, Wire__ToClient *message);
+
+/* Records that the owner has seen this zxid in the answers to calls with Request.for_mirror. */
+void client_note_seen(struct client *client, uint64_t zxid);
+
+/* Sets what the pings report about the owner's mirror. */
+void client_report_mirror(struct client *client, Wire__MirrorHealth health, uint64_t age_ms);
 
 /* Cancels a call. If the call is a read or has not been sent, it ends with ERR_CANCELED on the next turn. If the call
  * is a write that was already sent, the client sends a cancel command. The call then ends with ERR_CANCELED, or with
@@ -177,7 +193,6 @@ struct client_status {
     bool is_behind;        /* the replica has fallen behind the others, and takes no changes */
     uint64_t zxid_seen;    /* newest zxid seen in any answer or event */
     uint64_t replica_zxid; /* the replica's applied index, from its last Pong */
-    uint64_t answer_zxid;  /* zxid of the newest answer */
     uint64_t calls;        /* number of requests to the replica, excluding heartbeats */
     uint64_t reconnects;
     /* Number of times that the ensemble was restored from an older copy. When this number changes, everything cached so

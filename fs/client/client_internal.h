@@ -2,7 +2,7 @@
  *
  * State and functions shared by the files of fs/client: client.c (lifetime, timer, turn), attach.c (session, pings,
  * lease), probe.c (other replicas), call.c and giveup.c (requests), promises.c (forgets, reclaims), watch.c
- * (streams of changes), link.c (connections), servers.c (addresses). Outside this folder only tests include it.
+ * (streams of changes), hold.c (delayed messages), link.c (connections), servers.c (addresses). Outside this folder only tests include it.
  */
 #pragma once
 
@@ -140,6 +140,8 @@ struct client {
     uint64_t slow_ms;         /* recent round-trip time of pings (a maximum that decays) */
     uint32_t asked_ping_ms;   /* ping interval requested by the latest pong */
     uint64_t ping_boot_ms[PING_TIMES];
+    Wire__MirrorHealth mirror_health; /* see Ping */
+    uint64_t mirror_age_ms;
 
     /* Session. */
     uint64_t session;
@@ -251,6 +253,12 @@ bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *w
 /* Switches to a link on which `welcome` has just arrived. */
 void attach_adopt(struct client *client, struct link *link, size_t server,
                   const Wire__Welcome *welcome);
+
+/* ---- hold.c ---- */
+/* Offers a message on client->link to client_options.holds. Returns true if it was taken. */
+bool hold_offer(struct client *client, Wire__ToClient *message);
+/* Starts the call's time limit again if its answer was held back. */
+void hold_end(struct client *client, struct call *call);
 
 /* ---- probe.c ---- */
 bool probe_is_wanted(const struct client *client);

@@ -167,6 +167,9 @@ void calls_expire(struct client *client, uint64_t now_ms)
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         DL_FOREACH_SAFE(lists[i], call, after)
         {
+            if (call->is_held && !call->is_impatient) {
+                continue;
+            }
             postpone_if_queued(client, call);
             if (call->deadline_ms <= now_ms) {
                 deadline_passed(client, call);

@@ -81,6 +81,9 @@ static void on_frame(void *arg, const struct frame *frame)
         probe_message(link->client, (Wire__ToClient *)message);
     } else {
         CHECK(link == link->client->link);
+        if (hold_offer(link->client, (Wire__ToClient *)message)) {
+            return;
+        }
         attach_message(link->client, (Wire__ToClient *)message);
     }
     wire_free(message);

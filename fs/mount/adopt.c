@@ -11,11 +11,14 @@
 
 #include "common/logging.h"
 #include "fs/mount/base/handover.h"
+#include "fs/mount/changes.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/mirror/answers.h"
+#include "fs/mount/mirror/copy.h"
 #include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/stale.h"
@@ -38,6 +41,16 @@ static enum err adopt_kinodes(struct mount *mount)
         }
     }
     return err;
+}
+
+/* Does without a replica what a reclaim does. The nodes that the saved copy lacks count as removed. */
+static void take_from_copy(struct mount *mount, const struct client_promise *nodes, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        struct copy_node *node = copy_find(mount->copy, nodes[i].ino);
+        changes_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC,
+                                  .ino = nodes[i].ino, .attr = node != NULL ? &node->attr : NULL));
+    }
 }
 
 enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err), void *arg)
@@ -76,10 +89,14 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
     if (err == ERR_OK) {
         err = adopt_kinodes(mount);
     }
-    if (err == ERR_OK) {
+    if (err == ERR_OK && !mount->is_offline) {
         err = client_reclaim(mount->client, promises, count, done, arg);
     }
     log_info("adopt", "nodes", "count=%zu err=%s", count, err_name(err));
+    if (err == ERR_OK && mount->is_offline) {
+        take_from_copy(mount, promises, count);
+        done(arg, ERR_OK);
+    }
     free(promises);
     return err;
 }
@@ -91,15 +108,19 @@ struct recovery {
     struct inode *inode;
 };
 
+static void recover_from_content(struct mount *mount, struct inode *inode)
+{
+    versions_recover(mount, inode);
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        mapped_tell_length(mount, inode, kinode); /* The file may have grown. */
+    }
+}
+
 static void content_fetched(struct fetch_waiter *waiter, enum err err)
 {
     struct recovery *recovery = (void *)waiter;
-    struct inode *inode = recovery->inode;
     if (err == ERR_OK) {
-        versions_recover(recovery->mount, inode);
-        for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-            mapped_tell_length(recovery->mount, inode, kinode); /* The file may have grown. */
-        }
+        recover_from_content(recovery->mount, recovery->inode);
     }
     free(recovery);
 }
@@ -108,6 +129,10 @@ static void content_fetched(struct fetch_waiter *waiter, enum err err)
  * which inherited versions can still be served. If the fetch fails, the next read tries again. */
 static void recover_versions(struct mount *mount, struct inode *inode)
 {
+    if (mirror_give_content(mount, inode)) {
+        recover_from_content(mount, inode);
+        return;
+    }
     struct recovery *recovery = inode->fetch == NULL ? calloc(1, sizeof *recovery) : NULL;
     if (recovery == NULL) {
         return;

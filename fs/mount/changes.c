@@ -307,19 +307,6 @@ void changes_detached(struct mount *mount)
 {
     mount->events_missing = true;
     prefetches_drop(mount);
-    if (mount->holds_back) {
-        mount->holds_back = false;
-        mount->reclaiming = mount->reclaim_runs;
-        order_progress(mount);
-    }
-}
-
-void changes_hold_back(struct mount *mount)
-{
-    mount->events_missing = true;
-    prefetches_drop(mount);
-    mount->holds_back = true;
-    mount->reclaiming = true;
 }
 
 static void on_reclaimed(void *arg, enum err err)
@@ -329,9 +316,6 @@ static void on_reclaimed(void *arg, enum err err)
     mount->reclaim_runs = false;
     mount->reclaims_again = false;
     replay_reclaimed(mount);
-    if (mount->holds_back) {
-        return;
-    }
     if (reclaims_again) {
         changes_reclaim(mount);
         return;
@@ -372,10 +356,10 @@ void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *
         mount, inode); /* An equal mzxid proves nothing after a restore. The mirror has the data. */
 }
 
-void changes_new_root(struct mount *mount, const Wire__Attr *attr)
+void changes_new_root(struct mount *mount, const Wire__Attr *attr, uint64_t grant)
 {
     struct inode *old = inode_find(mount, mount->root_ino);
-    struct inode *root = inode_take(mount, attr, MIRROR_GRANT, true /* make */);
+    struct inode *root = inode_take(mount, attr, grant, true /* make */);
     CHECK(old != NULL && root != NULL);
     inode_ref(old);
     old->nlookup[FACE_DIR] = 0;
@@ -407,7 +391,6 @@ void changes_restored(struct mount *mount)
 
 void changes_reclaim(struct mount *mount)
 {
-    mount->holds_back = false;
     prefetches_drop(mount);
     if (mount->reclaim_runs) {
         mount->reclaims_again = true;

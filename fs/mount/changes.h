@@ -17,17 +17,14 @@ void changes_attached(struct mount *mount);
  * changes of these nodes. */
 void changes_reclaim(struct mount *mount);
 
-/* Makes replies wait until the next changes_reclaim has ended, or the connection is lost. */
-void changes_hold_back(struct mount *mount);
-
 /* Brings an inode to a state that a mirror has learned. That state can be older than the inode's, after a restore.
  * The caller must hold a reference to the inode. */
 void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *attr);
 
-/* Makes another directory the root of the mount. */
-void changes_new_root(struct mount *mount, const Wire__Attr *attr);
+/* Makes another directory the root of the mount. `grant` is that of the answer with `attr`. */
+void changes_new_root(struct mount *mount, const Wire__Attr *attr, uint64_t grant);
 
-/* Records that the connection is lost and that the mount is missing events. */
+/* Records that the mount is missing events, usually because the connection is lost. */
 void changes_detached(struct mount *mount);
 
 /* Forgets the cached state, so that the mount fetches it again. Call before changes_attached if the ensemble was

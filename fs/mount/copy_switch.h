@@ -4,13 +4,19 @@
  */
 #pragma once
 
-#include "fs/mount/mirror/copy.h"
+#include "fs/mount/mirror/backlog.h"
 
-/* Call before a node is replaced or leaves the copy. Gives its inode the content, which readers might still need. Returns
- * the inode, or NULL if the mount has none. */
-struct inode *copy_switch_hand_over(struct mount *mount, const struct copy_node *node);
+/* Gives the mount the applied messages of the backlog. */
+void copy_switch_deliver(struct mount *mount, struct backlog *backlog);
 
-/* Brings all inodes from the copy `old` to mount->copy, which may be the same, and replays the differences for
- * watchers. Starts to reclaim the promises for all other inodes. `is_restored` is true if the inos might have changed
- * their meaning (changes_restored). */
-void copy_switch(struct mount *mount, const struct copy *old, bool is_restored);
+/* Brings mount->copy to the state of `next`, and the mount's caches too, by the applied events. */
+void copy_switch_by_events(struct mount *mount, struct copy *next, struct backlog *backlog);
+
+/* Makes `copy` the one that the mount shows, after events were missed. The backlog must have no applied changes.
+ * Brings all inodes of that copy up to date, and starts to reclaim the promises for the others. `is_restored` is true if
+ * the inos might have changed their meaning (changes_restored). The caller frees the former copy. */
+void copy_switch_by_comparing(struct mount *mount, struct copy *copy, struct backlog *backlog,
+                              bool is_restored);
+
+/* Frees mount->copy, so that the mount works without one. */
+void copy_switch_off(struct mount *mount);

@@ -190,6 +190,15 @@ static void reload(struct life *life)
     }
 }
 
+/* True if the mount should look for another directory at its path. A key that is confined to a directory grants access
+ * to a path, so such a mount also leaves a root that was moved away. A mirror follows its path by itself. */
+static bool has_lost_root(struct mount *mount)
+{
+    const struct inode *root = inode_find(mount, mount->root_ino);
+    bool is_confined = strcmp(mount_status(mount).root, "/") != 0;
+    return mount->copy == NULL && (root->gone || (is_confined && !root->promised));
+}
+
 static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct life *life = arg;
@@ -198,24 +207,22 @@ static void on_root_seen(void *arg, enum err err, const Wire__Answer *answer)
     if (err != ERR_OK || answer->attr == NULL || inode_face(answer->attr) != FACE_DIR) {
         return;
     }
-    (void)inode_take(mount, answer->attr, answer->grant, false /* make */);
-    if (answer->attr->ino != mount->root_ino) {
-        CHECK(uv_timer_stop(&life->root_timer) == 0);
-        reload(life);
+    if (answer->attr->ino != mount->root_ino && has_lost_root(mount)) {
+        log_info("life", "new_root", "path=%s", life->options->subtree);
+        changes_new_root(mount, answer->attr, answer->grant);
+        changes_reclaim(mount);
+    } else {
+        (void)inode_take(mount, answer->attr, answer->grant, false /* make */);
     }
 }
 
-/* Restarts the mount if a different directory has replaced its root. The next process then uses the new root and
- * updates the kernel's cached names. Runs periodically if the host's key is confined to a directory, because such a key
- * grants access to a path, whichever directory is there. The path is looked up only if the root might be gone. */
+/* Runs periodically, so that a mount follows a directory that is removed and made again. */
 static void look_for_root(uv_timer_t *timer)
 {
     struct life *life = timer->data;
     struct mount *mount = &life->mount;
-    const struct inode *root = inode_find(mount, mount->root_ino);
     const char *path = life->options->subtree;
-    bool is_there = root != NULL && root->promised && !root->gone;
-    if (life->phase == LIFE_SERVING && !is_there && !life->looks_for_root) {
+    if (life->phase == LIFE_SERVING && !life->looks_for_root && has_lost_root(mount)) {
         life->looks_for_root = mount_ask(mount, REQUEST_LOOKUP(AT_PATH(path, strlen(path))),
                                          on_root_seen, life) == ERR_OK;
     }
@@ -270,7 +277,7 @@ static void on_serving(void *arg)
         (void)mount_ask(&life->mount, REQUEST_SESSION_KILL(life->previous_session),
                         on_previous_session_ended, life);
     }
-    if (strcmp(mount_status(&life->mount).root, "/") != 0) {
+    if (!mount_is_whole_tree(&life->mount)) {
         CHECK(uv_timer_start(&life->root_timer, look_for_root, ROOT_TICK_MS, ROOT_TICK_MS) == 0);
     }
 }
@@ -377,7 +384,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     if (err == ERR_OK && (answer->attr == NULL || inode_face(answer->attr) != FACE_DIR)) {
         err = ERR_NOT_DIR;
     }
-    if (!mount_status(mount).is_attached &&
+    if (!mount_status(mount).is_attached && !mount->is_offline &&
         (err != ERR_OK || (holder_device() >= 0 && !client_may_reclaim(mount->client)))) {
         /* The replica's state may be out of date, or the replica is too old. Ask again after the attach. */
         life->phase = LIFE_CONNECT;
@@ -505,6 +512,12 @@ static void on_event(void *arg, const Wire__Event *event)
     mirroring_event(&life->mount, event);
 }
 
+static bool on_message(void *arg, Wire__ToClient *message)
+{
+    struct life *life = arg;
+    return mirroring_holds(&life->mount, message);
+}
+
 /* A takeover never gives up, because that would end the mount. */
 static void on_start_deadline(uv_timer_t *timer)
 {
@@ -611,6 +624,7 @@ static enum err inherit(struct life *life)
         handover_clear(handover);
         handover->head->remounted = old.remounted;
         handover->head->zxid_seen = old.zxid_seen;
+        handover->head->mirror_zxid = old.mirror_zxid;
     }
     if (old.remounted != REMOUNTED_NOT) {
         life->options->read_only = old.remounted == REMOUNTED_READ_ONLY;
@@ -648,6 +662,7 @@ static enum err start(struct life *life)
                                      .timeout_ms = life->options->session_timeout_ms,
                                      .event = on_event,
                                      .state = on_state,
+                                     .holds = life->options->mirror != NULL ? on_message : NULL,
                                      .arg = life};
     err = modules_new(mount);
     if (err == ERR_OK && life->given.replay_fd >= 0) {

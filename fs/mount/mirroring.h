@@ -12,7 +12,7 @@
 
 struct mirroring_start {
     const char *key; /* the name of the host's key, or "" */
-    /* This process takes over a mount. Programs might have seen a newer state than the saved one, so it is not shown. */
+    /* This process takes over a mount. It shows the saved copy only if no replica answers. */
     bool takes_over;
     void (*may_mount)(void *arg); /* called once, when mirroring_delays_mount becomes false */
     void *arg;
@@ -33,10 +33,13 @@ bool mirroring_delays_mount(const struct mount *mount);
 /* Replaces the limits of the key in `status` by the saved ones, if no replica has reported them yet. */
 void mirroring_saved_limits(const struct mount *mount, struct client_status *status);
 
-/* Call when the client is ready. Returns true if the mirror first catches up, and then reclaims the mount's promises.
+/* Call when the session is attached. Returns true if the mirror first catches up, and then reclaims the mount's promises.
  * Otherwise the caller must reclaim them. */
 bool mirroring_attached(struct mount *mount);
 void mirroring_detached(struct mount *mount);
 
-/* Applies an event to the mirror and to the mount, in the place of changes_event. */
+/* The hook client_options.holds. Only for a mount with a mirror. */
+bool mirroring_holds(struct mount *mount, Wire__ToClient *message);
+
+/* Applies an event to the mount, in the place of changes_event. */
 void mirroring_event(struct mount *mount, const Wire__Event *event);

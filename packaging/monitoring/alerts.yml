@@ -123,6 +123,20 @@ groups:
         annotations:
           summary: The mount {{ $labels.mountpoint }} of {{ $labels.instance }} cannot reach a replica that has a leader
           description: Programs can read cached data; writes fail with EROFS.
+      - alert: QuorumfsMirrorFailing
+        expr: quorumfs_mount_mirror_failing == 1 or (quorumfs_mount_mirror_age_seconds > 600 and quorumfs_mount_connected == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror of {{ $labels.mountpoint }} on {{ $labels.instance }} does not follow the tree
+          description: Without replicas the host would boot with an old state, or not at all. See mirror_error in .quorumfs/status.
+      - alert: QuorumfsMirrorPartial
+        expr: quorumfs_mount_mirror_left_out_files > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The mirror of {{ $labels.mountpoint }} on {{ $labels.instance }} has left out {{ $value }} files
+          description: After a boot without replicas these files give ETIMEDOUT. The log of the mount names them and the reason.
       - alert: QuorumfsMountLost
         expr: increase(quorumfs_mount_lost_locks_total[10m]) > 0 or increase(quorumfs_mount_lost_nodes_total[10m]) > 0 or increase(quorumfs_mount_lost_closes_total[10m]) > 0
         labels: {severity: warning}

@@ -154,6 +154,7 @@ struct replica {
     /* server/native */
     struct watches *watches;
     struct subtrees *subtrees;
+    struct recent_data *recent_data;
     struct removed_nodes *removed_nodes;
     struct feeds *feeds;
 

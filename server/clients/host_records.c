@@ -28,6 +28,8 @@
 #define SILENT_MS       30000u /* longer than any interval of pings */
 #define CROWDED_RECORDS (HOST_RECORDS_MAX / 4 * 3)
 #define CROWDED_KEEP_MS 3600000 /* replaces HOST_KEEP_MS in a crowded table */
+/* The age of a mirror is kept this exactly. Otherwise each ping would change a record. */
+#define MIRROR_AGE_STEP_MS 15000
 
 struct node {
     struct host_record record; /* must be first: callers get a pointer to it */
@@ -170,6 +172,25 @@ static void add_connections(struct replica *replica, const struct host_link *lin
     }
 }
 
+struct host_mirror host_mirror_worst(struct host_mirror a, struct host_mirror b)
+{
+    bool is_a_older = b.stale_ms == 0 || (a.stale_ms != 0 && a.stale_ms < b.stale_ms);
+
+    return (struct host_mirror){.health = MAX(a.health, b.health),
+                                .stale_ms = is_a_older ? a.stale_ms : b.stale_ms};
+}
+
+static void sum_mirrors(struct host_record *record)
+{
+    const struct host_link *link = NULL;
+
+    record->mirror = (struct host_mirror){.health = WIRE__MIRROR_HEALTH__MIRROR_NONE};
+    LIST_FOREACH(link, &record->links, in_host)
+    {
+        record->mirror = host_mirror_worst(record->mirror, link->mirror);
+    }
+}
+
 void host_records_count(struct replica *replica, struct client *client, enum host_role role)
 {
     struct host_link *link = &client->host_link;
@@ -190,14 +211,45 @@ void host_records_count(struct replica *replica, struct client *client, enum hos
     memcpy(id.version, client->version, sizeof id.version);
     link->host = record_of(replica->host_records, &id);
     link->role = role;
+    if (link->host != NULL && role == HOST_MOUNT) {
+        sum_mirrors(link->host); /* The host might have come back without a mirror. */
+    }
     add_connections(replica, link, 1);
 }
 
 void host_records_uncount(struct replica *replica, struct client *client)
 {
-    add_connections(replica, &client->host_link, -1);
-    client->host_link.host = NULL;
-    client->host_link.key = NULL;
+    struct host_link *link = &client->host_link;
+
+    if (link->mirror.health != WIRE__MIRROR_HEALTH__MIRROR_NONE) {
+        LIST_REMOVE(link, in_host);
+    }
+    if (link->host != NULL && !LIST_EMPTY(&link->host->links)) {
+        sum_mirrors(link->host);
+    }
+    add_connections(replica, link, -1);
+    *link = (struct host_link){.heard_ms = link->heard_ms};
+}
+
+void host_records_note_mirror(struct replica *replica, struct client *client,
+                              const Wire__Ping *ping)
+{
+    struct host_link *link = &client->host_link;
+    int64_t age_ms = (int64_t)MIN(ping->mirror_age_ms, (uint64_t)wall_ms(replica) / 2);
+    int64_t stale_ms = age_ms >= MIRROR_AGE_STEP_MS ? wall_ms(replica) - age_ms : 0;
+
+    if (link->host == NULL || ping->mirror == WIRE__MIRROR_HEALTH__MIRROR_NONE ||
+        (ping->mirror == link->mirror.health &&
+         llabs(stale_ms - link->mirror.stale_ms) < MIRROR_AGE_STEP_MS)) {
+        return;
+    }
+    if (link->mirror.health == WIRE__MIRROR_HEALTH__MIRROR_NONE) {
+        LIST_INSERT_HEAD(&link->host->links, link, in_host);
+    }
+    link->mirror = (struct host_mirror){.health = ping->mirror, .stale_ms = stale_ms};
+    sum_mirrors(link->host);
+    queue(replica, node_of(link->host));
+    replica->host_records->changes++;
 }
 
 /* The connection of a dead host ends with its session. Without a session it can stay open for a long time. */
@@ -231,7 +283,8 @@ static bool batch_add(const struct replica *replica, struct batch *batch,
         HostRecord, host_record, .key = record->id.key, .name = wire_text(record->id.name),
         .version = wire_text(record->id.version), .replica = record->id.replica,
         .mounts = record->connections[HOST_MOUNT], .watches = record->connections[HOST_WATCH],
-        .others = record->connections[HOST_OTHER], .seen_ms = host_record_seen_ms(replica, record));
+        .others = record->connections[HOST_OTHER], .seen_ms = host_record_seen_ms(replica, record),
+        .mirror = record->mirror.health, .mirror_stale_ms = record->mirror.stale_ms);
     batch->pointers[batch->message.n_records++] = row;
     return batch->message.n_records < BATCH_RECORDS;
 }
@@ -357,6 +410,10 @@ enum err host_records_take(struct replica *replica, uint64_t from, const Wire__H
         struct host_record *record = record_of(records, &id);
         if (record == NULL) {
             continue;
+        }
+        if (id.replica == from || record->seen_ms == 0) {
+            record->mirror =
+                (struct host_mirror){.health = row->mirror, .stale_ms = row->mirror_stale_ms};
         }
         record->seen_ms = MAX(record->seen_ms, row->seen_ms);
         if (id.replica == from) {

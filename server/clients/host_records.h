@@ -7,6 +7,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <sys/queue.h>
 
 #include "common/limits.h"
 #include "common/wire.h"
@@ -33,12 +34,20 @@ struct host_id {
     uint64_t replica;
 };
 
+/* What mounts have reported about their mirrors. */
+struct host_mirror {
+    Wire__MirrorHealth health;
+    int64_t stale_ms; /* when the file stopped following the tree, since 1970; 0 if it follows */
+};
+
 /* The connections of one host to one replica. */
 struct host_record {
     struct host_id id;
     uint32_t connections[HOST_ROLES];
     int64_t
         seen_ms; /* since 1970; while there are connections, the last sign of life can be later */
+    struct host_mirror mirror; /* the worst of `links`; the last one stays when the host leaves */
+    LIST_HEAD(, host_link) links; /* the connections to this replica that have reported a mirror */
 };
 
 /* The records that count one connection. Starts zeroed. */
@@ -47,6 +56,8 @@ struct host_link {
     struct host_record *key;
     enum host_role role;
     uint64_t heard_ms; /* time of the last host_records_count */
+    struct host_mirror mirror;
+    LIST_ENTRY(host_link) in_host; /* if mirror.health is set */
 };
 
 struct host_records *host_records_new(void); /* Returns NULL if out of memory. */
@@ -57,6 +68,13 @@ void host_records_free(struct host_records *records);
  * client without a session stops counting half a minute after the last call. */
 void host_records_count(struct replica *replica, struct client *client, enum host_role role);
 void host_records_uncount(struct replica *replica, struct client *client);
+
+/* Records what a ping says about the client's mirror. */
+void host_records_note_mirror(struct replica *replica, struct client *client,
+                              const Wire__Ping *ping);
+
+/* Returns the worse health and the earlier time. */
+struct host_mirror host_mirror_worst(struct host_mirror a, struct host_mirror b);
 
 /* Sends changed records to the peers, and drops old ones. Returns the time of the next call. */
 uint64_t host_records_turn(struct replica *replica);

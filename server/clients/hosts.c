@@ -30,28 +30,39 @@ static bool is_of_host(const struct host_record *record, const struct host_id *i
 }
 
 /* Adds up the records of the host `id`. Returns the record after them. The version is the oldest one that is connected,
- * because that tells whether the host needs an upgrade. For a host that is away, it is the last one. */
+ * because that tells whether the host needs an upgrade. For a host that is away, it is the last one, and the mirror
+ * ages from the last contact on. */
 static const struct host_record *add_up(const struct replica *replica, const struct host_id *id,
                                         Wire__Host *out)
 {
     const struct host_record *record = host_records_seek(replica, id);
     const char *version = "";
+    struct host_mirror mirror = {.health = WIRE__MIRROR_HEALTH__MIRROR_NONE};
 
     for (; is_of_host(record, id); record = host_records_next(record)) {
         int64_t seen_ms = host_record_seen_ms(replica, record);
         if (host_record_is_live(replica, record)) {
             bool is_oldest = !out->connected || strverscmp(record->id.version, version) < 0;
             version = is_oldest ? record->id.version : version;
+            mirror = out->connected ? mirror : (struct host_mirror){.stale_ms = 0};
+            if (record->connections[HOST_MOUNT] != 0) {
+                mirror = host_mirror_worst(mirror, record->mirror);
+            }
             out->connected = true;
             out->mounts += record->connections[HOST_MOUNT];
             out->watches += record->connections[HOST_WATCH];
         } else if (!out->connected && seen_ms >= out->seen_ms) {
             version = record->id.version;
+            mirror = host_mirror_worst(record->mirror, (struct host_mirror){.stale_ms = seen_ms});
         }
         out->name = wire_text(record->id.name);
         out->seen_ms = MAX(out->seen_ms, seen_ms);
     }
     out->version = wire_text(version);
+    out->mirror = mirror.health;
+    if (mirror.health != WIRE__MIRROR_HEALTH__MIRROR_NONE && mirror.stale_ms > 0) {
+        out->mirror_age_ms = (uint64_t)MAX(replica->time_ns / 1000000 - mirror.stale_ms, 0);
+    }
     return record;
 }
 

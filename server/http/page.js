@@ -214,10 +214,12 @@ async function readFleet() {
 function hostCounts(hosts) {
   const connected = hosts.filter((host) => host.connected);
   const away = hosts.length - connected.length;
+  const flawed = connected.filter((host) => host.mirror && host.mirror !== 'whole').length;
   const versions = new Set(connected.map((host) => host.version)).size;
   return [
     make('b', `${number(connected.length)} connected`, 'good'),
     away > 0 && make('b', `${number(away)} away`, 'risk'),
+    flawed > 0 && make('b', `${number(flawed)} without a whole mirror`, 'risk'),
     versions > 1 && `${versions} versions`,
   ].filter(Boolean).flatMap((part) => [', ', part]).slice(1);
 }
@@ -237,8 +239,10 @@ function showFleet() {
     ['version', (h) => h.version || make('span', 'not reported', 'soft'), 'text'],
     ['mounts', (h) => h.connected && number(h.mounts), 'number'],
     ['watches', (h) => h.connected && number(h.watches), 'number'],
+    ['mirror', (h) => h.mirror && make('span', h.mirror, h.mirror === 'whole' ? 'good' : 'risk')],
+    ['age', (h) => h.mirror && duration(h.mirror_age_ms), 'number'],
     ['state', (h) => make('span', state(h), h.connected ? 'good' : 'risk')],
-  ], matching(fleet.hosts, (h) => `${h.name} ${h.key ?? ''} ${h.version} ${h.connected ? 'connected' : 'away'}`),
+  ], matching(fleet.hosts, (h) => `${h.name} ${h.key ?? ''} ${h.version} ${h.mirror ?? ''} ${h.connected ? 'connected' : 'away'}`),
   fleet.hosts.length === 0 ? 'No host has mounted, watched or used a key yet.' : 'No host matches.');
   byId('has-unused-keys').hidden = unusedKeys.length === 0;
   table('unused-keys', [['key', key, 'text'], ['unused since', since]], unusedKeys, '');

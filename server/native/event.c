@@ -11,6 +11,7 @@
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/native/read.h"
+#include "server/native/recent_data.h"
 #include "server/native/subtrees.h"
 
 /* One change on its way to the clients. */
@@ -55,6 +56,13 @@ static void read_event_data(struct event_target *target)
                                        part != NULL ? part->to : attr->data_bytes, &target->data);
 }
 
+/* True if the change can bring data into a subtree. */
+static bool brings_data(const struct tree_change *change)
+{
+    return change->kind == CHANGE_DATA || change->kind == CHANGE_CREATED ||
+           (change->kind == CHANGE_RENAMED && change->parent != change->to_parent);
+}
+
 /* True if the client would otherwise have to fetch the data of the node. */
 static bool needs_data(const struct event_target *target, const struct native_client *native)
 {
@@ -64,8 +72,7 @@ static bool needs_data(const struct event_target *target, const struct native_cl
         return change->kind == CHANGE_DATA &&
                watch_has(target->replica->watches, &native->watcher, change->ino);
     }
-    return change->kind == CHANGE_DATA || change->kind == CHANGE_CREATED ||
-           (change->kind == CHANGE_RENAMED && change->parent != change->to_parent);
+    return brings_data(change);
 }
 
 /* Tells the client as much of the new data as the client may get. */
@@ -138,9 +145,15 @@ static void send_event(void *arg, struct watcher *watcher)
 static void send_to_watchers(struct event_target *target, const uint64_t *inos, size_t count)
 {
     struct replica *replica = target->replica;
+    const struct data_change *part = target->in_place;
     struct buffer promises = {0};
 
     subtrees_change(replica->subtrees, replica->tree, replica->watches, target->change, &promises);
+    if (promises.len > 0 && brings_data(target->change) &&
+        (part == NULL || part->to - part->from > SMALL_DATA_BYTES_MAX)) {
+        recent_data_keep(replica->recent_data, replica->tree, &target->change->attr,
+                         replica->now_ms);
+    }
     if (promises.len > 0) {
         CHECK(buffer_append(&promises, inos, count * sizeof *inos) == ERR_OK);
         inos = (const void *)promises.data;

@@ -316,6 +316,7 @@ static enum err take(struct replica *replica, struct client *client, const Wire_
         return native_request(replica, client, message);
     case WIRE__TO_REPLICA__BODY_PING:
         client->ping = message->ping->ping;
+        host_records_note_mirror(replica, client, message->ping);
         send_pong(replica, client);
         break;
     case WIRE__TO_REPLICA__BODY_FORGET:

@@ -11,6 +11,7 @@
 #include "common/check.h"
 #include "common/version.h"
 #include "server/ensemble/space.h"
+#include "server/native/recent_data.h"
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
 #include "server/tree/nodes/cached.h"
@@ -168,6 +169,37 @@ static enum err read_replaced(struct read *read)
     return err;
 }
 
+/* Answers with the version that a mirror wants. Fails with ERR_STALE if the replica has not kept that version. */
+static enum err read_wanted(struct read *read)
+{
+    const Wire__DataRead *data = read->request->data;
+    struct replica *replica = read->replica;
+    const uint8_t *bytes = NULL;
+    struct buffer replaced = {0};
+    const struct node_attr *attr =
+        recent_data_find(replica->recent_data, read->at.ino, data->wanted_mzxid, &bytes);
+
+    if (attr == NULL) {
+        attr = removed_nodes_find(replica->removed_nodes, read->at.ino, data->wanted_mzxid);
+    }
+    if (attr == NULL || data->offset >= attr->data_bytes ||
+        !tree_scope_has(read->tree, read->client->origin.key, attr->parent)) {
+        return ERR_STALE;
+    }
+    size_t len = MIN(attr->data_bytes - data->offset, data_bytes_max(data));
+    enum err err = bytes != NULL ? ERR_OK
+                                 : removed_nodes_read(replica->removed_nodes, attr, data->offset,
+                                                      len, &replaced);
+    if (err == ERR_OK) {
+        read->answer.past = true;
+        read_set_node(read, attr);
+        read->answer.data = wire_bytes(bytes != NULL ? bytes + data->offset : replaced.data, len);
+        err = read_send(read, ERR_OK);
+    }
+    buffer_done(&replaced);
+    return err;
+}
+
 static enum err read_data(struct read *read)
 {
     const Wire__DataRead *wanted = read->request->data;
@@ -178,6 +210,9 @@ static enum err read_data(struct read *read)
 
     if (wanted->mzxid != 0) {
         return read_replaced(read);
+    }
+    if (wanted->wanted_mzxid != 0 && read->request->for_mirror && read_wanted(read) == ERR_OK) {
+        return ERR_OK;
     }
     /* Skip the permission check if the file's owner reads through a mount. The mount's kernel checked the mode in
      * open(2), and a later chmod must not affect the open file. */
@@ -261,9 +296,24 @@ static enum err read_sync(struct read *read)
     return read_send(read, ERR_OK);
 }
 
-static enum err read_mirror(struct read *read)
+static void promise_subtree(const struct read *read, const struct node_attr *root)
 {
     struct native_client *native = native_of(read->client);
+    const struct tree_identity trusted = {.trusted = true};
+    struct node_attr dir = *root;
+
+    promises_end_subtree(read->replica, read->client);
+    native->subtree = SUBTREE_PROMISE + root->ino;
+    answer_grant(read->replica, read->client, native->subtree);
+    while (dir.parent != ROOT_INO &&
+           tree_lookup(read->tree, &(struct tree_address){.ino = dir.parent}, &trusted, &dir,
+                       NULL) == ERR_OK) {
+        answer_grant(read->replica, read->client, ANCESTOR_PROMISE + dir.ino);
+    }
+}
+
+static enum err read_mirror(struct read *read)
+{
     struct node_attr attr;
     enum err err = read->request->for_mirror
                        ? tree_lookup(read->tree, &read->at, &read->who, &attr, NULL)
@@ -276,9 +326,9 @@ static enum err read_mirror(struct read *read)
         return err;
     }
     const struct subtree_sum sum = subtrees_sum(read->replica->subtrees, attr.ino);
-    promises_end_subtree(read->replica, read->client);
-    native->subtree = SUBTREE_PROMISE + attr.ino;
-    answer_grant(read->replica, read->client, native->subtree);
+    if (read->client->phase == CLIENT_ATTACHED) {
+        promise_subtree(read, &attr);
+    }
     read_set_node(read, &attr);
     read->answer.digest = sum.digest;
     read->answer.subtree_bytes = sum.bytes;
@@ -341,7 +391,7 @@ static enum err check_mirror(const struct read *read)
     if (!client->origin.trusted || client->origin.no_root) {
         return ERR_ACCESS;
     }
-    return client->phase == CLIENT_ATTACHED && read->at.zxid == 0 ? ERR_OK : ERR_INVALID;
+    return read->at.zxid == 0 ? ERR_OK : ERR_INVALID;
 }
 
 static enum err check_admin(const struct read *read)

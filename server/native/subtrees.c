@@ -205,12 +205,12 @@ struct route {
     struct buffer *promises;
 };
 
-static bool add_promise(const struct route *route, uint64_t ino)
+static bool add_promise(const struct route *route, uint64_t promise)
 {
-    bool is_promised = watch_is_promised(route->watches, SUBTREE_PROMISE + ino);
+    bool is_promised = watch_is_promised(route->watches, promise);
 
     if (is_promised) {
-        append_number(route->promises, SUBTREE_PROMISE + ino);
+        append_number(route->promises, promise);
     }
     return is_promised;
 }
@@ -224,7 +224,7 @@ static void walk_up(const struct route *route, uint64_t ino)
     for (; dir != NULL && dir->stamp != subtrees->stamp; dir = find(subtrees, dir->parent)) {
         dir->stamp = subtrees->stamp;
         dir->has_sum = false;
-        (void)add_promise(route, dir->ino);
+        (void)add_promise(route, SUBTREE_PROMISE + dir->ino);
     }
 }
 
@@ -251,7 +251,7 @@ static void follow_node(const struct route *route, const struct node_attr *attr,
 {
     struct subtrees *subtrees = route->subtrees;
     struct mirrored *dir = find(subtrees, attr->ino);
-    bool is_mirror_root = add_promise(route, attr->ino);
+    bool is_mirror_root = add_promise(route, SUBTREE_PROMISE + attr->ino);
 
     if (is_gone || !has_children(attr)) {
         drop(subtrees, dir);
@@ -279,6 +279,10 @@ void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct 
     walk_up(&route, change->parent);
     if (is_rename) {
         walk_up(&route, change->to_parent);
+        (void)add_promise(&route, ANCESTOR_PROMISE + change->ino);
+    }
+    if (change->exchanged) {
+        (void)add_promise(&route, ANCESTOR_PROMISE + change->replaced_attr.ino);
     }
     if ((is_removal || is_rename || change->kind == CHANGE_CREATED) &&
         change->attr.links > (is_removal ? 0 : 1)) {

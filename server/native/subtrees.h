@@ -13,6 +13,10 @@
 #include "server/native/promises.h"
 #include "server/tree/tree.h"
 
+/* Added to the ino of a directory, these bits name the promise to report its renames. A mirror stands for a path, so it
+ * holds this promise on each ancestor of its root. */
+#define ANCESTOR_PROMISE (3ull << 62)
+
 struct subtrees;
 
 /* The totals of everything below a directory, as a mirror holds it. */
@@ -36,7 +40,7 @@ struct subtree_sum subtrees_sum(const struct subtrees *subtrees, uint64_t ino);
 /* True if subtrees_change has work to do. */
 bool subtrees_are_used(const struct subtrees *subtrees);
 
-/* Call for each change of the tree, in order. Appends the numbers (uint64_t) of the subtree promises that the change
+/* Call for each change of the tree, in order. Appends the numbers (uint64_t) of the promises of mirrors that the change
  * concerns to `promises`. */
 void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct watches *watches,
                      const struct tree_change *change, struct buffer *promises);

@@ -165,3 +165,21 @@ tests:
       - expr: count by (member) (ALERTS{alertname="QuorumfsCertificateExpired",alertstate="firing"})
         eval_time: 7m
         exp_samples: [{labels: '{member="1"}', value: 1}]
+  - name: a mirror that fails, stands still or lacks files raises an alert, but not one that is only cut off
+    interval: 1m
+    input_series:
+      - {series: 'quorumfs_mount_mirror_failing{instance="full"}', values: '1x20'}
+      - {series: 'quorumfs_mount_mirror_failing{instance="whole"}', values: '0x20'}
+      - {series: 'quorumfs_mount_mirror_left_out_files{instance="whole"}', values: '0x20'}
+      - {series: 'quorumfs_mount_mirror_left_out_files{instance="private"}', values: '2x20'}
+      - {series: 'quorumfs_mount_mirror_age_seconds{instance="stuck"}', values: '0+60x20'}
+      - {series: 'quorumfs_mount_connected{instance="stuck"}', values: '1x20'}
+      - {series: 'quorumfs_mount_mirror_age_seconds{instance="cut"}', values: '0+60x20'}
+      - {series: 'quorumfs_mount_connected{instance="cut"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertname=~"QuorumfsMirror.*",alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="QuorumfsMirrorFailing",instance="full"}', value: 1}
+          - {labels: '{alertname="QuorumfsMirrorFailing",instance="stuck"}', value: 1}
+          - {labels: '{alertname="QuorumfsMirrorPartial",instance="private"}', value: 1}

@@ -19,19 +19,19 @@ static void read_and_save(const uint8_t *bytes, size_t len)
     struct copy_loaded first;
     struct copy_loaded second;
     struct copy_file file = {0};
-    struct buffer saved = {0};
-    bool is_whole = false;
+    struct folder_change saved = {.is_whole = false};
 
     if (copy_file_decode(bytes, len, &first) != ERR_OK) {
         return;
     }
-    if (copy_file_encode(&file, first.copy, first.head->head, 0, &saved, &is_whole) == ERR_OK) {
-        CHECK(copy_file_decode(saved.data, saved.len, &second) == ERR_OK);
+    if (copy_file_encode(&file, first.copy, first.head->head, 0, &saved) == ERR_OK) {
+        CHECK(copy_file_decode(saved.bytes.data, saved.bytes.len, &second) == ERR_OK);
         CHECK(HASH_COUNT(second.copy->nodes) == HASH_COUNT(first.copy->nodes));
         copy_free(second.copy);
         wire_free(&second.head->base);
     }
-    buffer_done(&saved);
+    folder_change_done(&saved);
+    copy_file_done(&file);
     copy_free(first.copy);
     wire_free(&first.head->base);
 }

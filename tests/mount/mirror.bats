@@ -24,8 +24,8 @@ teardown()
     ensemble_teardown
 }
 
-# mount_mirror [OPTION,...]: mounts $B. SERVER replaces the replica's socket.
-mount_mirror() { mount_with b -o "mirror=$T/copy,timeo=2${1:+,$1}" "${SERVER:-unix:$T/1/sock},/etc"; }
+# mount_mirror [OPTION,...]: mounts $B. SERVER replaces the replica's socket, and SUBTREE /etc.
+mount_mirror() { mount_with b -o "mirror=$T/copy,timeo=2${1:+,$1}" "${SERVER:-unix:$T/1/sock},${SUBTREE:-/etc}"; }
 
 unmount_mirror()
 {
@@ -83,6 +83,9 @@ behind_its_back()
     kill -CONT "${MOUNT_PIDS[b]}"
     wait_for 20 is_current
 }
+
+# has_health WORD: the mount and the list of hosts agree on the mirror's health.
+has_health() { is_figure "$B" mirror_health "$1" && ctl 1 hosts | grep -Eq "connected +$1 +[0-9]"; }
 
 # refuses_mount TEXT OPTIONS [SERVER]
 refuses_mount()
@@ -178,7 +181,7 @@ follows_random_changes()
     wait_for 20 is_same
 }
 
-@test "private files reach the disk only on request, and leave it when they become private or change" {
+@test "private files reach the disk only on request, and leave it when they become private, change or go" {
     mkdir -m 700 "$A/etc/closed"
     for name in public key closed/inside denied later; do
         echo "secret of $name" >"$A/etc/$name"
@@ -190,6 +193,9 @@ follows_random_changes()
     mount_mirror
     wait_for 20 is_saved
     on_disk later public
+    wait_for 20 has_health partial
+    grep -q '^quorumfs_mount_mirror_left_out_files.* 3$' "$B/.quorumfs/metrics"
+    contains "$T/b.log" "event=left_out path=$B/closed/inside"
     prints '700 600' sh -c "stat -c %a $T/copy $T/copy/* | xargs"
     chmod 640 "$A/etc/later"
     boot_alone
@@ -209,6 +215,9 @@ follows_random_changes()
     unmount_mirror
     mount_mirror
     wait_for 20 on_disk public
+    replica_returns
+    rm "$A/etc/public"
+    wait_for 20 on_disk ''
 }
 
 @test "a mirror follows an ensemble that was restored or made anew while its host was off" {
@@ -241,29 +250,109 @@ follows_random_changes()
     kill_replica 1
     behind_its_back true
     wait_for 20 is_same
+    wait_for 20 is_saved
+    grep -qa another "$T/copy/tree"
+    grep -qa older "$T"/copy/tree.*
 }
 
-@test "a subtree that is too large is read from the replicas, and a full disk only stops the saving" {
-    mount_other disk -t tmpfs -o size=256k none
+@test "the largest files are left out of a subtree that is too large, and the rest is mirrored" {
+    echo old >"$A/etc/file"
+    head -c 500000 /dev/urandom >"$A/etc/large"
+    mount_mirror cache=1M
+    wait_for 20 has_health whole
+    head -c 600000 /dev/urandom >"$A/etc/larger"
+    echo new >"$A/etc/file"
+    wait_for 20 has_health partial
+    contains "$T/b.log" "event=left_out path=$B/larger"
+    cmp "$A/etc/larger" "$B/larger"
+    cp "$A/etc/large" "$T/large"
+    boot_alone cache=1M
+    has "$B/file" new
+    cmp "$T/large" "$B/large"
+    fails_with 'timed out' cat "$B/larger"
+    replica_returns
+    rm "$A/etc/large"
+    wait_for 30 has_health whole
+}
+
+@test "a full disk only stops the saving, even if it has no room for the folder" {
+    mount_other disk -t tmpfs -o size=256k,nr_inodes=4 none
+    touch "$T"/disk/{1,2,3}
     echo small >"$A/etc/file"
-    mount_with b -o "mirror=$T/disk/copy,cache=1M" "unix:$T/1/sock,/etc"
+    mount_mirror "mirror=$T/disk/copy"
+    wait_for 20 has_health failing
+    is_figure "$B" mirror_error 'No space left on device'
+    has "$B/file" small
+    unmount_mirror
+
+    rm "$T"/disk/{1,2,3}
+    mount_mirror "mirror=$T/disk/copy"
     wait_for 20 is_saved
     head -c 500000 /dev/urandom >"$A/etc/large"
     wait_for 20 is_figure "$B" mirror_error 'No space left on device'
     wait_for 20 is_same
-    has "$B/file" small
-    head -c 600000 /dev/urandom >"$A/etc/larger"
-    wait_for 20 is_figure "$B" mirror off
-    contains "$B/.quorumfs/status" 'raise cache='
-    echo changed >"$A/etc/file"
-    sync "$B"
-    has "$B/file" changed
     unmount_mirror
     kill_replica 1
-    mount_with b -o "mirror=$T/disk/copy,cache=1M" "unix:$T/1/sock,/etc"
+    mount_mirror "mirror=$T/disk/copy"
     lists "$B" file
     has "$B/file" small
     unmount_mirror
+}
+
+@test "a mirror follows its path when its directory or an ancestor is restored, moved or made again" {
+    local target
+    mkdir "$A/etc/app"
+    echo saved >"$A/etc/app/file"
+    ctl 1 snapshot save "$T/snapshot"
+    SUBTREE=/etc/app mount_mirror
+    for target in /etc/app /etc; do
+        sync "$A"
+        echo changed >"$A/etc/app/file"
+        wait_for 20 has "$B/file" changed
+        start_python <<'PYTHON'
+while (data := read(f'{B}/file')) != b'saved\n':
+    assert data == b'changed\n'
+    time.sleep(0.001)
+PYTHON
+        ctl 1 restore --replace "$T/snapshot" "$target"
+        wait "$!"
+    done
+    sync "$A"
+    mv "$A/etc/app" "$A/etc/old"
+    rm -r "$A/etc/old"
+    wait_for 20 has_health failing
+    has "$B/file" saved
+    fails_with 'Read-only' touch "$B/new"
+    mkdir "$A/etc/app"
+    wait_for 20 has_health whole
+    echo mine >"$B/new"
+    sync "$A"
+    lists "$A/etc/app" new
+}
+
+@test "the successor of a mount program that is killed in an outage serves the saved copy" {
+    echo one >"$A/etc/file"
+    mount_mirror hard
+    wait_for 20 is_saved
+    exec 7<"$B/file"
+    kill_replica 1
+    kill -9 "${MOUNT_PIDS[b]}"
+    prints one timeout 20 cat "$B/file"
+    prints one cat <&7
+    exec 7<&-
+    replica_returns
+    echo two >"$A/etc/file"
+    wait_for 20 is_same
+}
+
+@test "a mirror that was saved in format 1 boots a host" {
+    install -d -m 700 "$T/copy"
+    base64 -d "$BATS_TEST_DIRNAME/mirror_format_1.base64" | gunzip >"$T/copy/tree"
+    kill_replica 1
+    mount_mirror offline_max=36500d
+    lists "$B" dir large
+    has "$B/dir/file" newer
+    cmp <(head -c 1200000 /dev/zero) "$B/large"
 }
 
 @test "the successor of a killed mount program mirrors again, and a copy that is too old is not shown" {
@@ -323,6 +412,33 @@ PYTHON
     cmp -n "$(stat -c %s "$B/log")" "$T/log" "$B/log"
 }
 
+@test "a mirror that cannot keep up with rewrites goes on switching, and leaves nothing out" {
+    local writer
+    mount_mirror
+    start_python <<'PYTHON'
+while True:
+    for name, size in ('a', 9000), ('b', 70000), ('c', 1500000), ('d', 9000):
+        write(f'{A}/etc/{name}', os.urandom(size))
+    time.sleep(0.01)
+PYTHON
+    writer=$!
+    # The tree changes between each request of the mirror and its answer.
+    slow_down() { while kill -STOP "$1" && sleep 0.05 && kill -CONT "$1"; do sleep 0.001; done; }
+    in_background slow_down "${MOUNT_PIDS[b]}"
+    local brake=$! round
+    for round in 1 2 3; do
+        echo "$round" >"$A/etc/round"
+        sync "$B"
+        has "$B/round" "$round"
+    done
+    end_process "$brake"
+    kill -STOP "${MOUNT_PIDS[b]}"
+    end_process "$writer"
+    kill_replica 1
+    kill -CONT "${MOUNT_PIDS[b]}"
+    cat "$B"/* >/dev/null
+}
+
 @test "a mirror shows a change in place of a file that was read, whether or not the event has its bytes" {
     local bytes
     head -c 20000 /dev/zero >"$A/etc/file"
@@ -371,4 +487,22 @@ PYTHON
     refuses_mount 'without --no-root' "mirror=$T/copy" "127.0.0.1:${CLIENT_PORTS[1]}"
     mount_mirror
     refuses_mount 'another mount is using it' "mirror=$T/copy"
+}
+
+@test "a replica without a leader brings a mirror up to date, and gives it its private files" {
+    end_replicas
+    rm -r "$T/1/data"
+    start_ensemble 3
+    mount_tree c
+    mkdir "$T/c/etc"
+    install -m 600 <(echo old) "$T/c/etc/key"
+    mount_mirror
+    wait_for 20 is_saved
+    unmount_mirror
+    echo new >"$T/c/etc/key"
+    ctl 1 sync
+    kill_replica 2
+    kill_replica 3
+    mount_mirror
+    wait_for 30 has "$B/key" new
 }

@@ -75,12 +75,14 @@ setup()
     [ "$(ls "$A/else/moved" | wc -l)" -eq 4 ]
     cut -d ' ' -f 2,3 "$T/events" | grep -v '^attr' |
         diff - <(printf 'created %s\n' /mine /d/e /d/e/f /0000000002 /last)
-    # Once the subtree is removed, a new directory at its path does not revive the mount.
+    # Once the subtree is removed, the mount shows the directory at its first path.
     rm -r "$A/else/moved"
     mkdir -p "$A/else/moved"
-    sync "$T/part" || true
-    ! echo "create /again" >&9 || false
-    [[ $(cat <&9) == "error ESTALE "* ]]
+    wait_for 10 test -d "$T/part/not-mine"
+    echo "create /again x" >&9
+    sync "$A"
+    [ -f "$A/sub/again" ]
+    [ "$(cat <&9)" = "ok /again" ]
     exec 9>&-
     lists "$A/else/moved"
     wait_for 10 grep -q "removed / " "$T/events"

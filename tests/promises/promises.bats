@@ -4,6 +4,8 @@
 # The promises of README.md as one random test; the head of run.py explains it. `make soak` runs it for 30 minutes.
 #
 #   SUBJECTS='names watchers' make soak-promises SEED=n SECONDS=60
+#
+# With MIRROR=1 the host `far` has a mirror of the whole tree.
 
 load ../lib/ensemble
 
@@ -15,7 +17,7 @@ teardown() { ensemble_teardown; }
 @test "programs get the promises of the README while links, replicas and mounts fail" {
     write_configs 3
     # The test unmounts these itself, unless it is killed.
-    MOUNTS+=(near far cut hasty)
+    MOUNTS+=(near far cut hasty mirrored)
     # shellcheck disable=SC2086 # words are wanted
     T=$T python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
         { cat "$T/result"; false; }

@@ -38,6 +38,7 @@ SUBJECTS = [
     'watchers',
     'locks',
     'outage',
+    'mirror',
 ]
 ROUND_SECONDS = 4
 SCENE_CHANCE = 0.2  # of each scene, in each round but the first

@@ -143,13 +143,15 @@ class World:
     def start(self):
         self.heal()
         self.near = self.host('near', 1, PATIENT)
-        self.far = self.host('far', 2, PATIENT, is_remote=True)
+        mirror = f',mirror={T}/far-copy,mirror_private' if os.environ.get('MIRROR') else ''
+        self.far = self.host('far', 2, PATIENT + mirror, is_remote=True)
 
     def host(self, name, first, options, is_remote=False):
         """Returns the host of this name, mounted. A scene that needs a host of its own unmounts it at its end."""
         if name not in self.hosts:
             self.hosts[name] = Host(name, self.replicas, first, options, is_remote)
         if self.hosts[name].holder is None:
+            self.hosts[name].options = options
             self.hosts[name].mount()
         return self.hosts[name]
 

@@ -6,11 +6,14 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/text.h"
 #include "common/version.h"
 #include "fs/ctl/core/ctl.h"
 
-#define WIDTH_MAX 40u /* of a column; a longer text shifts the rest of its line */
-#define ROW       "%-*s  %-*s  %-*s  %6s  %7s  %s%s%.19s\n"
+#define WIDTH_MAX    40u /* of a column; a longer text shifts the rest of its line */
+#define ROW          "%-*s  %-*s  %-*s  %6s  %7s  %s"
+#define STATE_WIDTH  32 /* of "unused since" and a time */
+#define MIRROR_CELLS "%*s  %-7s  %s"
 
 /* The pointers lead into ctl->answers. */
 struct list {
@@ -107,19 +110,27 @@ static void print_table(const struct list *list)
         version_width = widen(version_width, list->rows[i]->version);
     }
     (void)printf(ROW, name_width, "HOST", key_width, "KEY", version_width, "VERSION", "MOUNTS",
-                 "WATCHES", "STATE (UTC)", "", "");
+                 "WATCHES", "STATE (UTC)");
+    (void)printf(MIRROR_CELLS "\n", STATE_WIDTH - (int)strlen("STATE (UTC)"), "", "MIRROR", "AGE");
     for (size_t i = 0; i < list->count; i++) {
         const Wire__Host *row = list->rows[i];
         char mounts[16] = "-";
         char watches[16] = "-";
+        char state[STATE_WIDTH + 1];
         if (row->connected) {
             (void)snprintf(mounts, sizeof mounts, "%u", row->mounts);
             (void)snprintf(watches, sizeof watches, "%u", row->watches);
         }
+        int len = snprintf(state, sizeof state, "%s%s%.19s", state_of(row),
+                           row->connected ? "" : " since ",
+                           row->connected ? "" : ctl_time_text(row->seen_ms * 1000000).text);
         (void)printf(ROW, name_width, cell(row->name), key_width, cell(row->key), version_width,
-                     cell(row->version), mounts, watches, state_of(row),
-                     row->connected ? "" : " since ",
-                     row->connected ? "" : ctl_time_text(row->seen_ms * 1000000).text);
+                     cell(row->version), mounts, watches, state);
+        if (row->mirror != WIRE__MIRROR_HEALTH__MIRROR_NONE) {
+            (void)printf(MIRROR_CELLS, STATE_WIDTH - len, "", wire_mirror_health(row->mirror),
+                         text_of_ms(row->mirror_age_ms).text);
+        }
+        (void)putchar('\n');
     }
 }
 
@@ -147,11 +158,14 @@ static void print_json(const struct list *list)
 
     for (size_t i = 0; i < list->host_count; i++) {
         const Wire__Host *host = list->rows[i];
+        const char *mirror = wire_mirror_health(host->mirror);
         (void)json_array_append_new(
             hosts,
             OBJECT(FIELD("name", host->name), FIELD_OR_NULL(host->key.len != 0, "key", host->key),
                    FIELD_OR_NULL(host->version.len != 0, "version", host->version),
                    FIELD("mounts", host->mounts), FIELD("watches", host->watches),
+                   FIELD_OR_NULL(mirror != NULL, "mirror", mirror),
+                   FIELD_OR_NULL(mirror != NULL, "mirror_age_ms", host->mirror_age_ms),
                    FLAG("connected", host->connected),
                    FIELD_OR_NULL(!host->connected, "away_since_ns", host->seen_ms * 1000000)));
     }
@@ -194,6 +208,8 @@ const struct command command_hosts = {
             "30 days: name, key, version, number of mounts and watches, and whether it is\n"
             "connected or since when it is away. The version is the oldest one that is\n"
             "connected. A key that no host has used in that time is marked 'unused'.\n"
+            "A host's mirror is whole, partial, failing or off. Its age is the time by which\n"
+            "the mirror's file is behind the tree.\n"
             "Needs root on the host of a replica, or a key with --admin.\n",
     .run = run,
 };

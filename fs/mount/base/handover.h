@@ -69,8 +69,9 @@ struct handover_head {
     uint64_t nodeids;                      /* temporary nodeids issued so far (kinode.c) */
     int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0 in unused slots */
     enum remounted remounted;
-    uint32_t has_layers; /* at least one directory is an overlay layer (recognized.h) */
-    uint64_t root_ino;   /* the mounted directory; 0 if that is the tree's root, or unknown */
+    uint32_t has_layers;  /* at least one directory is an overlay layer (recognized.h) */
+    uint64_t root_ino;    /* the mounted directory; 0 if that is the tree's root, or unknown */
+    uint64_t mirror_zxid; /* the state that the mirror shows; 0 if the mount works without one */
 };
 
 /* A new process reaches the replicas with this data if the key file or the name server fails. */

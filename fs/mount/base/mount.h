@@ -28,12 +28,15 @@
 /* The state of the mirror, for `.quorumfs/status`. */
 struct mirror_status {
     const char *state;  /* NULL without a mirror */
-    const char *reason; /* why the mirror is off, or NULL */
+    const char *reason; /* why the mirror does not follow the tree, or NULL */
+    Wire__MirrorHealth health;
     uint64_t nodes;
     uint64_t bytes;
     uint64_t zxid;
     uint64_t saved_zxid;
-    int save_errno; /* of the last save */
+    uint64_t age_ms;   /* how far the file is behind the tree */
+    uint64_t left_out; /* nodes whose data the file lacks */
+    int save_errno;    /* of the last save */
 };
 
 struct mount {
@@ -97,14 +100,15 @@ struct mount {
 
     bool reclaim_runs;   /* client_reclaim has not ended yet */
     bool reclaims_again; /* more promises must be reclaimed after that */
-    bool holds_back;     /* the mirror is catching up, and reclaims the promises afterwards */
 
     /* mirroring.c */
     struct mirror *mirror; /* NULL without the option mirror= */
     struct copy *copy;     /* the copy of the subtree that answers reads, or NULL */
-    uint64_t own_zxid;     /* the newest change by this mount that `copy` has */
-    /* The mount shows the saved copy, and has not caught up since its start. Programs cannot ask a replica, which might
-     * belong to another ensemble. */
+    bool
+        awaits_switch; /* messages of the replica are held back until the mirror's next state is whole */
+    bool is_switching; /* `copy` is ahead of the mount's caches, and must not answer */
+    /* The mount shows the saved copy, or the last state of a directory that is gone. Programs cannot ask a replica, which
+     * might belong to another ensemble. */
     bool is_offline;
     /* The time of the saved copy, by CLOCK_BOOTTIME. It wraps around if it lies before the boot, and is never 0. */
     uint64_t offline_since_ms;

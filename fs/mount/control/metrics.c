@@ -58,8 +58,13 @@ static enum err put_numbers(const struct mount *mount, const char *label, struct
          mount->old_versions},
         {"mount_old_version_bytes", "gauge", "bytes of those old contents",
          mount->old_version_bytes},
-        {"mount_mirror_failing", "gauge", "1 if the mirror is off or cannot be saved",
-         mount->mirror_status.reason != NULL || mount->mirror_status.save_errno != 0},
+        {"mount_mirror_failing", "gauge",
+         "1 if the mirror is off or its file does not follow the tree",
+         mount->mirror_status.health >= WIRE__MIRROR_HEALTH__MIRROR_FAILING},
+        {"mount_mirror_left_out_files", "gauge", "files whose data the mirror has not saved",
+         mount->mirror_status.left_out},
+        {"mount_mirror_age_seconds", "gauge", "time by which the mirror's file is behind the tree",
+         mount->mirror_status.age_ms / 1000},
     };
     enum err err = ERR_OK;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0] && err == ERR_OK; i++) {

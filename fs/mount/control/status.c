@@ -49,8 +49,10 @@ static enum err put_mirror(const struct mirror_status *mirror, struct buffer *ou
     return buffer_printf(
         out,
         "mirror %s\nmirror_nodes %" PRIu64 "\nmirror_bytes %" PRIu64 "\nmirror_zxid %" PRIu64
-        "\nmirror_saved_zxid %" PRIu64 "\nmirror_error %s\n",
-        mirror->state, mirror->nodes, mirror->bytes, mirror->zxid, mirror->saved_zxid, error);
+        "\nmirror_saved_zxid %" PRIu64 "\nmirror_error %s\nmirror_health %s\nmirror_age_ms %" PRIu64
+        "\nmirror_left_out %" PRIu64 "\n",
+        mirror->state, mirror->nodes, mirror->bytes, mirror->zxid, mirror->saved_zxid, error,
+        wire_mirror_health(mirror->health), mirror->age_ms, mirror->left_out);
 }
 
 void status_text(struct task *task)

@@ -197,7 +197,7 @@ static void update_stuck_time(struct mount *mount, uint64_t *out_nodeid)
     if (mount->client != NULL) {
         client_status(mount->client, &status);
     }
-    if (ms <= order->seen_ms || status.leader == 0 || status.replica == 0) {
+    if (ms <= order->seen_ms || status.leader == 0 || status.replica == 0 || mount->awaits_switch) {
         /* Start counting anew, because the invalidation has ended or an outage explains its delay. */
         order->stuck_for_ms = 0;
     } else {

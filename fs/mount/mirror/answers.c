@@ -23,15 +23,10 @@ struct asker {
 /* Returns the node, or NULL if the copy must not answer for it now. */
 static const struct copy_node *find_node(const struct mount *mount, uint64_t ino)
 {
-    if (mount->copy == NULL) {
+    if (mount->copy == NULL || mount->is_switching) {
         return NULL;
     }
     const struct client_status status = mount_status(mount);
-    /* The event of an own change arrives just before its answer. The mount must not see the result before that answer,
-     * or it would apply a pending append twice. */
-    if (mount->own_zxid > status.answer_zxid) {
-        return NULL;
-    }
     const struct copy_node *node = copy_find(mount->copy, ino);
     /* The attributes of a directory with a lifetime are old. They are good enough only if no replica can be asked. */
     bool is_alone = status.replica == 0 || mount->is_offline;
@@ -185,7 +180,7 @@ bool mirror_give_content(struct mount *mount, struct inode *inode)
     }
     const Wire__Attr attr = attr_of(node);
     (void)inode_take(mount, &attr, MIRROR_GRANT, false /* make */);
-    /* While the mirror catches up, the answer to a write can have made the inode newer than the copy. */
+    /* An answer of a replica without a leader can have made the inode newer than the copy. */
     if (inode->attr.mzxid != attr.mzxid) {
         return false;
     }

@@ -5,7 +5,7 @@
  * Invariants:
  *   1. A directory has at most one name, and the root has none. So the names form no cycle.
  *   2. The digest of a directory is the sum of the shares of its names, and each share is current.
- *   3. A node is in copy->wanted exactly if it lacks something and is_fetched is not set.
+ *   3. A node is in copy->wanted exactly if it lacks something that is not left out, and is_fetched is not set.
  *   4. node->content has the version and the length that node->attr names.
  */
 #include "fs/mount/mirror/copy.h"
@@ -14,6 +14,7 @@
 #include <linux/xattr.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "common/path.h"
@@ -58,7 +59,8 @@ struct copy_name *copy_child(const struct copy_node *dir, uint64_t cookie, Proto
 
 bool copy_lacks_data(const struct copy_node *node)
 {
-    return node->attr.data_bytes > 0 && node->content == NULL && !digest_is_border(&node->attr);
+    return node->attr.data_bytes > 0 && (node->content == NULL || node->content->missing != 0) &&
+           !digest_is_border(&node->attr);
 }
 
 bool copy_lacks_xattrs(const struct copy_node *node)
@@ -79,6 +81,39 @@ bool copy_attrs_differ(const Wire__Attr *a, const Wire__Attr *b)
     return a->ino != b->ino || a->azxid != b->azxid || a->ctime_ns != b->ctime_ns;
 }
 
+/* ---- what has changed ---- */
+
+void copy_note_change(struct copy *copy, struct copy_node *node, uint64_t from, uint64_t to)
+{
+    if (node->changed_previous == NULL) {
+        DL_APPEND2(copy->changed, node, changed_previous, changed_next);
+    }
+    node->changed_from = MIN(node->changed_from, from);
+    node->changed_to = MAX(node->changed_to, to);
+}
+
+static void note_node_change(struct copy *copy, struct copy_node *node)
+{
+    copy_note_change(copy, node, UINT64_MAX, 0);
+}
+
+static void leave_changed(struct copy *copy, struct copy_node *node)
+{
+    if (node->changed_previous != NULL) {
+        DL_DELETE2(copy->changed, node, changed_previous, changed_next);
+        node->changed_previous = NULL;
+    }
+    node->changed_from = UINT64_MAX;
+    node->changed_to = 0;
+}
+
+void copy_forget_changes(struct copy *copy)
+{
+    while (copy->changed != NULL) {
+        leave_changed(copy, copy->changed);
+    }
+}
+
 /* ---- what is missing ---- */
 
 static void leave_wanted(struct copy *copy, struct copy_node *node)
@@ -91,7 +126,7 @@ static void leave_wanted(struct copy *copy, struct copy_node *node)
 
 static void update_wanted(struct copy *copy, struct copy_node *node)
 {
-    bool lacks = copy_lacks_data(node) || copy_lacks_xattrs(node);
+    bool lacks = (copy_lacks_data(node) && !node->is_left_out) || copy_lacks_xattrs(node);
     if (node->is_fetched || node->needs_listing || !lacks) {
         leave_wanted(copy, node);
     }
@@ -107,9 +142,8 @@ static void update_wanted(struct copy *copy, struct copy_node *node)
 
 void copy_set_needs_listing(struct copy *copy, struct copy_node *dir, bool needs_listing)
 {
-    copy->unlisted -= dir->needs_listing ? 1 : 0;
+    leave_wanted(copy, dir); /* Its place in the list depends on the flag. */
     dir->needs_listing = needs_listing && digest_has_children(&dir->attr);
-    copy->unlisted += dir->needs_listing ? 1 : 0;
     update_wanted(copy, dir);
 }
 
@@ -157,7 +191,7 @@ static struct copy_name *name_add(struct copy *copy, struct copy_node *dir, uint
     memmove(&children[at + 1], &children[at], (count - at) * sizeof *children);
     children[at] = name;
     LL_PREPEND(node->names, name);
-    dir->is_saved = false;
+    copy_note_change(copy, dir, cookie, cookie);
     return name;
 }
 
@@ -175,7 +209,7 @@ void copy_unlink(struct copy *copy, struct copy_name *name)
     dir->children.len -= sizeof *children;
     memmove(&children[at], &children[at + 1], (copy_child_count(dir) - at) * sizeof *children);
     dir->digest -= name->share;
-    dir->is_saved = false;
+    copy_note_change(copy, dir, name->cookie, name->cookie);
     update_shares(dir->names);
     LL_DELETE(name->node->names, name);
     note_orphan(copy, name->node);
@@ -222,9 +256,39 @@ void copy_set_content(struct copy *copy, struct copy_node *node, struct content 
 {
     content_unref(node->content);
     node->content = content;
-    node->missed_fetches = content != NULL ? 0 : node->missed_fetches;
-    node->is_saved = false;
+    if (node->is_left_out) {
+        content_unref(content);
+        node->content = NULL;
+    }
+    note_node_change(copy, node);
     update_wanted(copy, node);
+}
+
+void copy_set_left_out(struct copy *copy, struct copy_node *node, bool is_left_out)
+{
+    if (node->is_left_out != is_left_out) {
+        node->is_left_out = is_left_out;
+        copy->left_out_bytes += is_left_out ? node->attr.data_bytes : -node->attr.data_bytes;
+        copy_set_content(copy, node, NULL);
+    }
+}
+
+static int compare_sizes(const struct copy_node *a, const struct copy_node *b)
+{
+    if (a->attr.data_bytes != b->attr.data_bytes) {
+        return a->attr.data_bytes < b->attr.data_bytes ? -1 : 1;
+    }
+    return a->ino < b->ino ? -1 : 1;
+}
+
+void copy_fit(struct copy *copy, uint64_t bytes_max)
+{
+    uint64_t bytes = 0;
+    HASH_SORT(copy->nodes, compare_sizes); // NOLINT(clang-analyzer-core.NullDereference): uthash
+    for (struct copy_node *node = copy->nodes; node != NULL; node = node->hh.next) {
+        bytes += node->attr.data_bytes;
+        copy_set_left_out(copy, node, bytes > bytes_max);
+    }
 }
 
 static bool is_named(const Wire__Xattr *xattr, const char *name)
@@ -264,12 +328,25 @@ void copy_set_xattrs(struct copy *copy, struct copy_node *node, Wire__Xattr **xa
             node->has_only_acls = false;
         }
     }
-    node->is_saved = false;
+    note_node_change(copy, node);
     update_wanted(copy, node);
 }
 
-static void count_attr(struct copy *copy, const Wire__Attr *old, const Wire__Attr *attr)
+void copy_share_xattrs(struct copy *copy, struct copy_node *node, const struct copy_node *original)
 {
+    struct content *xattrs = original->xattrs != NULL ? content_ref(original->xattrs) : NULL;
+    content_unref(node->xattrs);
+    node->xattrs = xattrs;
+    node->acl_perms = original->acl_perms;
+    node->has_only_acls = original->has_only_acls;
+    update_wanted(copy, node);
+}
+
+/* Updates the totals for a node that is about to get these attributes. */
+static void count_attr(struct copy *copy, const struct copy_node *node, const Wire__Attr *attr)
+{
+    const Wire__Attr *old = &node->attr;
+    copy->left_out_bytes += node->is_left_out ? attr->data_bytes - old->data_bytes : 0;
     copy->bytes += attr->data_bytes - old->data_bytes;
     copy->unfinished += (size_t)attr->unfinished - (size_t)old->unfinished;
 }
@@ -287,6 +364,8 @@ static struct copy_node *node_add(struct copy *copy, uint64_t ino)
         copy->has_failed = true;
         return NULL;
     }
+    /* A copy that follows this one might know the node from earlier, with other names. */
+    copy_note_change(copy, node, 0, UINT64_MAX);
     return node;
 }
 
@@ -302,11 +381,13 @@ struct copy_node *copy_put(struct copy *copy, const Wire__Attr *attr)
     while (inode_may_be_dir(attr) && node->names != NULL && node->names->next != NULL) {
         copy_unlink(copy, node->names);
     }
-    count_attr(copy, &old, attr);
+    /* A file that has shrunk might fit again. */
+    copy_set_left_out(copy, node, node->is_left_out && attr->data_bytes >= old.data_bytes);
+    count_attr(copy, node, attr);
     node->attr = *attr;
     node->attr.base =
         WIRE(Attr, attr, )->base; /* Fields of a newer replica would point into its message. */
-    node->is_saved = false;
+    note_node_change(copy, node);
     if (old.mzxid != attr->mzxid || old.data_bytes != attr->data_bytes || is_border) {
         copy_set_content(copy, node, NULL);
     }
@@ -352,7 +433,8 @@ void copy_sweep(struct copy *copy, void (*leaves)(void *arg, const struct copy_n
         unlink_children(copy, node);
         copy_set_needs_listing(copy, node, false);
         leave_wanted(copy, node);
-        count_attr(copy, &node->attr, WIRE(Attr, attr, ));
+        leave_changed(copy, node);
+        count_attr(copy, node, WIRE(Attr, attr, ));
         node_free(copy, node);
     }
 }
@@ -367,42 +449,6 @@ struct copy *copy_new(const Wire__Attr *root)
         return NULL;
     }
     return copy;
-}
-
-static void clone_node(struct copy *clone, const struct copy_node *original)
-{
-    struct copy_node *node = node_add(clone, original->ino);
-    if (node != NULL) {
-        node->attr = original->attr;
-        node->content = original->content != NULL ? content_ref(original->content) : NULL;
-        node->xattrs = original->xattrs != NULL ? content_ref(original->xattrs) : NULL;
-    }
-}
-
-struct copy *copy_clone(const struct copy *original)
-{
-    struct copy *clone = calloc(1, sizeof *clone);
-    if (clone == NULL) {
-        return NULL;
-    }
-    for (const struct copy_node *node = original->nodes; node != NULL; node = node->hh.next) {
-        clone_node(clone, node);
-    }
-    for (const struct copy_node *dir = original->nodes; dir != NULL; dir = dir->hh.next) {
-        for (size_t i = 0; i < copy_child_count(dir) && !clone->has_failed; i++) {
-            const struct copy_name *name = copy_child_at(dir, i);
-            (void)name_add(clone, copy_find(clone, dir->ino), name->cookie,
-                           wire_bytes(name->text, name->len), copy_find(clone, name->node->ino));
-        }
-    }
-    if (clone->has_failed) {
-        copy_free(clone);
-        return NULL;
-    }
-    clone->root = copy_find(clone, original->root->ino);
-    clone->zxid = original->zxid;
-    clone->bytes = original->bytes;
-    return clone;
 }
 
 void copy_free(struct copy *copy)

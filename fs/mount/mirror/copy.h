@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The copy of a subtree that a mirror keeps in memory: all names, attributes, data and extended attributes. This module
- * does no I/O. It keeps the digests of the directories current (common/digest.h), and lists what is still missing.
+ * does no I/O. It keeps the digests of the directories current (common/digest.h), and lists what is still missing and
+ * what has changed.
  *
  * If memory runs out, a function sets copy->has_failed. The copy must then be freed.
  */
@@ -27,25 +28,26 @@ struct copy_node {
     struct copy_name *names;
     struct buffer children; /* struct copy_name *, ascending by cookie */
     uint64_t digest;
-    struct content *content; /* one reference; NULL if the data is missing or empty */
-    struct content *xattrs;  /* a packed MirrorNode; NULL if they are missing or there are none */
-    uint8_t acl_perms;       /* the permission bits that every entry of the access ACL has */
-    bool has_only_acls;      /* the node has no other extended attributes */
+    struct content
+        *content; /* one reference; NULL if the data is missing or empty; can lack chunks */
+    struct content *xattrs; /* a packed MirrorNode; NULL if they are missing or there are none */
+    uint8_t acl_perms;      /* the permission bits that every entry of the access ACL has */
+    bool has_only_acls;     /* the node has no other extended attributes */
 
-    bool needs_listing;      /* the names in this directory might be wrong or incomplete */
-    bool is_fetched;         /* fill.c is working on the node, so it is not in copy->wanted */
-    unsigned missed_fetches; /* in a row; the data has changed between two parts of each */
+    bool needs_listing; /* the names in this directory might be wrong or incomplete */
+    bool is_fetched;    /* fill.c is working on the node, so it is not in copy->wanted */
+    bool is_left_out;   /* the copy has no room for the data (copy_fit) */
     struct copy_node *wanted_previous;
     struct copy_node *wanted_next;
     struct copy_node *next_orphan;
     bool is_orphan; /* in copy->orphans */
 
-    /* copy_file.c */
-    bool is_saved; /* the node has not changed since it was written to the file */
-    bool is_public;
-    bool is_secret_saved; /* the file has data or extended attributes of this node, of any age */
-    bool was_public;      /* is_public at the last save */
-    size_t saved_bytes;
+    struct copy_node *changed_previous; /* NULL unless the node is in copy->changed */
+    struct copy_node *changed_next;
+    uint64_t changed_from; /* the changed names have cookies in this range */
+    uint64_t changed_to;
+
+    bool is_public; /* copy_file.c */
 };
 
 struct copy {
@@ -53,18 +55,16 @@ struct copy {
     struct copy_node *root;
     struct copy_node *wanted;  /* nodes that lack something; those that need a listing come first */
     struct copy_node *orphans; /* nodes that might have no name; copy_sweep frees them */
-    size_t unlisted;           /* nodes with needs_listing */
+    struct copy_node *changed; /* nodes that have changed since copy_forget_changes */
     size_t unfinished;         /* nodes with Attr.unfinished */
     uint64_t bytes;            /* sum of Attr.data_bytes */
+    uint64_t left_out_bytes;   /* the part of `bytes` in nodes with is_left_out */
     uint64_t zxid;             /* the newest log entry that the copy reflects */
     bool has_failed;
 };
 
-/* Both return NULL if memory runs out. A clone shares the contents of the original. It serves only for
- * reading, and has no digests. */
-struct copy *copy_new(const Wire__Attr *root);
-struct copy *copy_clone(const struct copy *original);
-void copy_free(struct copy *copy); /* accepts NULL */
+struct copy *copy_new(const Wire__Attr *root); /* Returns NULL if memory runs out. */
+void copy_free(struct copy *copy);             /* accepts NULL */
 
 /* ---- reading ---- */
 
@@ -87,7 +87,7 @@ size_t copy_child_from(const struct copy_node *dir, uint64_t cookie);
 struct copy_name *copy_child(const struct copy_node *dir, uint64_t cookie,
                              ProtobufCBinaryData name);
 
-/* True if the node has data, or extended attributes, that the copy should hold and does not. */
+/* True if the node has data, or extended attributes, that belong to the subtree and that the copy does not hold. */
 bool copy_lacks_data(const struct copy_node *node);
 bool copy_lacks_xattrs(const struct copy_node *node);
 
@@ -107,6 +107,16 @@ struct copy_node *copy_put(struct copy *copy, const Wire__Attr *attr);
 void copy_set_content(struct copy *copy, struct copy_node *node, struct content *content);
 /* Sets the node's extended attributes. A count of 0 drops them. */
 void copy_set_xattrs(struct copy *copy, struct copy_node *node, Wire__Xattr **xattrs, size_t count);
+/* Gives the node the extended attributes of a node in another copy. */
+void copy_share_xattrs(struct copy *copy, struct copy_node *node, const struct copy_node *original);
+
+/* Leaves out the data of the largest nodes, so that the rest takes at most bytes_max. Wants all other data again. */
+void copy_fit(struct copy *copy, uint64_t bytes_max);
+void copy_set_left_out(struct copy *copy, struct copy_node *node, bool is_left_out);
+
+/* Adds the node to copy->changed, with its names in this range of cookies. The functions above and below call this. */
+void copy_note_change(struct copy *copy, struct copy_node *node, uint64_t from, uint64_t to);
+void copy_forget_changes(struct copy *copy);
 
 void copy_set_needs_listing(struct copy *copy, struct copy_node *dir, bool needs_listing);
 void copy_set_fetched(struct copy *copy, struct copy_node *node, bool is_fetched);

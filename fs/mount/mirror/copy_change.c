@@ -106,12 +106,7 @@ void copy_apply_event(struct copy *copy, const Wire__Event *event, bool is_curre
         content_unref(content);
         return;
     }
-    content = content_after_event(content, event);
-    if (content != NULL && content->missing != 0) {
-        content_unref(content); /* A mirror holds only complete contents. */
-        content = NULL;
-    }
-    copy_set_content(copy, node, content);
+    copy_set_content(copy, node, content_after_event(content, event));
     if (changes_xattrs(event, node)) {
         copy_set_xattrs(copy, node, NULL, 0);
     }

@@ -2,178 +2,226 @@
  *
  * The calls that fill a copy. A call names its node by ino, because an event can remove the node at any time.
  *
- * Invariant: a node has is_fetched set while a call works on it, and from a failed call until fill->retry_ms.
+ * Invariant: a node has is_fetched set while a call works on it, and while it is skipped, until fill->retry_ms.
  */
 #include "fs/mount/mirror/fill.h"
 
-#include <string.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <utlist.h>
 
 #include "fs/mount/mirror/copy_change.h"
 #include "fs/mount/nodes/listing.h"
 
 #define PAGE_BYTES (128u * KIB)
-/* The pause after a failed fetch. The usual cause is a large file that has changed between two parts. */
-#define RETRY_MS 1000u
+/* Limits on the calls in flight. Pongs and the answers for programs share the connection, and wait behind theirs. */
+#define CALLS_MAX      64u
+#define CALL_BYTES_MAX (4u * MIB)
+#define MISSES_MAX     8u    /* the copy then stands still, and nodes that miss are skipped */
+#define RETRY_MS       5000u /* for a skipped node */
+
+/* One request: for a page of a listing, a chunk of data, or the extended attributes. */
+struct fill_call {
+    struct fill_call *prev;
+    struct fill_call *next;
+    struct fill *fill; /* NULL once the call is canceled */
+    struct call *call;
+    uint64_t ino;
+    Wire__Request__BodyCase kind;
+    uint64_t position; /* the cookie or the offset */
+    size_t bytes;
+};
+
+/* ---- requests ---- */
 
 static void on_answer(void *arg, enum err err, const Wire__Answer *answer);
 
-static enum err send_request(struct fill_call *slot)
+static uint64_t first_gap(const struct content *content)
 {
-    struct fill *fill = slot->fill;
-    Wire__Address *at = AT_INO(slot->ino);
+    return content != NULL ? content_gap(content, (unsigned)__builtin_ctzll(content->missing)) : 0;
+}
+
+static void skip(struct fill *fill)
+{
+    fill->retry_ms = fill->retry_ms != 0 ? fill->retry_ms : uv_now(fill->mount->loop) + RETRY_MS;
+}
+
+static void send_call(struct fill *fill, struct copy_node *node, Wire__Request__BodyCase kind,
+                      uint64_t position)
+{
+    Wire__Address *at = AT_INO(node->ino);
+    bool is_listing = kind == WIRE__REQUEST__BODY_CHILDREN;
+    bool is_data = kind == WIRE__REQUEST__BODY_DATA;
+    uint64_t chunk_bytes = DATA_CHUNK_BYTES - position % DATA_CHUNK_BYTES;
     Wire__Request *request =
-        slot->kind == WIRE__REQUEST__BODY_CHILDREN
-            ? REQUEST_CHILDREN(at, .cookie = slot->position, .bytes_max = PAGE_BYTES,
-                               .data_from_zxid = fill->data_from_zxid)
-        : slot->kind == WIRE__REQUEST__BODY_DATA
-            ? REQUEST_DATA(at, .offset = slot->position, .bytes_max = FILE_BYTES_MAX)
-            : REQUEST_XATTRS(at);
+        is_listing ? REQUEST_CHILDREN(at, .cookie = position, .bytes_max = PAGE_BYTES,
+                                      .data_from_zxid = fill->data_from_zxid)
+        : is_data  ? REQUEST_DATA(at, .offset = position, .bytes_max = chunk_bytes,
+                                  .wanted_mzxid = node->attr.mzxid)
+                   : REQUEST_XATTRS(at);
+    struct fill_call *call = malloc(sizeof *call);
     enum err err = ERR_OK;
+
     request->for_mirror = true;
-    /* The call needs no deadline, because it is canceled when the connection breaks. */
-    slot->call = client_call(fill->mount->client, request,
-                             &(struct call_options){.done = on_answer, .arg = slot}, &err);
-    return err;
+    copy_set_fetched(fill->copy, node, true);
+    if (call != NULL) {
+        *call =
+            (struct fill_call){.fill = fill,
+                               .ino = node->ino,
+                               .kind = kind,
+                               .position = position,
+                               .bytes = is_data ? MIN(chunk_bytes, node->attr.data_bytes - position)
+                                        : is_listing ? PAGE_BYTES
+                                                     : 0};
+        /* The call needs no deadline, because it is canceled when the connection breaks. */
+        call->call = client_call(fill->mount->client, request,
+                                 &(struct call_options){.done = on_answer, .arg = call}, &err);
+    }
+    bool is_sent = call != NULL && call->call != NULL;
+    if (is_listing) {
+        copy_set_needs_listing(fill->copy, node, !is_sent);
+    }
+    if (!is_sent) {
+        free(call);
+        skip(fill);
+        return;
+    }
+    DL_APPEND(fill->calls, call);
+    fill->call_count++;
+    fill->call_bytes += call->bytes;
 }
 
-/* Frees the slot. `node` is NULL if it has left the copy. */
-static void end_fetch(struct fill_call *slot, struct copy_node *node, enum err err)
+static void forget_call(struct fill_call *call)
 {
-    struct fill *fill = slot->fill;
-    content_unref(slot->content);
-    slot->content = NULL;
-    /* A failed listing is not repeated here. The digests then differ, which leads to the directory again. */
-    if (node != NULL && (err == ERR_OK || slot->kind == WIRE__REQUEST__BODY_CHILDREN)) {
+    DL_DELETE(call->fill->calls, call);
+    call->fill->call_count--;
+    call->fill->call_bytes -= call->bytes;
+    call->fill = NULL;
+}
+
+/* ---- answers ---- */
+
+static bool page_fits(const struct copy *copy, const Wire__Answer *page)
+{
+    bool fits = listing_is_well_formed(page) && (page->n_entries > 0 || page->end) &&
+                page->attr->azxid <= copy->zxid;
+    for (size_t i = 0; fits && i < page->n_entries; i++) {
+        fits = page->entries[i]->attr->azxid <= copy->zxid;
+    }
+    return fits;
+}
+
+/* True if the answer describes the node as it is in the copy's state. `answer` may be NULL. */
+static bool fits(const struct copy *copy, const struct fill_call *call, const Wire__Answer *answer)
+{
+    const struct copy_node *node = copy_find(copy, call->ino);
+    const Wire__Attr *attr = answer != NULL ? answer->attr : NULL;
+    if (node == NULL || attr == NULL) {
+        return node == NULL;
+    }
+    if (call->kind == WIRE__REQUEST__BODY_CHILDREN) {
+        return page_fits(copy, answer);
+    }
+    if (call->kind == WIRE__REQUEST__BODY_XATTRS) {
+        return !copy_attrs_differ(attr, &node->attr) &&
+               (answer->n_xattrs > 0 || !copy_lacks_xattrs(node));
+    }
+    uint64_t end = MIN(attr->data_bytes, roundup(call->position + 1, DATA_CHUNK_BYTES));
+    return attr->birth_ns == node->attr.birth_ns && attr->mzxid == node->attr.mzxid &&
+           attr->data_bytes == node->attr.data_bytes && attr->data_bytes <= FILE_BYTES_LIMIT &&
+           answer->data.len == end - MIN(end, call->position);
+}
+
+static void take_data(struct copy *copy, struct copy_node *node, uint64_t offset,
+                      ProtobufCBinaryData bytes)
+{
+    struct content *content = node->content != NULL
+                                  ? content_ref(node->content)
+                                  : content_new(NULL, node->attr.data_bytes, node->attr.mzxid);
+    if (content == NULL) {
+        copy->has_failed = true;
+        return;
+    }
+    if (node->content == NULL) {
+        content_lack(content, UINT64_MAX, 0);
+    }
+    content_fill(content, offset, bytes);
+    copy_set_content(copy, node, content);
+}
+
+static void take_answer(struct fill *fill, const struct fill_call *call, struct copy_node *node,
+                        const Wire__Answer *answer)
+{
+    struct copy *copy = fill->copy;
+    copy_set_fetched(copy, node, false);
+    if (call->kind == WIRE__REQUEST__BODY_CHILDREN) {
+        copy_apply_page(copy, node, call->position, answer);
+        if (!answer->end && !node->needs_listing) {
+            send_call(fill, node, call->kind, answer->entries[answer->n_entries - 1]->cookie);
+        }
+        copy_sweep(copy, NULL, NULL);
+    } else if (call->kind == WIRE__REQUEST__BODY_DATA && copy_lacks_data(node)) {
+        take_data(copy, node, call->position, answer->data);
+    } else if (call->kind == WIRE__REQUEST__BODY_XATTRS && copy_lacks_xattrs(node)) {
+        copy_set_xattrs(copy, node, answer->xattrs, answer->n_xattrs);
+    }
+}
+
+/* Wants the node again, at once or after a pause. */
+static void take_miss(struct fill *fill, const struct fill_call *call, struct copy_node *node)
+{
+    if (call->kind == WIRE__REQUEST__BODY_CHILDREN) {
+        copy_set_needs_listing(fill->copy, node, true);
+    }
+    if (fill->misses < MISSES_MAX) {
         copy_set_fetched(fill->copy, node, false);
-    } else if (node != NULL && fill->retry_ms == 0) {
-        fill->retry_ms = uv_now(fill->mount->loop) + RETRY_MS;
+    } else {
+        skip(fill);
     }
 }
 
-/* ---- answers; each function returns ERR_BUSY if another part follows ---- */
-
-static enum err take_page(struct fill_call *slot, struct copy_node *dir, const Wire__Answer *answer)
+/* Brings the copy to the state in which the replica has answered. */
+static void move_on(struct fill *fill, const struct fill_call *call, const Wire__Answer *answer)
 {
-    if (!listing_is_well_formed(answer) || (answer->n_entries == 0 && !answer->end)) {
-        return ERR_MALFORMED;
+    (void)backlog_apply(fill->backlog, fill->copy, fill->is_verified);
+    if (answer != NULL && call->kind == WIRE__REQUEST__BODY_CHILDREN) {
+        /* No event reports the changes in a directory that was never listed. */
+        fill->copy->zxid = MAX(fill->copy->zxid, answer->zxid);
     }
-    copy_apply_page(slot->fill->copy, dir, slot->position, answer);
-    if (answer->end) {
-        return ERR_OK;
-    }
-    slot->position = answer->entries[answer->n_entries - 1]->cookie;
-    return ERR_BUSY;
 }
 
-static enum err take_data(struct fill_call *slot, struct copy_node *node,
+static void handle_answer(struct fill *fill, const struct fill_call *call,
                           const Wire__Answer *answer)
 {
-    const Wire__Attr *attr = answer->attr;
-    if (!copy_lacks_data(node)) {
-        return ERR_OK; /* An event has brought the data meanwhile. */
+    if (!fill->is_verified) {
+        move_on(fill, call, answer);
     }
-    bool fits = slot->content != NULL
-                    ? slot->content->mzxid == attr->mzxid && slot->content->len == attr->data_bytes
-                    : slot->position == 0;
-    if (!fits || attr->mzxid != node->attr.mzxid || attr->data_bytes != node->attr.data_bytes) {
-        node->missed_fetches++;
-        return ERR_BAD_VERSION;
+    if (!fits(fill->copy, call, answer) && fill->misses < MISSES_MAX) {
+        fill->misses++;
+        move_on(fill, call, answer);
     }
-    if (answer->data.len == 0 || answer->data.len > attr->data_bytes - slot->position) {
-        return ERR_MALFORMED;
+    struct copy_node *node = copy_find(fill->copy, call->ino);
+    if (node != NULL && fits(fill->copy, call, answer)) {
+        take_answer(fill, call, node, answer);
+    } else if (node != NULL) {
+        take_miss(fill, call, node);
     }
-    if (slot->content == NULL &&
-        (slot->content = content_new(NULL, attr->data_bytes, attr->mzxid)) == NULL) {
-        return ERR_MEMORY;
-    }
-    memcpy(slot->content->data + slot->position, answer->data.data, answer->data.len);
-    slot->position += answer->data.len;
-    if (slot->position < attr->data_bytes) {
-        return ERR_BUSY;
-    }
-    copy_set_content(slot->fill->copy, node, content_ref(slot->content));
-    return ERR_OK;
-}
-
-static enum err take_answer(struct fill_call *slot, struct copy_node *node,
-                            const Wire__Answer *answer)
-{
-    if (answer->attr == NULL) {
-        return ERR_MALFORMED;
-    }
-    if (slot->kind == WIRE__REQUEST__BODY_CHILDREN) {
-        return take_page(slot, node, answer);
-    }
-    if (slot->kind == WIRE__REQUEST__BODY_DATA) {
-        return take_data(slot, node, answer);
-    }
-    if (copy_lacks_xattrs(node)) {
-        copy_set_xattrs(slot->fill->copy, node, answer->xattrs, answer->n_xattrs);
-    }
-    return copy_lacks_xattrs(node) ? ERR_BAD_VERSION : ERR_OK;
 }
 
 static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct fill_call *slot = arg;
-    struct fill *fill = slot->fill;
-    struct copy_node *node = slot->is_canceled ? NULL : copy_find(fill->copy, slot->ino);
-    slot->call = NULL;
-    if (node != NULL && err == ERR_OK) {
-        err = take_answer(slot, node, answer);
-        err = err == ERR_BUSY ? send_request(slot) : err;
+    struct fill_call *call = arg;
+    struct fill *fill = call->fill;
+    if (fill != NULL) {
+        forget_call(call);
+        backlog_note_zxid(fill->backlog, answer != NULL ? answer->zxid : 0);
+        handle_answer(fill, call, err == ERR_OK ? answer : NULL);
+        fill->progress(fill->arg);
     }
-    if (slot->call == NULL) {
-        end_fetch(slot, node, err);
-    }
-    fill->progress(fill->arg);
-}
-
-void fill_note_event(struct fill *fill, const Wire__Event *event)
-{
-    if (event->appended_to == 0 || event->attr == NULL) {
-        return;
-    }
-    for (struct fill_call *slot = fill->calls; slot < fill->calls + FILL_CALLS_MAX; slot++) {
-        if (slot->content != NULL && slot->ino == event->ino &&
-            slot->content->mzxid == event->appended_to) {
-            slot->content = content_after_event(slot->content, event);
-        }
-    }
+    free(call);
 }
 
 /* ---- the turn ---- */
-
-/* Takes the data from the mount's cache, which has it after a write by this host. */
-static void take_cached(struct fill *fill, struct copy_node *node)
-{
-    struct inode *inode = inode_find(fill->mount, node->ino);
-    struct content *content = inode != NULL && !inode->gone ? content_current(inode) : NULL;
-    if (content != NULL && copy_lacks_data(node) && !copy_attrs_differ(&inode->attr, &node->attr) &&
-        content->len == node->attr.data_bytes) {
-        copy_set_content(fill->copy, node, content_ref(content));
-    }
-}
-
-static void start_fetch(struct fill *fill, struct fill_call *slot, struct copy_node *node)
-{
-    *slot = (struct fill_call){.fill = fill,
-                               .ino = node->ino,
-                               .kind = node->needs_listing     ? WIRE__REQUEST__BODY_CHILDREN
-                                       : copy_lacks_data(node) ? WIRE__REQUEST__BODY_DATA
-                                                               : WIRE__REQUEST__BODY_XATTRS};
-    copy_set_fetched(fill->copy, node, true);
-    copy_set_needs_listing(fill->copy, node, false);
-    enum err err = send_request(slot);
-    if (err != ERR_OK) {
-        end_fetch(slot, node, err);
-    }
-}
-
-static bool is_at_work(const struct fill_call *slot)
-{
-    return slot->call != NULL && !slot->is_canceled;
-}
 
 /* Makes all nodes wanted again that lack something and have no call. */
 static void retry_all(struct fill *fill)
@@ -184,8 +232,8 @@ static void retry_all(struct fill *fill)
             copy_set_fetched(copy, node, false);
         }
     }
-    for (const struct fill_call *slot = fill->calls; slot < fill->calls + FILL_CALLS_MAX; slot++) {
-        struct copy_node *node = is_at_work(slot) ? copy_find(copy, slot->ino) : NULL;
+    for (const struct fill_call *call = fill->calls; call != NULL; call = call->next) {
+        struct copy_node *node = copy_find(copy, call->ino);
         if (node != NULL) {
             copy_set_fetched(copy, node, true);
         }
@@ -199,16 +247,21 @@ void fill_turn(struct fill *fill)
     if (copy == NULL) {
         return;
     }
-    if (fill->retry_ms != 0 && uv_now(fill->mount->loop) >= fill->retry_ms) {
+    /* A retry must not prolong the wait for which the node was skipped. */
+    if (fill->retry_ms != 0 && uv_now(fill->mount->loop) >= fill->retry_ms &&
+        (fill->misses < MISSES_MAX || !fill_is_busy(fill))) {
+        fill->misses = 0;
         retry_all(fill);
     }
-    for (struct fill_call *slot = fill->calls; slot < fill->calls + FILL_CALLS_MAX; slot++) {
-        while (slot->call == NULL && copy->wanted != NULL) {
-            struct copy_node *node = copy->wanted;
-            take_cached(fill, node);
-            if (node == copy->wanted) {
-                start_fetch(fill, slot, node);
-            }
+    while (copy->wanted != NULL && fill->call_count < CALLS_MAX &&
+           fill->call_bytes < CALL_BYTES_MAX) {
+        struct copy_node *node = copy->wanted;
+        if (node->needs_listing) {
+            send_call(fill, node, WIRE__REQUEST__BODY_CHILDREN, 0);
+        } else if (copy_lacks_xattrs(node)) {
+            send_call(fill, node, WIRE__REQUEST__BODY_XATTRS, 0);
+        } else {
+            send_call(fill, node, WIRE__REQUEST__BODY_DATA, first_gap(node->content));
         }
     }
 }
@@ -216,37 +269,32 @@ void fill_turn(struct fill *fill)
 void fill_start(struct fill *fill, struct copy *copy)
 {
     fill->copy = copy;
+    fill->misses = 0;
     fill->data_from_zxid = copy->zxid;
     retry_all(fill);
 }
 
 void fill_stop(struct fill *fill)
 {
-    for (struct fill_call *slot = fill->calls; slot < fill->calls + FILL_CALLS_MAX; slot++) {
-        if (is_at_work(slot)) {
-            slot->is_canceled = true;
-            client_cancel(fill->mount->client, slot->call);
-        }
+    while (fill->calls != NULL) {
+        client_cancel(fill->mount->client, fill->calls->call);
+        forget_call(fill->calls);
     }
     fill->copy = NULL;
+    fill->is_verified = false;
 }
 
 bool fill_is_listing(const struct fill *fill)
 {
-    for (const struct fill_call *slot = fill->calls; slot < fill->calls + FILL_CALLS_MAX; slot++) {
-        if (is_at_work(slot) && slot->kind == WIRE__REQUEST__BODY_CHILDREN) {
+    for (const struct fill_call *call = fill->calls; call != NULL; call = call->next) {
+        if (call->kind == WIRE__REQUEST__BODY_CHILDREN) {
             return true;
         }
     }
-    return fill->copy != NULL && fill->copy->unlisted > 0;
+    return fill->copy != NULL && fill->copy->wanted != NULL && fill->copy->wanted->needs_listing;
 }
 
 bool fill_is_busy(const struct fill *fill)
 {
-    for (const struct fill_call *slot = fill->calls; slot < fill->calls + FILL_CALLS_MAX; slot++) {
-        if (is_at_work(slot)) {
-            return true;
-        }
-    }
-    return fill->copy != NULL && fill->copy->wanted != NULL;
+    return fill->calls != NULL || (fill->copy != NULL && fill->copy->wanted != NULL);
 }

@@ -2,7 +2,8 @@
  *
  * Reads and writes the file of a mirror.
  *
- * Invariant: the file is only appended to, or replaced by a synced file. So a crash can only cut off its end.
+ * Invariant: bytes are erased only after the appended ones are durable, and the file is replaced only by a synced file.
+ * So a crash can damage only the last change.
  */
 #include "fs/mount/mirror/folder.h"
 
@@ -13,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -35,8 +37,7 @@ struct folder {
     pthread_t thread;
     /* The thread owns these fields while it runs. */
     int fd; /* -1 while the folder cannot be used */
-    struct buffer bytes;
-    bool is_whole;
+    struct folder_change change;
     int write_errno;
 };
 
@@ -101,6 +102,12 @@ static const char *open_path(struct folder *folder)
     return reason;
 }
 
+static bool is_fault_of_disk(int number)
+{
+    return number == ENOSPC || number == EDQUOT || number == EROFS || number == EIO ||
+           number == EUCLEAN;
+}
+
 enum err folder_open(const char *path, const char *mountpoint, bool is_required,
                      struct folder **out, struct buffer *error)
 {
@@ -110,6 +117,7 @@ enum err folder_open(const char *path, const char *mountpoint, bool is_required,
     }
     *folder = (struct folder){.path = path, .mountpoint = mountpoint, .fd = -1};
     const char *reason = open_path(folder);
+    is_required = is_required && (reason == NULL || !is_fault_of_disk(errno));
     if (is_required && reason == NULL && !wait_for_lock(folder->fd)) {
         reason = "another mount is using it; give each mount its own folder";
     }
@@ -164,10 +172,38 @@ int folder_load(const struct folder *folder, struct buffer *out)
 
 /* ---- writing ---- */
 
+static int erase(int fd, const struct folder_range *range)
+{
+    static const uint8_t zeros[4096];
+    int result = lseek(fd, (off_t)range->offset, SEEK_SET) < 0 ? -1 : 0;
+    for (uint64_t done = 0; done < range->len && result == 0; done += sizeof zeros) {
+        result = disk_write_all(fd, zeros, MIN(range->len - done, sizeof zeros));
+    }
+    return result;
+}
+
 static int append(const struct folder *folder)
 {
-    int fd = openat(folder->fd, FILE_NAME, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
-    return fd < 0 ? -1 : disk_write_and_close(fd, folder->bytes.data, folder->bytes.len);
+    const struct folder_change *change = &folder->change;
+    const struct folder_range *ranges = (const void *)change->erased.data;
+    size_t count = change->erased.len / sizeof *ranges;
+    int fd = openat(folder->fd, FILE_NAME, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    bool is_good = fd >= 0 && lseek(fd, 0, SEEK_END) >= 0 &&
+                   disk_write_all(fd, change->bytes.data, change->bytes.len) == 0 &&
+                   fdatasync(fd) == 0;
+    for (size_t i = 0; i < count && is_good; i++) {
+        is_good = erase(fd, &ranges[i]) == 0;
+    }
+    return disk_close(fd, is_good && (count == 0 || fdatasync(fd) == 0) ? 0 : -1);
+}
+
+static int keep_former(const struct folder *folder)
+{
+    const char *name = folder->change.kept_as;
+    return name[0] == '\0' || renameat(folder->fd, FILE_NAME, folder->fd, name) == 0 ||
+                   errno == ENOENT
+               ? 0
+               : -1;
 }
 
 static int replace(const struct folder *folder)
@@ -177,8 +213,8 @@ static int replace(const struct folder *folder)
     if (fd < 0) {
         return -1;
     }
-    if (disk_write_and_close(fd, folder->bytes.data, folder->bytes.len) != 0 ||
-        renameat(folder->fd, NEW_NAME, folder->fd, FILE_NAME) != 0) {
+    if (disk_write_and_close(fd, folder->change.bytes.data, folder->change.bytes.len) != 0 ||
+        keep_former(folder) != 0 || renameat(folder->fd, NEW_NAME, folder->fd, FILE_NAME) != 0) {
         int reason = errno;
         (void)unlinkat(folder->fd, NEW_NAME, 0);
         errno = reason;
@@ -199,23 +235,26 @@ static void *run_write(void *arg)
 {
     struct folder *folder = arg;
     bool is_written = keep_open(folder) && flock(folder->fd, LOCK_EX | LOCK_NB) == 0 &&
-                      (folder->is_whole ? replace(folder) : append(folder)) == 0;
+                      (folder->change.is_whole ? replace(folder) : append(folder)) == 0;
     folder->write_errno = is_written ? 0 : errno;
     return NULL;
 }
 
-void folder_write(struct folder *folder, struct buffer *bytes, bool is_whole)
+void folder_write(struct folder *folder, const struct folder_change *change)
 {
     CHECK(!folder->is_writing);
-    folder->bytes = *bytes;
-    *bytes = (struct buffer){0};
-    folder->is_whole = is_whole;
+    folder->change = *change;
     folder->is_writing = true;
     int reason = pthread_create(&folder->thread, NULL, run_write, folder);
     folder->has_thread = reason == 0;
     if (!folder->has_thread) {
         folder->write_errno = reason;
     }
+}
+
+int folder_remove(const struct folder *folder)
+{
+    return flock(folder->fd, LOCK_EX | LOCK_NB) == 0 ? unlinkat(folder->fd, FILE_NAME, 0) : -1;
 }
 
 bool folder_write_ended(struct folder *folder, bool waits, int *out_errno)
@@ -225,7 +264,7 @@ bool folder_write_ended(struct folder *folder, bool waits, int *out_errno)
                                       : pthread_tryjoin_np(folder->thread, NULL)) != 0)) {
         return false;
     }
-    buffer_done(&folder->bytes);
+    folder_change_done(&folder->change);
     folder->is_writing = false;
     *out_errno = folder->write_errno;
     return true;

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/logging.h"
@@ -28,6 +29,7 @@ enum err saver_init(struct saver *saver, struct mount *mount, const char *key, b
         (struct saver){.mount = mount,
                        .file = {.with_private = options->mirror_private,
                                 .is_private = options->show_mode && (options->mode & 055u) != 055u},
+                       .durable_ns = clock_realtime_ns(),
                        .subtree = strdup(options->subtree)};
     (void)snprintf(saver->key, sizeof saver->key, "%s", key);
     if (saver->subtree == NULL) {
@@ -64,7 +66,12 @@ static void take_loaded(struct saver *saver, const struct copy_loaded *loaded, s
     memcpy(saver->origin.key_root, head->key_root.data, head->key_root.len);
     saver->origin.read_only = head->read_only;
     saver->current_ns = loaded->time_ns;
-    saver->saved_ns = loaded->time_ns;
+    saver->commit_ns = loaded->time_ns;
+    saver->durable_ns = loaded->time_ns;
+    copy_fit(loaded->copy, saver->mount->options->cache_bytes);
+    if (copy_file_find_public(&saver->file, loaded->copy) == ERR_OK) {
+        left_out_count(&saver->left_out, saver->mount, &saver->file, loaded->copy);
+    }
     saver->mount->mirror_status.saved_zxid = loaded->copy->zxid;
     /* Private data leaves the disk as soon as the option is gone, even if no replica answers. */
     saver->is_changed = head->with_private && !saver->file.with_private;
@@ -86,6 +93,9 @@ struct copy *saver_load(struct saver *saver)
     const char *reason = read_errno != 0 ? strerror(read_errno)
                          : err != ERR_OK ? err_text(err)
                                          : check_head(saver, loaded.head->head);
+    if (err == ERR_OK && loaded.head->head->ensemble.len == sizeof saver->file_ensemble) {
+        memcpy(saver->file_ensemble, loaded.head->head->ensemble.data, sizeof saver->file_ensemble);
+    }
     if (err == ERR_OK && reason == NULL) {
         take_loaded(saver, &loaded, bytes.len);
     } else {
@@ -123,6 +133,8 @@ static void note_outcome(struct saver *saver, int write_errno)
     status->save_errno = write_errno;
     if (write_errno == 0) {
         status->saved_zxid = saver->writing_zxid;
+        saver->durable_ns = saver->commit_ns;
+        memcpy(saver->file_ensemble, saver->writing_ensemble, sizeof saver->file_ensemble);
     } else {
         saver->file.bytes = 0;
         saver->due_ms = uv_now(saver->mount->loop) + RETRY_MS;
@@ -138,6 +150,25 @@ static void end_save(struct saver *saver, bool waits)
     }
 }
 
+/* The file might be all that is left of another ensemble's tree. So it stays, under that ensemble's id. */
+static void keep_other_ensemble(struct saver *saver, struct folder_change *change)
+{
+    static const uint8_t none[CLIENT_ENSEMBLE_BYTES];
+    const uint8_t *id = saver->file_ensemble;
+    memcpy(saver->writing_ensemble, saver->origin.ensemble, sizeof saver->writing_ensemble);
+    if (memcmp(id, none, sizeof none) == 0 ||
+        memcmp(id, saver->origin.ensemble, sizeof none) == 0) {
+        return;
+    }
+    (void)snprintf(change->kept_as, sizeof change->kept_as, "tree.%016" PRIx64 "%016" PRIx64,
+                   get_be64(id), get_be64(id + 8));
+    if (saver->mount->mirror_status.save_errno == 0) {
+        log_warn("mirror", "other_ensemble",
+                 "folder=%s file=%s action=\"keeping the former copy in this file\"",
+                 saver->mount->options->mirror, change->kept_as);
+    }
+}
+
 static void start_save(struct saver *saver, struct copy *copy)
 {
     const struct copy_origin *origin = &saver->origin;
@@ -145,20 +176,36 @@ static void start_save(struct saver *saver, struct copy *copy)
         MirrorHead, mirror_head, .ensemble = wire_bytes(origin->ensemble, sizeof origin->ensemble),
         .subtree = wire_text(saver->subtree), .key = wire_text(saver->key),
         .key_root = wire_text(origin->key_root), .read_only = origin->read_only);
-    struct buffer bytes = {0};
-    bool is_whole = false;
-    enum err err = copy_file_encode(&saver->file, copy, head, saver->current_ns, &bytes, &is_whole);
-    /* After ERR_BUSY, the arrival of the missing data counts as a change. */
+    struct folder_change change = {.is_whole = false};
+    enum err err = copy_file_encode(&saver->file, copy, head, saver->current_ns, &change);
+    /* After ERR_BUSY, the arrival of the missing part counts as a change. */
     saver->is_changed = false;
-    saver->saved_ns = saver->current_ns;
+    saver->commit_ns = saver->current_ns;
     if (err == ERR_OK) {
         saver->due_ms = uv_now(saver->mount->loop) + SAVE_MS;
         saver->writing_zxid = copy->zxid;
-        folder_write(saver->folder, &bytes, is_whole);
-    } else if (err != ERR_BUSY) {
+        left_out_count(&saver->left_out, saver->mount, &saver->file, copy);
+        keep_other_ensemble(saver, &change);
+        folder_write(saver->folder, &change);
+        return;
+    }
+    folder_change_done(&change);
+    if (err != ERR_BUSY) {
         note_outcome(saver, err_errno(err));
     }
-    buffer_done(&bytes);
+}
+
+void saver_discard(struct saver *saver)
+{
+    end_save(saver, true /* waits */);
+    copy_file_done(&saver->file);
+    /* The file of another ensemble is no older state of this tree. */
+    if (memcmp(saver->file_ensemble, mount_status(saver->mount).ensemble,
+               sizeof saver->file_ensemble) == 0 &&
+        folder_remove(saver->folder) == 0) {
+        memset(saver->file_ensemble, 0, sizeof saver->file_ensemble);
+        saver->mount->mirror_status.saved_zxid = 0;
+    }
 }
 
 static bool awaits_content(const struct saver *saver, const struct copy *copy)
@@ -171,19 +218,26 @@ static bool awaits_content(const struct saver *saver, const struct copy *copy)
 
 bool saver_step(struct saver *saver, struct copy *copy, bool is_current)
 {
+    struct mirror_status *status = &saver->mount->mirror_status;
+    int64_t now_ns = clock_realtime_ns();
     end_save(saver, false /* waits */);
+    saver->current_ns = is_current ? now_ns : saver->current_ns;
+    if (copy != NULL && copy->zxid == status->saved_zxid && !saver->is_changed &&
+        !folder_is_writing(saver->folder)) {
+        saver->durable_ns = saver->current_ns;
+    }
+    status->age_ms = (uint64_t)MAX(now_ns / 1000000 - saver->durable_ns / 1000000, 0);
     if (copy == NULL) {
         return folder_is_writing(saver->folder);
     }
-    if (is_current) {
-        saver->current_ns = clock_realtime_ns();
-    }
-    /* When an outage begins, the file gets the exact time. */
-    if (llabs(saver->current_ns - saver->saved_ns) > (is_current ? REFRESH_NS : 0)) {
+    /* When an outage begins, the file gets the exact time. No content can arrive then. */
+    bool is_outage = !mount_is_up_to_date(saver->mount);
+    if (llabs(saver->current_ns - saver->commit_ns) > (is_outage ? 0 : REFRESH_NS)) {
         saver_note_change(saver);
     }
     if (saver->is_changed && !folder_is_writing(saver->folder) &&
-        uv_now(saver->mount->loop) >= saver->due_ms && !awaits_content(saver, copy)) {
+        uv_now(saver->mount->loop) >= saver->due_ms &&
+        (is_outage || !awaits_content(saver, copy))) {
         start_save(saver, copy);
     }
     return saver->is_changed || folder_is_writing(saver->folder);
@@ -194,11 +248,11 @@ void saver_done(struct saver *saver, struct copy *copy)
     if (saver->folder != NULL) {
         end_save(saver, true /* waits */);
     }
-    if (copy != NULL && (saver->is_changed || saver->current_ns != saver->saved_ns) &&
-        !awaits_content(saver, copy)) {
+    if (copy != NULL && (saver->is_changed || saver->current_ns != saver->commit_ns)) {
         start_save(saver, copy);
         end_save(saver, true /* waits */);
     }
     folder_close(saver->folder);
+    copy_file_done(&saver->file);
     free(saver->subtree);
 }

@@ -309,8 +309,10 @@ enum err task_try_call(struct task *task, Wire__Request *request,
 {
     enum err err = ERR_OK;
     uint32_t timeout_ms = task->call_ms != 0 ? task->call_ms : mount_call_timeout_ms(task->mount);
-    struct call_options options = {
-        .timeout_ms = task->has_no_deadline ? 0 : timeout_ms, .done = call_answered, .arg = task};
+    struct call_options options = {.timeout_ms = task->has_no_deadline ? 0 : timeout_ms,
+                                   .done = call_answered,
+                                   .arg = task,
+                                   .is_impatient = task->call_ms != 0};
     task->answered = done;
     task->has_asked = true;
     if (task->caller != NULL && request->identity == NULL) {
@@ -345,12 +347,6 @@ void task_call(struct task *task, Wire__Request *request,
     }
 }
 
-/* While a mirror catches up, a task that has seen the replica's state must not return to the mirror's older one. */
-static bool may_use_mirror(const struct task *task)
-{
-    return !task->has_asked || !task->mount->holds_back;
-}
-
 static void mirror_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct task *task = arg;
@@ -362,7 +358,7 @@ void task_read(struct task *task, Wire__Request *request,
                void (*done)(struct task *task, enum err err, const Wire__Answer *answer))
 {
     task->answered = done;
-    if (!may_use_mirror(task) || !mirror_answer(task->mount, request, mirror_answered, task)) {
+    if (!mirror_answer(task->mount, request, mirror_answered, task)) {
         task_call(task, request, done);
     }
 }
@@ -438,7 +434,7 @@ void task_fetch_range(struct task *task, const struct fetch_range *range,
         task->fetch.has_range = true;
         task->fetch.range = *range;
     }
-    if (may_use_mirror(task) && mirror_give_content(task->mount, task->inode) &&
+    if (mirror_give_content(task->mount, task->inode) &&
         (range == NULL || range->nodeid == 0 ||
          kinode_is_current(kinode_find(task->inode, range->nodeid)))) {
         fetch_done(&task->fetch, ERR_OK);
@@ -545,7 +541,9 @@ static bool extend_deadline(struct task *task)
 {
     struct mount *mount = task->mount;
     uint64_t progress_ms = 0;
-    if (task->publish.publish != NULL) {
+    if (mount->awaits_switch) {
+        progress_ms = uv_now(mount->loop); /* The answer might have arrived already. */
+    } else if (task->publish.publish != NULL) {
         progress_ms = publish_progress_ms(task->inode);
     } else if (task->hooks.progress_ms != NULL) {
         progress_ms = task->hooks.progress_ms(task);

@@ -5,8 +5,10 @@
 #include "fs/mount/mirror/copy_file.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/frame.h"
+#include "tests/lib/asserts.h"
 #include "tests/lib/test.h"
 
 #define SAVES 5u
@@ -16,6 +18,8 @@ struct saves {
     struct copy *copy;
     struct copy_file file;
     struct buffer bytes; /* of the file */
+    struct buffer
+        unerased; /* the file during the last save, before the obsolete parts were erased */
     size_t count;
     size_t ends[SAVES];          /* the length of the file after each save */
     struct buffer states[SAVES]; /* see describe */
@@ -36,6 +40,8 @@ static int teardown(void **state)
     struct saves *saves = *state;
     copy_free(saves->copy);
     buffer_done(&saves->bytes);
+    buffer_done(&saves->unerased);
+    copy_file_done(&saves->file);
     for (size_t i = 0; i < SAVES; i++) {
         buffer_done(&saves->states[i]);
     }
@@ -102,17 +108,26 @@ static struct copy_node *put_file(struct copy *copy, uint64_t ino, size_t len, b
     return node;
 }
 
+static enum err encode(struct saves *saves, struct folder_change *out)
+{
+    return copy_file_encode(&saves->file, saves->copy, WIRE(MirrorHead, mirror_head, ), 7, out);
+}
+
 /* Returns true if the save has replaced the file. */
 static bool save(struct saves *saves)
 {
-    struct buffer bytes = {0};
-    bool is_whole = false;
-    assert_int_equal(copy_file_encode(&saves->file, saves->copy, WIRE(MirrorHead, mirror_head, ), 7,
-                                      &bytes, &is_whole),
-                     ERR_OK);
+    struct folder_change change = {.is_whole = false};
+    assert_ok(encode(saves, &change));
+    bool is_whole = change.is_whole;
     saves->bytes.len = is_whole ? 0 : saves->bytes.len;
-    assert_int_equal(buffer_append(&saves->bytes, bytes.data, bytes.len), ERR_OK);
-    buffer_done(&bytes);
+    assert_ok(buffer_append(&saves->bytes, change.bytes.data, change.bytes.len));
+    buffer_clear(&saves->unerased);
+    assert_ok(buffer_append(&saves->unerased, saves->bytes.data, saves->bytes.len));
+    const struct folder_range *ranges = (const void *)change.erased.data;
+    for (size_t i = 0; i < change.erased.len / sizeof *ranges; i++) {
+        memset(saves->bytes.data + ranges[i].offset, 0, ranges[i].len);
+    }
+    folder_change_done(&change);
     saves->ends[saves->count % SAVES] = saves->bytes.len;
     describe(saves->copy, &saves->states[saves->count++ % SAVES]);
     return is_whole;
@@ -139,86 +154,114 @@ static void save_five_states(struct saves *saves)
     assert_int_equal(HASH_COUNT(copy->nodes), 2);
 }
 
-/* The first `len` bytes of the file give the last state that was saved within the first `good` bytes. */
-static void expect_state_before(const struct saves *saves, size_t len, size_t good)
+/* Returns the number of the save whose state the bytes give, or SAVES if they are refused. */
+static size_t state_in(const struct saves *saves, const uint8_t *bytes, size_t len)
 {
     struct copy_loaded loaded;
     struct buffer state = {0};
-    size_t whole = 0;
-    while (whole < saves->count && saves->ends[whole] <= good) {
-        whole++;
+    size_t found = SAVES;
+    enum err err = copy_file_decode(bytes, len, &loaded);
+    if (err != ERR_OK) {
+        assert_int_equal(err, ERR_CORRUPT);
+        return SAVES;
     }
-    assert_int_equal(copy_file_decode(saves->bytes.data, len, &loaded),
-                     whole > 0 ? ERR_OK : ERR_CORRUPT);
-    if (whole > 0) {
-        describe(loaded.copy, &state);
-        assert_int_equal(state.len, saves->states[whole - 1].len);
-        assert_memory_equal(state.data, saves->states[whole - 1].data, state.len);
-        assert_null(loaded.copy->wanted);
-        buffer_done(&state);
-        copy_free(loaded.copy);
-        wire_free(&loaded.head->base);
+    describe(loaded.copy, &state);
+    for (size_t i = 0; i < SAVES; i++) {
+        const struct buffer *saved = &saves->states[i];
+        found =
+            saved->len == state.len && memcmp(saved->data, state.data, state.len) == 0 ? i : found;
     }
-}
-
-TEST_F(a_file_that_never_rests_delays_a_save_and_is_then_left_out)
-{
-    struct saves *saves = fixture;
-    struct copy_node *node = put_file(saves->copy, 2, 20, false);
-    struct buffer bytes = {0};
-    bool is_whole = false;
-    give_name(saves->copy, ROOT, "busy", node);
-    copy_set_content(saves->copy, node, NULL);
-    node->missed_fetches = 1;
-    assert_int_equal(copy_file_encode(&saves->file, saves->copy, WIRE(MirrorHead, mirror_head, ), 7,
-                                      &bytes, &is_whole),
-                     ERR_BUSY);
-    node->missed_fetches = 100;
-    assert_true(save(saves));
-
-    struct copy_loaded loaded;
-    assert_int_equal(copy_file_decode(saves->bytes.data, saves->bytes.len, &loaded), ERR_OK);
-    assert_true(copy_lacks_data(copy_find(loaded.copy, 2)));
+    assert_int_not_equal(found, SAVES);
+    buffer_done(&state);
     copy_free(loaded.copy);
     wire_free(&loaded.head->base);
+    return found;
 }
 
-TEST_F(a_file_that_is_cut_at_any_byte_gives_the_last_complete_save)
+static void expect_last_state(const struct saves *saves)
+{
+    assert_int_equal(state_in(saves, saves->bytes.data, saves->bytes.len),
+                     (saves->count - 1) % SAVES);
+}
+
+static bool file_has(const struct saves *saves, const void *bytes, size_t len)
+{
+    return memmem(saves->bytes.data, saves->bytes.len, bytes, len) != NULL;
+}
+
+TEST_F(a_crash_at_any_byte_of_a_save_gives_the_state_before_it)
 {
     save_five_states(fixture);
-    for (size_t len = 0; len <= fixture->bytes.len; len++) {
-        expect_state_before(fixture, len, len);
+    const struct buffer *file = &fixture->unerased;
+    assert_int_equal(state_in(fixture, file->data, file->len), 4);
+    for (size_t at = fixture->ends[3]; at < file->len; at++) {
+        assert_int_equal(state_in(fixture, file->data, at), 3);
+        file->data[at] ^= 1; /* The disk has written the later bytes, but not this one. */
+        assert_int_equal(state_in(fixture, file->data, file->len), 3);
+        file->data[at] ^= 1;
     }
 }
 
-TEST_F(a_file_that_is_damaged_at_any_byte_gives_the_last_save_before_the_damage)
+TEST_F(a_file_that_is_cut_or_damaged_at_any_byte_gives_a_saved_state_or_none)
 {
     unsigned seed = 1;
     save_five_states(fixture);
+    expect_last_state(fixture);
+    uint8_t *bytes = fixture->bytes.data;
     for (size_t at = 0; at < fixture->bytes.len; at++) {
-        size_t later = at + (size_t)rand_r(&seed) % (fixture->bytes.len - at);
-        uint8_t *bytes = fixture->bytes.data;
-        const uint8_t old[] = {bytes[at], bytes[later]};
-        bytes[later] = 0;
-        bytes[at] = old[0] ^ (uint8_t)(1 + rand_r(&seed) % 255);
-        expect_state_before(fixture, fixture->bytes.len, at);
-        bytes[later] = old[1];
-        bytes[at] = old[0];
+        uint8_t old = bytes[at];
+        (void)state_in(fixture, bytes, at);
+        bytes[at] ^= (uint8_t)(1 + rand_r(&seed) % 255);
+        (void)state_in(fixture, bytes, fixture->bytes.len);
+        bytes[at] = old;
     }
 }
 
-TEST_F(a_file_that_lacks_a_whole_record_of_its_last_state_is_refused)
+TEST_F(a_removed_file_leaves_neither_its_name_nor_its_data)
 {
-    struct copy_loaded loaded;
-    struct frame frame;
-    save_five_states(fixture);
-    uint8_t *record = fixture->bytes.data + fixture->ends[3];
-    size_t rest = fixture->ends[4] - fixture->ends[3];
-    assert_int_equal(frame_parse(record, rest, &frame), FRAME_WHOLE);
-    memmove(record, record + frame.total_len, rest - frame.total_len);
-    assert_int_equal(
-        copy_file_decode(fixture->bytes.data, fixture->bytes.len - frame.total_len, &loaded),
-        ERR_CORRUPT);
+    struct copy *copy = fixture->copy;
+    uint8_t data[64];
+    give_name(copy, ROOT, "password", put_file(copy, 2, 200000, false));
+    memcpy(data, copy_find(copy, 2)->content->data, sizeof data);
+    assert_true(save(fixture));
+    assert_true(file_has(fixture, data, sizeof data));
+    copy->zxid++;
+    copy_unlink(copy, copy_find(copy, 2)->names);
+    touch_dir(copy, copy->root);
+    assert_false(save(fixture));
+    assert_false(file_has(fixture, data, sizeof data));
+    assert_false(file_has(fixture, "password", strlen("password")));
+    expect_last_state(fixture);
+}
+
+/* Gives the file another length, and changes the byte at `at` and the new ones. */
+static void change_in_place(struct copy *copy, struct copy_node *node, size_t len, size_t at)
+{
+    size_t old_len = node->content->len;
+    struct content *content = content_resize(content_ref(node->content), len);
+    Wire__Attr attr = node->attr;
+    attr.azxid = attr.mzxid = content->mzxid = ++copy->zxid;
+    attr.data_bytes = len;
+    memset(content->data + MIN(old_len, len), (int)attr.azxid, len - MIN(old_len, len));
+    content->data[at]++;
+    copy_set_content(copy, copy_put(copy, &attr), content);
+}
+
+TEST_F(a_save_writes_only_the_changed_pieces_of_a_large_file)
+{
+    struct copy *copy = fixture->copy;
+    unsigned seed = 1;
+    struct copy_node *node = put_file(copy, 2, 2 * MIB, false);
+    give_name(copy, ROOT, "log", node);
+    assert_true(save(fixture));
+    for (unsigned i = 0; i < 6; i++) {
+        size_t before = fixture->bytes.len;
+        size_t len = i % 3 == 1 ? node->content->len - 100000 : node->content->len + 30;
+        change_in_place(copy, node, len, (size_t)rand_r(&seed) % len);
+        assert_false(save(fixture));
+        assert_in_range(fixture->bytes.len - before, 1, 200000);
+        expect_last_state(fixture);
+    }
 }
 
 TEST_F(a_large_file_and_a_large_directory_are_split_into_frames)
@@ -231,7 +274,7 @@ TEST_F(a_large_file_and_a_large_directory_are_split_into_frames)
         give_name(copy, ROOT, name, put_file(copy, 10 + i, 1, false));
     }
     assert_true(save(fixture));
-    expect_state_before(fixture, fixture->bytes.len, fixture->bytes.len);
+    expect_last_state(fixture);
 }
 
 TEST_F(the_file_is_replaced_before_it_grows_far_beyond_its_live_records)
@@ -244,22 +287,34 @@ TEST_F(the_file_is_replaced_before_it_grows_far_beyond_its_live_records)
     }
 }
 
-static void expect_no_save(struct saves *saves)
-{
-    struct buffer bytes = {0};
-    bool is_whole = false;
-    assert_int_equal(copy_file_encode(&saves->file, saves->copy, WIRE(MirrorHead, mirror_head, ), 7,
-                                      &bytes, &is_whole),
-                     ERR_BUSY);
-    assert_int_equal(bytes.len, 0);
-}
-
-TEST_F(a_copy_is_not_saved_while_a_public_file_lacks_its_data_or_its_acl)
+TEST_F(a_copy_is_not_saved_while_a_directory_lacks_its_acl_or_a_name)
 {
     struct copy *copy = fixture->copy;
-    give_name(copy, ROOT, "file", put_file(copy, 2, 10, false));
-    copy_set_content(copy, copy_find(copy, 2), NULL);
-    expect_no_save(fixture);
-    copy_set_xattrs(copy, put_file(copy, 2, 10, true), NULL, 0);
-    expect_no_save(fixture);
+    struct folder_change change = {.is_whole = false};
+    Wire__Attr *dir =
+        WIRE(Attr, attr, .ino = 3, .kind = WIRE__KIND__KIND_DIR, .mode = 0755, .has_xattrs = true);
+    give_name(copy, ROOT, "dir", copy_put(copy, dir));
+    give_name(copy, 3, "file", put_file(copy, 2, 10, false));
+    assert_int_equal(encode(fixture, &change), ERR_BUSY);
+    dir->has_xattrs = false;
+    dir->children = 2;
+    assert_non_null(copy_put(copy, dir));
+    assert_int_equal(encode(fixture, &change), ERR_BUSY);
+    assert_int_equal(change.bytes.len, 0);
+}
+
+TEST_F(the_largest_files_are_left_out_until_there_is_room)
+{
+    struct copy *copy = fixture->copy;
+    give_name(copy, ROOT, "largest", put_file(copy, 2, 300, false));
+    give_name(copy, ROOT, "small", put_file(copy, 3, 100, false));
+    give_name(copy, ROOT, "large", put_file(copy, 4, 200, false));
+    copy_fit(copy, 599);
+    assert_int_equal(copy->left_out_bytes, 300);
+    assert_true(copy_lacks_data(copy_find(copy, 2)));
+    assert_null(copy->wanted);
+    assert_true(save(fixture));
+    expect_last_state(fixture);
+    copy_fit(copy, 600);
+    assert_ptr_equal(copy->wanted, copy_find(copy, 2));
 }

@@ -104,6 +104,41 @@ TEST_F(a_host_shows_its_oldest_connected_version_and_else_its_last)
     expect_list("web1  0.10.0 0; ");
 }
 
+static void report_mirror(struct client_conn *conn, Wire__MirrorHealth health, uint64_t age_ms)
+{
+    conn_hand_in(
+        conn, TO_REPLICA(PING, ping,
+                         WIRE(Ping, ping, .ping = 1, .mirror = health, .mirror_age_ms = age_ms)));
+}
+
+static void expect_mirror(Wire__MirrorHealth health, uint64_t age_ms)
+{
+    Wire__Hosts *page = NULL;
+
+    assert_ok(hosts_page(the_fixture->replica, WIRE(HostsRead, hosts_read, ), &page));
+    assert_int_equal(page->hosts[0]->mirror, health);
+    assert_in_range(page->hosts[0]->mirror_age_ms, age_ms, age_ms + 100);
+    free(page);
+}
+
+TEST_F(a_host_shows_its_worst_mirror_which_ages_when_the_host_is_away)
+{
+    pass_days(1);
+    struct client_conn *good = mount(&admin_origin, "web1", "1");
+    struct client_conn *bad = mount(&admin_origin, "web1", "1");
+
+    report_mirror(good, WIRE__MIRROR_HEALTH__MIRROR_WHOLE, 900);
+    report_mirror(bad, WIRE__MIRROR_HEALTH__MIRROR_FAILING, 60000);
+    expect_mirror(WIRE__MIRROR_HEALTH__MIRROR_FAILING, 60000);
+    leave(bad);
+    expect_mirror(WIRE__MIRROR_HEALTH__MIRROR_WHOLE, 0);
+    leave(good);
+    replica_fixture_pass_time(the_fixture, 5000);
+    expect_mirror(WIRE__MIRROR_HEALTH__MIRROR_WHOLE, 5000);
+    (void)mount(&admin_origin, "web1", "1");
+    expect_mirror(WIRE__MIRROR_HEALTH__MIRROR_NONE, 0);
+}
+
 TEST_F(a_silent_host_without_a_session_is_away_until_it_speaks)
 {
     struct client_conn *conn = mount(&admin_origin, "web1", "1");

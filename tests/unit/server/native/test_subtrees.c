@@ -7,6 +7,7 @@
 
 #include "server/base/state.h"
 #include "server/clients/client.h"
+#include "server/native/recent_data.h"
 #include "tests/lib/bound_client.h"
 
 static void (*check_message)(const struct client_conn *conn, const Wire__ToClient *message);
@@ -171,4 +172,28 @@ TEST_F(reads_for_mirrors_are_spread_over_turns)
     assert_in_range(bound.conn->answer_count - before, 1, 499);
     replica_fixture_run_until_idle(the_fixture);
     assert_int_equal(bound.conn->answer_count - before, 500);
+}
+
+/* Returns the first byte of the data that a mirror gets if it wants this version. */
+static char read_wanted(uint64_t ino, uint64_t mzxid)
+{
+    assert_ok(ask_for_mirror(REQUEST_DATA(AT_INO(ino), .bytes_max = MIB, .wanted_mzxid = mzxid)));
+    return (char)bound.conn->answer->data.data[0];
+}
+
+TEST_F(a_mirror_can_read_a_replaced_version_for_a_while_and_then_gets_the_present_one)
+{
+    char text[SMALL_DATA_BYTES_MAX + 2] = "";
+
+    ROOT_CREATES("/in/busy", FILE);
+    (void)digest();
+    memset(text, 'a', sizeof text - 1);
+    ROOT_DOES(REQUEST_WRITE(AT("/in/busy"), .truncate = true, .append = wire_text(text)));
+    const Wire__Attr first = *bound.root->answer->attr;
+    text[0] = 'b';
+    ROOT_DOES(REQUEST_WRITE(AT("/in/busy"), .truncate = true, .append = wire_text(text)));
+    assert_int_equal(read_wanted(first.ino, first.mzxid), 'a');
+    recent_data_expire(the_fixture->replica->recent_data,
+                       the_fixture->now_ms + RECENT_DATA_KEEP_MS);
+    assert_int_equal(read_wanted(first.ino, first.mzxid), 'b');
 }
