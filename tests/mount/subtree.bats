@@ -76,8 +76,11 @@ setup()
     cut -d ' ' -f 2,3 "$T/events" | grep -v '^attr' |
         diff - <(printf 'created %s\n' /mine /d/e /d/e/f /0000000002 /last)
     # Once the subtree is removed, the mount shows the directory at its first path.
+    mv "$A/sub" "$A/later"
     rm -r "$A/else/moved"
     mkdir -p "$A/else/moved"
+    wait_for 10 is_figure "$T/part" state 'directory removed'
+    mv "$A/later" "$A/sub"
     wait_for 10 test -d "$T/part/not-mine"
     echo "create /again x" >&9
     sync "$A"

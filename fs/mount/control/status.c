@@ -15,7 +15,7 @@
 
 /* ---- status ---- */
 
-static const char *state_of(const struct mount *mount, const struct client_status *status)
+static const char *state_of(struct mount *mount, const struct client_status *status)
 {
     if (status->is_key_refused) {
         return "key refused";
@@ -28,6 +28,9 @@ static const char *state_of(const struct mount *mount, const struct client_statu
     }
     if (status->leader == 0) {
         return status->is_behind ? "replica behind" : "no leader";
+    }
+    if (inode_find(mount, mount->root_ino)->gone) {
+        return "directory removed";
     }
     return mount->events_missing || !status->is_attached ? "catching up" : "ok";
 }
@@ -57,7 +60,7 @@ static enum err put_mirror(const struct mirror_status *mirror, struct buffer *ou
 
 void status_text(struct task *task)
 {
-    const struct mount *mount = task->mount;
+    struct mount *mount = task->mount;
     struct client_status status = mount_status(mount);
     struct replay_stats replay = replay_stats(mount);
     uint64_t stale_ms =

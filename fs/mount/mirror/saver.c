@@ -230,14 +230,14 @@ bool saver_step(struct saver *saver, struct copy *copy, bool is_current)
     if (copy == NULL) {
         return folder_is_writing(saver->folder);
     }
-    /* When an outage begins, the file gets the exact time. No content can arrive then. */
+    /* When an outage begins, the file gets the exact time, and the last state at once. */
     bool is_outage = !mount_is_up_to_date(saver->mount);
     if (llabs(saver->current_ns - saver->commit_ns) > (is_outage ? 0 : REFRESH_NS)) {
         saver_note_change(saver);
     }
-    if (saver->is_changed && !folder_is_writing(saver->folder) &&
-        uv_now(saver->mount->loop) >= saver->due_ms &&
-        (is_outage || !awaits_content(saver, copy))) {
+    bool is_due = (is_outage && status->save_errno == 0) ||
+                  (uv_now(saver->mount->loop) >= saver->due_ms && !awaits_content(saver, copy));
+    if (saver->is_changed && is_due && !folder_is_writing(saver->folder)) {
         start_save(saver, copy);
     }
     return saver->is_changed || folder_is_writing(saver->folder);
