@@ -338,6 +338,32 @@ TEST_F(a_moved_session_is_attached_again_and_the_write_repeated)
     expect_end(write, ERR_OK);
 }
 
+static Wire__ToClient *held;
+
+static bool hold_first_answer(void *arg, Wire__ToClient *message)
+{
+    bool holds = held == NULL && message->body_case == WIRE__TO_CLIENT__BODY_ANSWER;
+    (void)arg;
+    held = holds ? message : held;
+    return holds;
+}
+
+TEST_F(a_write_whose_answer_is_held_back_does_not_time_out_and_is_repeated_after_a_break)
+{
+    bench_attach(1);
+    bench.client->options.holds = hold_first_answer;
+    struct bench_call *write = bench_write(BENCH_LIMIT_MS);
+    RUN_UNTIL(held != NULL);
+    calls_expire(bench.client, UINT64_MAX - 1);
+    assert_null(write->call->cancel);
+    fake_break(first);
+    RUN_UNTIL(bench.states[CLIENT_CONNECTING] == 1);
+    assert_int_equal(write->done, 0);
+    expect_requests(first, "write 1; write 1");
+    expect_end(write, ERR_OK);
+    wire_free(&held->base);
+}
+
 TEST_F(the_lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach)
 {
     first->timeout_ms = 2000; /* The lease lasts 1500 ms. */
