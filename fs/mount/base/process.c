@@ -12,6 +12,10 @@
  * until this very mount has written back the dirty pages. A thread that is blocked on this mount is safe to inspect
  * directly, because its process cannot drop the references yet. All other threads are inspected from a helper thread
  * (offload.h).
+ *
+ * A thread in execve(2) is the exception. It sends FLUSH for its close-on-exec descriptors while it holds
+ * exec_update_lock, and every file of /proc that checks ptrace access waits for that lock. So the handler of FLUSH may
+ * read only `status`, `statm` and `comm` directly, unless the thread is exiting.
  */
 #include "fs/mount/base/process.h"
 
@@ -160,9 +164,16 @@ static uint64_t read_stat(pid_t tid, unsigned field_number)
     return tid == 0 ? 0 : query_on_helper_thread(find_stat, query, 0);
 }
 
+/* An exiting thread gives up its memory before it closes its files. */
+static bool has_memory(pid_t tid)
+{
+    char pages[8];
+    return read_proc(tid, "statm", pages, sizeof pages) && pages[0] != '0';
+}
+
 bool process_is_ending(pid_t tid)
 {
-    return (stat_number(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
+    return !has_memory(tid) && (stat_number(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
 }
 
 bool process_other_is_ending(pid_t tid)
