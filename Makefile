@@ -239,6 +239,7 @@ soak: export SOAK := 1
 soak: ## run `check` strictly and the slow tests: faults, promises, sanitizers, upgrade, Kubernetes, libfuse, Debian 13, arm64
 	@packaging/deps.sh soak
 	@$(MAKE) check
+	@QUORUMFS_KERNEL=6.1 ONLY='mapped exercise reading followers locks' $(MAKE) mount-tests
 	@$(MAKE) soak-faults
 	@$(MAKE) soak-promises
 	@$(MAKE) SAN=address,undefined mount-tests

@@ -18,9 +18,7 @@
 # `make soak` sets SOAK=1. An unstable file then counts as a failure, tests run in their longer forms, and timed tests
 # get no allowance for a busy machine (BUSY_MS=0), unless sanitizers or an emulator slow them down.
 #
-# The kind `mount@6.1` runs the mount tests with the tag `kernel` a second time with QUORUMFS_KERNEL=6.1: the mount then
-# uses only the features of that kernel. Older kernels differ in two ways: they cache no names, and they cannot map a
-# file whose reads bypass the page cache. The kind `kernel` runs some tests on that kernel itself.
+# The kind `kernel` runs some mount tests on Debian 12's kernel.
 #
 # The kind `mixed` is not part of `make check`, because it needs a second build (tests/mixed/ensemble.bats).
 #
@@ -29,7 +27,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
-kinds=${*:-unit raft fuzz kernel sim clients cluster mount mount@6.1 tidy}
+kinds=${*:-unit raft fuzz kernel sim clients cluster mount tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end.
 longest='kernel/debian tidy promises/ cluster/boot cluster/containers cluster/packages clients/differential clients/import mount/posix
@@ -61,34 +59,16 @@ limit_of()
     echo $((seconds * ${SLOWNESS:-1}))
 }
 
-# Prints the number of replicas for a test file. With an older kernel one is enough, except for tests that kill one of
-# several replicas.
-replicas_of()
-{
-    case $1 in
-    */removed.bats@*) echo 3 ;;
-    *) echo 1 ;;
-    esac
-}
-
-# select_tests FILE[@KERNEL][+timed]: sets `source`, `tags` and the environment for tests/bats.bash.
+# select_tests FILE[+timed]: sets `source`, `tags` and the environment for tests/bats.bash.
 select_tests()
 {
-    source=${1%%[@+]*}
+    source=${1%+timed}
     case $1 in
     *+timed)
         tags=timed
         [ -z "${SOAK:-}" ] || [ -n "${SLOWNESS:-}" ] || export BUSY_MS=0
         ;;
     *) tags='!timed' ;;
-    esac
-    case $1 in
-    *@*)
-        tags=$tags,kernel
-        kernel=${1##*@}
-        REPLICAS=$(replicas_of "$1")
-        export REPLICAS QUORUMFS_KERNEL="${kernel%+timed}"
-        ;;
     esac
 }
 
@@ -167,16 +147,13 @@ COUNTS
     fi
 }
 
-# bats_files SUFFIX FILE...: lists the runs of each FILE. Prints FILE followed by SUFFIX for its tests without the tag
-# `timed`, and the same with +timed for its tests with that tag. If SUFFIX is not empty, considers only tests with the
-# tag `kernel`.
+# bats_files FILE...: lists the runs of each FILE. Prints FILE for its tests without the tag `timed`, and FILE+timed for
+# its tests with that tag.
 bats_files()
 {
-    suffix=$1
-    shift
     for source; do
         [ ! -e "$source" ] || echo "$source"
-    done | xargs -r awk -F = -v suffix="$suffix" "$list_passes"
+    done | xargs -r awk -F = "$list_passes"
 }
 
 # shellcheck disable=SC2016 # the dollars are awk's
@@ -187,8 +164,8 @@ list_passes='
     /^@test / {
         tags = "," of_file "," of_test ","
         of_test = ""
-        pass = FILENAME suffix (tags ~ /,timed,/ ? "+timed" : "")
-        if ((suffix == "" || tags ~ /,kernel,/) && !seen[pass]++) {
+        pass = FILENAME (tags ~ /,timed,/ ? "+timed" : "")
+        if (!seen[pass]++) {
             print pass
         }
     }'
@@ -214,9 +191,8 @@ files_of()
         done
         [ -e tests/sim/sim_main.c ] && echo "$BUILD/tests/sim/sim"
         ;;
-    cluster) bats_files '' tests/*.bats tests/cluster/*.bats ;;
-    clients | mixed | mount | promises) bats_files '' tests/"$1"/*.bats ;;
-    mount@*) bats_files "${1#mount}" tests/mount/*.bats ;;
+    cluster) bats_files tests/*.bats tests/cluster/*.bats ;;
+    clients | mixed | mount | promises) bats_files tests/"$1"/*.bats ;;
     kernel) [ -n "${QUORUMFS_SAN:-}" ] || [ "$(uname -m)" != x86_64 ] || echo tests/kernel/debian.sh ;;
     tidy) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/tidy.sh ;;
     *) echo "run.sh: no such kind of test: $1" >&2 ;;

@@ -8,7 +8,7 @@ setup()
     mkdir -p "$BATS_TEST_TMPDIR/tests/mount"
     cd "$BATS_TEST_TMPDIR" || return 1
     cp "$BATS_TEST_DIRNAME"/{run.sh,bats.bash} tests
-    unset ONLY SOAK QUORUMFS_KERNEL QUORUMFS_SAN QUORUMFS_EMULATOR SLOWNESS BUSY_MS
+    unset ONLY SOAK QUORUMFS_SAN QUORUMFS_EMULATOR SLOWNESS BUSY_MS
     export TEST_JOBS=4
 }
 
@@ -62,15 +62,15 @@ add_unstable_test() { add_test "$1" "$2" "[ -e $1.ran ] || { touch $1.ran; false
     [ "${lines[-1]}" = "0 passed, 1 failed" ]
 }
 
-@test "timed tests run once for each kernel, one at a time, after all other tests" {
-    local timed='echo "in $QUORUMFS_KERNEL" >>order; sleep 0.1; echo out >>order'
+@test "timed tests run one at a time, after all other tests" {
+    local timed='echo in >>order; sleep 0.1; echo out >>order'
     add_test a timed "$timed"
     add_test a '' 'sleep 0.2; echo other >>order'
-    add_test b kernel,timed "$timed"
-    add_test c kernel 'echo other >>order'
-    run -0 tests/run.sh mount mount@6.1
-    [ "$(xargs <order)" = "other other other in out in out in 6.1 out" ]
-    [ "${lines[-1]}" = "6 passed, 0 failed" ]
+    add_test b uml,timed "$timed"
+    add_test c uml 'echo other >>order'
+    run -0 tests/run.sh mount
+    [ "$(xargs <order)" = "other other in out in out" ]
+    [ "${lines[-1]}" = "4 passed, 0 failed" ]
 }
 
 @test "a signal during the first test fails all tests of the file" {

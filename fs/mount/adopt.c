@@ -16,7 +16,6 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
-#include "fs/mount/kernel/order.h"
 #include "fs/mount/mirror/answers.h"
 #include "fs/mount/mirror/copy.h"
 #include "fs/mount/nodes/fetch.h"
@@ -250,7 +249,6 @@ void adopt_files(struct mount *mount)
         }
         stale_inode(mount, inode, false /* attr_only */);
     }
-    order_epoch(mount);
     find_names(mount);
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);
 }

@@ -52,7 +52,7 @@ static void keep_xattrs(struct mount *mount, const Wire__Attr *attr)
 /* Handles a change of one name in the directory `ino`. The name was created or removed, or it now refers to a different
  * node. */
 static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *attr,
-                         const ProtobufCBinaryData *name, enum name_inval how)
+                         const ProtobufCBinaryData *name)
 {
     if (attr != NULL) {
         keep_xattrs(mount, attr);
@@ -66,8 +66,6 @@ static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *at
     names_forget(mount, parent, name->data, name->len);
     if (parent->nlookup[FACE_DIR] > 0) {
         uint64_t nodeid = inode_nodeid(mount, parent->ino, FACE_DIR);
-        (how == NAME_EXPIRED ? order_expire_name : order_name)(mount, nodeid, name->data,
-                                                               name->len);
         order_inode(mount, nodeid, false /* attr_only: its listing is cached as pages */);
     }
 }
@@ -160,14 +158,10 @@ static void set_name(struct mount *mount, uint64_t ino, uint64_t parent,
 
 static void node_renamed(struct mount *mount, const Wire__Event *event)
 {
-    /* An open file keeps its dentry, so that the replay moves it and /proc shows the new name. */
-    const struct inode *moved = inode_find(mount, event->ino);
-    bool is_open = mount->replay != NULL && moved != NULL && moved->handles != NULL;
-    enum name_inval how = is_open ? NAME_EXPIRED : NAME_DROPPED;
-    name_changed(mount, event->parent, event->parent_attr, &event->name, how);
+    name_changed(mount, event->parent, event->parent_attr, &event->name);
     name_changed(mount, event->to_parent,
                  event->to_parent_attr != NULL ? event->to_parent_attr : event->parent_attr,
-                 &event->to_name, how);
+                 &event->to_name);
     /* Call set_name before attr_changed, because attr_changed also stores the new parent. In the opposite order,
      * set_name would not notice a move that keeps the name. */
     set_name(mount, event->ino, event->to_parent, &event->to_name);
@@ -225,9 +219,6 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     stale_names(mount, inode);
     names_forget_all(inode);
     stale_inode(mount, inode, false /* attr_only */);
-    if (inode->nlookup[FACE_DIR] > 0 || inode->gone) {
-        order_epoch(mount);
-    }
     if (event->kind == WIRE__EVENT_KIND__EVENT_RESYNC) {
         replay_resync(mount, inode, &old);
     }
@@ -267,7 +258,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     refill_note_event(mount, event);
     switch (event->kind) {
     case WIRE__EVENT_KIND__EVENT_CREATED:
-        name_changed(mount, event->parent, event->parent_attr, &event->name, NAME_EXPIRED);
+        name_changed(mount, event->parent, event->parent_attr, &event->name);
         attr_changed(mount, event->attr); /* A new hard link changes the file's attributes. */
         break;
     case WIRE__EVENT_KIND__EVENT_DATA:
@@ -281,7 +272,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
         attr_changed(mount, event->attr);
         break;
     case WIRE__EVENT_KIND__EVENT_REMOVED:
-        name_changed(mount, event->parent, event->parent_attr, &event->name, NAME_DROPPED);
+        name_changed(mount, event->parent, event->parent_attr, &event->name);
         name_lost(mount, event->ino, event->left_attr, event->parent, &event->name);
         break;
     case WIRE__EVENT_KIND__EVENT_RENAMED:

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A minimal libfuse file system with the same caching as a quorumfs mount. It is the baseline for mount.sh, because no
- * FUSE file system can be faster. It keeps its data in memory and has one thread. `floor_fs MOUNTPOINT` runs in the
- * foreground until it is unmounted. Removed nodes are never freed, because programs may still have them open.
+ * A minimal libfuse file system with the same caching as a quorumfs mount: the kernel caches attributes, listings and
+ * data, but no names. It is the baseline for mount.sh. It keeps its data in memory and has one thread.
+ * `floor_fs MOUNTPOINT` runs in the foreground until it is unmounted. Removed nodes are never freed, because programs
+ * may still have them open.
  */
 #define FUSE_USE_VERSION 314
 #include <errno.h>
@@ -88,8 +89,7 @@ static void fill_stat(fuse_ino_t nodeid, struct stat *out)
 
 static struct fuse_entry_param entry_of(fuse_ino_t nodeid)
 {
-    struct fuse_entry_param entry = {
-        .ino = nodeid, .entry_timeout = CACHE_SECONDS, .attr_timeout = CACHE_SECONDS};
+    struct fuse_entry_param entry = {.ino = nodeid, .attr_timeout = CACHE_SECONDS};
     if (nodeid != 0) {
         fill_stat(nodeid, &entry.attr);
     }

@@ -40,7 +40,6 @@ int mount_setup_empty(void **state)
     mount->options = &env.options;
     mount->loop = &env.loop;
     mount->root_ino = 1;
-    mount->names_promised = true;
     /* These pointers are opaque to the mount, and the stand-ins below ignore them. */
     mount->client = (struct client *)(void *)&env;
     mount->device = (struct device *)(void *)&env;
@@ -437,17 +436,6 @@ static enum err push(uint64_t nodeid, bool attr_only, const void *name, size_t l
     return ERR_OK;
 }
 
-static bool is_pushed(uint64_t nodeid, const void *name, size_t len)
-{
-    size_t i = 0;
-    while (i < env.pushed_count &&
-           (env.pushed[i].nodeid != nodeid || strlen(env.pushed[i].name) != len ||
-            memcmp(env.pushed[i].name, name, len) != 0)) {
-        i++;
-    }
-    return i < env.pushed_count;
-}
-
 enum err inval_inode(struct inval *inval, uint64_t nodeid, bool attr_only)
 {
     (void)inval;
@@ -461,17 +449,10 @@ enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth 
     return inval_inode(inval, nodeid, false /* attr_only */);
 }
 
-enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len,
-                    enum name_inval how)
+void inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)
 {
     (void)inval;
-    env.names_expired += how == NAME_EXPIRED ? 1 : 0;
-    if (env.names_are_full) {
-        return ERR_LIMIT;
-    }
-    /* An invalidation that already waits gets no second number. */
-    env.names_given += is_pushed(parent_nodeid, name, len) && inval_names_wait(inval) ? 0 : 1;
-    return push(parent_nodeid, false, name, len);
+    (void)push(parent_nodeid, false, name, len);
 }
 
 void inval_inode_forget(struct inval *inval, uint64_t nodeid)
@@ -505,27 +486,6 @@ uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
     return env.lasts_ms;
 }
 
-bool inval_inodes_missed(struct inval *inval)
-{
-    (void)inval;
-    bool missed = env.inodes_missed;
-    env.inodes_missed = false;
-    return missed;
-}
-
-bool inval_names_wait(struct inval *inval)
-{
-    (void)inval;
-    return env.names_done < env.names_given;
-}
-
-void inval_names_drop(struct inval *inval)
-{
-    (void)inval;
-    env.names_dropped++;
-    env.names_done = env.names_given;
-}
-
 uint64_t inval_names_dir(struct inval *inval)
 {
     (void)inval;
@@ -547,17 +507,6 @@ void device_abort(const struct device *device)
 {
     (void)device;
     env.cuts++;
-}
-
-void device_epoch(struct device *device)
-{
-    (void)device;
-    env.epochs++;
-}
-
-void device_hide_epochs(struct device *device)
-{
-    (void)device;
 }
 
 void device_forget_attr(struct device *device, uint64_t nodeid)

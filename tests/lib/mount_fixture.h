@@ -74,17 +74,10 @@ struct mount_fixture {
     size_t pushed_count;
     uint64_t inodes_given;
     uint64_t inodes_done;
-    bool inodes_missed; /* the kernel did not know an invalidated inode */
-    uint64_t names_given;
-    uint64_t names_done;
-    bool names_are_full; /* if true, inval_name fails */
-    uint64_t lasts_ms;   /* how long an invalidation of nodeid 4 has been running */
-    size_t cuts;         /* how often the FUSE connection was cut */
-    size_t epochs;
-    struct growth growth; /* of the last inval_extend */
-    size_t names_expired;
-    uint64_t names_dir; /* the result of inval_names_dir */
-    size_t names_dropped;
+    uint64_t lasts_ms;               /* how long an invalidation of nodeid 4 has been running */
+    size_t cuts;                     /* how often the FUSE connection was cut */
+    struct growth growth;            /* of the last inval_extend */
+    uint64_t names_dir;              /* the result of inval_names_dir */
     fuse_interrupt_func_t interrupt; /* interrupt callback of the newest request */
     void *interrupt_arg;
 

@@ -17,7 +17,6 @@ overlay()
     mount_other "$1" -t overlay overlay -o "lowerdir=$2,upperdir=$3/upper,workdir=$3/work"
 }
 
-# bats test_tags=kernel
 @test "an ACL applies to the users of all hosts as soon as it is set, and chmod changes its mask" {
     mkdir -m 750 "$A/d"
     echo text >"$A/d/f"

@@ -125,7 +125,6 @@ assert [(lock['pid'], lock['program']) for lock in locks] == [(os.getpid(), 'my-
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "a file that another host replaces after the open can be locked" {
     python <<'PYTHON'
 def locks_replaced_file():
@@ -142,7 +141,6 @@ wait_until(locks_replaced_file)
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "a host that is late does not lock a file that was replaced before the open" {
     python "${MOUNT_PIDS[b]}" <<'PYTHON'
 import signal, threading

@@ -1,10 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Reading cached data must cause no FUSE request, as counted by the line `requests` of the mount's status. Before Linux
-# 6.16, the kernel sends a lookup for each name, which the mount answers from memory. On those kernels the tests count
-# `calls` instead, which are the requests to the replica.
-
-# bats file_tags=kernel
+# Reading cached data must cause no call to a replica, and no FUSE request beyond one lookup for each name in the path.
+# The lines `calls` and `requests` of the mount's status count them.
 
 load ../lib/mounts
 
@@ -22,7 +19,6 @@ setup()
 
 PRELUDE='
 os.chdir(B)
-FIGURE = "calls" if os.environ.get("QUORUMFS_KERNEL") else "requests"
 
 def content(path):
     """The open() of Python would send an ioctl to check for a terminal."""
@@ -31,7 +27,7 @@ def content(path):
     os.close(fd)
     return text
 
-def cost(code, name=FIGURE):
+def cost(code, name="requests"):
     """Returns the number of requests that the code causes, without those that read the count."""
     def count():
         time.sleep(0.1)  # The kernel sends RELEASE in the background.
@@ -42,25 +38,25 @@ def cost(code, name=FIGURE):
 
 def costs(requests, code):
     """Other processes may add requests meanwhile, so a higher count is retried; a lower count fails."""
-    wanted = requests if FIGURE == "requests" else 0
-    found = next((found for found in map(cost, [code] * 5) if found <= wanted), "more")
-    assert found == wanted, (code, found)
+    found = next((found for found in map(cost, [code] * 5) if found <= requests), "more")
+    assert found == requests, (code, found)
+    assert cost(code, "calls") <= 0, code
 '
 
-@test "stat, failed lookups, listings and reads of cached nodes cost no request" {
+@test "stat, failed lookups, listings and reads of cached nodes cost only lookups in the mount" {
     ls -l "$B/d" >/dev/null
     python <<'PYTHON'
 costs(0, "pass")
-costs(0, "for i in range(1000): os.stat(f'd/f{i % 100 + 1}')")
+costs(200, "for i in range(100): os.stat(f'd/f{i % 100 + 1}')")
 cost("os.path.exists('d/none') or os.path.exists('none')")
-costs(0, "for i in range(1000): assert not os.path.exists('d/none') and not os.path.exists('none')")
+costs(300, "for i in range(100): assert not os.path.exists('d/none') and not os.path.exists('none')")
 cost("os.listdir('d')")
-costs(0, "for i in range(50): assert len(os.listdir('d')) == 100")
-costs(0, "for i in range(50): assert len([e for e in os.scandir('d') if e.is_file()]) == 100")
+costs(50, "for i in range(50): assert len(os.listdir('d')) == 100")
+costs(50, "for i in range(50): assert len([e for e in os.scandir('d') if e.is_file()]) == 100")
 cost("content('d/f1')")
-# Each open is one OPEN and one RELEASE: no FLUSH, no READ, no GETATTR.
-costs(200, "for i in range(100): assert content('d/f1') == b'content'")
-costs(2, """fd = os.open('d/f1', O_RDONLY)
+# Each open is two lookups, one OPEN and one RELEASE: no FLUSH, no READ, no GETATTR.
+costs(400, "for i in range(100): assert content('d/f1') == b'content'")
+costs(4, """fd = os.open('d/f1', O_RDONLY)
 for i in range(100): assert os.pread(fd, 100, 0) == b'content' and os.fstat(fd).st_size == 7
 os.close(fd)""")
 PYTHON
@@ -69,15 +65,13 @@ PYTHON
 @test "a remote change costs requests only for the changed file, and only once" {
     ls -l "$B/d" >/dev/null
     python <<'PYTHON'
-def change_is_cheap():
-    write(f'{A}/.quorumfs/ctl', 'set /d/f1 other')
-    sync(B)
-    return cost("assert content('d/f1') == b'other'") <= 6
 cost("content('d/f1')")
-wait_until(change_is_cheap)  # The kernel may drop names meanwhile, which costs lookups.
+write(f'{A}/.quorumfs/ctl', 'set /d/f1 other')
+sync(B)
+assert cost("assert content('d/f1') == b'other'", 'calls') <= 1
 cost("os.stat('d/f1')")
-costs(0, "for i in range(100): assert os.stat('d/f1').st_size == 5")
-costs(0, "for i in range(100): os.stat('d/f2')")
+costs(200, "for i in range(100): assert os.stat('d/f1').st_size == 5")
+costs(200, "for i in range(100): os.stat('d/f2')")
 PYTHON
 }
 
@@ -95,7 +89,7 @@ wait_until(lambda: calls_for(None) == calls_for(0o600) == calls_for(0o640) - 1)
 PYTHON
 }
 
-@test "a cat of a cached file costs one request, whatever its size and however often it has changed" {
+@test "a cat of a cached file needs no READ, whatever its size and however often it has changed" {
     for i in {1..20}; do
         echo "set /d/f1 change $i" >"$A/.quorumfs/ctl"
     done
@@ -103,8 +97,8 @@ PYTHON
     sync "$B"
     python <<'PYTHON'
 cost("content('d/f1'), content('d/f3'), content('d/f1'), content('d/f3')")
-costs(200, "for i in range(100): assert content('d/f1') == b'change 20'")
-costs(200, "for i in range(100): assert content('d/f3')")
+costs(400, "for i in range(100): assert content('d/f1') == b'change 20'")
+costs(400, "for i in range(100): assert content('d/f3')")
 PYTHON
 }
 

@@ -58,7 +58,6 @@ refused()
     [ ! -e "$B/q/job-0000000000" ]
 }
 
-# bats test_tags=kernel
 @test "the requesting host sees its changes at once and gets their inotify events" {
     watch "$A/q" "$T/events" .
     ls "$A/q"

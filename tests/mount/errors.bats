@@ -68,7 +68,6 @@ PYTHON
     kill -CONT "${PIDS[1]}"
 }
 
-# bats test_tags=kernel
 @test "ENOENT: nothing can be created in a working directory that any host has removed" {
     local remove
     for remove in "rmdir $A/d" "$QUORUMFS_BIN/quorumctl --server $(servers) rm /d" \

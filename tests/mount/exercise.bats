@@ -3,8 +3,6 @@
 # Random operations against a model in memory, on one mount and on two. EXERCISE_SECONDS=60 and
 # EXERCISE_SEED=N for other runs.
 #
-# bats file_tags=kernel
-
 load ../lib/mounts
 
 : "${REPLICAS:=2}"

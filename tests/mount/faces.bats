@@ -65,7 +65,6 @@ os.rmdir(os.path.dirname(data))
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "a remote write makes .znode-data appear, even after a failed lookup or a listing without it" {
     mkdir "$A/d"
     sync "$B"
@@ -106,7 +105,6 @@ PYTHON
     lists "$A"
 }
 
-# bats test_tags=kernel
 @test "a plain node is a directory if it has children or no data, and otherwise a file" {
     ctl 1 create --plain /p hello
     sync "$A" "$B"
@@ -182,7 +180,6 @@ plain_tree()
     done
 }
 
-# bats test_tags=kernel
 @test "an open file keeps working and keeps its inode number when its node becomes a directory" {
     ctl 1 create --plain /p hello
     sync "$A"

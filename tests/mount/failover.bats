@@ -217,34 +217,31 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 }
 
 # bats test_tags=timed
-@test "without replicas cached reads work at once on any kernel, writes get EROFS, lookups wait in parallel" {
-    # A mount that has made a directory, or looked into it, knows all its names and never asks a replica.
+@test "without replicas cached reads work at once, writes get EROFS, lookups wait in parallel" {
+    # A mount that has made a directory, or listed it, knows all its names and never asks a replica.
     ctl 1 create --dir /d
     ctl 1 create --dir /unknown
     ctl 3 sync
-    for kernel in "" 6.1; do
-        QUORUMFS_KERNEL=$kernel OPTIONS="-o timeo=3" mount_tree "a$kernel" 3 1 2
-        A=$T/a$kernel
-        echo before >"$A/d/f"
-        ln -sf f "$A/d/link"
-        run ! ls -l "$A/d/none"
-        ls -l "$A/d"
-        cat "$A/d/link"
-        stat "$A/unknown"
-        kill -STOP "${PIDS[@]}"
-        # Lookups of uncached names wait, but not for each other.
-        for i in 1 2 3 4; do
-            in_background run ! stat "$A/unknown/other$i"
-        done
-        within 9000 wait_all "${OTHERS[@]: -4}"
-        at_once stat "$A/d/f"
-        at_once cat "$A/d/f" "$A/d/link"
-        at_once ls -l "$A/d"
-        at_once fails_with "No such file" stat "$A/d/none"
-        at_once fails_with "Read-only file system" put lost "$A/d/f"
-        kill -CONT "${PIDS[@]}"
-        wait_for 20 put after "$A/d/f"
+    OPTIONS="-o timeo=3" mount_tree a 3 1 2
+    echo before >"$A/d/f"
+    ln -sf f "$A/d/link"
+    run ! ls -l "$A/d/none"
+    ls -l "$A/d"
+    cat "$A/d/link"
+    stat "$A/unknown"
+    kill -STOP "${PIDS[@]}"
+    # Lookups of uncached names wait, but not for each other.
+    for i in 1 2 3 4; do
+        in_background run ! stat "$A/unknown/other$i"
     done
+    within 9000 wait_all "${OTHERS[@]: -4}"
+    at_once stat "$A/d/f"
+    at_once cat "$A/d/f" "$A/d/link"
+    at_once ls -l "$A/d"
+    at_once fails_with "No such file" stat "$A/d/none"
+    at_once fails_with "Read-only file system" put lost "$A/d/f"
+    kill -CONT "${PIDS[@]}"
+    wait_for 20 put after "$A/d/f"
 }
 
 @test "without a leader fsync and close of written data fail in time, and signals end the wait" {

@@ -34,7 +34,6 @@ by_cp() { cp "$1" "$A/f"; }
 by_group() { { head -c 40 "$1" && tail -c +41 "$1"; } >"$A/f"; }
 by_python() { python3 -S -c 'import sys; open(sys.argv[2], "wb").write(open(sys.argv[1], "rb").read())' "$1" "$A/f"; }
 
-# bats test_tags=kernel
 @test "a small file that is rewritten by >, cp, a command group or python is never seen half written" {
     rewrite 100 3000 by_redirection by_cp by_group by_python
 }
@@ -43,7 +42,6 @@ by_python() { python3 -S -c 'import sys; open(sys.argv[2], "wb").write(open(sys.
     rewrite 307200 204800 by_redirection by_cp by_group by_python
 }
 
-# bats test_tags=kernel
 @test "truncating a file is published at close, but not while a program may still write to it" {
     for i in {1..15}; do
         for builtin in : true; do
@@ -102,7 +100,6 @@ for i in range(50):
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "closing a mapped file publishes it, although another program maps it too" {
     echo 0123456789 >"$A/f"
     sync "$B"
@@ -120,7 +117,6 @@ assert synced(A, 'f') == b'0123x56789\n'
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "a file that is renamed over another before it is closed is never seen empty" {
     python <<'PYTHON'
 for i in range(20):
@@ -133,7 +129,6 @@ for i in range(20):
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "two files that are exchanged before they are closed are never seen empty" {
     python <<'PYTHON'
 with open(f'{B}/f', 'wb', buffering=0) as f, open(f'{B}/g', 'wb', buffering=0) as g:
@@ -212,7 +207,6 @@ PYTHON
     [ ! -e "$A/many" ]
 }
 
-# bats test_tags=kernel
 @test "a stat during the creation of a file leaves no stale attributes" {
     mkdir "$A/d"
     python <<'PYTHON'
@@ -230,7 +224,6 @@ assert [os.stat(f'{B}/d/f{i}').st_size for i in range(100)] == [100] * 100
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "attributes that were cached by a listing are kept up to date" {
     append_to_all()
     {
@@ -250,7 +243,6 @@ PYTHON
     diff <(attributes "$A/d") <(attributes "$B/d")
 }
 
-# bats test_tags=kernel
 @test "mappings, synchronous writes and files without a name work as on a disk" {
     python <<'PYTHON'
 # A writable shared mapping is published at msync.

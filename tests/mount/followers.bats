@@ -2,8 +2,6 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Real programs read databases and logs while these change, on the writer's host and on another.
-# bats file_tags=kernel
-
 load ../lib/mounts
 
 : "${REPLICAS:=1}"

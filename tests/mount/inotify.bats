@@ -68,7 +68,6 @@ watch_both()
     watch "$B/w" "$T/found" "$@"
 }
 
-# bats test_tags=kernel
 @test "54 operations give the events that they give on a tmpfs, in a watched tree" {
     watch_both -r .
     # A recursive watcher may get late events, or none, for files that are created in a new directory.
@@ -164,7 +163,7 @@ END
     wait_for 5 has_lines "$T/events" 4
 }
 
-# bats test_tags=kernel,uml
+# bats test_tags=uml
 @test "an event comes when the new state can be read, and never on the mount that made the change" {
     echo 0 >"$A/f"
     sync "$B"
@@ -198,7 +197,6 @@ PYTHON
     prints '' normalize <"$T/events"
 }
 
-# bats test_tags=kernel
 @test "a directory that another host moves into a watched one can be used at once" {
     mkdir "$A/w" "$A/w/from" "$A/w/to"
     # Do not list the source directory, because mount B must not have cached the directories that will be moved.
@@ -219,7 +217,6 @@ PYTHON
     wait_for 10 prints 25 grep -c MOVED_TO "$T/events"
 }
 
-# bats test_tags=kernel
 @test "a watch gets every change, although the kernel has forgotten the directories above it" {
     mount_other local -t tmpfs none
     run_script watched.py "$T/local"

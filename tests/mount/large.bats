@@ -125,7 +125,6 @@ PYTHON
     cmp "$T/content0" "$B/f"
 }
 
-# bats test_tags=kernel
 @test "mappings of a large file are published by msync, and a writer killed in between harms nothing" {
     random 8 "$T/f"
     cp "$T/f" "$A/f"
@@ -169,7 +168,6 @@ hold_and_write()
     rm "$T/held"
 }
 
-# bats test_tags=kernel
 @test "the next holder of a file's lock reads all that the last holder wrote, whichever process closes it last" {
     mkfifo "$T/go"
     : >"$A/f"

@@ -398,7 +398,6 @@ PYTHON
     wait_for 2 is_figure "$A" kept_by 0
 }
 
-# bats test_tags=kernel
 @test "programs on the same host that watch or have cached the name see the mount remove it" {
     folder p parent
     watch "$A" "$T/events" p
@@ -412,7 +411,6 @@ PYTHON
     mkdir "$A/p/lock"
 }
 
-# bats test_tags=kernel
 @test "unpublished writes of a killed process do not bring its file back and cause no error" {
     folder p process
     start_python <<'PYTHON'

@@ -200,7 +200,6 @@ for i in range(8):
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "fcntl: a read lock is released with its process, an OFD lock with its last descriptor" {
     touch "$A"/{process,description,closed}
     sync "$B"
@@ -235,7 +234,6 @@ wait_until(is_free, 'closed', seconds=8)
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "fcntl: a child's writes through an inherited descriptor are published before its lock is released" {
     python <<'PYTHON'
 def add_one(fd):
@@ -254,7 +252,6 @@ for i in range(5):
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "fcntl: a close that reports a failed publish still releases the locks" {
     python <<'PYTHON'
 fd = os.open(f'{A}/file', O_WRONLY | O_APPEND)
@@ -284,7 +281,6 @@ PYTHON
     [ "$second" -gt "$(znode "$A/file" czxid)" ]
 }
 
-# bats test_tags=kernel
 @test "a counter under flock stays exact while eight processes on two mounts are killed at random" {
     echo 0 >"$A/counter"
     sync "$B"
@@ -321,7 +317,6 @@ PYTHON
     flock -w 8 "$A/file" cat "$A/counter"
 }
 
-# bats test_tags=kernel
 @test "the writes of a killed process are in the tree before another host gets its lock" {
     : >"$A/state"
     sync "$B"
@@ -348,7 +343,6 @@ for lock in fcntl.flock, fcntl.lockf:
 PYTHON
 }
 
-# bats test_tags=kernel
 @test "a paused host loses its lock: its descriptor gives EIO, and its later writes are dropped" {
     OPTIONS="-o session_timeout=2" mount_tree c 3
     start_python <<'PYTHON'
@@ -397,7 +391,6 @@ PYTHON
     wait_for 10 flock -n "$T/c/file" true
 }
 
-# bats test_tags=kernel
 @test "losing a lock also drops the writes made under it through other descriptors" {
     start_python <<'PYTHON'
 locked, written = os.open(f'{A}/file', O_RDWR), os.open(f'{A}/file', O_RDWR)

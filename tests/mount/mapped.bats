@@ -3,8 +3,6 @@
 # Memory-mapped files must not deadlock: a request must never wait for a page while the page waits for that request.
 # For a long run, set ROW_SECONDS=10 WAL_SECONDS=60 EXERCISE_SECONDS=60.
 
-# bats file_tags=kernel
-
 load ../lib/mounts
 
 : "${REPLICAS:=2}"

@@ -3,8 +3,6 @@
 # Tests ordering: the holder of a lock sees all changes of earlier holders, although the kernel caches as much as it can
 # for both mounts. For a long run, set TURNS=20000 LISTING_SECONDS=600.
 
-# bats file_tags=kernel
-
 load ../lib/mounts
 
 : "${REPLICAS:=2}"

@@ -179,7 +179,6 @@ save_by_rename()
     rm -r "$B/out" "$B/unzipped"
 }
 
-# bats test_tags=kernel
 @test "fio reads back correctly what it wrote at random, in order and through a mapping" {
     local small=(--size=400k --bs=4k --numjobs=2 --stonewall)
     env -C "$A" fio --verify=crc32c --verify_fatal=1 --do_verify=1 --fallocate=none --ioengine=psync \

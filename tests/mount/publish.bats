@@ -110,7 +110,6 @@ PYTHON
     run_script conditions.py
 }
 
-# bats test_tags=kernel
 @test "gdbm, whose pages are as large as st_blksize, keeps a database within the limit of a file" {
     perl -MGDBM_File -e '
         tie(%d, "GDBM_File", $ARGV[0], &GDBM_WRCREAT, 0644) or die "$!";
@@ -122,7 +121,6 @@ PYTHON
         print scalar(keys %d), " ", $d{1000}' "$B/db")" = "1000 value 1000" ]
 }
 
-# bats test_tags=kernel
 @test "an unlock publishes all of its holder's writes, and none of another program's unfinished ones" {
     python <<'PYTHON'
 def by_fcntl(holder):

@@ -2,8 +2,6 @@
 #
 # Readers keep the content of a file that is replaced, and see all other changes as on a local disk. A new file
 # is not read before its first content is there.
-# bats file_tags=kernel
-
 load ../lib/mounts
 
 : "${REPLICAS:=2}"

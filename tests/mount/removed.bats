@@ -3,8 +3,6 @@
 #
 # Files that another host replaces or removes while local programs use them behave as on a local disk.
 
-# bats file_tags=kernel
-
 load ../lib/ensemble
 
 setup()
@@ -324,21 +322,16 @@ is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
     done
 }
 
-@test "unused removed files take no memory, also on old kernels" {
-    local kernel
-    for kernel in "" 6.1; do
-        QUORUMFS_KERNEL=$kernel mount_tree "c$kernel" 1
-        A=$T/c$kernel
-        mkdir "$B/d$kernel"
-        for i in $(seq 20); do
-            echo "$i" >"$B/d$kernel/f$i"
-        done
-        sync "$A"
-        cat "$A/d$kernel"/* >/dev/null
-        is_copied
-        rm -r "$B/d$kernel"
-        wait_for 10 is_forgotten
+@test "unused removed files take no memory" {
+    mkdir "$B/d"
+    for i in $(seq 20); do
+        echo "$i" >"$B/d/f$i"
     done
+    sync "$A"
+    cat "$A/d"/* >/dev/null
+    is_copied
+    rm -r "$B/d"
+    wait_for 10 is_forgotten
 }
 
 @test "stat, open and ls give no ESTALE while another host moves a directory to and fro" {

@@ -27,7 +27,6 @@ is_idle() { is_figure "$B" replay_waiting 0; }
 # has_events COUNT START: true if at least COUNT events begin with START.
 has_events() { [ "$(grep -c "^$2" "$T/events")" -ge "$1" ]; }
 
-# bats test_tags=kernel
 @test "no event is lost or repeated during many changes of each kind at full speed" {
     mkdir "$A/d" "$A/e"
     watch_b d e
@@ -59,7 +58,6 @@ PYTHON
     done
 }
 
-# bats test_tags=kernel
 @test "programs of this host that use the same names meanwhile see no error" {
     mkdir "$A/d"
     watch_b d

@@ -50,7 +50,6 @@ setup()
     cut -d ' ' -f 2- "$T/events" | diff - <(printf '%s\n' "created /in 0" "renamed /in 0 /d/in" "removed /d/in 0" "created /last 0")
 }
 
-# bats test_tags=kernel
 @test "a mounted subtree keeps working when it is renamed, and the directory that takes its place is untouched" {
     exec 9<>"$T/part/.quorumfs/ctl"
     local zxid

@@ -16,7 +16,6 @@ setup()
     sync "$B"
 }
 
-# bats test_tags=kernel
 @test "tail -F follows appends, a truncation, a new file by rename, and a removed one that comes again" {
     local i
     in_background tail -n +1 -s 0.1 -F "$B/d/f" >"$T/out" 2>"$T/err"

@@ -118,7 +118,6 @@ PYTHON
     [ -z "$(rsync -aXi "$A/t/" "$A/synced")" ]
 }
 
-# bats test_tags=kernel
 @test "if-version: a publish succeeds only if the file still has the given version" {
     echo one >"$A/f"
     sync "$B"
@@ -145,7 +144,6 @@ PYTHON
     fails_with "Invalid argument" set_znode "$A/f" if-version x
 }
 
-# bats test_tags=kernel
 @test "30 increments by if-version from each of three programs lose none, two of them on one host" {
     echo 0 >"$A/n"
     sync "$B"

@@ -115,9 +115,8 @@ struct mount {
     struct mirror_status mirror_status;
 
     /* device.c */
-    uint64_t requests;   /* from the kernel, not counting FORGET and INTERRUPT */
-    bool names_promised; /* the kernel has FUSE_NOTIFY_INC_EPOCH, so it is allowed to cache names */
-    bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
+    uint64_t requests; /* from the kernel, not counting FORGET and INTERRUPT */
+    bool direct_maps;  /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
 
     /* locks/lock.c and locks/release.c */
     struct lock_task *lock_tasks; /* lock requests in progress */

@@ -91,7 +91,6 @@ enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *
 {
     struct inode *inode = handle->inode;
     if (handle_may_change(handle->flags)) {
-        kinode_drop_other_names(mount, inode, kinode);
         inode->written_nodeid = kinode->nodeid;
         inode->writer_is_unnamed = inode->writer_is_unnamed && kinode->writers > 0;
     }

@@ -9,7 +9,6 @@
 
 #include "common/logging.h"
 #include "fs/mount/files/handle.h"
-#include "fs/mount/kernel/order.h"
 
 void recognized_note_statfs(struct mount *mount, struct inode *dir, pid_t tid)
 {
@@ -21,7 +20,6 @@ void recognized_note_statfs(struct mount *mount, struct inode *dir, pid_t tid)
     }
     dir->record->is_layer = 1;
     mount->handover->head->has_layers = 1;
-    order_stop_caching_names(mount);
 }
 
 bool recognized_is_in_layer(struct mount *mount, const struct inode *inode)

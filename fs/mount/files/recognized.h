@@ -7,9 +7,8 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* An overlay filesystem never drops the names that it has looked up. It returns ESTALE forever if such a name becomes
- * invalid or resolves to another kernel inode. So a mount that contains a layer no longer invalidates all names at once
- * (an "epoch", order.h), and each file below a layer has only one kernel inode.
+/* An overlay filesystem never drops the names that it has looked up. It returns ESTALE forever if such a name resolves
+ * to another kernel inode. So each file below a layer has only one kernel inode.
  *
  * Call recognized_note_statfs for each STATFS of a directory, because an overlay sends one for each layer while it is
  * being mounted. recognized_is_in_layer is true if the node is a layer or is below one. */

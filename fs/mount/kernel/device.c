@@ -21,6 +21,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/param.h>
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -103,14 +104,11 @@ static void note_init(struct device *device, const struct fuse_in_header *header
     if ((init->flags & FUSE_INIT_EXT) != 0 && body_len >= sizeof *init) {
         device->init_flags2 = init->flags2;
     }
-    device->mount->names_promised =
-        init->minor >= MINOR_WITH_EPOCH && !device->mount->options->versions_off;
 
     /* QUORUMFS_KERNEL=6.1 hides newer features, so that tests see the behaviour of Debian 12's kernel. */
     const char *kernel = getenv("QUORUMFS_KERNEL");
     if (kernel != NULL && strcmp(kernel, "6.1") == 0) {
         device->init_flags2 &= ~(FUSE_2_DIRECT_IO_ALLOW_MMAP | FUSE_2_HAS_RESEND);
-        device->mount->names_promised = false;
     }
     device->mount->direct_maps = (device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP) != 0;
 }
@@ -227,6 +225,7 @@ static ssize_t write_init(struct device *device, const struct iovec *iov)
         return (ssize_t)(iov[0].iov_len + iov[1].iov_len);
     }
     /* Save the negotiated flags in the copy of INIT, so that the next process negotiates the same flags. */
+    saved->minor = MIN(saved->minor, MINOR_WITH_EPOCH - 1); /* see drop_cached_names */
     saved->flags = out.flags;
     saved->flags2 = out.flags2 | (saved->flags2 & FUSE_2_HAS_RESEND);
     return intercept_bypass(device->fd, patched, 2);
@@ -420,8 +419,20 @@ static enum err start_polling(struct device *device)
     return device->is_inherited ? ERR_OK : poll_begin(device);
 }
 
+/* A mount program of feature level 14 lets the kernel cache names if the saved INIT has MINOR_WITH_EPOCH. Nothing else
+ * would invalidate those names. */
+static void drop_cached_names(const struct device *device)
+{
+    struct fuse_init_in *saved = saved_init(device);
+    if (saved->minor >= MINOR_WITH_EPOCH) {
+        (void)notify(device, NOTIFY_INC_EPOCH);
+        saved->minor = MINOR_WITH_EPOCH - 1;
+    }
+}
+
 enum err device_resume(struct device *device)
 {
+    drop_cached_names(device);
     /* ENODEV means that the filesystem was unmounted, which the poll will detect. */
     if (!notify(device, DEVICE_NOTIFY_RESEND) && errno != ENODEV) {
         return ERR_IO;
@@ -606,18 +617,6 @@ dev_t device_number(const struct device *device)
 struct fuse_session *device_session(struct device *device)
 {
     return device->session;
-}
-
-void device_epoch(struct device *device)
-{
-    if (!notify(device, NOTIFY_INC_EPOCH) && errno != ENOENT && errno != ENODEV) {
-        log_warn("device", "epoch_failed", "error=%d", errno);
-    }
-}
-
-void device_hide_epochs(struct device *device)
-{
-    saved_init(device)->minor = MINOR_WITH_EPOCH - 1;
 }
 
 void device_forget_attr(struct device *device, uint64_t nodeid)

@@ -75,13 +75,6 @@ const struct latency *device_latency(const struct device *device);
 
 struct fuse_session *device_session(struct device *device);
 
-/* Invalidates all names that the kernel has cached (FUSE_NOTIFY_INC_EPOCH). */
-void device_epoch(struct device *device);
-
-/* Stops the next mount process from letting the kernel cache names. To do so, edits the saved INIT so that the kernel
- * seems to lack FUSE_NOTIFY_INC_EPOCH. */
-void device_hide_epochs(struct device *device);
-
 /* Invalidates the attributes of a kinode. Safe within an operation: it takes no lock that an operation could hold. */
 void device_forget_attr(struct device *device, uint64_t nodeid);
 

@@ -11,20 +11,17 @@
  * program wakes up and consumes the reply. The invalidation then fails with ENOENT, and the kernel goes on to cache the
  * old attributes from the reply. So such an invalidation is retried for a while. If the program has exited, no retry
  * ever succeeds. Therefore replies to other requests wait only for the first few retries. If the program is merely
- * slow, the old attributes can still enter the cache. To keep other programs from using them, order.c makes the kernel
- * look up all names again.
+ * slow, the old attributes can still enter the cache. They stay only until the next retry or the next lookup.
  */
 #include "fs/mount/kernel/inval.h"
 
 #define FUSE_USE_VERSION 314
 #include <errno.h>
 #include <fuse_lowlevel.h>
-#include <linux/fuse.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include <utlist.h>
 
@@ -35,15 +32,13 @@
 #include "common/table.h"
 #include "fs/mount/base/timer.h"
 
-/* Maximum number of queued name invalidations. Beyond it, the kernel's whole name cache is invalidated at once. */
+/* Maximum number of queued names. */
 #define NAMES_WAITING_MAX 4096u
 
 /* If the kernel does not know the inode, an invalidation is retried up to TRIES_MAX times. The delay doubles each time,
  * and all retries take 16 s in total. Replies to the kernel wait only for the first TRIES_AWAITED retries (127 ms). */
 #define TRIES_MAX     14u
 #define TRIES_AWAITED 7u
-
-#define EXPIRE_ONLY 1u /* FUSE_EXPIRE_ONLY of Linux 6.2 */
 
 #define NO_NUMBER UINT64_MAX
 
@@ -64,7 +59,6 @@ struct item {
     unsigned tries;
     uint64_t due_ms; /* time of the next attempt */
     bool attr_only;
-    bool only_expires;
     struct growth growth;
     size_t name_len; /* 0 if the item invalidates an inode rather than a name */
     struct item_key key;
@@ -82,7 +76,6 @@ struct queue {
     const struct item *running; /* the item that the thread is sending to the kernel, or NULL */
     uint64_t running_since_ms;
     bool forgotten; /* the kernel has forgotten the nodeid of the running item meanwhile */
-    bool missed;    /* an ENOENT occurred that inval_inodes_missed has not reported */
     bool stop;
 };
 
@@ -163,7 +156,6 @@ static void queue_finish(struct queue *queue, struct item *item, bool found)
     if (found || queue->forgotten || item->tries == TRIES_MAX) {
         free(item);
     } else {
-        queue->missed = queue->missed || item->tries == 0;
         item->due_ms = clock_monotonic_ms() + (1u << item->tries);
         item->tries++;
         item->number = item->tries > TRIES_AWAITED ? NO_NUMBER : item->number;
@@ -184,32 +176,12 @@ static void extend(struct fuse_session *session, uint64_t nodeid, struct growth 
     }
 }
 
-/* Returns 0 or a negative errno. The function of libfuse for this has different parameters in different releases. */
-static int expire_name(struct fuse_session *session, const struct item *item)
-{
-    struct {
-        struct fuse_out_header header;
-        uint64_t parent;
-        uint32_t name_len;
-        uint32_t flags;
-        char name[NAME_BYTES_SHOWN + 1];
-    } message = {.header.error = FUSE_NOTIFY_INVAL_ENTRY,
-                 .parent = item->key.nodeid,
-                 .name_len = (uint32_t)item->name_len,
-                 .flags = EXPIRE_ONLY};
-    memcpy(message.name, item->key.name, item->name_len);
-    message.header.len = (uint32_t)(offsetof(__typeof__(message), name) + item->name_len + 1);
-    return write(fuse_session_fd(session), &message, message.header.len) < 0 ? -errno : 0;
-}
-
 /* Sends the invalidation to the kernel. Returns false if the kernel does not know the inode. A later attempt might then
  * succeed. */
 static bool notify(struct fuse_session *session, const struct item *item)
 {
     int result = 0;
-    if (item->only_expires) {
-        result = expire_name(session, item);
-    } else if (item->name_len > 0) {
+    if (item->name_len > 0) {
         result = fuse_lowlevel_notify_inval_entry(session, item->key.nodeid, item->key.name,
                                                   item->name_len);
     } else {
@@ -289,7 +261,6 @@ static enum err queue_add_or_merge(struct queue *queue, const struct item *like,
     HASH_FIND(hh, queue->items, &like->key, key_len, item);
     if (item != NULL) {
         item->attr_only = item->attr_only && like->attr_only;
-        item->only_expires = item->only_expires && like->only_expires;
         if (like->growth.bytes > 0) {
             uint64_t from = item->growth.bytes > 0 ? item->growth.from : UINT64_MAX;
             item->growth = like->growth;
@@ -415,14 +386,12 @@ enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth 
     return put_inode(inval, &(struct item){.growth = *growth, .key = {.nodeid = nodeid}});
 }
 
-enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len,
-                    enum name_inval how)
+void inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len)
 {
-    struct item like = {
-        .only_expires = how == NAME_EXPIRED, .name_len = len, .key = {.nodeid = parent_nodeid}};
+    struct item like = {.name_len = len, .key = {.nodeid = parent_nodeid}};
     CHECK(len > 0 && len <= NAME_BYTES_SHOWN);
     memcpy(like.key.name, name, len);
-    return queue_put(&inval->names, &like, NAMES_WAITING_MAX);
+    (void)queue_put(&inval->names, &like, NAMES_WAITING_MAX);
 }
 
 void inval_inode_forget(struct inval *inval, uint64_t nodeid)
@@ -488,28 +457,6 @@ uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
     *out_nodeid = running_nodeid(queue);
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     return ms;
-}
-
-bool inval_inodes_missed(struct inval *inval)
-{
-    struct queue *queue = &inval->inodes;
-    CHECK(pthread_mutex_lock(&queue->mutex) == 0);
-    bool missed = queue->missed;
-    queue->missed = false;
-    CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
-    return missed;
-}
-
-bool inval_names_wait(struct inval *inval)
-{
-    return queue_done(&inval->names) < inval->names.last_number;
-}
-
-void inval_names_drop(struct inval *inval)
-{
-    CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
-    queue_clear(&inval->names);
-    CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
 }
 
 uint64_t inval_names_dir(struct inval *inval)

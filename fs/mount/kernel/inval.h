@@ -44,14 +44,9 @@ enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth 
 /* Drops queued invalidations and retries of a nodeid that the kernel has forgotten. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 
-enum name_inval {
-    NAME_DROPPED, /* the kernel drops the dentry, and shows files opened through it as deleted */
-    NAME_EXPIRED, /* the kernel only looks the name up again (Linux 6.2) */
-};
-
-/* Queues an invalidation of a name in a directory. Fails with ERR_LIMIT if the queue is full, or with ERR_MEMORY. */
-enum err inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len,
-                    enum name_inval how);
+/* Makes the kernel drop a dentry soon, and so release its inode. No result depends on that, because the kernel looks up
+ * a name at each use. So nothing happens if the queue is full. */
+void inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len);
 
 /* Inode invalidations are numbered. inval_inodes_queued() returns the number of the latest invalidation. All
  * invalidations up to number inval_inodes_done() have taken effect. */
@@ -65,15 +60,6 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
  * running. */
 uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid);
 
-/* True if an invalidation has failed since the last call because the kernel did not know the inode yet. Such a failure
- * means that a program has not yet consumed the reply to its lookup. That reply holds old attributes, which will still
- * enter the kernel's cache. */
-bool inval_inodes_missed(struct inval *inval);
-
-/* inval_names_wait returns true if name invalidations are pending. inval_names_drop drops those that have not
- * started. */
-bool inval_names_wait(struct inval *inval);
-void inval_names_drop(struct inval *inval);
 /* Returns the nodeid of the directory that the kernel locks for the running name invalidation, or 0 if none is
  * running. */
 uint64_t inval_names_dir(struct inval *inval);

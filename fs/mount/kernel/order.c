@@ -2,19 +2,7 @@
  *
  * Queues invalidations (inval.c) and holds replies back until the invalidations have taken effect.
  *
- * Invariant 1: waiters are sorted by ticket, which is the number of the last invalidation that they wait for.
- *
- * Invariant 2: no reply depends on the invalidation of a name. That invalidation needs the directory lock, which the
- * kernel might be holding for the waiting operation itself. Instead the mount starts a new "epoch", which invalidates
- * all cached names and needs no lock. But an epoch misses the names of a listing in progress. The kernel stamps those
- * names with the new epoch even if they are stale. So the name invalidations stay queued as well. They wait for the
- * directory lock, run after the listing and remove the stale names.
- *
- * An epoch has a price: the kernel drops each dentry at its next use, and /proc then shows open files as deleted. So
- * while files are open, a reply that holds up no invalidation first waits briefly for the invalidations.
- *
- * Invariant 3: a new epoch also protects against old attributes in a lookup reply that the kernel has not consumed yet.
- * A program that uses the name after the epoch has to look it up again, and so gets fresh attributes.
+ * Invariant: waiters are sorted by ticket, which is the number of the last invalidation that they wait for.
  */
 #include "fs/mount/kernel/order.h"
 
@@ -25,7 +13,6 @@
 
 #include "common/check.h"
 #include "common/logging.h"
-#include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
 
 /* An invalidation counts as stuck after `timeo` plus this slack. Until then it might simply be waiting for a page that
@@ -37,65 +24,24 @@
 /* A longer gap between two checks means that this process was stalled. */
 #define CHECK_GAP_MS_MAX 1000u
 
-/* A reply waits at most this long to avoid an epoch. */
-#define NAMES_MS_MAX  100u
-#define NAMES_TICK_MS 1u
-
 struct order {
-    struct order_waiter *for_names; /* replies that wait only to avoid an epoch */
-    struct timer *names_timer;
     struct order_waiter *answers; /* replies to the kernel (order_await_answer), by ticket */
     struct order_waiter *waiters; /* other waiters (order_await), by ticket */
-    bool names_changed;           /* a name has changed since all names were last invalidated */
     uint64_t seen_ms;             /* last result of inval_running_ms */
     uint64_t stuck_for_ms;        /* seen_ms minus outages and stalls of this process */
     bool is_aborted;              /* the connection was aborted because of a stuck invalidation */
 };
 
-static void release_for_names(void *arg);
-
 enum err order_new(struct mount *mount)
 {
     mount->order = calloc(1, sizeof *mount->order);
-    return mount->order != NULL
-               ? timer_new(mount->loop, release_for_names, mount, &mount->order->names_timer)
-               : ERR_MEMORY;
+    return mount->order != NULL ? ERR_OK : ERR_MEMORY;
 }
 
 void order_free(struct order *order)
 {
-    CHECK(order->answers == NULL && order->waiters == NULL && order->for_names == NULL);
-    timer_free(order->names_timer);
+    CHECK(order->answers == NULL && order->waiters == NULL);
     free(order);
-}
-
-void order_epoch(struct mount *mount)
-{
-    if (mount->inval == NULL || !mount->names_promised) {
-        return; /* Without FUSE_NOTIFY_INC_EPOCH the kernel caches no names at all. */
-    }
-    device_epoch(mount->device);
-    mount->order->names_changed = false;
-}
-
-void order_stop_caching_names(struct mount *mount)
-{
-    if (mount->names_promised) {
-        log_info("order", "overlay", "%s", "names_cached=no");
-        order_epoch(mount);
-        mount->names_promised = false;
-        device_hide_epochs(mount->device);
-    }
-}
-
-/* Starts a new epoch if the kernel's cached names might be stale or might lead to stale attributes. Call just before an
- * answer is sent to the kernel. */
-static void expire_stale_names(struct mount *mount)
-{
-    if (inval_inodes_missed(mount->inval) ||
-        (mount->order->names_changed && inval_names_wait(mount->inval))) {
-        order_epoch(mount);
-    }
 }
 
 static void wait_in(struct order_waiter **list, struct order_waiter *waiter, uint64_t ticket)
@@ -107,53 +53,12 @@ static void wait_in(struct order_waiter **list, struct order_waiter *waiter, uin
     DL_APPEND(*list, waiter);
 }
 
-/* True if the reply would start an epoch now, and would probably not do so a moment later. */
-static bool may_avoid_epoch(struct mount *mount, const struct order_waiter *answer)
-{
-    return answer->avoids_epoch && !answer->is_stuck && mount->order->names_changed &&
-           inval_names_wait(mount->inval) && inval_names_dir(mount->inval) != answer->locked_nodeid;
-}
-
-/* Returns false if the reply can be sent now. */
-static bool await_names(struct mount *mount, struct order_waiter *answer)
-{
-    if (!may_avoid_epoch(mount, answer)) {
-        expire_stale_names(mount);
-        return false;
-    }
-    answer->until_ms = uv_now(mount->loop) + NAMES_MS_MAX;
-    wait_in(&mount->order->for_names, answer, 0);
-    timer_start(mount->order->names_timer, NAMES_TICK_MS);
-    return true;
-}
-
-static void release_for_names(void *arg)
-{
-    struct mount *mount = arg;
-    struct order *order = mount->order;
-    struct order_waiter *answer = order->for_names;
-    while (answer != NULL) {
-        if (may_avoid_epoch(mount, answer) && uv_now(mount->loop) < answer->until_ms) {
-            answer = answer->next;
-            continue;
-        }
-        order_leave(answer);
-        expire_stale_names(mount);
-        answer->done(answer);
-        answer = order->for_names; /* The reply may have ended other waits. */
-    }
-    if (order->for_names == NULL) {
-        timer_stop(order->names_timer);
-    }
-}
-
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once)
 {
     uint64_t ticket = inval_inodes_queued(mount->inval);
     bool awaits_reclaim = mount->reclaiming && !answer->is_local;
-    answer->avoids_epoch = answer->avoids_epoch && !at_once;
     if (at_once || (!awaits_reclaim && inval_inodes_done(mount->inval) >= ticket)) {
-        return await_names(mount, answer);
+        return false;
     }
     wait_in(&mount->order->answers, answer, ticket);
     return true;
@@ -177,12 +82,10 @@ void order_leave(struct order_waiter *waiter)
     }
 }
 
-static void send_answer(struct mount *mount, struct order_waiter *answer)
+static void end_wait(struct order_waiter *waiter)
 {
-    order_leave(answer);
-    if (!await_names(mount, answer)) {
-        answer->done(answer);
-    }
+    order_leave(waiter);
+    waiter->done(waiter);
 }
 
 /* ---- stuck invalidations ---- */
@@ -218,7 +121,7 @@ static void handle_stuck(struct mount *mount)
     size_t answers = 0;
     for (; order->answers != NULL; answers++) {
         order->answers->is_stuck = true;
-        send_answer(mount, order->answers);
+        end_wait(order->answers);
     }
     order->is_aborted = order->stuck_for_ms >= stuck_ms + ABORT_MS;
     if (answers == 0 && !order->is_aborted) {
@@ -240,38 +143,12 @@ void order_progress(struct mount *mount)
     }
     uint64_t done = inval_inodes_done(mount->inval);
     while (order->waiters != NULL && order->waiters->ticket <= done) {
-        struct order_waiter *waiter = order->waiters;
-        order_leave(waiter);
-        waiter->done(waiter);
+        end_wait(order->waiters);
     }
     while (!mount->reclaiming && order->answers != NULL && order->answers->ticket <= done) {
-        send_answer(mount, order->answers);
+        end_wait(order->answers);
     }
-    release_for_names(mount);
     handle_stuck(mount);
-}
-
-static void queue_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len,
-                       enum name_inval how)
-{
-    if (mount->inval == NULL || !mount->names_promised) {
-        return;
-    }
-    mount->order->names_changed = true;
-    if (inval_name(mount->inval, parent_nodeid, name, len, how) != ERR_OK) {
-        inval_names_drop(mount->inval);
-        order_epoch(mount);
-    }
-}
-
-void order_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len)
-{
-    queue_name(mount, parent_nodeid, name, len, NAME_DROPPED);
-}
-
-void order_expire_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len)
-{
-    queue_name(mount, parent_nodeid, name, len, NAME_EXPIRED);
 }
 
 void order_forgotten(struct mount *mount, uint64_t nodeid)

@@ -2,7 +2,7 @@
  *
  * Delays replies until earlier invalidations are done. The kernel gets the result of an operation only after its caches
  * are invalidated for every change with a smaller zxid. Otherwise `mkdir lock && cat state` could read an old
- * `state`.
+ * `state`. Names need no invalidation, because the kernel caches none (nodes/names.h).
  *
  * An invalidation locks each page of a file, and first writes the page back to us if a mapping has changed it. During
  * some requests the kernel keeps pages locked, or delays their writeback, until it has our answer. Such an answer must
@@ -60,11 +60,6 @@ struct order_waiter {
     bool
         is_local; /* the reply depends on no answer of a replica, so it need not wait for a reclaim */
     void (*done)(struct order_waiter *waiter);
-    /* If set for a reply, the reply waits briefly for invalidations of names instead of starting an epoch. The request
-     * must hold no lock of a directory other than `locked_nodeid`. */
-    bool avoids_epoch;
-    uint64_t locked_nodeid;
-    uint64_t until_ms; /* end of that wait */
 };
 
 /* Registers a waiter. The event loop calls waiter->done once all invalidations queued so far have taken effect. If
@@ -86,20 +81,8 @@ void order_leave(struct order_waiter *waiter);
  * FUSE connection is aborted, so that no process waits forever. The holder process then mounts again (holder.h). */
 void order_progress(struct mount *mount);
 
-/* Makes the kernel look up every cached name again. Takes no lock, so a request handler can safely call this
- * function. */
-void order_epoch(struct mount *mount);
-
-/* Invalidates all names one last time. From then on the kernel caches no names, as before Linux 6.16. */
-void order_stop_caching_names(struct mount *mount);
-
-/* order_name queues the invalidation of a name. order_inode queues the invalidation of an inode's attributes, and also
- * of its data unless `attr_only` is set. */
-void order_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len);
+/* Queues the invalidation of an inode's attributes, and also of its data unless `attr_only` is set. */
 void order_inode(struct mount *mount, uint64_t nodeid, bool attr_only);
-
-/* Like order_name, but keeps the kernel's dentry if the next lookup finds the same file. */
-void order_expire_name(struct mount *mount, uint64_t parent_nodeid, const void *name, size_t len);
 
 /* Like order_inode, for a file that has grown. Afterwards the kernel knows the new length. */
 void order_extend(struct mount *mount, uint64_t nodeid, const struct growth *growth);

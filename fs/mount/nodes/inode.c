@@ -148,8 +148,7 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
         kinodes_outdate(inode);
     }
     if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
-        /* The node's name now resolves to another nodeid, and the listing of its directory shows another file type. */
-        order_epoch(mount);
+        /* The listing of the node's directory now shows another file type. */
         const struct inode *parent = inode_find(mount, attr->parent);
         if (parent != NULL && parent->nlookup[FACE_DIR] > 0) {
             order_inode(mount, inode_nodeid(mount, parent->ino, FACE_DIR), false /* attr_only */);

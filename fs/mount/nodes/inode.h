@@ -31,7 +31,7 @@ struct inode {
     /* The kernel's lookup counts of the node as a file and as a directory. Points into `record`. */
     uint64_t *nlookup;
     struct kinode kinode;    /* slot 0, the first in the list of the file's kinodes */
-    uint64_t named;          /* nodeid that the kernel's cached names resolve to, or 0 */
+    uint64_t named;          /* the kinode that the last lookup has found, or 0 */
     uint64_t written_nodeid; /* the kernel inode last opened for writing or truncated */
     /* True if a writer has a kinode open, but the file's name now resolves to a different kinode. */
     bool writer_is_unnamed;

@@ -4,8 +4,7 @@
  *
  * Invariant 1: inode->nlookup[FACE_FILE] counts the lookups of all kinodes. Each additional kinode also has its own
  * count. The count of slot 0 is the total minus the counts of the additional kinodes.
- * Invariant 2: names that the kernel has cached resolve to inode->named, and that kinode is current.
- * Invariant 3: the attributes of a kinode that has only readers are invalidated only if the kernel has cached them. A
+ * Invariant 2: the attributes of a kinode that has only readers are invalidated only if the kernel has cached them. A
  * needless invalidation could make the kernel ignore the reply with the length (files/reader.c).
  */
 #include "fs/mount/nodes/kinode.h"
@@ -214,46 +213,11 @@ struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purp
     return kinode;
 }
 
-/* True if a reader with O_NONBLOCK reads an old version. The mount needs to see that program's lookups
- * (files/recognized.h), so the kernel must not cache the name. */
-static bool has_old_nonblocking_reader(const struct inode *inode)
+void kinode_take_name(struct inode *inode, const struct kinode *kinode)
 {
-    const struct kinode *kinode = &inode->kinode;
-    while (kinode != NULL && (kinode->nonblocking == 0 || kinode_is_current(kinode))) {
-        kinode = kinode->next;
-    }
-    return kinode != NULL;
-}
-
-bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode)
-{
-    /* This lookup updates only one name, so make the kernel look up the other hard links again. */
-    if (inode->attr.links > 1) {
-        kinode_drop_other_names(mount, inode, kinode);
-    }
     const struct kinode *writers = kinode_of_writers(inode);
-    bool is_cached = kinode_is_current(kinode) && (writers == NULL || writers == kinode) &&
-                     !has_old_nonblocking_reader(inode);
     inode->writer_is_unnamed = inode->writer_is_unnamed || (writers != NULL && writers != kinode);
-    inode->named = is_cached ? kinode->nodeid : 0;
-    return is_cached;
-}
-
-void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode)
-{
-    if (inode->named == 0 || (kinode != NULL && inode->named == kinode->nodeid)) {
-        return;
-    }
-    inode->named = 0;
-    if (inode_is_data(inode, FACE_FILE)) {
-        order_name(mount, inode_nodeid(mount, inode->ino, FACE_DIR), DATA_NAME,
-                   sizeof DATA_NAME - 1);
-    } else if (inode->name != NULL && inode->attr.links <= 1) {
-        order_name(mount, inode_nodeid(mount, inode->attr.parent, FACE_DIR), inode->name,
-                   strlen(inode->name));
-    } else {
-        order_epoch(mount);
-    }
+    inode->named = kinode->nodeid;
 }
 
 static uint64_t nlookup_of(const struct inode *inode, const struct kinode *kinode)

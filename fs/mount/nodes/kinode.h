@@ -108,11 +108,8 @@ bool kinode_is_reserved_otherwise(const struct mount *mount, const struct kinode
                                   enum purpose purpose);
 /* Returns a kinode that suits the purpose, creating one if necessary. Falls back to slot 0 if memory runs out. */
 struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose);
-/* Call before answering a lookup with this kinode. Returns false if the kernel must not cache the name. */
-bool kinode_take_name(struct mount *mount, struct inode *inode, const struct kinode *kinode);
-/* Makes the kernel look up the names of the file again, unless they already resolve to `kinode`. `kinode` may be
- * NULL. */
-void kinode_drop_other_names(struct mount *mount, struct inode *inode, const struct kinode *kinode);
+/* Call before answering a lookup with this kinode. */
+void kinode_take_name(struct inode *inode, const struct kinode *kinode);
 
 /* kinode_add_lookup raises the kernel's lookup count by one. kinode_forget lowers it by `count`, and may free the
  * kinode. */

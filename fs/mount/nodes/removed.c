@@ -83,15 +83,13 @@ static void on_timer(void *arg)
     }
 }
 
-/* Invalidates the name of a removed file, because the stale dentry would keep the inode in the kernel. This is needed
- * only if the mount does not use epochs to invalidate names (order.h). Linux before 6.16 has no epochs. */
+/* Drops the dentry of a removed file, because it would keep the inode in the kernel. The file's data would then be
+ * copied as if the file were in use. */
 static void forget_name(const struct mount *mount, const struct inode *inode)
 {
-    if (mount->inval != NULL && !mount->names_promised && inode->name != NULL) {
-        uint64_t dir = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
-        /* A failure is harmless. The kernel then keeps the inode, so the file's data is copied as if the file were in
-         * use. */
-        (void)inval_name(mount->inval, dir, inode->name, strlen(inode->name), NAME_DROPPED);
+    if (mount->inval != NULL && inode->name != NULL) {
+        inval_name(mount->inval, inode_nodeid(mount, inode->attr.parent, FACE_DIR), inode->name,
+                   strlen(inode->name));
     }
 }
 

@@ -35,9 +35,6 @@ void stale_all(struct mount *mount, struct inode *inode)
     stale_names(mount, inode);
     names_forget_all(inode);
     stale_inode(mount, inode, false /* attr_only */);
-    if (inode->nlookup[FACE_DIR] > 0) {
-        order_epoch(mount);
-    }
 }
 
 void stale_names(struct mount *mount, struct inode *dir)
@@ -61,7 +58,6 @@ void stale_data_name(struct mount *mount, struct inode *inode)
     stale_names(mount, inode);
     if (inode->nlookup[FACE_DIR] > 0) {
         uint64_t nodeid = inode_nodeid(mount, inode->ino, FACE_DIR);
-        order_name(mount, nodeid, DATA_NAME, sizeof DATA_NAME - 1);
         order_inode(mount, nodeid, false /* attr_only: its listing is cached as pages */);
     }
 }

@@ -23,7 +23,7 @@ void stale_names(struct mount *mount, struct inode *dir);
  * the change. */
 void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len);
 
-/* Invalidates the name DATA_NAME in a node shown as a directory. That name exists only while the node has data. So call
+/* Invalidates the listing of a node shown as a directory, which has DATA_NAME only while the node has data. So call
  * this function when the data has become empty or non-empty on this host. */
 void stale_data_name(struct mount *mount, struct inode *inode);
 

@@ -53,9 +53,6 @@ void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinod
         fetch_versions(mount, inode);
     }
     kinode_invalidate_attr(mount, inode, kinode);
-    if (inode->named == kinode->nodeid || kinode->nonblocking > 0) {
-        kinode_drop_other_names(mount, inode, NULL);
-    }
 }
 
 static void version_drop(struct mount *mount, struct inode *inode, struct kinode *kinode,

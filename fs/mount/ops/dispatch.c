@@ -48,8 +48,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
     conn->max_background = BACKGROUND_MAX;
     conn->congestion_threshold = BACKGROUND_MAX * 3 / 4;
     conn->time_gran = 1;
-    log_info("ops", "init", "proto=%u.%u names_cached=%s", conn->proto_major, conn->proto_minor,
-             mount->names_promised ? "yes" : "no");
+    log_info("ops", "init", "proto=%u.%u", conn->proto_major, conn->proto_minor);
 }
 
 /* ---- choosing the handler ---- */

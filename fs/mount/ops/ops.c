@@ -141,7 +141,6 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
         named->name_len = strlen(name);
         memcpy(named->name, name, named->name_len + 1);
         named->task.ended = ops_name_ended;
-        named->task.holds_parent = true;
     }
     return named;
 }
@@ -153,14 +152,16 @@ uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face 
                             : kinode_choose(mount, inode, purpose)->nodeid;
 }
 
-bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
+void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
                          struct fuse_entry_param *out)
 {
     const struct kinode *kinode = kinode_find(inode, nodeid);
     inode_add_lookup(inode, nodeid);
-    out->ino = nodeid;
+    *out = (struct fuse_entry_param){.ino = nodeid};
     out->attr_timeout = shown_attr(mount, inode, nodeid, &out->attr);
-    return kinode == NULL || kinode_take_name(mount, inode, kinode);
+    if (kinode != NULL) {
+        kinode_take_name(inode, kinode);
+    }
 }
 
 void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
@@ -172,51 +173,35 @@ void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum rep
     }
 }
 
-/* Caches which node the name refers to. Returns how long the kernel may cache the name, in seconds. */
-static double learn_name(struct named_task *named)
+/* Caches which node the name refers to, unless the directory has changed since the replica's answer. It may have
+ * changed while the reply was waiting for invalidations. */
+static void learn_name(struct named_task *named)
 {
-    struct mount *mount = named->task.mount;
     struct inode *inode = named->task.inode;
-    const struct inode *parent = named->parent;
-    /* Cache the name only if the directory has not changed since the replica's answer. It may have changed while the
-     * reply was waiting for invalidations. */
-    bool fresh = parent->promised && parent->names_mark <= named->task.mark;
-    if (fresh && !named->is_data) {
-        names_learn(mount, named->parent, named->name, named->name_len,
-                    named->no_node ? NAMES_NO_NODE : inode->ino);
+    struct inode *parent = named->parent;
+    if (named->is_data || !parent->promised || parent->names_mark > named->task.mark) {
+        return;
     }
-    if (fresh && !named->is_data && !named->no_node) {
+    names_learn(named->task.mount, parent, named->name, named->name_len,
+                named->no_node ? NAMES_NO_NODE : inode->ino);
+    if (!named->no_node) {
         inode_set_name(inode, parent->ino, named->name, named->name_len);
     }
-    /* While the directory has unpublished changes, the kernel must not cache DATA_NAME, because any local write may
-     * make that name appear or disappear. */
-    bool may_cache = fresh && mount->names_promised &&
-                     !(named->is_data && parent->publish != NULL) &&
-                     !replay_is_pending(mount, parent->ino, named->name, named->name_len);
-    return mount_timeout(mount, may_cache);
 }
 
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out)
 {
-    struct inode *inode = named->task.inode;
-    *out = (struct fuse_entry_param){.entry_timeout = learn_name(named)};
-    if (!ops_reference_entry(named->task.mount, inode, nodeid, out) || inode->gone) {
-        out->entry_timeout = 0.0;
-    }
+    learn_name(named);
+    ops_reference_entry(named->task.mount, named->task.inode, nodeid, out);
 }
 
 static void reply_no_entry(struct named_task *named)
 {
     struct task *task = &named->task;
-    const struct fuse_entry_param entry = {.entry_timeout = learn_name(named)};
+    learn_name(named);
     /* If this request was a retry after ESTALE, the retry is over. */
     (void)retry_take(task->mount, ops_tid(task));
-    if (entry.entry_timeout <= 0.0) {
-        task_fail(task, ERR_NO_NODE);
-        return;
-    }
-    (void)fuse_reply_entry(task->req, &entry);
-    task_end(task);
+    task_fail(task, ERR_NO_NODE);
 }
 
 void ops_reply_entry(struct task *task)

@@ -81,9 +81,8 @@ void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry
 /* Returns the nodeid that a name of the inode resolves to, as a file or as a directory according to `face`. */
 uint64_t ops_nodeid_of_name(struct mount *mount, struct inode *inode, enum face face,
                             enum purpose purpose);
-/* Fills in the nodeid and the attributes of an entry, and raises its lookup count. Returns false if the kernel must not
- * cache the name. */
-bool ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
+/* Fills in the nodeid and the attributes of an entry, and raises its lookup count. The kernel may not cache the name. */
+void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t nodeid,
                          struct fuse_entry_param *out);
 
 /* Call after a local operation has changed the file through one of its kernel inodes. The file's other kernel inodes

@@ -165,9 +165,6 @@ static void moved(struct task *task, enum err err, const Wire__Answer *answer)
     lifetime_removed(mount, removed != NULL ? removed->ino : 0);
     (void)ops_take_answer(task, answer);
     ops_name_changed(mount, dir, name, strlen(name));
-    /* The kernel assumes that the source's inode now has the new name. But the data was copied to another node, so
-     * invalidate the name. */
-    order_name(mount, inode_nodeid(mount, dir->ino, FACE_DIR), name, strlen(name));
     stale_data_name(mount, dir);
     stale_inode(mount, dir, false /* attr_only */);
     task_reply(task, task_reply_ok);

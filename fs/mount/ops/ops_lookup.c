@@ -304,10 +304,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     }
     inode_set_name(inode, task->inode->ino, child->name, strlen(child->name));
     uint64_t nodeid = ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING);
-    bool may_cache = ops_reference_entry(mount, inode, nodeid, &entry) && listing->grant != 0 &&
-                     mount->names_promised &&
-                     !replay_is_pending(mount, task->inode->ino, child->name, strlen(child->name));
-    entry.entry_timeout = mount_timeout(mount, may_cache);
+    ops_reference_entry(mount, inode, nodeid, &entry);
     fill_add(fill, child->name, &entry, cookie);
     if (listing->grant != 0 && task->inode->promised) {
         names_learn(mount, task->inode, child->name, strlen(child->name), inode->ino);

@@ -187,7 +187,7 @@ void replay_op_free(struct replay *replay, struct replay_op *op)
     free(op);
 }
 
-/* Dequeues and frees the operation. The kernel is then allowed to cache the operation's names again. */
+/* Dequeues and frees the operation. */
 static void op_end(struct replay *replay, struct replay_op *op)
 {
     CHECK(op->order == NULL);
@@ -213,10 +213,6 @@ static void note_lost(struct replay *replay, const struct replay_op *op, const c
     note_lost_name(replay, &op->at, op->node, reason);
     if (replay_has_two_places(op->what.kind)) {
         note_lost_name(replay, &op->to, op->node, reason);
-        if (op->node->handles != NULL) {
-            order_epoch(
-                replay->mount); /* The old name was left for the replay to move (changes.c). */
-        }
     }
 }
 

@@ -118,7 +118,7 @@ void replay_progress(struct mount *mount);
 /* Drops the pending replays on a name that this host has just changed. */
 void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t len);
 
-/* True if a replay is pending on the name. Such a name must not be cached. */
+/* True if a replay is pending on the name. */
 bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name, size_t len);
 
 /* True if `pid`, the caller of the current request, is a worker or an abandoned worker. */

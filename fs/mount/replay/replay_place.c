@@ -164,7 +164,7 @@ static void forget_own_name(const struct replay *replay, const struct replay_pla
     } else if (strncmp(place->path, OWN_NAME "/", sizeof OWN_NAME) != 0) {
         return;
     }
-    (void)inval_name(replay->mount->inval, OWN_NODEID, name, strcspn(name, "/"), NAME_DROPPED);
+    inval_name(replay->mount->inval, OWN_NODEID, name, strcspn(name, "/"));
 }
 
 void replay_order_ended(struct replay *replay, const struct replay_order *order)

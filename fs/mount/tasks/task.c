@@ -238,13 +238,8 @@ static void on_invalidated(struct order_waiter *turn)
 
 void task_reply(struct task *task, void (*reply)(struct task *task))
 {
-    const struct handle *oldest = task->mount->handles;
     task->reply = reply;
     task->turn.done = on_invalidated;
-    task->turn.avoids_epoch = task->inode != NULL && !task->holds_parent && oldest != NULL &&
-                              oldest->opened_mark < task->mount->change_count;
-    task->turn.locked_nodeid =
-        task->inode != NULL ? inode_nodeid(task->mount, task->inode->ino, FACE_DIR) : 0;
     task->turn.is_local = task->mount->copy != NULL && !task->has_asked;
     if (!order_await_answer(task->mount, &task->turn, task->holds_pages)) {
         reply_unless_dead(task);

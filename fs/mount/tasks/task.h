@@ -41,7 +41,6 @@ struct task {
     /* True if the kernel keeps pages locked until this request is answered. The reply must then not wait for
      * invalidations. */
     bool holds_pages;
-    bool holds_parent; /* the kernel may hold the lock of a directory other than `inode` */
 
     /* The objects that the request refers to. */
     struct inode *inode;   /* one reference, or NULL */

@@ -22,13 +22,12 @@ static void keep_listing(struct inode *inode)
     assert_int_equal(listing_keep(mount, inode, 0, fixture_page(0, 0, true)), ERR_OK);
 }
 
-TEST_F(a_new_name_invalidates_the_name_and_the_listing)
+TEST_F(a_new_name_invalidates_the_listing)
 {
     keep_listing(root);
     deliver(CREATED, 50, "new", .parent_attr = ATTR(DIR, 1, 10, ));
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "new"), 1);
     assert_int_equal(fixture_invalidations(ROOT_NODEID, NULL), 1);
-    assert_false(env.pushed[1].attr_only);
+    assert_false(env.pushed[0].attr_only);
     assert_null(root->listing);
     assert_int_equal(root->attr.pzxid, 10);
     assert_int_equal(root->names_mark, mount->change_count);
@@ -98,7 +97,6 @@ TEST_F(a_removed_node_is_gone_and_has_no_links)
     struct stat stat;
     deliver(REMOVED, FILE_INO, "f", );
     assert_true(file->gone);
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 1);
     assert_int_equal(fixture_invalidations(FILE_NODEID, NULL), 1);
     shown_stat(mount, file, FACE_FILE, &stat);
     assert_int_equal(stat.st_nlink, 0);
@@ -113,8 +111,7 @@ TEST_F(a_rename_changes_both_names_and_removes_the_replaced_node)
     keep_listing(dir);
     deliver(RENAMED, FILE_INO, "f", .attr = &attr, .to_parent = DIR_INO, .to_name = wire_text("g"),
             .replaced_ino = 30);
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 1);
-    assert_int_equal(fixture_invalidations(DIR_NODEID, "g"), 1);
+    assert_null(dir->listing);
     assert_null(root->listing);
     assert_true(replaced->gone);
     assert_false(file->gone);
@@ -137,8 +134,6 @@ TEST_F(a_resync_invalidates_all_that_the_kernel_has_cached_of_the_node)
     keep_listing(dir);
     deliver(RESYNC, DIR_INO, "", .attr = ATTR(DIR, DIR_INO, 10, ));
     assert_int_equal(fixture_invalidations(DIR_NODEID, NULL), 1);
-    /* The mount does not know which names have changed, so it invalidates all names with a new epoch. */
-    assert_int_equal(env.epochs, 1);
     assert_null(dir->listing);
     assert_int_equal(dir->names_mark, mount->change_count);
 }
@@ -157,7 +152,6 @@ TEST_F(a_resync_without_attributes_means_that_the_node_is_gone)
 {
     deliver(RESYNC, FILE_INO, "", );
     assert_true(file->gone);
-    assert_int_equal(env.epochs, 1);
 }
 
 TEST_F(a_revoked_promise_ends_all_caching_of_the_node)
@@ -207,7 +201,6 @@ TEST_F(an_answer_that_shows_a_missed_change_invalidates_the_node)
     changes_detached(mount);
     (void)inode_take(mount, ATTR(DIR, DIR_INO, 10, ), 0, false);
     assert_int_equal(fixture_invalidations(DIR_NODEID, NULL), 1);
-    assert_int_equal(env.epochs, 1);
 }
 
 TEST_F(the_promise_of_a_node_that_the_kernel_forgets_is_returned)

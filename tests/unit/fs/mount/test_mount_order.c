@@ -40,7 +40,6 @@ TEST_F(an_answer_goes_at_once_when_nothing_is_pending)
 {
     reply(0);
     expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 0);
 }
 
 TEST_F(an_answer_waits_for_the_inodes_pushed_before_it)
@@ -57,12 +56,10 @@ TEST_F(an_answer_waits_for_the_inodes_pushed_before_it)
 TEST_F(an_answer_that_holds_pages_waits_for_no_invalidation)
 {
     order_inode(mount, 4, false);
-    order_name(mount, 1, "a", 1);
     tasks[0].holds_pages = true;
     mount->reclaiming = true;
     reply(0);
     expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 1);
     mount->reclaiming = false;
 }
 
@@ -77,110 +74,6 @@ TEST_F(delayed_answers_keep_their_order)
     expect_events("0 -> OK");
     complete(2);
     expect_events("1 -> OK; 2 -> OK");
-}
-
-/* Queues the invalidation of a name while a file is open, and lets a task about a directory reply. */
-static void reply_beside_open_file(void)
-{
-    static struct handle open_file;
-    static struct inode locked = {.ino = DIR_INO};
-    mount->handles = &open_file;
-    mount->change_count++;
-    order_name(mount, 1, "a", 1);
-    tasks[0].inode = &locked;
-    reply(0);
-    mount->handles = NULL;
-}
-
-TEST_F(an_answer_waits_for_a_name_while_files_are_open_so_that_no_epoch_is_needed)
-{
-    reply_beside_open_file();
-    expect_events("");
-    env.names_done = env.names_given;
-    order_progress(mount);
-    expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 0);
-}
-
-TEST_F(the_wait_for_a_name_ends_with_an_epoch_if_it_takes_long)
-{
-    reply_beside_open_file();
-    tasks[0].turn.until_ms = 0;
-    order_progress(mount);
-    expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 1);
-}
-
-TEST_F(an_answer_does_not_wait_for_a_name_in_the_directory_that_it_has_locked)
-{
-    env.names_dir = DIR_NODEID;
-    reply_beside_open_file();
-    expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 1);
-}
-
-TEST_F(the_epoch_overtakes_a_name_so_that_no_answer_waits_for_it)
-{
-    order_name(mount, 1, "a", 1);
-    reply(0);
-    expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 1);
-    /* The invalidation of the name stays queued, because a listing in progress may cache the old name again under the
-     * new epoch. */
-    assert_int_equal(env.names_dropped, 0);
-    reply(1);
-    assert_int_equal(env.epochs, 1);
-    order_name(mount, 1, "b", 1);
-    reply(2);
-    assert_int_equal(env.epochs, 2);
-}
-
-TEST_F(a_name_that_changes_again_while_it_waits_is_overtaken_again)
-{
-    order_name(mount, 1, "a", 1);
-    reply(0);
-    order_name(mount, 1, "a", 1);
-    reply(1);
-    assert_int_equal(env.epochs, 2);
-}
-
-TEST_F(an_inode_that_the_kernel_does_not_know_yet_is_overtaken_once)
-{
-    order_inode(mount, 4, true);
-    reply(0);
-    env.inodes_missed = true;
-    complete(1);
-    expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 1);
-    reply(1);
-    assert_int_equal(env.epochs, 1);
-}
-
-TEST_F(names_that_have_taken_effect_need_no_epoch)
-{
-    order_name(mount, 1, "a", 1);
-    env.names_done = 1;
-    reply(0);
-    expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 0);
-}
-
-TEST_F(names_that_come_while_an_answer_waits_are_overtaken_before_it_is_sent)
-{
-    order_inode(mount, 4, false);
-    reply(0);
-    order_name(mount, 1, "a", 1);
-    complete(1);
-    expect_events("0 -> OK");
-    assert_int_equal(env.epochs, 1);
-}
-
-TEST_F(too_many_names_are_replaced_by_one_epoch)
-{
-    env.names_are_full = true;
-    order_name(mount, 1, "a", 1);
-    assert_int_equal(env.epochs, 1);
-    assert_int_equal(env.names_dropped, 1);
 }
 
 TEST_F(answers_wait_while_promises_are_reclaimed)
@@ -205,22 +98,12 @@ TEST_F(a_task_that_leaves_the_queue_gets_no_reply)
     expect_events("1 -> OK");
 }
 
-TEST_F(a_kernel_without_epochs_caches_no_names_and_gets_none)
-{
-    mount->names_promised = false;
-    order_name(mount, 1, "a", 1);
-    order_epoch(mount);
-    assert_int_equal(env.pushed_count, 0);
-    assert_int_equal(env.epochs, 0);
-}
-
 TEST_F(nothing_is_invalidated_before_the_filesystem_is_mounted)
 {
     struct inval *inval = mount->inval;
     mount->inval = NULL;
     order_progress(mount);
     order_inode(mount, 4, false);
-    order_name(mount, 1, "a", 1);
     mount->inval = inval;
     assert_int_equal(env.pushed_count, 0);
 }

@@ -22,7 +22,7 @@ static struct kinode *look_up(enum purpose purpose)
     struct stat stat;
     inode_add_lookup(file, kinode->nodeid);
     (void)shown_attr(mount, file, kinode->nodeid, &stat);
-    (void)kinode_take_name(mount, file, kinode);
+    kinode_take_name(file, kinode);
     return kinode;
 }
 
@@ -84,8 +84,6 @@ TEST_F(a_reader_keeps_a_replaced_content_and_the_name_leads_to_another_kinode)
 {
     enum face face = FACE_DIR;
     replace("newer");
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 1);
-    assert_int_equal(env.epochs, 0);
     const struct kinode *newest = look_up(FOR_ANYTHING);
     assert_int_equal(newest->nodeid, NODEID_SLOT_ONE | FILE_NODEID);
     assert_ptr_equal(inode_of_nodeid(mount, newest->nodeid, &face), file);
@@ -111,7 +109,6 @@ TEST_F(a_version_is_invalidated_once_for_many_replacements)
 TEST_F(a_change_in_place_keeps_the_name_and_tells_the_kernel_the_length)
 {
     change_in_place("older");
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 0);
     assert_int_equal(size_at(FILE_NODEID), 5);
     assert_int_equal(env.growth.from, 3);
     assert_int_equal(env.growth.bytes, 5);
@@ -185,7 +182,6 @@ TEST_F(a_file_that_nobody_reads_keeps_its_kinode)
 {
     handle_close(mount, reader);
     replace("newer");
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 0);
     (void)open_at(look_up(FOR_ANYTHING), O_RDONLY);
     assert_null(file->kinode.next);
 }
@@ -254,13 +250,6 @@ TEST_F(a_version_that_is_read_a_minute_late_is_logged)
     buffer_done(&path);
 }
 
-TEST_F(all_names_of_a_linked_file_are_looked_up_again)
-{
-    file->attr.links = 2;
-    versions_keep_committed(mount, file);
-    assert_int_equal(env.epochs, 1);
-}
-
 TEST_F(a_file_in_a_layer_of_an_overlay_keeps_no_version)
 {
     handle_close(mount, reader);
@@ -304,11 +293,4 @@ TEST_F(the_next_program_serves_a_version_only_if_the_file_begins_with_it)
     replace("older");
     versions_recover(mount, file);
     assert_int_equal(size_at(FILE_NODEID), 5);
-}
-
-TEST_F(the_creation_of_a_name_drops_no_dentry)
-{
-    changes_event(mount,
-                  EVENT(CREATED, .zxid = 50, .parent = 1, .name = wire_text("g"), .ino = 77));
-    assert_int_equal(env.names_expired, 1);
 }
