@@ -267,7 +267,7 @@
 #define PREFETCH_BYTES_MAX      (8u * MIB)  /* data that no program has read */
 #define PREFETCH_FILE_BYTES_MAX (16u * KIB) /* a larger file is fetched only when it is read */
 #define PREFETCH_CALLS_MAX      256u        /* requests in flight */
-/* Nodes of a mirror. They need about 100 MiB, besides their data. Above this number, the mount works without one. */
+/* Nodes of a mirror. They need about 160 MiB, besides their data. Above this number, the mount works without one. */
 #define MIRROR_NODES_MAX 100000u
 /* Memory for the messages that wait for a mirror's next state. Beyond it, the mirror catches up as after a break. */
 #define MIRROR_BACKLOG_BYTES_MAX (64u * MIB)
