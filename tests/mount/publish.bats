@@ -153,3 +153,19 @@ for name in 'lock', 'file':
         writer.ends()
 PYTHON
 }
+
+@test "a program can call execve while it has a written close-on-exec file open" {
+    python <<'PYTHON'
+def write_and_exec(path):
+    os.write(os.open(path, O_WRONLY | O_CREAT), b'written')
+    os.execvp('true', ['true'])
+
+pid = fork(write_and_exec, f'{A}/f')
+try:
+    wait_until(lambda: os.waitpid(pid, os.WNOHANG) == (pid, 0))
+except AssertionError:
+    libc('umount2', A, 1)  # MNT_FORCE frees the program, which would hold up every ps(1).
+    raise
+assert synced(B, 'f') == b'written'
+PYTHON
+}
