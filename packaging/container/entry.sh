@@ -185,7 +185,8 @@ prepare_mount_point()
 run_mount()
 {
     # `protect` makes writes fail while no container mounts the tree. They would otherwise land on the host's disk.
-    local tree=/mnt/quorumfs/tree options=(-o protect)
+    # `bg` waits for the replicas without end. A container that exits would be restarted up to five minutes late.
+    local tree=/mnt/quorumfs/tree options=(-o "protect,bg")
     [ -n "${QUORUMFS_SERVERS:-}" ] || fail "QUORUMFS_SERVERS is not set: name the replicas, as in host1,host2,host3"
     copy_secrets
     [ ! -f "$secrets/mount.key" ] || options+=(-o "key=$run/mount.key")

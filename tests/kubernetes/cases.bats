@@ -33,7 +33,10 @@ eventually()
 # put_secret NAME FILE=TEXT...: creates or replaces the secret.
 put_secret()
 {
-    local files=("${@:2}")
+    local file files=("${@:2}")
+    for file in "${files[@]}"; do
+        [ -n "${file#*=}" ] || { echo "the secret $1 would have an empty $file" && return 1; }
+    done
     kubectl create secret generic "$1" "${files[@]/#/--from-literal=}" --dry-run=client --output yaml | kubectl apply -f -
 }
 
@@ -58,14 +61,15 @@ YAML
 }
 
 # apply_for TEAM FILE: applies a copy of the example.
-apply_for() { on_node sed "s/web/$1/g" "shipped/$2" | on_node kubectl apply "${@:3}" -f -; }
+apply_for() { on_node sed "s/web/$1/g" "shipped/$2" | on_node kubectl apply -f -; }
 
 # Starts the team's pod before the team has a mount.
 add_team()
 {
     kubectl create namespace "$1"
     kubectl label namespace "$1" pod-security.kubernetes.io/enforce=restricted
-    apply_for "$1" team.yaml --namespace quorumfs
+    apply_for "$1" team.yaml
+    kubectl --namespace "$1" wait --for=jsonpath='{.status.phase}'=Bound --timeout=1m pvc/quorumfs
     eventually apply_for "$1" application.yaml
 }
 
@@ -83,6 +87,7 @@ setup_file()
     PEER_KEY=$(head -c 32 /dev/urandom | base64)
     export PEER_KEY
     kubectl apply -f shipped/namespace.yaml
+    kubectl config set-context --current --namespace quorumfs
     put_secret quorumfs-peer "peer.key=$PEER_KEY"
     for i in 0 1 2; do
         add_data_volume "data-quorumfs-$i"
@@ -116,6 +121,20 @@ teardown()
     run ! in_pod web 'echo v2 >/q/tree/conf'
     [[ $output == *"Read-only file system"* ]]
     [ "$(quorumctl get /web/conf)" = v1 ]
+}
+
+@test "a team keeps its volume when its pod's file is deleted and applied again" {
+    on_node kubectl delete --now -f shipped/application.yaml
+    apply_for web application.yaml
+    kubectl --namespace web wait --for=condition=Ready --timeout=2m pod/application
+    [ "$(in_pod web 'cat /q/tree/conf')" = v1 ]
+}
+
+@test "the kustomization leaves a team's claim in the team's namespace" {
+    on_node sh -ec 'cp -r shipped with-team; sed -i "s/#- team/- team/" with-team/kustomization.yaml'
+    run -0 on_node kubectl apply --kustomize with-team --namespace '' --dry-run=client \
+        --output 'jsonpath={range .items[*]}{.kind}/{.metadata.name}@{.metadata.namespace} {end}'
+    [[ $output == *PersistentVolumeClaim/quorumfs@web* && $output == *DaemonSet/quorumfs-web@quorumfs* ]]
 }
 
 @test "the replicas pass the level restricted, and only the mounts do not" {

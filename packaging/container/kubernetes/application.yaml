@@ -3,18 +3,6 @@
 # An example: a pod of the team in team.yaml finds the team's directory at /q/tree. It passes the Pod Security level
 # `restricted`.
 apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: quorumfs
-  namespace: web
-spec:
-  volumeName: quorumfs-web
-  storageClassName: ""
-  accessModes: [ReadWriteMany]
-  resources:
-    requests: {storage: 1Gi}
----
-apiVersion: v1
 kind: Pod
 metadata:
   name: application

@@ -3,7 +3,13 @@
 # `kubectl apply -k` installs the replicas and the mounts: docs/using/containers.md, "Kubernetes".
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: quorumfs
+transformers:
+  # The field `namespace` would also move the claim of a team out of the team's namespace.
+  - |-
+    apiVersion: builtin
+    kind: NamespaceTransformer
+    metadata: {name: namespace, namespace: quorumfs}
+    unsetOnly: true
 images:
   - name: localhost/quorumfs
     newName: localhost/quorumfs # the image in your registry

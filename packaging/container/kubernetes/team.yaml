@@ -16,6 +16,19 @@ spec:
   capacity: {storage: 1Gi} # required, but without effect
   hostPath: {path: /mnt/quorumfs-web, type: DirectoryOrCreate}
 ---
+# The claim lives as long as the volume, because a volume whose claim was deleted is never bound again.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: quorumfs
+  namespace: web
+spec:
+  volumeName: quorumfs-web
+  storageClassName: ""
+  accessModes: [ReadWriteMany]
+  resources:
+    requests: {storage: 1Gi}
+---
 # As in mounts.yaml, but with the team's key and folder.
 apiVersion: apps/v1
 kind: DaemonSet
