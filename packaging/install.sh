@@ -60,6 +60,7 @@ install)
         install -D -m "$mode" "$from" "$DESTDIR$PREFIX/$to"
     done
     if [ "$whole_machine" = yes ]; then
+        (umask 022 && mkdir -p "$DESTDIR/etc/quorumfs/mounts" "$DESTDIR/etc/quorumfs/watches" "$DESTDIR/var/lib/quorumfs-mirror")
         mkdir -p "$sbin"
         ln -sf "$PREFIX/bin/quorumfs" "$sbin/mount.quorumfs"
         ln -sf "$PREFIX/bin/quorumfs" "$sbin/mount.fuse.quorumfs"
@@ -75,6 +76,11 @@ uninstall)
     for folder in doc/quorumfs quorumfs; do
         find "$DESTDIR$PREFIX/share/$folder" -type d -empty -delete 2>/dev/null || true
     done
+    if [ "$whole_machine" = yes ]; then
+        for folder in etc/quorumfs/mounts etc/quorumfs/watches etc/quorumfs var/lib/quorumfs-mirror; do
+            [ ! -d "$DESTDIR/$folder" ] || rmdir --ignore-fail-on-non-empty "$DESTDIR/$folder"
+        done
+    fi
     for link in "$sbin/mount.quorumfs" "$sbin/mount.fuse.quorumfs"; do
         # Keep a link that points to another installation.
         if [ "$whole_machine" = yes ] && [ "$(readlink "$link")" = "$PREFIX/bin/quorumfs" ]; then

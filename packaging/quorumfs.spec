@@ -68,7 +68,6 @@ loss of one. ZooKeeper clients can use the same tree.
 %make_install PREFIX=%{_prefix} %{?rocksdb:ROCKSDB=%{rocksdb}}
 # From Fedora 42 on, sbin is merged into bin.
 [ %{_sbindir} = %{_prefix}/sbin ] || mv %{buildroot}%{_prefix}/sbin/* %{buildroot}%{_sbindir}
-install -d %{buildroot}%{_localstatedir}/lib/quorumfs-mirror
 install -D -m 644 packaging/user/quorumfs.conf %{buildroot}%{_sysusersdir}/quorumfs-server.conf
 install -D -m 644 -t %{buildroot}%{_unitdir}/quorumd.service.d packaging/user/quorumd.service.d/user.conf
 
@@ -88,6 +87,9 @@ systemd-sysusers quorumfs-server.conf
 %{_sbindir}/mount.*quorumfs
 %{_unitdir}/quorumfs@.service
 %dir %{_localstatedir}/lib/quorumfs-mirror
+%dir %{_sysconfdir}/quorumfs
+%dir %{_sysconfdir}/quorumfs/mounts
+%dir %{_sysconfdir}/quorumfs/watches
 %{_unitdir}/quorumfs-watch@.service
 %{_prefix}/lib/systemd/system-generators/quorumfs-generator
 %{_mandir}/man1/quorumctl.1*
@@ -102,6 +104,7 @@ systemd-sysusers quorumfs-server.conf
 %doc packaging/quorumd.conf.example
 %{_sbindir}/quorumd
 %{_unitdir}/quorumd.service
+%{_unitdir}/quorumd-boot.service
 %{_unitdir}/quorumd.service.d
 %{_unitdir}/quorumfs-snapshot.*
 %{_sysusersdir}/quorumfs-server.conf

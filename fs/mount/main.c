@@ -21,6 +21,7 @@
 #include "common/key_file.h"
 #include "common/logging.h"
 #include "common/version.h"
+#include "fs/mount/base/mount_file.h"
 #include "fs/mount/base/mount_options.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/aside.h"
@@ -150,7 +151,7 @@ static int wait_for_child(int fd)
 }
 
 /* Returns -1 in the child, and the exit code in the parent. */
-static int go_to_background(void)
+static int go_to_background(const char *mountpoint)
 {
     int ends[2];
     if (pipe2(ends, O_CLOEXEC) != 0) {
@@ -168,7 +169,10 @@ static int go_to_background(void)
     }
     (void)close(ends[0]);
     ready_fd = ends[1];
-    (void)setsid();
+    /* Only the process group of an automounter can use a mount point that waits for its mount. */
+    if (!mountpoint_is_automounted(mountpoint)) {
+        (void)setsid();
+    }
     return -1;
 }
 
@@ -234,7 +238,7 @@ static int start_and_run(void)
     free(options.mountpoint);
     options.mountpoint = absolute;
     if (!options.foreground && !holder_has_restarted()) {
-        int code = go_to_background();
+        int code = go_to_background(absolute);
         if (code >= 0) {
             return code;
         }
@@ -252,7 +256,7 @@ static int start_and_run(void)
     return pid < 0 ? 1 : holder_wait(pid, absolute);
 }
 
-int main(int argc, char **argv)
+static int run(int argc, char **argv)
 {
     int code = 0;
     argc = holder_prepare(argc, argv);
@@ -271,6 +275,55 @@ int main(int argc, char **argv)
         code = start_and_run();
     }
     mount_options_done(&options);
+    return code;
+}
+
+/* Replaces `--file FILE` by the file's settings. The holder restarts the program with these, so an edit of the file
+ * cannot change a running mount. */
+static int run_with_settings(int argc, char **argv, const struct mount_file *file)
+{
+    static char option[] = "-o";
+    char *settings[] = {option, file->options, file->servers, file->mountpoint, NULL};
+    const size_t others = (size_t)argc - 3;
+    char **arguments = malloc((1 + others) * sizeof *arguments + sizeof settings);
+    if (arguments == NULL) {
+        (void)fputs("quorumfs: out of memory\n", stderr);
+        return 1;
+    }
+    arguments[0] = argv[0];
+    memcpy(arguments + 1, argv + 3, others * sizeof *arguments);
+    memcpy(arguments + 1 + others, settings, sizeof settings);
+    int code = run(argc + 2, arguments);
+    free(arguments);
+    return code;
+}
+
+/* Runs `--file FILE [OPTION]...` or `--print-file FILE`. */
+static int run_with_file(int argc, char **argv)
+{
+    struct mount_file file;
+    int code = 2;
+    if (mount_file_read(argv[2], &file, &error) != ERR_OK) {
+        (void)fprintf(stderr, "quorumfs: %s: %s\n", argv[2],
+                      error.len > 0 ? (const char *)error.data : "out of memory");
+    } else if (strcmp(argv[1], "--print-file") == 0) {
+        (void)printf("%s\n%s\n%s\n", file.servers, file.mountpoint, file.options);
+        code = 0;
+    } else if (file.servers[0] == '\0' || file.mountpoint[0] == '\0') {
+        (void)fprintf(stderr, "quorumfs: %s: add a line %s\n", argv[2],
+                      file.servers[0] == '\0' ? "SERVERS=HOST,..." : "MOUNTPOINT=DIRECTORY");
+    } else {
+        code = run_with_settings(argc, argv, &file);
+    }
+    mount_file_done(&file);
+    return code;
+}
+
+int main(int argc, char **argv)
+{
+    bool has_file =
+        argc >= 3 && (strcmp(argv[1], "--file") == 0 || strcmp(argv[1], "--print-file") == 0);
+    int code = has_file ? run_with_file(argc, argv) : run(argc, argv);
     buffer_done(&error);
     return code;
 }

@@ -29,12 +29,12 @@ systemctl enable quorumd
 SCRIPT
 }
 
-# A service that writes into the tree when it stops.
+# A service that is slow to stop, and then writes into the tree.
 add_last_words()
 {
     on_disk "$1" <<'SCRIPT'
 printf '%s\n' '[Unit]' 'After=remote-fs.target' '[Service]' 'RemainAfterExit=yes' 'ExecStart=true' \
-    'ExecStop=touch /mnt/q/stopped-%H' '[Install]' 'WantedBy=multi-user.target' >/etc/systemd/system/last.service
+    'ExecStop=sleep 2' 'ExecStop=touch /mnt/q/stopped-%H' '[Install]' 'WantedBy=multi-user.target' >/etc/systemd/system/last.service
 systemctl enable last
 SCRIPT
 }

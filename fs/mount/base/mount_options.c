@@ -30,10 +30,14 @@
 
 const char mount_options_help[] =
     "Usage: quorumfs [OPTION]... SERVERS[,/SUBTREE] MOUNTPOINT\n"
+    "       quorumfs --file FILE [OPTION]...\n"
+    "       quorumfs --print-file FILE\n"
     "Mount the tree of a quorumfs ensemble.\n"
     "\n"
     "SERVERS is a list of replicas: HOST[:PORT] or unix:PATH, separated by commas.\n"
     "Those on this host are tried first, then the others in random order.\n"
+    "--file takes the lines SERVERS=, MOUNTPOINT= and OPTIONS= from FILE, and\n"
+    "--print-file prints these three values.\n"
     "\n"
     "  -f, --foreground       stay in the foreground\n"
     "  -d, --debug            stay in the foreground and log each step\n"

@@ -176,6 +176,14 @@ static bool protect(const struct mount_options *options, const char *absolute)
     return true;
 }
 
+bool mountpoint_is_automounted(const char *absolute)
+{
+    struct mounted mounted;
+    bool is_autofs = mounted_find(absolute, &mounted) && strcmp(mounted.type, "autofs") == 0;
+    mounted_done(&mounted);
+    return is_autofs;
+}
+
 enum err mountpoint_prepare(const struct mount_options *options, char **out, struct buffer *error)
 {
     const char *path = options->mountpoint;
@@ -184,13 +192,14 @@ enum err mountpoint_prepare(const struct mount_options *options, char **out, str
     enum err err = ERR_INVALID;
     mountpoint_detach_dead(path);
     char *absolute = realpath(path, NULL);
+    const bool is_automounted = absolute != NULL && mountpoint_is_automounted(absolute);
     if (absolute == NULL || stat(absolute, &stat_buffer) != 0) {
         (void)buffer_printf(error, "cannot use mount point '%s': %s", path, strerror(errno));
     } else if (!S_ISDIR(stat_buffer.st_mode)) {
         (void)buffer_printf(error, "mount point '%s' is not a directory", path);
-    } else if (find_mount(absolute, &mounted)) {
+    } else if (!is_automounted && find_mount(absolute, &mounted)) {
         (void)buffer_printf(error, "something is already mounted on '%s'", path);
-    } else if (!protect(options, absolute) && !is_empty(absolute)) {
+    } else if (!is_automounted && !protect(options, absolute) && !is_empty(absolute)) {
         (void)buffer_printf(error,
                             "mount point '%s' is not an empty directory: move its files away, "
                             "because a mount would hide them",

@@ -10,9 +10,12 @@
 #include "common/err.h"
 #include "fs/mount/base/mount_options.h"
 
-/* Checks that the mount point is an empty directory and that nothing is mounted there. A dead quorumfs mount is
- * detached first. Stores the absolute path in *out, which the caller frees. On failure, returns ERR_INVALID and writes a
- * message to `error`.
+/* True if the path is on an autofs, as with x-systemd.automount, and nothing is mounted on top of that yet. */
+bool mountpoint_is_automounted(const char *absolute);
+
+/* Checks that the mount point is an empty directory and that nothing but an autofs is mounted there. A dead quorumfs
+ * mount is detached first. Stores the absolute path in *out, which the caller frees. On failure, returns ERR_INVALID and
+ * writes a message to `error`.
  *
  * A mount point with the option `protect`, or in /etc/fstab, is made immutable for good. Services would otherwise write
  * and lock there whenever the mount is missing. If it has files already, it is only warned about, because a host must

@@ -1,0 +1,116 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# The packaged systemd units on a bad day: docs/using/hosts.md, "Mounting at boot" and "Order". boot.bats shuts whole
+# machines down.
+
+load ../lib/packages
+load ../lib/machine_copy
+
+setup_file()
+{
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
+    [ "$EUID" -eq 0 ] || skip "needs root"
+    build_packages
+    export OFFERED=$DEBS
+}
+
+setup() { export T=$BATS_TEST_TMPDIR; }
+
+# Runs the script on standard input on a booted machine that has the packages and one replica.
+with_a_replica()
+{
+    cat /dev/fd/5 - 5<<'SCRIPT' | on_a_booted_machine
+: >/etc/fstab
+dpkg -i /mnt/debs/quorumfs*_*.deb
+quorumctl setup 127.0.0.1
+systemctl start quorumd
+quorumctl create /conf precious
+SOCKET=unix:/run/quorumfs/quorumd.sock
+await() { timeout 100 sh -c 'until "$@"; do sleep 0.1; done' - "$@"; }
+SCRIPT
+}
+
+@test "a service that requires the tree never runs without it, however the mount's file was saved" {
+    with_a_replica <<'SCRIPT'
+printf '%s\n' '[Unit]' RequiresMountsFor=/mnt/q StartLimitIntervalSec=0 '[Service]' Type=oneshot RemainAfterExit=yes \
+    'ExecStart=test -e /mnt/q/conf' 'ExecStop=touch /mnt/q/stopped' >/etc/systemd/system/job.service
+check()
+{
+    cat >/etc/quorumfs/mounts/q
+    systemctl daemon-reload
+    systemctl start job
+    [ "$(systemctl show -P OOMPolicy quorumfs@q)" = continue ]
+    systemctl stop quorumfs@q
+    not systemctl is-active job
+    not mountpoint /mnt/q
+    quorumctl rm /stopped
+}
+printf '  SERVERS = %s \r\nMOUNTPOINT = "/mnt/q/"\r\n#MOUNTPOINT=/mnt/other\r\n' "$SOCKET" | check
+printf 'MOUNTPOINT=/mnt/\\\nq\nSERVERS=%s\nOPTIONS=' "$SOCKET" | iconv -t UTF-16 | check
+
+: "the mount unit does not mount by itself"
+printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\n' "$SOCKET" >/etc/quorumfs/mounts/q
+systemctl daemon-reload
+rm /etc/quorumfs/mounts/q
+not systemctl start job
+not mountpoint /mnt/q
+
+: "a file without servers fails the service, and says why"
+echo MOUNTPOINT=/mnt/q >/etc/quorumfs/mounts/q
+systemctl daemon-reload
+not systemctl start job
+quorumfs --file /etc/quorumfs/mounts/q 2>&1 | grep 'add a line SERVERS='
+SCRIPT
+}
+
+@test "a replica waits for its disk, and holds up a restart but no boot while it cannot serve" {
+    with_a_replica <<'SCRIPT'
+systemctl stop quorumd
+mv /var/lib/quorumfs /mnt/disk
+install -d -o quorumfs /var/lib/quorumfs
+mkfifo /run/disk-is-there
+printf '%s\n' '[Unit]' DefaultDependencies=no '[Service]' Type=oneshot RemainAfterExit=yes 'ExecStart=cat /run/disk-is-there' \
+    >/etc/systemd/system/disk.service
+echo '/mnt/disk /var/lib/quorumfs none bind,nofail,x-systemd.requires=disk.service 0 0' >/etc/fstab
+systemctl daemon-reload
+systemctl start --no-block quorumd
+await sh -c 'systemctl list-jobs disk.service | grep running'
+systemctl list-jobs quorumd.service | grep waiting
+: >/run/disk-is-there
+systemctl start quorumd
+[ "$(quorumctl get /conf)" = precious ]
+
+: "the start hangs, as on a broken disk"
+mkdir /etc/systemd/system/{quorumd,quorumd-boot}.service.d
+printf '[Service]\nExecStartPre=+cat /run/disk-is-there\n' >/etc/systemd/system/quorumd.service.d/test.conf
+printf '[Service]\nEnvironment=LIMIT_SECONDS=0\n' >/etc/systemd/system/quorumd-boot.service.d/test.conf
+printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\n' "$SOCKET" >/etc/quorumfs/mounts/q
+systemctl daemon-reload
+systemctl stop quorumd-boot
+status=0
+timeout 3 systemctl restart quorumd || status=$?
+[ "$status" = 124 ]
+systemctl start --no-block quorumfs@q remote-fs.target
+await sh -c 'systemctl list-jobs quorumfs@q.service | grep running'
+[ "$(systemctl is-active quorumd)" = activating ]
+: >/run/disk-is-there
+await systemctl is-active remote-fs.target
+await systemctl is-active quorumd
+await grep precious /mnt/q/conf
+SCRIPT
+}
+
+@test "x-systemd.automount mounts the tree at the first access, and again after an unmount" {
+    grep -qw autofs /proc/filesystems || skip "the kernel has no autofs"
+    with_a_replica <<'SCRIPT'
+echo "$SOCKET /mnt/q quorumfs _netdev,bg,x-systemd.automount 0 0" >/etc/fstab
+systemctl daemon-reload
+systemctl start mnt-q.automount
+for _ in 1 2; do
+    not grep fuse.quorumfs /proc/mounts
+    [ "$(timeout 60 cat /mnt/q/conf)" = precious ]
+    systemctl stop mnt-q.mount
+done
+SCRIPT
+}

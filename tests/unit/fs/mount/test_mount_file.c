@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of fs/mount/base/mount_file.
+ */
+#include "fs/mount/base/mount_file.h"
+#include "tests/lib/temp_folder.h"
+#include "tests/lib/test.h"
+
+static struct mount_file file;
+static struct buffer error;
+
+static int setup(void **state)
+{
+    (void)state;
+    (void)temp_folder_make();
+    return unsetenv("SERVERS") + unsetenv("MOUNTPOINT") + unsetenv("OPTIONS");
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    mount_file_done(&file);
+    buffer_done(&error);
+    temp_folder_remove_with("q");
+    return 0;
+}
+
+FIXTURE(void, setup, teardown);
+
+static enum err parse(const char *text)
+{
+    mount_file_done(&file);
+    temp_write("q", text);
+    return mount_file_read(temp_path("q"), &file, &error);
+}
+
+static void expect_options(const char *text, const char *options)
+{
+    assert_ok(parse(text));
+    assert_string_equal(file.options, options);
+}
+
+TEST_F(a_file_gives_its_three_settings_however_it_was_saved)
+{
+    assert_ok(parse("\xEF\xBB\xBF SERVERS = a,b \r\n\r\nmountpoint\t=/mnt/my tree\rOPTIONS=ro"));
+    assert_string_equal(file.servers, "a,b");
+    assert_string_equal(file.mountpoint, "/mnt/my tree");
+    assert_string_equal(file.options, "ro");
+}
+
+TEST_F(values_are_unquoted_as_systemd_does_it)
+{
+    expect_options("OPTIONS='a\\,b ' \n", "a\\,b ");
+    expect_options("OPTIONS=\"a\\,b\\\"\\\\\\$\"", "a\\,b\"\\$");
+    expect_options("OPTIONS=a\\\\,b\\ ", "a\\,b ");
+    expect_options("OPTIONS=ro,\\\nsync", "ro,sync");
+    expect_options("OPTIONS=\"ro,\\\r\nsync\"", "ro,sync");
+    expect_options("OPTIONS=\"a\" 'b' c \"d\" # e", "abc \"d\" # e");
+    expect_options("OPTIONS=\nSERVERS=a", "");
+}
+
+TEST_F(the_last_line_of_a_name_wins_and_other_lines_are_ignored)
+{
+    expect_options("OPTIONS=a\nOPTIONS=b\n# OPTIONS=c\n;OPTIONS=d\nOPTIONS\nOPTIONS_2=e\n=f", "b");
+    expect_options("OPTIONS=a\nOTHER='\nOPTIONS=b\n'", "a");
+}
+
+TEST_F(the_environment_gives_the_defaults)
+{
+    assert_int_equal(setenv("OPTIONS", "ro", /* overwrite */ 1), 0);
+    expect_options("SERVERS=a", "ro");
+    expect_options("OPTIONS=rw", "rw");
+}
+
+TEST_F(an_open_quote_and_a_missing_file_are_explained)
+{
+    assert_int_equal(parse("MOUNTPOINT=\"/mnt/q\nSERVERS=a\n"), ERR_CONFIG);
+    assert_string_equal(error.data, "MOUNTPOINT has a line break: close its quotes");
+    mount_file_done(&file);
+    buffer_clear(&error);
+    assert_int_equal(mount_file_read(temp_path("none"), &file, &error), ERR_CONFIG);
+    assert_string_equal(error.data, "cannot be read: No such file or directory");
+}
