@@ -157,7 +157,7 @@ static void find_stat(void *arg)
     query->answer = stat_number(query->tid, query->field_number);
 }
 
-/* Like stat_number, on the helper thread. The read waits for an execve(2), which may be closing a file of this mount. */
+/* Like stat_number, for a thread that is not blocked on this mount. */
 static uint64_t read_stat(pid_t tid, unsigned field_number)
 {
     const struct query query = {.tid = tid, .field_number = field_number};
@@ -173,7 +173,7 @@ static bool has_memory(pid_t tid)
 
 bool process_is_ending(pid_t tid)
 {
-    return !has_memory(tid) && (read_stat(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
+    return !has_memory(tid) && (stat_number(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
 }
 
 bool process_other_is_ending(pid_t tid)
@@ -184,7 +184,7 @@ bool process_other_is_ending(pid_t tid)
 bool process_is_killed(pid_t tid)
 {
     /* As for wait(2): the lowest seven bits are the signal. */
-    return process_is_ending(tid) && (read_stat(tid, STAT_EXIT_CODE) & 0x7fu) != 0;
+    return process_is_ending(tid) && (stat_number(tid, STAT_EXIT_CODE) & 0x7fu) != 0;
 }
 
 uint64_t process_started(pid_t tgid)
