@@ -57,5 +57,6 @@ extern const char version_text[];
 #define FEATURE_CALLERS 15u
 /* A mirror can read recent versions of files, hears when an ancestor moves, and reports its health. */
 #define FEATURE_WHOLE_STATES 15u
+#define FEATURE_RESUME       15u /* a mount gets the events that it has missed (Watch.missed) */
 #define FEATURE_FLEETS       15u /* higher limits for sessions, keys and reports */
 #define FEATURE_LEVEL_MAX    FEATURE_FLEETS

@@ -56,18 +56,18 @@ void notify_begin(struct replica *replica, uint64_t index, const struct tree_res
 static void notify_change(struct replica *replica, const struct notifier *notifier, size_t at)
 {
     const struct tree_result *result = &notifier->result;
-    bool is_last = at + 1 == result->change_count;
+    /* Only mounts use the flag `unfinished`. So if nothing else has changed, ZooKeeper clients hear nothing. */
+    bool is_for_all = !result->changes[at].only_finished;
 
-    /* Only mounts use the flag `unfinished`. So if nothing else has changed, notify only the native clients. */
-    if (result->changes[at].only_finished) {
-        native_event(replica, &result->changes[at], notifier->maker, is_last);
-        return;
+    if (is_for_all) {
+        zk_names_apply_change(replica, &result->changes[at]);
     }
-    zk_names_apply_change(replica, &result->changes[at]);
     recent_changes_add(replica->recent_changes, replica->tree, result->changes,
-                       result->change_count, at);
-    native_event(replica, &result->changes[at], notifier->maker, is_last);
-    zk_event(replica, result, recent_changes_newest(replica->recent_changes));
+                       result->change_count, at, notifier->maker);
+    native_event(replica, result, at, notifier->maker);
+    if (is_for_all) {
+        zk_event(replica, result, recent_changes_newest(replica->recent_changes));
+    }
 }
 
 void notify_end(struct replica *replica, uint64_t index)

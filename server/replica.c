@@ -110,6 +110,11 @@ void replica_transfer_leader(struct replica *replica)
     }
 }
 
+void replica_stopping(struct replica *replica)
+{
+    native_stopping(replica);
+}
+
 /* ---- apply ---- */
 
 static void spend(struct replica *replica, size_t work)

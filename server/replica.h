@@ -97,4 +97,7 @@ bool replica_is_alone_for(const struct replica *replica, uint64_t ms);
 /* Hands leadership over if this is the leader (before a planned stop). */
 void replica_transfer_leader(struct replica *replica);
 
+/* Sends the last messages to clients. Call after the last turn before a planned stop. */
+void replica_stopping(struct replica *replica);
+
 void replica_raft_status(const struct replica *replica, struct raft_status *out);

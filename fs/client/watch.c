@@ -18,6 +18,7 @@
 #include <utlist.h>
 
 #include "common/path.h"
+#include "common/version.h"
 #include "fs/client/client_internal.h"
 
 struct client_watch {
@@ -42,6 +43,9 @@ enum err client_watch(struct client *client, const struct client_watch_options *
 {
     enum err err = path_check(options->path, options->path_len, NAME_BYTES_MAX);
 
+    if (options->missed && client->replica_level < FEATURE_RESUME) {
+        return ERR_OLD_REPLICAS;
+    }
     if (err != ERR_OK) {
         return err;
     }
@@ -92,6 +96,7 @@ static void send_watch(struct client *client, struct client_watch *watch)
     Wire__Watch *request = WIRE(
         Watch, watch, .watch = watch->number, .path = wire_bytes(watch->path, watch->path_len),
         .recursive = watch->options.recursive, .rollouts = watch->options.rollouts,
+        .missed = watch->options.missed, .former_session = watch->options.former_session,
         .has_since = watch->has_position, .since_zxid = watch->zxid, .since_skip = watch->skip);
 
     link_send(client->link, TO_REPLICA(WATCH, watch, request));
@@ -202,7 +207,9 @@ static bool is_valid(const struct client_watch *watch, const Wire__WatchChanges 
     bool is_batch = message->n_changes > 0 || message->gap;
 
     for (size_t i = 0; i < message->n_changes; i++) {
-        if (message->changes[i]->zxid == 0 || message->changes[i]->number == 0) {
+        const Wire__Change *change = message->changes[i];
+        if (change->zxid == 0 || change->number == 0 ||
+            (watch->options.missed && change->event == NULL)) {
             return false;
         }
     }

@@ -22,6 +22,9 @@ struct client_watch_options {
     bool recursive;
     /* If true, the watch also reports when a pin of the path changes. Such a change has `rollout` set. */
     bool rollouts;
+    /* If true, the watch delivers the changes that the client's promises cover, each with its event (Watch.missed). */
+    bool missed;
+    uint64_t former_session; /* Watch.former_session */
     /* If false, since_zxid is ignored and the watch starts now. The first call of `progress` reports the starting
      * zxid. */
     bool has_since;
@@ -47,7 +50,8 @@ struct client_watch_options {
 };
 
 /* Starts a watch. If no replica is connected, the watch waits for one. Fails with ERR_BAD_NAME, ERR_NAME_TOO_LONG or
- * ERR_MEMORY, and creates no watch in that case. */
+ * ERR_MEMORY, and creates no watch in that case. A watch with `missed` is for the present connection only, and fails
+ * with ERR_OLD_REPLICAS below FEATURE_RESUME. */
 enum err client_watch(struct client *client, const struct client_watch_options *options,
                       struct client_watch **out);
 

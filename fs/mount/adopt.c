@@ -7,7 +7,6 @@
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/logging.h"
 #include "fs/mount/base/handover.h"
@@ -176,55 +175,6 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     return handle;
 }
 
-/* ---- names of directories, needed because events are replayed by path ---- */
-
-struct naming {
-    struct mount *mount;
-    size_t count; /* number of inodes whose name is still to be requested */
-    uint64_t ino[];
-};
-
-static void ask_name(struct naming *naming);
-
-static void on_name(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct naming *naming = arg;
-    struct inode *inode = inode_find(naming->mount, naming->ino[naming->count - 1]);
-    const char *name = err == ERR_OK ? memrchr(answer->name.data, '/', answer->name.len) : NULL;
-    if (inode != NULL && inode->name == NULL && name != NULL) {
-        size_t len = answer->name.len - (size_t)(name + 1 - (const char *)answer->name.data);
-        inode_set_name(inode, inode->attr.parent, name + 1, len);
-    }
-    naming->count = err == ERR_CLOSED ? 0 : naming->count - 1;
-    ask_name(naming);
-}
-
-/* Requests the names one at a time, because the number of names can be large. */
-static void ask_name(struct naming *naming)
-{
-    if (naming->count == 0 ||
-        mount_ask(naming->mount, REQUEST_STATFS(AT_INO(naming->ino[naming->count - 1])), on_name,
-                  naming) != ERR_OK) {
-        free(naming);
-    }
-}
-
-static void find_names(struct mount *mount)
-{
-    size_t bytes = sizeof(struct naming) + HASH_COUNT(mount->inodes) * sizeof(uint64_t);
-    struct naming *naming = mount->replay != NULL ? calloc(1, bytes) : NULL;
-    if (naming == NULL) {
-        return;
-    }
-    naming->mount = mount;
-    for (const struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
-        if (inode->nlookup[FACE_DIR] > 0 && !inode->gone && inode->ino != mount->root_ino) {
-            naming->ino[naming->count++] = inode->ino;
-        }
-    }
-    ask_name(naming);
-}
-
 void adopt_files(struct mount *mount)
 {
     struct handover *handover = mount->handover;
@@ -249,6 +199,5 @@ void adopt_files(struct mount *mount)
         }
         stale_inode(mount, inode, false /* attr_only */);
     }
-    find_names(mount);
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);
 }

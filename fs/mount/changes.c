@@ -196,7 +196,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     }
     /* Take a reference. The code below drops the pending changes, which might hold the last reference to the inode. */
     inode_ref(inode);
-    const Wire__Attr old = inode->attr;
+    bool was_linked = inode->attr.links > 1;
     if (event->kind == WIRE__EVENT_KIND__EVENT_REVOKED) {
         inode->promised = false;
     } else if (event->attr != NULL) {
@@ -219,10 +219,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     stale_names(mount, inode);
     names_forget_all(inode);
     stale_inode(mount, inode, false /* attr_only */);
-    if (event->kind == WIRE__EVENT_KIND__EVENT_RESYNC) {
-        replay_resync(mount, inode, &old);
-    }
-    if (old.links > 1 && inode->name != NULL) {
+    if (was_linked && inode->name != NULL) {
         /* Forget the file's recorded name, because the missed changes might have removed that hard link. */
         inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name));
     }
@@ -297,6 +294,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
 void changes_detached(struct mount *mount)
 {
     mount->events_missing = true;
+    replay_interrupt(mount);
     prefetches_drop(mount);
 }
 
@@ -306,13 +304,13 @@ static void on_reclaimed(void *arg, enum err err)
     bool reclaims_again = mount->reclaims_again && err == ERR_OK;
     mount->reclaim_runs = false;
     mount->reclaims_again = false;
-    replay_reclaimed(mount);
     if (reclaims_again) {
         changes_reclaim(mount);
         return;
     }
     if (err == ERR_OK) {
         mount->events_missing = false;
+        replay_resume(mount);
     }
     /* An error means that the connection has broken again. The reclaim is repeated after the next reconnect. */
     mount->reclaiming = false;
@@ -358,13 +356,14 @@ void changes_new_root(struct mount *mount, const Wire__Attr *attr, uint64_t gran
     mount->handover->head->root_ino = root->ino;
     inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
     inode_unref(mount, old);
-    forget_zxids(mount, root); /* All its names are new to watchers. */
+    replay_lose_position(mount);
     changes_resync(mount, root, attr);
 }
 
 void changes_restored(struct mount *mount)
 {
     struct inode *next = NULL;
+    replay_lose_position(mount);
     for (struct inode *inode = mount->inodes; inode != NULL; inode = next) {
         inode_ref(inode);
         forget_zxids(mount, inode);
@@ -390,7 +389,7 @@ void changes_reclaim(struct mount *mount)
     size_t count = 0;
     struct client_promise *promises = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *promises);
     CHECK(promises != NULL);
-    replay_reclaiming(mount);
+    replay_interrupt(mount);
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
         listing_drop(mount, inode);
         if (inode->promised && !inode->gone && !mirror_covers(mount, inode->ino)) {
@@ -404,7 +403,6 @@ void changes_reclaim(struct mount *mount)
     mount->reclaim_runs = err == ERR_OK;
     mount->reclaiming = err == ERR_OK;
     if (!mount->reclaiming) {
-        replay_reclaimed(mount);
         order_progress(mount);
     }
     mount->events_missing = true;

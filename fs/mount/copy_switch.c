@@ -98,23 +98,6 @@ static bool differs_in(const struct copy *copy, const Wire__Attr *attr)
     return node == NULL || copy_attrs_differ(&node->attr, attr);
 }
 
-/* Creates inodes for the changed children of a directory that the kernel knows. A program might watch the directory
- * without having looked at them, and only an inode is compared for inotify (replay_resync.c). */
-static void recall_children(struct mount *mount, const struct copy_node *dir,
-                            const struct copy *next)
-{
-    for (size_t i = 0; i < copy_child_count(dir); i++) {
-        const struct copy_name *name = copy_child_at(dir, i);
-        struct inode *inode =
-            differs_in(next, &name->node->attr)
-                ? inode_take(mount, &name->node->attr, MIRROR_GRANT, true /* make */)
-                : NULL;
-        if (inode != NULL && inode->name == NULL) {
-            inode_set_name(inode, dir->ino, name->text, name->len);
-        }
-    }
-}
-
 /* Takes a reference to each inode, and lists them (struct inode *). Comparing one inode can free others. */
 static struct buffer pin_inodes(struct mount *mount)
 {
@@ -129,13 +112,6 @@ static struct buffer pin_inodes(struct mount *mount)
 static void compare_inodes(struct mount *mount, const struct copy *old, bool is_restored)
 {
     const struct copy *next = mount->copy;
-    for (struct inode *inode = mount->inodes; inode != NULL && old != next;
-         inode = inode->hh.next) {
-        const struct copy_node *node = copy_find(old, inode->ino);
-        if (node != NULL && inode->nlookup[FACE_DIR] > 0) {
-            recall_children(mount, node, next);
-        }
-    }
     struct buffer pinned = pin_inodes(mount);
     struct inode **inodes = (void *)pinned.data;
     size_t count = pinned.len / sizeof *inodes;
@@ -151,8 +127,7 @@ static void compare_inodes(struct mount *mount, const struct copy *old, bool is_
     if (count > 0 && next->root->ino != mount->root_ino) {
         changes_new_root(mount, &next->root->attr, MIRROR_GRANT);
     }
-    /* The replica says what has become of the nodes outside the new copy. That must come before the listings for
-     * watchers, so that the removal of a name is replayed before its creation. */
+    /* The replica says what has become of the nodes outside the new copy. */
     changes_reclaim(mount);
     for (size_t i = 0; i < count; i++) {
         const struct copy_node *node = copy_find(next, inodes[i]->ino);

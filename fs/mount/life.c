@@ -132,6 +132,7 @@ static void begin_close(struct life *life)
     if (life->phase != LIFE_CLOSING) {
         life->phase = LIFE_CLOSING;
         mirroring_stop(&life->mount);
+        replay_interrupt(&life->mount);
         client_close(life->mount.client, on_client_closed, life);
         stream_end_all(&life->mount);
         relay_end_all(&life->mount);
@@ -306,7 +307,7 @@ static enum err mount_now(struct life *life)
                                        .descriptor = holder_device()};
     enum err err = device_open(mount, &users, &life->error);
     if (err == ERR_OK) {
-        replay_begin(mount, device_number(mount->device));
+        replay_begin(mount, device_number(mount->device), holder_device() >= 0 /* is_takeover */);
         err = inval_new(&life->loop, device_session(mount->device), on_invalidated, mount,
                         &mount->inval);
     }
@@ -360,6 +361,8 @@ static void on_adopted(void *arg, enum err err)
         fail_start(life);
     } else if (mount->events_missing) {
         follow_session(life); /* The session may have been attached during the takeover. */
+    } else {
+        replay_resume(mount);
     }
 }
 

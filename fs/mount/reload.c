@@ -11,6 +11,7 @@
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
+#include "fs/mount/replay/replay.h"
 
 #define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */
 #define PAUSE_MS_MAX 60000u
@@ -20,7 +21,7 @@ static bool would_lose_nothing(const struct mount *mount)
 {
     return device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
            mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
-           mount->old_versions == 0;
+           mount->old_versions == 0 && !replay_is_busy(mount);
 }
 
 static void follow_trial(struct reload *reload, uint64_t now_ms)

@@ -16,6 +16,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "common/limits.h"
@@ -176,6 +177,7 @@ struct entry {
     struct tree *tree;
     const struct tree_change *changes;
     size_t count;
+    uint64_t maker;
 };
 
 static struct cached_path *cache_slot(struct recent_changes *recent, uint64_t ino)
@@ -318,6 +320,21 @@ static bool moves_directory(const struct tree_change *change)
             (change->exchanged && may_have_children(&change->replaced_attr)));
 }
 
+static struct change_node node_of(const struct node_attr *attr, uint64_t zxid)
+{
+    return (struct change_node){.ino = attr->ino,
+                                .uid = attr->uid,
+                                .gid = attr->gid,
+                                .rdev = attr->rdev,
+                                .mode = (uint16_t)attr->mode,
+                                .kind = attr->kind & 15u,
+                                .face = attr->face & 3u,
+                                .links = MIN(attr->links, 2u) & 3u,
+                                .has_data = attr->data_bytes > 0,
+                                .has_children = attr->children > 0,
+                                .is_new = attr->czxid == zxid};
+}
+
 static enum err add_one(const struct entry *entry, size_t number)
 {
     struct recent_changes *recent = entry->recent;
@@ -348,10 +365,18 @@ static enum err add_one(const struct entry *entry, size_t number)
         .number = (uint32_t)number + 1,
         .version = change->attr.version,
         .kind = change->kind,
-        .node_kind = change->attr.kind,
+        .maker = tree_change_is_count(change) ? 0 : entry->maker,
+        .node = node_of(&change->attr, change->zxid),
+        .other = node_of(&change->replaced_attr, change->zxid),
         .path_len = (uint16_t)path->len,
         .to_path_len = (uint16_t)to_path->len,
         .exchanged = change->exchanged,
+        .replaced = change->replaced,
+        .only_finished = change->only_finished,
+        .closed = change->closed,
+        .had_data = change->had_data || tree_change_is_count(change),
+        .parent_was_file = change->parent_attr.was_file,
+        .to_parent_was_file = change->to_parent_attr.was_file,
         .truncated = truncated,
     };
     memcpy(record->bytes, path->data, path->len);
@@ -368,9 +393,10 @@ static enum err add_one(const struct entry *entry, size_t number)
 }
 
 void recent_changes_add(struct recent_changes *recent, struct tree *tree,
-                        const struct tree_change *changes, size_t count, size_t at)
+                        const struct tree_change *changes, size_t count, size_t at, uint64_t maker)
 {
-    struct entry entry = {.recent = recent, .tree = tree, .changes = changes, .count = count};
+    struct entry entry = {
+        .recent = recent, .tree = tree, .changes = changes, .count = count, .maker = maker};
     bool is_lost = changes[at].zxid <= recent->begin.zxid;
 
     if (!is_lost && add_one(&entry, at) != ERR_OK) {

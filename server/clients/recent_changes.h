@@ -21,18 +21,42 @@ struct change_position {
     uint32_t skip;
 };
 
+/* What a mount needs to know about a node in order to replay its change. */
+struct change_node {
+    uint64_t ino;
+    uint32_t uid;
+    uint32_t gid;
+    uint32_t rdev;
+    uint16_t mode;
+    unsigned kind : 4;  /* enum node_kind */
+    unsigned face : 2;  /* enum node_face */
+    unsigned links : 2; /* 2 stands for any higher number too */
+    bool has_data : 1;
+    bool has_children : 1;
+    bool is_new : 1; /* the entry of this change has created the node */
+};
+
 /* One change. Paths are absolute, not NUL-terminated, at most PATH_BYTES_MAX. */
 struct change_record {
     uint64_t zxid;
     uint64_t parent; /* the directory that contains the node; for the root, the root */
     uint64_t to_parent;
-    uint32_t number; /* position among the changes of the entry, from 1 */
+    uint64_t maker;           /* see native_maker */
+    struct change_node node;  /* as tree_change.attr */
+    struct change_node other; /* as tree_change.replaced_attr */
+    uint32_t number;          /* position among the changes of the entry, from 1 */
     uint32_t version;
     enum change_kind kind;
-    enum node_kind node_kind;
     uint16_t path_len;
     uint16_t to_path_len; /* 0 unless renamed */
-    bool exchanged;
+    /* These are as in tree_change. */
+    bool exchanged : 1;
+    bool replaced : 1;
+    bool only_finished : 1;
+    bool closed : 1;
+    bool had_data : 1;
+    bool parent_was_file : 1;
+    bool to_parent_was_file : 1;
     bool is_pin;     /* the path was pinned or unpinned; no node has changed */
     bool truncated;  /* a path was longer than PATH_BYTES_MAX and was truncated */
     uint8_t bytes[]; /* path, then to_path */
@@ -44,10 +68,10 @@ struct recent_changes;
 struct recent_changes *recent_changes_new(uint64_t zxid, size_t changes_max, size_t bytes_max);
 void recent_changes_free(struct recent_changes *recent);
 
-/* Adds changes[at], a change of the entry that `tree` has just applied. Changes must be added in order. If memory
- * runs out, the list becomes empty and begins after this entry. */
+/* Adds changes[at], a change of the entry that `tree` has just applied. Changes must be added in order. `maker` is
+ * the result of native_maker. If memory runs out, the list becomes empty and begins after this entry. */
 void recent_changes_add(struct recent_changes *recent, struct tree *tree,
-                        const struct tree_change *changes, size_t count, size_t at);
+                        const struct tree_change *changes, size_t count, size_t at, uint64_t maker);
 
 /* Adds a record for a log entry that has pinned or unpinned `path`. */
 void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path);

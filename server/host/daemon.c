@@ -348,6 +348,8 @@ static void note_hup(int number)
 /* Closes all handles, so that the loop ends. */
 static void stop(struct daemon *daemon)
 {
+    replica_stopping(daemon->replica);
+    (void)stream_hub_flush(&daemon->hub);
     client_conns_close(daemon->clients);
     snapshots_stop(daemon->snapshots);
     peer_conns_close(daemon->peers);

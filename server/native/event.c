@@ -9,6 +9,7 @@
 #include "common/plant.h"
 #include "server/base/state.h"
 #include "server/clients/proposal.h"
+#include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
 #include "server/native/read.h"
 #include "server/native/recent_data.h"
@@ -165,19 +166,17 @@ static void send_to_watchers(struct event_target *target, const uint64_t *inos, 
     buffer_done(&target->last_byte);
 }
 
-static void send_change(struct replica *replica, const struct tree_change *change, uint64_t maker,
-                        bool is_last)
+/* Fills in the fields that all clients get. */
+static Wire__Event *event_of_change(const struct tree_change *change, struct event_room *room)
 {
-    Wire__Attr attrs[5];
-    Wire__Event *event =
-        WIRE(Event, event, .zxid = change->zxid, .kind = (Wire__EventKind)change->kind,
-             .parent = change->parent, .name = wire_bytes(change->name.bytes, change->name.len),
-             .ino = change->ino, .attr = attr_to_wire(&change->attr, &attrs[0]),
-             .truncated = change->truncated, .only_finished = change->only_finished,
-             .closed = change->closed);
-    uint64_t inos[4] = {change->ino, change->parent};
-    size_t ino_count = 2;
+    Wire__Attr *attrs = room->attrs;
+    Wire__Event *event = &room->event;
 
+    *event = *WIRE(Event, event, .zxid = change->zxid, .kind = (Wire__EventKind)change->kind,
+                   .parent = change->parent,
+                   .name = wire_bytes(change->name.bytes, change->name.len), .ino = change->ino,
+                   .attr = attr_to_wire(&change->attr, &attrs[0]), .truncated = change->truncated,
+                   .only_finished = change->only_finished, .closed = change->closed);
     if (change->kind != CHANGE_DATA && change->kind != CHANGE_ATTR) {
         event->parent_attr = attr_to_wire(&change->parent_attr, &attrs[1]);
     }
@@ -186,11 +185,9 @@ static void send_change(struct replica *replica, const struct tree_change *chang
         event->to_name = wire_bytes(change->to_name.bytes, change->to_name.len);
         event->to_parent_attr = attr_to_wire(&change->to_parent_attr, &attrs[2]);
         event->exchanged = change->exchanged;
-        inos[ino_count++] = change->to_parent;
         if (change->replaced || change->exchanged) {
             event->replaced_ino = change->replaced_attr.ino;
             event->replaced_attr = attr_to_wire(&change->replaced_attr, &attrs[3]);
-            inos[ino_count++] = change->replaced_attr.ino;
         }
     }
 
@@ -204,12 +201,28 @@ static void send_change(struct replica *replica, const struct tree_change *chang
         event->replaced_ino = 0;
         event->replaced_attr = NULL;
     }
+    return event;
+}
+
+static void send_change(struct replica *replica, const struct tree_result *result, size_t at,
+                        uint64_t maker)
+{
+    const struct tree_change *change = &result->changes[at];
+    const uint64_t inos[] = {change->ino, change->parent, change->to_parent,
+                             change->replaced_attr.ino};
+    size_t ino_count = change->kind != CHANGE_RENAMED          ? 2
+                       : change->replaced || change->exchanged ? 4
+                                                               : 3;
+    struct event_room room;
+    Wire__Event *event = event_of_change(change, &room);
+
+    event->number = (uint32_t)at + 1;
     struct event_target target = {.replica = replica,
                                   .change = change,
                                   .event = event,
                                   .maker = maker,
                                   .in_place = change_in_place(replica->tree, change),
-                                  .is_last = is_last};
+                                  .is_last = at + 1 == result->change_count};
     send_to_watchers(&target, inos, ino_count);
 }
 
@@ -225,14 +238,58 @@ uint64_t native_maker(struct replica *replica, const struct tree_result *result)
     return wants_events ? 0 : result->session;
 }
 
-void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker,
-                  bool is_last)
+void native_event(struct replica *replica, const struct tree_result *result, size_t at,
+                  uint64_t maker)
 {
     /* A quota counter is updated by the tree and not by a client's kernel. So the session that caused the update needs
      * this event too. */
     if (watches_count(replica->watches) > 0 || subtrees_are_used(replica->subtrees)) {
-        send_change(replica, change, tree_change_is_count(change) ? 0 : maker, is_last);
+        send_change(replica, result, at, tree_change_is_count(&result->changes[at]) ? 0 : maker);
     }
+}
+
+static struct node_attr attr_of_record(const struct change_node *node, uint64_t zxid,
+                                       uint64_t parent)
+{
+    return (struct node_attr){.ino = node->ino,
+                              .parent = parent,
+                              .kind = (enum node_kind)node->kind,
+                              .face = (enum node_face)node->face,
+                              .mode = node->mode,
+                              .uid = node->uid,
+                              .gid = node->gid,
+                              .rdev = node->rdev,
+                              .links = node->links,
+                              .data_bytes = node->has_data,
+                              .children = node->has_children,
+                              .czxid = node->is_new ? zxid : 0};
+}
+
+Wire__Event *event_of_record(const struct change_record *record, struct event_room *room)
+{
+    const struct tree_change change = {
+        .kind = record->kind,
+        .zxid = record->zxid,
+        .parent = record->parent,
+        .ino = record->node.ino,
+        .attr = attr_of_record(&record->node, record->zxid, record->parent),
+        .to_parent = record->to_parent,
+        .replaced = record->replaced,
+        .exchanged = record->exchanged,
+        .only_finished = record->only_finished,
+        .closed = record->closed,
+        .replaced_attr = attr_of_record(&record->other, record->zxid, record->to_parent),
+    };
+    Wire__Event *event = event_of_change(&change, room);
+
+    event->parent_attr = NULL;
+    event->to_parent_attr = NULL;
+    event->number = record->number;
+    event->had_data = record->had_data;
+    event->became_dir = record->parent_was_file      ? record->parent
+                        : record->to_parent_was_file ? record->to_parent
+                                                     : 0;
+    return event;
 }
 
 void native_grants(struct replica *replica, const struct tree_result *result)
@@ -283,7 +340,7 @@ struct naming {
 };
 
 /* Sends an event for one hard link of a file. The client knows the file by one name only. But programs on the client's
- * host might watch the directories of the other links. */
+ * host might watch the directories of the other links. Only mounts before FEATURE_RESUME need these events. */
 static void add_event_at_name(void *arg, uint64_t parent, struct node_name name, uint64_t moved)
 {
     const struct naming *naming = arg;

@@ -9,6 +9,9 @@
  * read requests and a report. If thousands of hosts did that at once, all other clients would have to wait. So these
  * streams are "paced": they share a rate limit.
  *
+ * A mount uses a stream with Watch.missed to get the events that it has missed during a break. Such a stream selects
+ * changes as event.c does, by the client's promises.
+ *
  * Invariants:
  *   1. All changes that match a stream and come before its position (feed->at) have been reported, either as changes or
  *      as a gap.
@@ -27,6 +30,7 @@
 
 #define BATCH_MAX       1024u  /* changes per message */
 #define CHANGE_OVERHEAD 48u    /* approximate size of a Change without its paths */
+#define EVENT_OVERHEAD  256u   /* generous size of a Change.event */
 #define PROGRESS_MS     1000u  /* minimum interval between progress-only messages */
 #define TURN_WORK_MAX   50000u /* work budget per turn; scanning one record costs 1 */
 #define WORK_BYTES      64u    /* one unit of work is charged per this many bytes sent */
@@ -49,7 +53,9 @@ struct feed {
     uint64_t watch; /* the stream's number, chosen by the client */
     bool recursive;
     bool rollouts; /* copy of Watch.rollouts */
-    bool wanted;   /* a WatchMore has arrived */
+    bool missed;   /* copy of Watch.missed */
+    uint64_t former_session;
+    bool wanted; /* a WatchMore has arrived */
     struct change_position at;
     uint64_t sent_zxid;
     uint64_t sent_ms;
@@ -72,6 +78,7 @@ struct feeds {
     /* The message being built. */
     Wire__Change change[BATCH_MAX];
     Wire__Change *change_at[BATCH_MAX];
+    struct event_room event[WATCH_BYTES_MAX / EVENT_OVERHEAD];
     size_t change_count;
     size_t bytes;
 };
@@ -159,7 +166,9 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     feed->client = client;
     feed->watch = watch->watch;
     feed->recursive = watch->recursive;
-    feed->rollouts = watch->rollouts;
+    feed->rollouts = watch->rollouts && !watch->missed;
+    feed->missed = watch->missed;
+    feed->former_session = watch->former_session;
     feed->at = watch->has_since ? (struct change_position){watch->since_zxid, watch->since_skip}
                                 : (struct change_position){replica->applied_index, 0};
     feed->path_len = len;
@@ -172,12 +181,34 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
     return ERR_OK;
 }
 
+/* Records name a subtree by its path, so the stream of a mirror gets the path of the mirror's directory. */
+static enum err missed_feed_new(struct replica *replica, struct client *client,
+                                const Wire__Watch *watch)
+{
+    uint64_t promise = native_of(client)->subtree;
+    struct buffer path = {0};
+    Wire__Watch own = *watch;
+    enum err err = ERR_OK;
+
+    own.recursive = true;
+    if (promise != 0) {
+        err = tree_path(replica->tree, promise - SUBTREE_PROMISE, &path);
+        own.path = wire_bytes(path.data, path.len);
+    }
+    if (err == ERR_OK) {
+        err = feed_new(replica, client, &own);
+    }
+    buffer_done(&path);
+    return err;
+}
+
 enum err feeds_watch(struct replica *replica, struct client *client, const Wire__Watch *watch)
 {
     if (client->phase == CLIENT_CONNECTED || find(client, watch->watch) != NULL) {
         return ERR_MALFORMED;
     }
-    enum err err = feed_new(replica, client, watch);
+    enum err err =
+        watch->missed ? missed_feed_new(replica, client, watch) : feed_new(replica, client, watch);
     if (err != ERR_OK) {
         Wire__WatchChanges *refusal =
             WIRE(WatchChanges, watch_changes, .watch = watch->watch, .err = (int32_t)err);
@@ -285,7 +316,7 @@ static void batch_add(struct feeds *feeds, const struct change_record *record)
     *change = *WIRE(Change, change, .zxid = record->zxid, .number = record->number,
                     .kind = (Wire__EventKind)record->kind,
                     .path = wire_bytes(record->bytes, record->path_len),
-                    .node_kind = (Wire__Kind)record->node_kind, .version = record->version,
+                    .node_kind = (Wire__Kind)record->node.kind, .version = record->version,
                     .truncated = record->truncated);
     if (record->kind == CHANGE_RENAMED) {
         change->to_path = wire_bytes(record->bytes + record->path_len, record->to_path_len);
@@ -346,6 +377,91 @@ static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
     feeds->bytes += feed->path_len;
 }
 
+/* True if one of the client's promises covers the change. */
+static bool is_promised(const struct replica *replica, const struct feed *feed,
+                        const struct change_record *record)
+{
+    const struct native_client *native = native_of(feed->client);
+    const struct watches *watches = replica->watches;
+
+    return (native->subtree != 0 && matches(feed, record)) ||
+           watch_has(watches, &native->watcher, record->parent) ||
+           watch_has(watches, &native->watcher, record->node.ino) ||
+           (record->kind == CHANGE_RENAMED &&
+            watch_has(watches, &native->watcher, record->to_parent)) ||
+           ((record->replaced || record->exchanged) &&
+            watch_has(watches, &native->watcher, record->other.ino));
+}
+
+/* True if the path is at or below the directory of the client's key. */
+static bool is_in_scope(struct replica *replica, const struct client *client,
+                        ProtobufCBinaryData path)
+{
+    const uint8_t *bytes = path.data;
+    size_t len = path.len;
+
+    return tree_scope_cut(replica->tree, client->origin.key, &bytes, &len) && bytes == path.data;
+}
+
+/* Returns a rename as a client sees it that may see only one of the two names (confine.c). */
+static struct change_record half_rename(const struct change_record *record, bool sees_from)
+{
+    struct change_record half = {
+        .zxid = record->zxid,
+        .number = record->number,
+        .kind = sees_from && !record->exchanged ? CHANGE_REMOVED : CHANGE_CREATED,
+        .parent = sees_from ? record->parent : record->to_parent,
+        .node = sees_from && record->exchanged ? record->other : record->node};
+
+    half.node.links = half.kind == CHANGE_CREATED;
+    return half;
+}
+
+/* Adds a change with its event, for Watch.missed. Leaves out the names that are hidden from the client. */
+static void batch_add_missed(struct replica *replica, const struct feed *feed,
+                             const struct change_record *record)
+{
+    struct feeds *feeds = replica->feeds;
+    const struct client *client = feed->client;
+    bool renamed = record->kind == CHANGE_RENAMED;
+    ProtobufCBinaryData path = wire_bytes(record->bytes, record->path_len);
+    ProtobufCBinaryData to_path = wire_bytes(record->bytes + record->path_len, record->to_path_len);
+    bool sees_from = is_in_scope(replica, client, path);
+    bool sees_to = renamed && is_in_scope(replica, client, to_path);
+
+    spend(feeds, client->origin.is_bound ? WORK_RIGHTS : 0);
+    if (!sees_from && !sees_to) {
+        return;
+    }
+    struct event_room *room = &feeds->event[feeds->change_count];
+    Wire__Change *change = &feeds->change[feeds->change_count];
+    batch_add(feeds, record);
+    feeds->bytes += EVENT_OVERHEAD;
+    if (renamed && sees_from != sees_to) {
+        const struct change_record half = half_rename(record, sees_from);
+        change->event = event_of_record(&half, room);
+        change->kind = change->event->kind;
+        change->path = sees_from ? path : to_path;
+        change->to_path = wire_bytes(NULL, 0);
+    } else {
+        change->event = event_of_record(record, room);
+    }
+    change->event->own = record->maker != 0 && (record->maker == client->session ||
+                                                record->maker == feed->former_session);
+}
+
+static void batch_consider(struct replica *replica, const struct feed *feed,
+                           const struct change_record *record)
+{
+    if (record->is_pin) {
+        batch_add_pin(replica->feeds, feed, record);
+    } else if (feed->missed && is_promised(replica, feed, record)) {
+        batch_add_missed(replica, feed, record);
+    } else if (!feed->missed && !record->only_finished && matches(feed, record)) {
+        batch_add_seen(replica, feed, record);
+    }
+}
+
 /* Collects the next changes of the stream, and advances its position past them. */
 static void gather(struct replica *replica, struct feed *feed)
 {
@@ -357,11 +473,7 @@ static void gather(struct replica *replica, struct feed *feed)
     feeds->bytes = 0;
     while (record != NULL && feeds->work > 0 && feeds->change_count < BATCH_MAX &&
            feeds->bytes < WATCH_BYTES_MAX) {
-        if (record->is_pin) {
-            batch_add_pin(feeds, feed, record);
-        } else if (matches(feed, record)) {
-            batch_add_seen(replica, feed, record);
-        }
+        batch_consider(replica, feed, record);
         spend(feeds, 1);
         record = recent_changes_at(replica->recent_changes, ++at);
     }
@@ -397,9 +509,9 @@ static bool feed_turn(struct replica *replica, struct feed *feed, uint64_t progr
         changes.n_changes = replica->feeds->change_count;
         changes.changes = replica->feeds->change_at;
     }
-    bool is_due =
-        changes.gap || changes.n_changes > 0 ||
-        (feed->at.zxid > feed->sent_zxid && replica->now_ms >= feed->sent_ms + progress_ms);
+    bool is_due = changes.gap || changes.n_changes > 0 ||
+                  (feed->at.zxid > feed->sent_zxid &&
+                   (feed->missed || replica->now_ms >= feed->sent_ms + progress_ms));
     if (is_due) {
         send_message(replica, feed, &changes);
     }

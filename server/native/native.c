@@ -187,6 +187,17 @@ void native_leader_changed(struct replica *replica)
     }
 }
 
+void native_stopping(struct replica *replica)
+{
+    struct client *client = NULL;
+    LIST_FOREACH(client, &replica->clients->all, link)
+    {
+        if (is_native(client) && client->phase == CLIENT_ATTACHED && native_of(client)->promises) {
+            send_pong(replica, client);
+        }
+    }
+}
+
 /* ---- the session ---- */
 
 static void send_opened(struct replica *replica, struct client *client, enum err err,

@@ -11,6 +11,7 @@
 #include "server/native/known_errors.h"
 #include "server/native/promises.h"
 
+struct change_record;
 struct node_attr;
 struct tree_change;
 
@@ -71,6 +72,9 @@ void native_sending(struct replica *replica, struct client *client);
 /* Call when a leader is found or lost. Reports the new state to each client that does not know it yet. So clients need
  * not poll during an election. */
 void native_leader_changed(struct replica *replica);
+/* Call before a planned stop. Tells each mount that it has all events up to the applied index. The list of recent
+ * changes begins there after the restart, so the mount can resume without a gap. */
+void native_stopping(struct replica *replica);
 
 /* ---- request.c ---- */
 
@@ -113,10 +117,17 @@ void status_members_answer(struct replica *replica, struct client *client, uint6
 /* Returns the "maker" of this log entry, or 0 if there is none. The maker is the session whose own kernel made the
  * entry's changes. The maker gets no events for these changes, because the answer to its request reports them. */
 uint64_t native_maker(struct replica *replica, const struct tree_result *result);
-/* Sends the change to all clients that hold a promise on the changed node or its directory, except the session
- * `maker`. Also sends it to the mirrors that hold the node. `is_last` is true for the last change of a log entry. */
-void native_event(struct replica *replica, const struct tree_change *change, uint64_t maker,
-                  bool is_last);
+/* Sends result->changes[at] to all clients that hold a promise on the changed node or its directory, except the session
+ * `maker`. Also sends it to the mirrors that hold the node. */
+void native_event(struct replica *replica, const struct tree_result *result, size_t at,
+                  uint64_t maker);
+/* An event, and the attributes to which it points. */
+struct event_room {
+    Wire__Event event;
+    Wire__Attr attrs[5];
+};
+/* Builds the event of a recorded change (Change.event) in `room`, and returns it. */
+Wire__Event *event_of_record(const struct change_record *record, struct event_room *room);
 /* Notifies each waiting client that has obtained a lock through this log entry. */
 void native_grants(struct replica *replica, const struct tree_result *result);
 /* Removes the client's subtree promise, if it has one. */

@@ -94,6 +94,8 @@ struct node_attr {
     /* Created by a mount or quorumctl. If such a node has no ACL, its mode restricts ZooKeeper clients. */
     bool native;
     enum node_face face;
+    /* Not stored, and valid only for the parents in a tree_change: the node was shown as a file before that change. */
+    bool was_file;
     bool in_place;   /* the last change of the data was no replacement (Attr.in_place) */
     bool unfinished; /* the creator is about to write the first content */
     /* RIGHTS_SET_* bits. They record whether mode, owner and group were set before the file's first write. */
@@ -161,6 +163,7 @@ struct tree_change {
     bool only_xattr;             /* ATTR: an extended attribute other than an ACL was set */
     bool closed;                 /* ATTR: a program opened the file for writing and wrote nothing */
     bool truncated;              /* DATA: the file was truncated before the write */
+    bool had_data;               /* DATA: the node had data before the write */
     struct data_change in_place; /* DATA */
     /* After an exchange, the new state of the second node. After a replacement, the last state of the replaced node. */
     struct node_attr replaced_attr;

@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "common/clock.h"
+#include "fs/client/watch.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/modules.h"
@@ -395,6 +396,23 @@ void client_cancel(struct client *client, struct call *call)
 {
     (void)client;
     (void)call;
+}
+
+enum err client_watch(struct client *client, const struct client_watch_options *options,
+                      struct client_watch **out)
+{
+    (void)client, (void)options, (void)out;
+    return ERR_OLD_REPLICAS;
+}
+
+void client_watch_more(struct client_watch *watch)
+{
+    (void)watch;
+}
+
+void client_watch_end(struct client_watch *watch)
+{
+    (void)watch;
 }
 
 void client_forget(struct client *client, uint64_t ino, uint64_t grant)

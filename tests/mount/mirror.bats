@@ -157,7 +157,7 @@ follows_random_changes()
     }
     behind_its_back change
     for event in 'CLOSE_WRITE,CLOSE ./changed' 'CREATE ./created' 'DELETE ./removed' 'MOVED_TO ./here' \
-        'CREATE ./replaced'; do
+        'MOVED_TO ./replaced'; do
         wait_for 20 contains "$T/events" "$event"
     done
     lists "$B/sites" changed created here replaced

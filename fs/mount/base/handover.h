@@ -57,6 +57,13 @@ struct handover_file {
     uint32_t locked; /* locks were taken through this file and might still be held */
 };
 
+/* A position between two changes, as in a Watch. The watchers on this host have heard of all changes before it. */
+struct handover_position {
+    uint64_t zxid;    /* 0 if the position is unknown */
+    uint64_t session; /* the mount's session at that time; its changes need no replay */
+    uint32_t skip;
+};
+
 struct handover_head {
     uint32_t layout;
     uint32_t init_bytes;
@@ -72,6 +79,8 @@ struct handover_head {
     uint32_t has_layers;  /* at least one directory is an overlay layer (recognized.h) */
     uint64_t root_ino;    /* the mounted directory; 0 if that is the tree's root, or unknown */
     uint64_t mirror_zxid; /* the state that the mirror shows; 0 if the mount works without one */
+    /* An older program does not keep this field current. So it is valid only if its session is `session`. */
+    struct handover_position replayed;
 };
 
 /* A new process reaches the replicas with this data if the key file or the name server fails. */

@@ -81,8 +81,6 @@ struct inode {
     struct replay_op *replays; /* the queued replays of this node, oldest first (replay.c) */
     uint32_t waiting_reads;    /* reads that wait for the publish of appends (ops_read.c) */
     struct owned *owned;       /* set if the node's lifetime is tied to an owner (lifetime.c) */
-    /* ino of the directory that the node was moved out of, or 0 (replay_resync.c) */
-    uint64_t moved_from;
     /* quota.c: the file may grow to this length without exceeding the quota of its directories */
     uint64_t quota_length;
     struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */

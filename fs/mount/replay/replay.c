@@ -56,6 +56,9 @@ static struct pending *pending_find(const struct replay *replay, uint64_t parent
 /* Returns false if memory runs out. */
 static bool pending_add(struct replay *replay, uint64_t parent, const char *name)
 {
+    if (parent == REPLAY_NOWHERE) {
+        return true;
+    }
     struct pending *pending = pending_find(replay, parent, name, strlen(name));
     if (pending == NULL) {
         pending = calloc(1, sizeof *pending);
@@ -75,6 +78,9 @@ static bool pending_add(struct replay *replay, uint64_t parent, const char *name
 
 static void pending_remove(struct replay *replay, uint64_t parent, const char *name)
 {
+    if (parent == REPLAY_NOWHERE) {
+        return;
+    }
     struct pending *pending = pending_find(replay, parent, name, strlen(name));
     CHECK(pending != NULL && pending->count > 0);
     if (--pending->count == 0) {
@@ -97,14 +103,14 @@ static bool is_to(const struct replay_op *op, uint64_t parent, const char *name)
 /* ---- lost events ----
  *
  * An event that cannot be replayed is counted, and the first such event in a directory is logged with its path. In
- * place of the lost events, the directory and the file each get an ATTRIB event, so that their watchers examine them
- * again. This happens within a second after the queue has room again. */
+ * place of the lost events, the watchers of the directory and of the file are told to rescan. This happens within a
+ * second after the queue has room again. */
 
 /* A directory or file whose watchers have missed an event. */
 struct lost {
     UT_hash_handle hh;
     struct inode *node; /* one reference */
-    enum face face;
+    uint64_t zxid;      /* the watchers have heard of the changes up to this entry */
 };
 
 static void log_lost(const struct replay *replay, const struct replay_name *name,
@@ -126,8 +132,7 @@ static void log_lost(const struct replay *replay, const struct replay_name *name
     buffer_done(&word);
 }
 
-/* Adds the inode to replay->lost. Returns false if it was already there. */
-static bool lost_add(struct replay *replay, struct inode *inode, enum face face)
+bool replay_note_lost(struct replay *replay, struct inode *inode, uint64_t zxid)
 {
     struct lost *lost = NULL;
     HASH_FIND_PTR(replay->lost, &inode, lost);
@@ -139,7 +144,7 @@ static bool lost_add(struct replay *replay, struct inode *inode, enum face face)
         return true;
     }
     lost->node = inode;
-    lost->face = face;
+    lost->zxid = zxid;
     HASH_ADD_PTR(replay->lost, node, lost);
     if (lost->hh.tbl == NULL) {
         free(lost);
@@ -149,33 +154,41 @@ static bool lost_add(struct replay *replay, struct inode *inode, enum face face)
     return true;
 }
 
-/* Records that an event about this name of the node was lost. `reason` is one word. */
-static void note_lost_name(struct replay *replay, const struct replay_name *name,
-                           struct inode *node, const char *reason)
+/* Records that the operation's event about this name was lost. `reason` is one word. */
+static void note_lost_name(struct replay *replay, const struct replay_op *op,
+                           const struct replay_name *name, const char *reason)
 {
-    if (replay->is_closing) {
-        return;
-    }
-    bool is_first = inode_has_lookups(node) && lost_add(replay, node, inode_face(&node->attr));
+    uint64_t zxid = op->position.zxid;
+    bool is_first = inode_has_lookups(op->node) && replay_note_lost(replay, op->node, zxid);
     if (replay_is_referenced_dir(replay->mount, name->parent)) {
-        is_first = lost_add(replay, inode_find(replay->mount, name->parent), FACE_DIR);
+        is_first = replay_note_lost(replay, inode_find(replay->mount, name->parent), zxid);
     }
     if (is_first) {
-        log_lost(replay, name, node, reason);
+        log_lost(replay, name, op->node, reason);
     }
 }
 
-void replay_catch_up(struct replay *replay)
+void replay_rescan(struct replay *replay)
 {
     while (replay->lost != NULL && replay->stats.waiting < REPLAY_QUEUE_MAX / 2) {
         struct lost *lost = replay->lost;
         HASH_DEL(replay->lost, lost);
         if (!replay->is_closing) {
-            replay_queue_catch_up(replay, lost->node, lost->face);
+            replay_queue_rescan(replay, lost->node, lost->zxid);
         }
         inode_unref(replay->mount, lost->node);
         free(lost);
     }
+}
+
+void replay_save_position(const struct replay *replay)
+{
+    const struct replay_op *oldest = replay->queue;
+    struct handover_position position = oldest != NULL ? oldest->position : replay->position;
+    if (replay->has_gap || replay->lost != NULL || replay->rescans > 0) {
+        position.zxid = 0;
+    }
+    replay->mount->handover->head->replayed = position;
 }
 
 /* ---- operations ---- */
@@ -195,6 +208,7 @@ static void op_end(struct replay *replay, struct replay_op *op)
     DL_DELETE2(op->node->replays, op, node_prev, node_next);
     replay->stats.waiting--;
     replay->moves -= replay_moves_dir(op) ? 1 : 0;
+    replay->rescans -= op->is_rescan ? 1 : 0;
     if (replay_changes_names(op->what.kind)) {
         pending_remove(replay, op->at.parent, op->at.name);
     }
@@ -202,17 +216,18 @@ static void op_end(struct replay *replay, struct replay_op *op)
         pending_remove(replay, op->to.parent, op->to.name);
     }
     replay_op_free(replay, op);
+    replay_save_position(replay);
 }
 
 static void note_lost(struct replay *replay, const struct replay_op *op, const char *reason)
 {
     replay->stats.dropped++;
-    if (op->is_catch_up) {
+    if (op->is_rescan || replay->is_closing) {
         return;
     }
-    note_lost_name(replay, &op->at, op->node, reason);
+    note_lost_name(replay, op, &op->at, reason);
     if (replay_has_two_places(op->what.kind)) {
-        note_lost_name(replay, &op->to, op->node, reason);
+        note_lost_name(replay, op, &op->to, reason);
     }
 }
 
@@ -280,28 +295,55 @@ static void repeat_on_other_kinodes(struct mount *mount, const struct replay_op 
     }
 }
 
+/* Queues a change of a node again if this host has taken away the name in the operation. The node's watchers, and those
+ * of its new name, have not heard of the change yet. Returns false if the name is still right. */
+static bool follow_node(struct replay *replay, const struct replay_op *op)
+{
+    struct inode *node = op->node;
+    bool has_name = !node->gone && node->name != NULL;
+    if (replay_changes_names(op->what.kind) || op->at.parent == REPLAY_NOWHERE ||
+        op->at.parent == node->ino ||
+        (has_name && inode_is_named(node, op->at.parent, op->at.name, strlen(op->at.name)))) {
+        return false;
+    }
+    const struct replay_subject now = replay_subject(has_name ? node->attr.parent : REPLAY_NOWHERE,
+                                                     node->name, node, replay_face(op));
+    replay_queue_change(replay, op->what.kind, &now);
+    return true;
+}
+
+/* True if the operation would create a name that this host has changed since. */
+static bool is_superseded(const struct replay_op *op)
+{
+    return replay_makes_node(op->what.kind) && op->at.parent == REPLAY_NOWHERE;
+}
+
 void replay_answered(struct replay *replay, struct replay_op *op, int error)
 {
     replay_order_ended(replay, op->order);
-    bool is_collision = error == ESTALE && ++op->collisions < REPLAY_COLLISIONS_MAX;
-    if (error != 0 && !op->changed_here && (is_collision || ++op->failures < REPLAY_TRIES)) {
+    /* Keep op->order set during the calls that queue operations, so that no other worker takes `op` meanwhile. */
+    bool is_done = error == 0 || is_superseded(op) || (error == ENOENT && follow_node(replay, op));
+    if (!is_done &&
+        (op->changed_here || (error == ESTALE && ++op->collisions < REPLAY_COLLISIONS_MAX) ||
+         ++op->failures < REPLAY_TRIES)) {
         op->order = NULL;
         op->is_moved = false;
+        op->changed_here = false;
         return;
     }
-    /* Keep op->order set during this call, so that no other worker takes `op` meanwhile. */
     repeat_on_other_kinodes(replay->mount, op);
     op->order = NULL;
-    if (error == 0 && !op->changed_here) {
+    if (is_done) {
         replay->stats.done++;
         op_end(replay, op);
     } else {
-        replay_op_drop(replay, op, op->changed_here ? "changed_here" : strerrorname_np(error));
+        replay_op_drop(replay, op, strerrorname_np(error));
     }
 }
 
 void replay_queue(struct replay *replay, struct replay_op *op)
 {
+    op->position = replay->position;
     bool has_room = replay->stats.waiting < REPLAY_QUEUE_MAX;
     bool noted = has_room && (!replay_changes_names(op->what.kind) ||
                               pending_add(replay, op->at.parent, op->at.name));
@@ -318,12 +360,27 @@ void replay_queue(struct replay *replay, struct replay_op *op)
     op->ticket = inval_inodes_queued(replay->mount->inval);
     replay->stats.waiting++;
     replay->moves += replay_moves_dir(op) ? 1 : 0;
+    replay->rescans += op->is_rescan ? 1 : 0;
     DL_APPEND(replay->queue, op);
     DL_APPEND2(op->node->replays, op, node_prev, node_next);
     replay_workers_start(replay);
 }
 
 /* ---- for the handlers of requests ---- */
+
+/* Takes one name out of an operation. The rest is still replayed, for the watchers of the other name and of the nodes. */
+static void cut_name(struct replay *replay, struct replay_op *op, struct replay_name *name)
+{
+    pending_remove(replay, name->parent, name->name);
+    name->parent = REPLAY_NOWHERE;
+    op->changed_here = op->order != NULL;
+    if (name == &op->to && op->what.kind == REPLAY_RENAME) {
+        /* The kernel has the node under a newer name, and a directory must keep that dentry. */
+        op->stand_in = replay_moves_dir(op) ? ++replay->last_moved : 0;
+        op->other_used_nodeid =
+            REPLAY_NOWHERE; /* All kinodes of a replaced file get a follow-up. */
+    }
+}
 
 void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t len)
 {
@@ -335,12 +392,14 @@ void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t
     }
     DL_FOREACH_SAFE(replay->queue, op, next)
     {
-        bool same = replay_changes_names(op->what.kind) &&
-                    (is_at(op, parent, name) || is_to(op, parent, name));
-        if (same && op->order != NULL) {
-            op->changed_here = true;
-        } else if (same) {
-            replay_op_drop(replay, op, "changed_here");
+        if (replay_changes_names(op->what.kind) && is_at(op, parent, name)) {
+            cut_name(replay, op, &op->at);
+        }
+        if (is_to(op, parent, name)) {
+            cut_name(replay, op, &op->to);
+        }
+        if (is_superseded(op) && op->order == NULL) {
+            op_end(replay, op);
         }
     }
 }

@@ -15,6 +15,7 @@
 #include <sys/types.h>
 
 #include "common/err.h"
+#include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/replay/replayer.h"
@@ -42,6 +43,7 @@ struct replay_op {
     uint64_t kinode;      /* target nodeid if this is a follow-up, else 0 */
     uint64_t used_nodeid; /* the nodeids of `node` and `other` that the worker has used */
     uint64_t other_used_nodeid;
+    struct handover_position position; /* just before the change */
     uint64_t ticket; /* the operation waits for the invalidations up to this number */
     /* If not 0, the worker does not move `node`. It moves an empty stand-in directory with this number instead
      * (own_folder). A stand-in is used if the kernel does not reference `node`. Moving the real directory would make
@@ -50,19 +52,18 @@ struct replay_op {
     const struct replay_order *order; /* the order sent to a worker; NULL until then */
     unsigned failures;
     unsigned collisions;
-    /* True for an ATTRIB that is sent in place of lost events (replay.c). If this ATTRIB is lost too, no replacement is
-     * queued. */
-    bool is_catch_up;
-    bool is_moved; /* the kernel has already performed the rename */
-    /* True if this host has changed the name since the operation was queued. The replay will then fail. */
+    bool is_rescan; /* stands for lost events, and gets no replacement if it is lost too */
+    bool is_moved;  /* the kernel has already performed the rename */
+    /* True if this host has changed one of the names since `order` was sent. The worker's requests then fail. */
     bool changed_here;
 };
 
 /* Starts replay. Takes ownership of the control descriptor from replayer_start. Fails with ERR_MEMORY. */
 enum err replay_open(struct mount *mount, int control);
 
-/* Reports that the mount exists with this device number, so workers may start. */
-void replay_begin(struct mount *mount, dev_t device);
+/* Reports that the mount exists with this device number, so workers may start. After a takeover, the mount is
+ * interrupted at the position of the previous process. */
+void replay_begin(struct mount *mount, dev_t device, bool is_takeover);
 
 /* Drops the queue and disconnects the worker processes. `closed` is called later from the event loop, or at once on a
  * mount without replay. */
@@ -77,19 +78,23 @@ struct replay_before {
 };
 struct replay_before replay_before(struct mount *mount, const Wire__Event *event);
 
-/* Queues the replay of an event. Call after updating the tables and queueing the kernel invalidations. */
+/* Queues the replay of an event, unless the mount is interrupted. Call after updating the tables and queueing the kernel
+ * invalidations. */
 void replay_event(struct mount *mount, const Wire__Event *event,
                   const struct replay_before *before);
 
-/* After a reconnect, the mount reclaims its cache promises. Call replay_reclaiming at the start and replay_reclaimed at
- * the end. All inodes stay in memory from the start until the resulting replays are queued. This keeps the old names of
- * changed nodes known. */
-void replay_reclaiming(struct mount *mount);
-void replay_reclaimed(struct mount *mount);
+/* Call replay_interrupt before the mount misses an event, and replay_resume once its caches are current and its
+ * promises are reclaimed. The changes in between are then fetched from the replica and replayed. Both calls may be
+ * repeated. */
+void replay_interrupt(struct mount *mount);
+void replay_resume(struct mount *mount);
 
-/* Replays the net change of a node that was changed or removed while the mount received no events. `old` holds the
- * node's earlier attributes. */
-void replay_resync(struct mount *mount, struct inode *node, const Wire__Attr *old);
+/* Like replay_interrupt, if the log does not lead from the old state to the new one, as after a restore. */
+void replay_lose_position(struct mount *mount);
+
+/* True if a worker is carrying out an operation, or the mount is resuming. The next process could not continue
+ * exactly there. */
+bool replay_is_busy(const struct mount *mount);
 
 /* Replays a change on all kinodes of the file except `nodeid`. The watchers of `nodeid` have already seen the
  * change. */
@@ -115,7 +120,8 @@ void replay_pause(struct mount *mount, uint64_t until_ms);
 /* Call when invalidations have taken effect. Starts the operations that waited for them. */
 void replay_progress(struct mount *mount);
 
-/* Drops the pending replays on a name that this host has just changed. */
+/* Takes a name that this host has just changed out of the pending replays. The watchers hear of that newer change from
+ * the kernel, and an older event would mislead them. */
 void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t len);
 
 /* True if a replay is pending on the name. */

@@ -43,7 +43,6 @@ static struct replay_what what_of(const struct replay *replay, enum replay_kind 
     shown_stat(replay->mount, node, face, &shown);
     return (struct replay_what){.kind = kind,
                                 .nodeid = shown.st_ino,
-                                .size = (uint64_t)shown.st_size,
                                 .mode = shown.st_mode,
                                 .rdev = shown.st_rdev,
                                 .mtime_ns = clock_date_ns(&shown.st_mtim),
@@ -75,7 +74,7 @@ static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, st
     return op;
 }
 
-void replay_queue_one(struct replay *replay, enum replay_kind kind,
+static void queue_one(struct replay *replay, enum replay_kind kind,
                       const struct replay_subject *subject)
 {
     if (replay_makes_node(kind)
@@ -85,46 +84,52 @@ void replay_queue_one(struct replay *replay, enum replay_kind kind,
     }
     struct replay_op *op = op_new(replay, kind, subject->node, subject->face);
     if (op != NULL) {
+        op->what.has_data = subject->has_data;
         set_name(&op->at, subject);
         replay_queue(replay, op);
     }
 }
 
-void replay_queue_removal(struct replay *replay, const struct replay_subject *subject)
+static void queue_removal(struct replay *replay, const struct replay_subject *subject)
 {
-    replay_queue_one(replay, subject->face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, subject);
+    queue_one(replay, subject->face == FACE_DIR ? REPLAY_RMDIR : REPLAY_UNLINK, subject);
 }
 
-/* Merges a change into a queued operation of the same kind on the same node. Returns true if it was merged. Changes
- * made through names in two different directories are not merged if both directories may have watchers. */
-static bool merge(struct replay *replay, enum replay_kind kind,
-                  const struct replay_subject *subject)
+/* Returns a queued operation that can stand for this change too, or NULL. It must come after the node's last change of
+ * name. Changes through names in two directories are kept apart if both directories may have watchers. */
+static struct replay_op *find_alike(struct replay *replay, enum replay_kind kind,
+                                    const struct replay_subject *subject)
 {
     struct replay_op *op = NULL;
+    struct replay_op *alike = NULL;
     bool is_referenced = replay_is_referenced_dir(replay->mount, subject->parent);
     DL_FOREACH2(subject->node->replays, op, node_next)
     {
-        if (op->what.kind != kind || op->order != NULL || op->kinode != 0 ||
-            (op->at.parent != subject->parent && is_referenced &&
-             replay_is_referenced_dir(replay->mount, op->at.parent))) {
-            continue;
+        if (replay_changes_names(op->what.kind)) {
+            alike = NULL;
+        } else if (op->what.kind == kind && op->order == NULL && op->kinode == 0 &&
+                   !op->is_rescan &&
+                   (op->at.parent == subject->parent || !is_referenced ||
+                    !replay_is_referenced_dir(replay->mount, op->at.parent))) {
+            alike = op;
         }
-        if (is_referenced) {
-            set_name(&op->at, subject);
-        }
-        op->what = what_of(replay, kind, subject->node, subject->face);
-        op->ticket = inval_inodes_queued(replay->mount->inval);
-        return true;
     }
-    return false;
+    return alike;
 }
 
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject)
 {
-    if (!merge(replay, kind, subject)) {
-        replay_queue_one(replay, kind, subject);
+    struct replay_op *op = find_alike(replay, kind, subject);
+    if (op == NULL) {
+        queue_one(replay, kind, subject);
+        return;
     }
+    if (replay_is_referenced_dir(replay->mount, subject->parent)) {
+        set_name(&op->at, subject);
+    }
+    op->what = what_of(replay, kind, subject->node, subject->face);
+    op->ticket = inval_inodes_queued(replay->mount->inval);
 }
 
 /* True if an operation of this kind is already queued for the kinode and has not started. */
@@ -181,21 +186,38 @@ void replay_published(struct mount *mount, struct inode *file)
     }
 }
 
-void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face face)
+/* Queues an operation on the node itself, which reaches no watcher of its name. */
+static void queue_for_rescan(struct replay *replay, enum replay_kind kind, struct inode *node,
+                             enum face face)
 {
+    bool is_in_dir = face == FACE_DIR && kind == REPLAY_ATTR;
     const struct replay_subject subject =
-        replay_subject(face == FACE_DIR ? node->ino : REPLAY_NOWHERE, ".", node, face);
-    struct replay_op *op = inode_has_lookups(node) ? op_new(replay, REPLAY_ATTR, node, face) : NULL;
+        replay_subject(is_in_dir ? node->ino : REPLAY_NOWHERE, ".", node, face);
+    struct replay_op *op = op_new(replay, kind, node, face);
     if (op != NULL) {
-        op->is_catch_up = true;
+        op->is_rescan = true;
         set_name(&op->at, &subject);
         replay_queue(replay, op);
     }
 }
 
-enum replay_kind replay_kind_creating(const struct inode *inode)
+void replay_queue_rescan(struct replay *replay, struct inode *node, uint64_t zxid)
 {
-    switch (inode_type(&inode->attr, inode_face(&inode->attr))) {
+    if (node->nlookup[FACE_DIR] > 0) {
+        queue_for_rescan(replay, node->gone ? REPLAY_RMDIR : REPLAY_ATTR, node, FACE_DIR);
+    }
+    if (node->nlookup[FACE_FILE] == 0) {
+        return;
+    }
+    if (!node->gone && node->attr.mzxid > zxid && S_ISREG(inode_type(&node->attr, FACE_FILE))) {
+        queue_for_rescan(replay, REPLAY_WRITE, node, FACE_FILE);
+    }
+    queue_for_rescan(replay, node->gone ? REPLAY_UNLINK : REPLAY_ATTR, node, FACE_FILE);
+}
+
+static enum replay_kind kind_creating(const struct replay_subject *subject)
+{
+    switch (inode_type(&subject->node->attr, subject->face)) {
     case S_IFREG:
         return REPLAY_CREATE;
     case S_IFDIR:
@@ -207,7 +229,10 @@ enum replay_kind replay_kind_creating(const struct inode *inode)
     }
 }
 
-/* ---- events ---- */
+/* ---- events ----
+ *
+ * A missed event is older than the inodes. So the type and the size of a node at the time of its change are taken from
+ * the event. */
 
 /* Returns the event's node and takes a reference to it. A missing inode is created if the kernel references the node's
  * directory. Returns NULL if nobody can be watching the node. */
@@ -215,7 +240,9 @@ static struct inode *node_of(struct mount *mount, uint64_t parent, uint64_t ino,
                              const Wire__Attr *attr)
 {
     struct inode *node = inode_find(mount, ino);
-    if (node == NULL && attr != NULL && replay_is_referenced_dir(mount, parent)) {
+    /* An inode has no kind if its node was removed during a takeover. */
+    if (attr != NULL && (node != NULL ? node->attr.kind == WIRE__KIND__KIND_NONE
+                                      : replay_is_referenced_dir(mount, parent))) {
         node = inode_take(mount, attr, 0, true /* make */);
     }
     if (node != NULL) {
@@ -226,22 +253,26 @@ static struct inode *node_of(struct mount *mount, uint64_t parent, uint64_t ino,
 
 static struct replay_subject subject_of(const Wire__Event *event, struct inode *node)
 {
+    const Wire__Attr *attr =
+        event->attr != NULL && event->ino == node->ino ? event->attr : &node->attr;
     return (struct replay_subject){.parent = event->parent,
                                    .name = event->name.data,
                                    .name_len = event->name.len,
                                    .node = node,
-                                   .face = inode_face(&node->attr)};
+                                   .face = inode_face(attr),
+                                   .has_data = attr->data_bytes > 0};
 }
 
 static void replay_created(struct replay *replay, const Wire__Event *event, struct inode *node)
 {
     inode_set_name(node, event->parent, event->name.data, event->name.len);
-    struct replay_subject subject = subject_of(event, node);
+    const struct replay_subject subject = subject_of(event, node);
+    const Wire__Attr *attr = event->attr != NULL ? event->attr : &node->attr;
+    enum replay_kind kind = kind_creating(&subject);
     /* A new hard link must raise only a creation event, without open and write events. */
-    bool is_link = event->zxid != node->attr.czxid && subject.face == FACE_FILE &&
-                   replay_kind_creating(node) == REPLAY_CREATE;
-    replay_queue_one(replay, is_link ? REPLAY_NODE : replay_kind_creating(node), &subject);
-    if (node->attr.links > 1) {
+    queue_one(replay, kind == REPLAY_CREATE && event->zxid != attr->czxid ? REPLAY_NODE : kind,
+              &subject);
+    if (attr->links > 1) {
         /* A change of the link count raises an inotify event on the file itself, not on its other names. */
         const struct replay_subject file = replay_subject(REPLAY_NOWHERE, "", node, FACE_FILE);
         replay_queue_change(replay, REPLAY_ATTR, &file);
@@ -250,32 +281,33 @@ static void replay_created(struct replay *replay, const Wire__Event *event, stru
 
 static void replay_removed(struct replay *replay, const Wire__Event *event, struct inode *node)
 {
-    node->gone = event->left_attr == NULL;
-    struct replay_subject subject = subject_of(event, node);
-    replay_queue_removal(replay, &subject);
+    const struct replay_subject subject = subject_of(event, node);
+    if (event->left_attr == NULL) {
+        /* After a takeover, only this event tells the name. Earlier changes in a directory need it for their paths. */
+        inode_set_name(node, event->parent, event->name.data, event->name.len);
+    }
+    queue_removal(replay, &subject);
 }
 
-void replay_face_change(struct replay *replay, uint64_t ino, enum face was)
+/* Replays a plain node that has turned from a file into a directory, or the reverse, as a removal and a creation. */
+static void replay_new_face(struct replay *replay, const struct replay_subject *now)
+{
+    struct replay_subject before = *now;
+    before.face = now->face == FACE_DIR ? FACE_FILE : FACE_DIR;
+    queue_removal(replay, &before);
+    queue_one(replay, kind_creating(now), now);
+}
+
+/* A plain node with data turns into a directory when it gets its first child. Before FEATURE_GUARDS it turns back when
+ * its last child is removed. */
+static void replay_parent_face(struct replay *replay, uint64_t ino, enum face was)
 {
     struct inode *node = inode_find(replay->mount, ino);
-    if (node == NULL || node->gone || node->name == NULL || inode_face(&node->attr) == was) {
-        return;
-    }
-    struct replay_subject subject = replay_subject(node->attr.parent, node->name, node, was);
-    replay_queue_removal(replay, &subject);
-    subject.face = inode_face(&node->attr);
-    replay_queue_one(replay, replay_kind_creating(node), &subject);
-}
-
-/* A directory's data appears as a file inside it, which exists only while there is data. */
-static void replay_data_of_dir(struct replay *replay, struct inode *dir, bool had_data)
-{
-    const struct replay_subject subject = replay_subject(dir->ino, DATA_NAME, dir, FACE_FILE);
-    bool has_data = dir->attr.data_bytes > 0;
-    if (had_data != has_data) {
-        replay_queue_one(replay, has_data ? REPLAY_CREATE : REPLAY_UNLINK, &subject);
-    } else {
-        replay_queue_change(replay, REPLAY_WRITE, &subject);
+    if (node != NULL && !node->gone && node->name != NULL && inode_face(&node->attr) != was) {
+        struct replay_subject now =
+            replay_subject(node->attr.parent, node->name, node, inode_face(&node->attr));
+        now.has_data = node->attr.data_bytes > 0;
+        replay_new_face(replay, &now);
     }
 }
 
@@ -283,12 +315,17 @@ static void replay_data(struct replay *replay, const Wire__Event *event, struct 
                         const struct replay_before *before)
 {
     const struct replay_subject subject = subject_of(event, node);
+    /* A directory's data appears as a file inside it, which exists only while there is data. */
+    struct replay_subject inside = replay_subject(node->ino, DATA_NAME, node, FACE_FILE);
+    inside.has_data = subject.has_data;
     if (subject.face != before->node) {
-        replay_face_change(replay, node->ino, before->node);
-    } else if (subject.face == FACE_DIR) {
-        replay_data_of_dir(replay, node, before->had_data);
-    } else {
+        replay_new_face(replay, &subject);
+    } else if (subject.face == FACE_FILE) {
         replay_queue_change(replay, REPLAY_WRITE, &subject);
+    } else if (before->had_data == subject.has_data) {
+        replay_queue_change(replay, REPLAY_WRITE, &inside);
+    } else {
+        queue_one(replay, subject.has_data ? REPLAY_CREATE : REPLAY_UNLINK, &inside);
     }
 }
 
@@ -314,12 +351,8 @@ static struct inode *other_of(struct mount *mount, const Wire__Event *event)
     if (event->replaced_ino == 0 || (!event->exchanged && !is_known)) {
         return NULL;
     }
-    struct inode *other = node_of(mount, is_known ? event->to_parent : event->parent,
-                                  event->replaced_ino, event->replaced_attr);
-    if (other != NULL && !event->exchanged) {
-        other->gone = true;
-    }
-    return other;
+    return node_of(mount, is_known ? event->to_parent : event->parent, event->replaced_ino,
+                   event->replaced_attr);
 }
 
 /* Queues a rename of op->node. If nobody can be watching, frees `op` instead. */
@@ -363,8 +396,9 @@ static void replay_renamed(struct replay *replay, const Wire__Event *event, stru
 {
     const struct replay_subject from = subject_of(event, node);
     const struct replay_subject to = target_of(event, NULL);
-    struct replay_op *op = op_new(replay, event->exchanged ? REPLAY_EXCHANGE : REPLAY_RENAME, node,
-                                  inode_face(&node->attr));
+    struct replay_op *op =
+        op_new(replay, event->exchanged ? REPLAY_EXCHANGE : REPLAY_RENAME, node, from.face);
+    inode_set_name(node, to.parent, to.name, to.name_len);
     if (op != NULL) {
         op->other = other_of(replay->mount, event);
         op->other_used_nodeid = op->other != NULL ? op->other->named : 0;
@@ -384,7 +418,7 @@ static void replay_other(struct replay *replay, const Wire__Event *event, bool i
     }
     const struct replay_subject from = target_of(event, other);
     if (!event->exchanged) {
-        replay_queue_removal(replay, &from);
+        queue_removal(replay, &from);
     } else if (!is_node_known) {
         const struct replay_subject to = subject_of(event, other);
         replay_queue_move(replay, &from, &to);
@@ -402,7 +436,8 @@ struct replay_before replay_before(struct mount *mount, const Wire__Event *event
     const struct inode *known = inode_find(mount, event->ino);
     return (struct replay_before){
         .had_data = known != NULL && known->attr.data_bytes > 0,
-        .node = face_of_known(mount, event->ino),
+        .node = known != NULL || event->attr == NULL ? face_of_known(mount, event->ino)
+                                                     : inode_face(event->attr),
         .parent = face_of_known(mount, event->parent),
         .to_parent = face_of_known(mount, event->to_parent),
     };
@@ -436,12 +471,10 @@ static void replay_node(struct replay *replay, const Wire__Event *event, struct 
     }
 }
 
-void replay_event(struct mount *mount, const Wire__Event *event, const struct replay_before *before)
+void replay_queue_event(struct replay *replay, const Wire__Event *event,
+                        const struct replay_before *before)
 {
-    struct replay *replay = mount->replay;
-    if (replay == NULL || replay->device == 0) {
-        return;
-    }
+    struct mount *mount = replay->mount;
     bool at_target = event->kind == WIRE__EVENT_KIND__EVENT_RENAMED &&
                      !replay_is_referenced_dir(mount, event->parent);
     const Wire__Attr *left =
@@ -456,10 +489,8 @@ void replay_event(struct mount *mount, const Wire__Event *event, const struct re
         replay_node(replay, event, node, before);
         inode_unref(mount, node);
     }
-    /* The parent may have changed its type too. A plain node with data is shown as a file, turns into a directory when
-     * it gets its first child, and turns back when its last child is removed. */
-    replay_face_change(replay, event->parent, before->parent);
+    replay_parent_face(replay, event->parent, before->parent);
     if (event->to_parent != event->parent) {
-        replay_face_change(replay, event->to_parent, before->to_parent);
+        replay_parent_face(replay, event->to_parent, before->to_parent);
     }
 }

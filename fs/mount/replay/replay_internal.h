@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * State shared by the replay files: replay.c has the queue, replay_worker.c the processes and replay_place.c the paths
- * that they use. replay_event.c turns events into operations, and replay_resync.c does the same for changes that the
- * mount missed. Private to fs/mount/replay.
+ * that they use. replay_event.c turns events into operations, and replay_resume.c fetches the events that the
+ * mount has missed. Private to fs/mount/replay.
  */
 #pragma once
 
@@ -18,7 +18,9 @@
  * the directory. */
 #define REPLAY_COLLISIONS_MAX 100u
 
+struct client_watch;
 struct lost;
+struct naming;
 struct pending;
 
 /* A worker process and the socket to it; freed when the poll handle is closed.
@@ -42,6 +44,17 @@ struct worker {
     uint64_t since_ms; /* when `op` or the greeting started */
 };
 
+/* Where the events come from.
+ *
+ *     LIVE --break--> INTERRUPTED --caches are current--> RESUMING --the feed has reached the present--> LIVE
+ *                          ^-----------------break------------'
+ */
+enum replay_source {
+    REPLAY_INTERRUPTED, /* nowhere; replay->position stands still */
+    REPLAY_RESUMING,    /* from the replica's feed of changes; workers start nothing */
+    REPLAY_LIVE,        /* the replica pushes them */
+};
+
 struct replay {
     struct mount *mount;
     int control;
@@ -57,11 +70,15 @@ struct replay {
     uint64_t last_moved;     /* last number given to a stand-in name or directory */
     /* Workers start no change of a name before this time (replay_pause). */
     uint64_t paused_until_ms;
-    size_t moves;          /* number of queued directory renames */
-    struct inode **pinned; /* inodes that replay_resync.c holds a reference to, or NULL */
-    size_t pinned_count;
-    unsigned listings; /* directory listings in progress */
-    bool reclaiming;
+    size_t moves;   /* number of queued directory renames */
+    size_t rescans; /* number of queued operations with is_rescan */
+    enum replay_source source;
+    struct handover_position position; /* all changes before it are queued or done */
+    struct naming *naming;             /* RESUMING, first step; else NULL */
+    struct client_watch *watch;        /* RESUMING, second step; else NULL */
+    /* If true, the events after the entry `gap_zxid` are lost, and watchers must be told when the mount has resumed. */
+    bool has_gap;
+    uint64_t gap_zxid;
     struct replay_stats stats;
     bool is_closing;
     unsigned handles; /* libuv handles not yet closed */
@@ -80,8 +97,13 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error);
 void replay_op_free(struct replay *replay, struct replay_op *op);
 /* Drops a queued operation that has not started. Records the operation's event as lost. */
 void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);
-/* Queues events that compensate for lost events. If replay is shutting down, only frees the records of the losses. */
-void replay_catch_up(struct replay *replay);
+/* Records that the watchers of a referenced node may have missed events after the entry `zxid`. Returns false if that
+ * was already known. */
+bool replay_note_lost(struct replay *replay, struct inode *inode, uint64_t zxid);
+/* Queues the events for a rescan, as far as there is room. If replay is shutting down, only forgets the losses. */
+void replay_rescan(struct replay *replay);
+/* Saves the position for the next process. */
+void replay_save_position(const struct replay *replay);
 
 /* True if the operation changes a directory entry, and false if it changes a node. */
 static inline bool replay_changes_names(enum replay_kind kind)
@@ -115,6 +137,7 @@ struct replay_subject {
     size_t name_len;
     struct inode *node;
     enum face face;
+    bool has_data; /* for a new file: it is created with content */
 };
 
 /* Builds a subject from a NUL-terminated name. A NULL name is treated as empty. */
@@ -123,30 +146,22 @@ struct replay_subject replay_subject(uint64_t parent, const char *name, struct i
 
 /* True if the kernel references the node as a directory. Only such a directory can have watchers. */
 bool replay_is_referenced_dir(struct mount *mount, uint64_t ino);
-/* Both functions queue an operation, unless nobody can be watching. replay_queue_change first tries to merge the
- * operation into one that is already queued. */
-void replay_queue_one(struct replay *replay, enum replay_kind kind,
-                      const struct replay_subject *subject);
+/* Queues the operations for a live or a missed event. */
+void replay_queue_event(struct replay *replay, const Wire__Event *event,
+                        const struct replay_before *before);
+/* Queues WRITE, ATTR, TOUCH or CLOSE, unless nobody can be watching or a queued operation can stand for it. */
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
-/* Queues RMDIR if the subject is shown as a directory, and UNLINK if it is shown as a file. */
-void replay_queue_removal(struct replay *replay, const struct replay_subject *subject);
 /* Queues a rename of from->node. Either name may be in a directory that the kernel does not reference. */
 void replay_queue_move(struct replay *replay, const struct replay_subject *from,
                        const struct replay_subject *to);
-/* If the node has turned from a file into a directory or the reverse, queues a removal of the old form (`was`) and a
- * creation of the new one. */
-void replay_face_change(struct replay *replay, uint64_t ino, enum face was);
-/* Returns the kind of operation that creates this node. */
-enum replay_kind replay_kind_creating(const struct inode *inode);
+/* Queues the events that tell the watchers of the node itself to look again. They are current up to `zxid`. */
+void replay_queue_rescan(struct replay *replay, struct inode *node, uint64_t zxid);
 
-/* Queues ATTRIB for the node itself. */
-void replay_queue_catch_up(struct replay *replay, struct inode *node, enum face face);
+/* ---- replay_resume.c ---- */
 
-/* ---- replay_resync.c ---- */
-
-/* Releases the nodes in replay->pinned. */
-void replay_resync_done(struct replay *replay);
+/* Advances the position to the newest entry of which the replica has sent all events. Only while LIVE. */
+void replay_advance(struct replay *replay);
 
 /* ---- replay_worker.c ---- */
 

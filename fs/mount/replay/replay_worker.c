@@ -175,7 +175,8 @@ static void on_timer(uv_timer_t *timer)
 {
     struct replay *replay = timer->data;
     uint64_t now_ms = uv_now(replay->mount->loop);
-    replay_catch_up(replay);
+    replay_advance(replay);
+    replay_rescan(replay);
     for (size_t i = 0; i < REPLAY_WORKERS; i++) {
         struct worker *worker = replay->worker[i];
         bool is_busy = worker != NULL && (worker->op != NULL || worker->greets);
@@ -228,7 +229,7 @@ static void drop_startable(struct replay *replay)
 
 void replay_workers_start(struct replay *replay)
 {
-    if (replay->device == 0 || replay->is_closing) {
+    if (replay->device == 0 || replay->is_closing || replay->source == REPLAY_RESUMING) {
         return;
     }
     for (size_t i = 0; i < REPLAY_WORKERS; i++) {
@@ -286,6 +287,17 @@ void replay_pause(struct mount *mount, uint64_t until_ms)
     }
 }
 
+bool replay_is_busy(const struct mount *mount)
+{
+    for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
+        const struct worker *worker = mount->replay->worker[i];
+        if (worker != NULL && worker->op != NULL) {
+            return true;
+        }
+    }
+    return mount->replay != NULL && mount->replay->source == REPLAY_RESUMING;
+}
+
 void replay_progress(struct mount *mount)
 {
     if (mount->replay != NULL) {
@@ -307,19 +319,16 @@ enum err replay_open(struct mount *mount, int control)
                               .poll.data = replay,
                               .timer.data = replay,
                               .handles = 2};
+    const struct handover_head *head = mount->handover->head;
+    if (head->replayed.session == head->session) {
+        replay->position = head->replayed;
+    }
     mount->replay = replay;
     CHECK(uv_poll_init(mount->loop, &replay->poll, control) == 0);
     CHECK(uv_poll_start(&replay->poll, UV_READABLE, on_control) == 0);
     CHECK(uv_timer_init(mount->loop, &replay->timer) == 0);
     CHECK(uv_timer_start(&replay->timer, on_timer, 0, WATCH_TICK_MS) == 0);
     return ERR_OK;
-}
-
-void replay_begin(struct mount *mount, dev_t device)
-{
-    if (mount->replay != NULL) {
-        mount->replay->device = device;
-    }
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -350,8 +359,7 @@ void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg)
     while (replay->queue != NULL) {
         replay_op_drop(replay, replay->queue, "closing");
     }
-    replay_catch_up(replay);
-    replay_resync_done(replay);
+    replay_rescan(replay);
     mount->replay = NULL;
 }
 

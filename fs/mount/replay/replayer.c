@@ -174,7 +174,7 @@ static int do_write(int dir, const struct replay_order *order)
  * CLOSE_WRITE would announce it as complete. */
 static int do_create(int dir, const struct replay_order *order)
 {
-    if (order->what.size == 0) {
+    if (!order->what.has_data) {
         return mknodat(dir, order->at.name, order->what.mode, 0);
     }
     int fd = openat(dir, order->at.name,

@@ -61,7 +61,7 @@ struct replay_place {
 struct replay_what {
     enum replay_kind kind;
     uint64_t nodeid;
-    uint64_t size;
+    bool has_data; /* CREATE: the file is created with content */
     int64_t mtime_ns;
     int64_t atime_ns;
     mode_t mode; /* includes the file type */

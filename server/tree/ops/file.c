@@ -185,6 +185,7 @@ static void report_write(struct apply *apply, const struct node *node,
     tree_event_add_each(apply, CHANGE_DATA, node, plan->op->truncate);
     for (size_t i = first; i < tree->output.change_count; i++) {
         tree->output.changes[i].in_place = change_in_place(plan, before);
+        tree->output.changes[i].had_data = before->data_bytes > 0;
     }
 }
 

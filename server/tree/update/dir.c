@@ -36,6 +36,7 @@ void dir_changed(const struct apply *apply, struct node *dir, enum dir_step what
     struct node_attr *attr = &dir->attr;
 
     zk_quota_names_changed(apply->tree, attr->ino);
+    attr->was_file = !node_shows_as_dir(attr);
     if (what == DIR_ADDED) {
         attr->children++;
     } else if (what == DIR_REMOVED) {

@@ -40,7 +40,7 @@ FIXTURE(struct tree_fixture, setup, teardown);
 static void add(struct tree *paths, const struct tree_change *changes, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        recent_changes_add(recent, paths, changes, count, i);
+        recent_changes_add(recent, paths, changes, count, i, 0);
     }
 }
 
@@ -78,7 +78,7 @@ TEST_F(every_kind_of_change_is_recorded_under_its_path)
 
     record(fixture_create(fixture, "/d", NODE_DIR, ""));
     expect(newest(0), CHANGE_CREATED, "/d");
-    assert_int_equal(newest(0)->node_kind, NODE_DIR);
+    assert_int_equal(newest(0)->node.kind, NODE_DIR);
     record(fixture_create(fixture, "/d/f", NODE_FILE, "1"));
     expect(newest(0), CHANGE_CREATED, "/d/f");
     record(fixture_write(fixture, "/d/f", "22"));

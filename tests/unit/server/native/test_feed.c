@@ -114,7 +114,7 @@ static void follow(enum err err)
     replica.applied_index = tree_applied_index(tree->tree);
     for (size_t i = 0; i < result->change_count; i++) {
         recent_changes_add(replica.recent_changes, tree->tree, result->changes,
-                           result->change_count, i);
+                           result->change_count, i, 0);
     }
     turn();
 }

@@ -1,0 +1,362 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps the mount's position in the feed of changes, and resumes from it after a break or a takeover (enum
+ * replay_source). The reclaim has already brought the caches up to date, so the missed events serve only the watchers.
+ * If the replica no longer has those events, the watchers are told to rescan.
+ *
+ * Invariant: each change is replayed from one source. Pushed events count only while LIVE. They arrive in one stream
+ * with the feed, so once the feed has reached the newest zxid seen, it has delivered all that were ignored.
+ */
+#include "fs/mount/replay/replay_internal.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/logging.h"
+#include "common/path.h"
+#include "fs/client/watch.h"
+#include "fs/mount/mirror/copy.h"
+
+#define NAMES_IN_FLIGHT 64u
+
+/* ---- the position ---- */
+
+static void move_to(struct replay *replay, uint64_t zxid, uint32_t skip)
+{
+    struct handover_position *position = &replay->position;
+    if (zxid > position->zxid || (zxid == position->zxid && skip > position->skip)) {
+        position->zxid = zxid;
+        position->skip = skip;
+    }
+    replay_save_position(replay);
+}
+
+void replay_advance(struct replay *replay)
+{
+    const struct mount *mount = replay->mount;
+    /* A mirror holds events back until its next state is whole. */
+    if (replay->source == REPLAY_LIVE && !mount->awaits_switch && !mount->is_switching) {
+        move_to(replay, mount_status(mount).replica_zxid, 0);
+    }
+}
+
+static void go_live(struct replay *replay, uint64_t zxid)
+{
+    replay->source = REPLAY_LIVE;
+    replay->position =
+        (struct handover_position){.zxid = zxid, .session = mount_status(replay->mount).session};
+    replay_save_position(replay);
+}
+
+void replay_begin(struct mount *mount, dev_t device, bool is_takeover)
+{
+    struct replay *replay = mount->replay;
+    if (replay == NULL) {
+        return;
+    }
+    replay->device = device;
+    if (is_takeover) {
+        replay->has_gap = replay->position.zxid == 0;
+        replay->gap_zxid = mount->handover->head->zxid_seen;
+    } else if (mount->events_missing) {
+        replay->position = (struct handover_position){
+            .zxid = mount->copy != NULL ? mount->copy->zxid : mount_status(mount).zxid_seen};
+    } else {
+        go_live(replay, mount_status(mount).zxid_seen);
+    }
+}
+
+void replay_event(struct mount *mount, const Wire__Event *event, const struct replay_before *before)
+{
+    struct replay *replay = mount->replay;
+    if (replay == NULL || replay->source != REPLAY_LIVE) {
+        return;
+    }
+    replay_queue_event(replay, event, before);
+    if (event->zxid > 0) {
+        move_to(replay, event->zxid - 1, event->number);
+    }
+}
+
+static void note_gap(struct replay *replay, const char *reason)
+{
+    if (!replay->has_gap) {
+        log_warn("replay", "events_missed",
+                 "zxid=%" PRIu64 " reason=\"%s\" action=\"watchers are told to rescan\"",
+                 replay->position.zxid, reason);
+        replay->has_gap = true;
+        replay->gap_zxid = replay->position.zxid;
+    }
+}
+
+/* ---- missed events ---- */
+
+static void end_watch(struct replay *replay)
+{
+    if (replay->watch != NULL) {
+        client_watch_end(replay->watch);
+        replay->watch = NULL;
+    }
+}
+
+static void finish(struct replay *replay)
+{
+    struct mount *mount = replay->mount;
+    end_watch(replay);
+    for (struct inode *inode = mount->inodes; inode != NULL && replay->has_gap;
+         inode = inode->hh.next) {
+        /* A write does not change the file's directory, so every directory might have lost events. */
+        if (inode->nlookup[FACE_DIR] > 0 ||
+            (inode_has_lookups(inode) && (inode->gone || inode->attr.azxid > replay->gap_zxid))) {
+            (void)replay_note_lost(replay, inode, replay->gap_zxid);
+        }
+    }
+    replay->has_gap = false;
+    go_live(replay, mount_status(mount).zxid_seen);
+    replay_rescan(replay);
+    replay_workers_start(replay);
+}
+
+static void fetch_names(struct replay *replay);
+
+/* Starts over without the feed. The lost events might have renamed directories, so their names are fetched. */
+static void give_up(struct replay *replay, const char *reason)
+{
+    end_watch(replay);
+    note_gap(replay, reason);
+    fetch_names(replay);
+}
+
+static ProtobufCBinaryData last_name(ProtobufCBinaryData path)
+{
+    const uint8_t *slash = path.len > 0 ? memrchr(path.data, '/', path.len) : NULL;
+    return slash != NULL ? wire_bytes(slash + 1, path.len - (size_t)(slash + 1 - path.data)) : path;
+}
+
+static void touch(struct mount *mount, uint64_t parent, ProtobufCBinaryData name)
+{
+    char text[NAME_BYTES_SHOWN + 1] = "";
+    if (name.len > 0 && name.len < sizeof text) {
+        memcpy(text, name.data, name.len);
+        replay_touch(mount, parent, text, name.len);
+    }
+}
+
+/* The kernel has reported this host's own change, which supersedes the older changes of its names. */
+static void take_own(struct mount *mount, const Wire__Event *event)
+{
+    if (event->kind == WIRE__EVENT_KIND__EVENT_DATA ||
+        event->kind == WIRE__EVENT_KIND__EVENT_ATTR) {
+        return;
+    }
+    touch(mount, event->parent, event->name);
+    touch(mount, event->to_parent, event->to_name);
+    struct inode *moved = event->to_name.len > 0 ? inode_find(mount, event->ino) : NULL;
+    if (moved != NULL) {
+        inode_set_name(moved, event->to_parent, event->to_name.data, event->to_name.len);
+    }
+}
+
+static void take_missed(struct replay *replay, const Wire__Event *event)
+{
+    struct replay_before before = replay_before(replay->mount, event);
+    if (event->attr != NULL) {
+        Wire__Attr old = *event->attr;
+        old.data_bytes = event->had_data ? 1 : 0;
+        before.had_data = event->had_data;
+        before.node = inode_face(&old);
+    }
+    if (event->became_dir != 0) {
+        *(event->became_dir == event->parent ? &before.parent : &before.to_parent) = FACE_FILE;
+    }
+    replay_queue_event(replay, event, &before);
+}
+
+/* True if the change moves a mirror's directory. The replica selects the changes for a mirror by the present path. */
+static bool moves_mirror(const struct mount *mount, const Wire__Change *change)
+{
+    if (mount->copy == NULL || change->kind != WIRE__EVENT_KIND__EVENT_RENAMED) {
+        return false;
+    }
+    const char *root = mount->options->subtree;
+    return change->event->ino == mount->root_ino ||
+           path_is_within(root, strlen(root), change->path.data, change->path.len) ||
+           path_is_within(root, strlen(root), change->to_path.data, change->to_path.len);
+}
+
+static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
+{
+    struct replay *replay = arg;
+    for (size_t i = 0; i < count; i++) {
+        Wire__Event event = *changes[i]->event;
+        if (changes[i]->truncated || moves_mirror(replay->mount, changes[i])) {
+            give_up(replay, "a path is too long, or the mirrored directory has moved");
+            return;
+        }
+        event.name = last_name(changes[i]->path);
+        event.to_name = last_name(changes[i]->to_path);
+        if (event.own) {
+            take_own(replay->mount, &event);
+        } else {
+            take_missed(replay, &event);
+        }
+        move_to(replay, changes[i]->zxid - 1, changes[i]->number);
+    }
+    client_watch_more(replay->watch);
+}
+
+static void on_progress(void *arg, uint64_t zxid)
+{
+    struct replay *replay = arg;
+    if (zxid >= mount_status(replay->mount).zxid_seen) {
+        finish(replay);
+    }
+}
+
+static void on_gap(void *arg, uint64_t from, uint64_t to)
+{
+    (void)from, (void)to;
+    give_up(arg, "the replica no longer has these changes");
+}
+
+static void on_failed(void *arg, enum err err)
+{
+    give_up(arg, err_text(err));
+}
+
+static void fetch_events(struct replay *replay)
+{
+    const char *root = mount_status(replay->mount).root;
+    const struct client_watch_options options = {.path = root,
+                                                 .path_len = strlen(root),
+                                                 .missed = true,
+                                                 .former_session = replay->position.session,
+                                                 .has_since = true,
+                                                 .since_zxid = replay->position.zxid,
+                                                 .since_skip = replay->position.skip,
+                                                 .changes = on_changes,
+                                                 .gap = on_gap,
+                                                 .progress = on_progress,
+                                                 .failed = on_failed,
+                                                 .arg = replay};
+    enum err err = client_watch(replay->mount->client, &options, &replay->watch);
+    if (err != ERR_OK) {
+        give_up(replay, err_text(err));
+    } else {
+        client_watch_more(replay->watch);
+    }
+}
+
+/* ---- names of directories, which workers need for their paths ---- */
+
+/* Freed with the last answer. */
+struct naming {
+    struct replay *replay; /* NULL after an interruption */
+    size_t count;
+    size_t asked;
+    size_t answered;
+    struct name_call {
+        struct naming *naming;
+        uint64_t ino;
+    } calls[];
+};
+
+static void ask_names(struct naming *naming);
+
+static void on_name(void *arg, enum err err, const Wire__Answer *answer)
+{
+    const struct name_call *call = arg;
+    struct naming *naming = call->naming;
+    struct inode *dir =
+        naming->replay != NULL ? inode_find(naming->replay->mount, call->ino) : NULL;
+    if (dir != NULL && err == ERR_OK && answer->name.len > 1) {
+        const ProtobufCBinaryData name = last_name(answer->name);
+        inode_set_name(dir, dir->attr.parent, name.data, name.len);
+    }
+    naming->answered++;
+    ask_names(naming);
+}
+
+static void names_known(struct replay *replay)
+{
+    replay->naming = NULL;
+    if (replay->has_gap) {
+        finish(replay);
+    } else {
+        fetch_events(replay);
+    }
+}
+
+static void ask_names(struct naming *naming)
+{
+    struct replay *replay = naming->replay;
+    while (replay != NULL && naming->asked < naming->count &&
+           naming->asked - naming->answered < NAMES_IN_FLIGHT) {
+        struct name_call *call = &naming->calls[naming->asked++];
+        naming->answered +=
+            mount_ask(replay->mount, REQUEST_STATFS(AT_INO(call->ino)), on_name, call) != ERR_OK;
+    }
+    if (naming->answered == naming->asked) {
+        free(naming);
+        if (replay != NULL) {
+            names_known(replay);
+        }
+    }
+}
+
+/* Fetches the names that a takeover or a gap has left unknown, and then goes on. */
+static void fetch_names(struct replay *replay)
+{
+    struct mount *mount = replay->mount;
+    struct naming *naming =
+        calloc(1, sizeof *naming + HASH_COUNT(mount->inodes) * sizeof *naming->calls);
+    if (naming == NULL) {
+        names_known(replay); /* Workers reach such directories by their nodeids. */
+        return;
+    }
+    naming->replay = replay;
+    replay->naming = naming;
+    for (const struct inode *dir = mount->inodes; dir != NULL; dir = dir->hh.next) {
+        if (dir->nlookup[FACE_DIR] > 0 && !dir->gone && dir->ino != mount->root_ino &&
+            (dir->name == NULL || (replay->has_gap && dir->attr.azxid > replay->gap_zxid))) {
+            naming->calls[naming->count++] = (struct name_call){.naming = naming, .ino = dir->ino};
+        }
+    }
+    ask_names(naming);
+}
+
+/* ---- breaks ---- */
+
+void replay_interrupt(struct mount *mount)
+{
+    struct replay *replay = mount->replay;
+    if (replay == NULL) {
+        return;
+    }
+    replay_advance(replay);
+    replay->source = REPLAY_INTERRUPTED;
+    end_watch(replay);
+    if (replay->naming != NULL) {
+        replay->naming->replay = NULL;
+        replay->naming = NULL;
+    }
+}
+
+void replay_lose_position(struct mount *mount)
+{
+    replay_interrupt(mount);
+    if (mount->replay != NULL && mount->replay->device != 0) {
+        note_gap(mount->replay, "the tree or the mounted directory was replaced");
+        mount->replay->gap_zxid = 0;
+    }
+}
+
+void replay_resume(struct mount *mount)
+{
+    struct replay *replay = mount->replay;
+    if (replay != NULL && replay->device != 0 && replay->source == REPLAY_INTERRUPTED) {
+        replay->source = REPLAY_RESUMING;
+        fetch_names(replay);
+    }
+}
