@@ -5,7 +5,8 @@
  *   1. Remove the nodes that are not needed. This comes first in order to free room in a quota.
  *   2. Put each past name in place. Parents come first, so that a directory never moves into itself. If another node
  *      occupies the name, that node gets a temporary name in its directory. But `put` renames a new file over a replaced
- *      one, so that the new file inherits what ZooKeeper clients see of it.
+ *      one, so that the new file inherits what ZooKeeper clients see of it. A switched symlink is renamed over the old
+ *      node too, as `ln -sfn` does, so that watchers never hear that the name is gone.
  *   3. Remove the directories that step 2 has emptied.
  *   4. Restore contents. Children come first, so that a directory loses write permission only after all changes in it.
  */
@@ -157,10 +158,36 @@ static void make_model(struct plan *plan)
 
 /* ---- removals ---- */
 
-/* True if `put` has yet to rename a new file over this current node. */
+static bool is_file_or_link(const struct subtree_node *node)
+{
+    return node->attr.kind == WIRE__KIND__KIND_FILE || node->attr.kind == WIRE__KIND__KIND_SYMLINK;
+}
+
+/* Marks the unneeded nodes whose name goes to a new node, if one of the two is a symlink. */
+static void mark_switched(struct plan *plan)
+{
+    for (size_t i = 0; !plan->removes_first && i < plan->past->count; i++) {
+        const struct subtree_node *wanted = &plan->past->nodes[i];
+        const struct restore_match *match = &plan->matches[i];
+        bool is_new = match->today == SUBTREE_NONE && match->first == i && !match->is_skipped;
+        size_t found = is_new ? subtree_find(plan->today, wanted->path) : SUBTREE_NONE;
+        if (found == SUBTREE_NONE || plan->nodes[found].past != SUBTREE_NONE) {
+            continue;
+        }
+        const struct subtree_node *old = &plan->today->nodes[found];
+        plan->nodes[found].is_switched = !old->is_unrecorded && is_file_or_link(wanted) &&
+                                         is_file_or_link(old) &&
+                                         (wanted->attr.kind == WIRE__KIND__KIND_SYMLINK ||
+                                          old->attr.kind == WIRE__KIND__KIND_SYMLINK) &&
+                                         (i == 0 || plan->node_of[wanted->parent] == old->parent);
+    }
+}
+
+/* True if the plan has yet to rename a new node over this current node. */
 static bool awaits_successor(const struct plan *plan, size_t index)
 {
-    return plan->folder != NULL && plan->today->nodes[index].is_replaced &&
+    return ((plan->folder != NULL && plan->today->nodes[index].is_replaced) ||
+            plan->nodes[index].is_switched) &&
            !plan->nodes[index].is_removed;
 }
 
@@ -296,7 +323,7 @@ static void add_name(struct plan *plan, size_t past, size_t parent)
     plan_describe(plan, index, "hard link to %s", relative(&plan->past->nodes[first]));
 }
 
-/* Creates the file `past` under a temporary name, and renames it over the current node `old`. */
+/* Creates the node `past` under a temporary name, and renames it over the current node `old`. */
 static void replace(struct plan *plan, size_t past, size_t old)
 {
     const struct subtree_node *today = &plan->today->nodes[old];
@@ -304,7 +331,9 @@ static void replace(struct plan *plan, size_t past, size_t old)
 
     plan->node_of[past] = index;
     plan->nodes[index] =
-        (struct plan_node){.parent = plan->nodes[old].parent, .past = past, .replaced = today};
+        (struct plan_node){.parent = plan->nodes[old].parent,
+                           .past = past,
+                           .replaced = plan->nodes[old].is_switched ? NULL : today};
     plan_permit(plan, plan->nodes[old].parent, DIR_WRITE_BITS);
     guard(plan, old);
     plan_create(plan, index);
@@ -360,6 +389,7 @@ static void place(struct plan *plan, size_t past)
 
 static void add_parts(struct plan *plan)
 {
+    mark_switched(plan);
     remove_unneeded(plan);
     for (size_t i = 0; plan->err == ERR_OK && i < plan->past->count; i++) {
         place(plan, i);
@@ -429,6 +459,28 @@ enum err plan_make(struct plan *plan)
         guard_kept(plan);
     }
     return plan->err;
+}
+
+enum err plan_make_smaller(struct plan *plan)
+{
+    const struct plan empty = {.past = plan->past,
+                               .today = plan->today,
+                               .folder = plan->folder,
+                               .user = plan->user,
+                               .is_old = plan->is_old,
+                               .removes_first = true,
+                               .above = plan->above};
+    bool replaces = false;
+
+    for (size_t i = 0; i < plan->count; i++) {
+        replaces = replaces || plan->nodes[i].is_switched;
+    }
+    if (!replaces) {
+        return ERR_QUOTA;
+    }
+    plan_done(plan);
+    *plan = empty;
+    return plan_make(plan);
 }
 
 void plan_done(struct plan *plan)

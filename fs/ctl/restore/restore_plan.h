@@ -31,6 +31,7 @@ struct plan_node {
     bool passes_acl;        /* new children might inherit a default ACL */
     bool is_mode_uncertain; /* an operation might have changed the mode as a side effect */
     bool is_removed;
+    bool is_switched;   /* a symlink is renamed over this node, or a file over this symlink */
     bool gets_children; /* the plan adds a name to this directory */
     bool needs_stage;   /* the transaction takes the node's data from a stage */
     bool is_kept;       /* this node or a descendant survives the current round of removals */
@@ -43,8 +44,9 @@ struct plan {
     struct subtree *today;
     struct folder *folder; /* for `put`: the folder whose subtree is `past`; else NULL */
     struct restore_user user;
-    bool is_old;                   /* the ensemble is below FEATURE_RESTORES */
-    Wire__Attr above;              /* attributes of the parent directory of the subtree */
+    bool is_old;        /* the ensemble is below FEATURE_RESTORES */
+    bool removes_first; /* no name is replaced by a rename, which needs room in a quota */
+    Wire__Attr above;   /* attributes of the parent directory of the subtree */
     struct restore_match *matches; /* one element for each node of `past` */
     size_t *node_of;               /* for each node of `past`: the index of its node in the model */
     struct plan_node *nodes;
@@ -65,6 +67,9 @@ struct plan {
  * (subtree.h). Errors of read requests are returned unchanged. */
 enum err plan_make(struct plan *plan);
 void plan_done(struct plan *plan);
+
+/* Makes the plan again, with `removes_first`. Fails like plan_make, or with ERR_QUOTA if that changes nothing. */
+enum err plan_make_smaller(struct plan *plan);
 
 /* Returns the path to show for a node. This is the node's past path, or its current path if there is no past path. The
  * result is relative to the root of the subtree. */

@@ -233,7 +233,8 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
     return err;
 }
 
-enum err plan_send(struct plan *plan, const struct plan_options *options, uint64_t *out_zxid)
+static enum err stage_and_send(struct plan *plan, const struct plan_options *options,
+                               uint64_t *out_zxid)
 {
     enum err err = stage_data(plan);
 
@@ -247,5 +248,16 @@ enum err plan_send(struct plan *plan, const struct plan_options *options, uint64
     }
     err = send_parts(plan, *multi, options, out_zxid);
     wire__multi_op__free_unpacked(multi, NULL);
+    return err;
+}
+
+enum err plan_send(struct plan *plan, const struct plan_options *options, uint64_t *out_zxid)
+{
+    enum err err = stage_and_send(plan, options, out_zxid);
+
+    if (err == ERR_QUOTA) {
+        err = plan_make_smaller(plan);
+        return err == ERR_OK ? stage_and_send(plan, options, out_zxid) : err;
+    }
     return err;
 }
