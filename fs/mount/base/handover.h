@@ -62,6 +62,7 @@ struct handover_position {
     uint64_t zxid;    /* 0 if the position is unknown */
     uint64_t session; /* the mount's session at that time; its changes need no replay */
     uint32_t skip;
+    uint32_t is_current; /* every event received since has been replayed */
 };
 
 struct handover_head {

@@ -188,6 +188,7 @@ void replay_save_position(const struct replay *replay)
     if (replay->has_gap || replay->lost != NULL || replay->rescans > 0) {
         position.zxid = 0;
     }
+    position.is_current = position.zxid != 0 && oldest == NULL && replay->source == REPLAY_LIVE;
     replay->mount->handover->head->replayed = position;
 }
 

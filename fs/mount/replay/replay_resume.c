@@ -57,8 +57,15 @@ void replay_begin(struct mount *mount, dev_t device, bool is_takeover)
     }
     replay->device = device;
     if (is_takeover) {
-        replay->has_gap = replay->position.zxid == 0;
-        replay->gap_zxid = mount->handover->head->zxid_seen;
+        struct handover_position *position = &replay->position;
+        uint64_t zxid_seen = mount->handover->head->zxid_seen;
+        replay->has_gap = position->zxid == 0;
+        replay->gap_zxid = zxid_seen;
+        /* Older changes were made before the mount had a promise on their nodes, so before any watch began. */
+        if (position->is_current != 0 &&
+            zxid_seen > position->zxid + (position->skip > 0 ? 1 : 0)) {
+            *position = (struct handover_position){.zxid = zxid_seen, .session = position->session};
+        }
     } else if (mount->events_missing) {
         replay->position = (struct handover_position){
             .zxid = mount->copy != NULL ? mount->copy->zxid : mount_status(mount).zxid_seen};
@@ -73,10 +80,11 @@ void replay_event(struct mount *mount, const Wire__Event *event, const struct re
     if (replay == NULL || replay->source != REPLAY_LIVE) {
         return;
     }
-    replay_queue_event(replay, event, before);
-    if (event->zxid > 0) {
-        move_to(replay, event->zxid - 1, event->number);
+    if (event->number > 0) {
+        move_to(replay, event->zxid - 1, event->number - 1);
     }
+    replay_queue_event(replay, event, before);
+    move_to(replay, event->zxid > 0 ? event->zxid - 1 : 0, event->number);
 }
 
 static void note_gap(struct replay *replay, const char *reason)
@@ -336,6 +344,9 @@ void replay_interrupt(struct mount *mount)
     }
     replay_advance(replay);
     replay->source = REPLAY_INTERRUPTED;
+    if (replay->device != 0) {
+        replay_save_position(replay);
+    }
     end_watch(replay);
     if (replay->naming != NULL) {
         replay->naming->replay = NULL;
