@@ -100,10 +100,12 @@
 /* Number of answers that are stored per session. This covers all writes in flight, plus one cancel request per
  * write. */
 #define SESSION_WINDOW       512u
-#define WRITES_IN_FLIGHT_MAX 256u   /* unanswered writes of one session */
-#define SESSIONS_MAX         65536u /* sessions of an ensemble */
-#define ZK_SESSIONS_MAX      49152u /* ZooKeeper sessions; the rest is kept for mounts */
-#define CONNECTIONS_MAX      32768u /* client connections of a replica: half the sessions */
+#define WRITES_IN_FLIGHT_MAX 256u    /* unanswered writes of one session */
+#define SESSIONS_MAX         262144u /* sessions of an ensemble: two each for 100,000 hosts */
+#define ZK_SESSIONS_MAX      196608u /* ZooKeeper sessions; the rest is kept for mounts */
+/* Below FEATURE_FLEETS, the limits for sessions, keys and reports are smaller by this factor (tree_fleet_limit). */
+#define FLEET_FACTOR         4u
+#define CONNECTIONS_MAX      32768u /* client connections of a replica */
 #define FILES_RESERVED       512u   /* descriptors reserved for store, log and replicas */
 #define REQUESTS_WAITING_MAX 4096u  /* waiting requests of one connection */
 /* If the pending writes of a connection reach this size, the replica stops reading from that connection. */
@@ -125,8 +127,12 @@
 /* Unsent bytes of all clients together, besides large answers. Above this, the replica closes connections of clients
  * that do not keep up with reading. */
 #define SEND_QUEUES_BYTES_MAX (64u * MIB)
-/* Unsent bytes of large answers on all connections. Above this, no new large answer is started. */
-#define LARGE_ANSWERS_BYTES_MAX (64u * MIB)
+/* A longer message is a large answer. It is sent in pieces of this size, each 0.13 s at 2 Mbit/s. With their headers
+ * the pieces fit buffers of 32 KiB. */
+#define SEND_PIECE_BYTES (31u * KIB)
+/* Memory of the unsent large answers on all connections. Above this, no new large answer is started. It holds the
+ * largest file, because readers of the same data share it. */
+#define LARGE_ANSWERS_BYTES_MAX (80u * MIB)
 /* Cache promises of one session. At the limit, the oldest promise is revoked. */
 #define PROMISES_PER_SESSION_MAX 1000000u
 #define ZK_PACKET_BYTES_MAX      0xfffffu /* one request: ZooKeeper's jute.maxbuffer */
@@ -182,13 +188,13 @@
 #define KEY_SECRET_BYTES   32u
 /* Characters allowed in key names. */
 #define KEY_NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
-#define KEYS_MAX            65536u /* keys of hosts; as many as sessions */
-#define KEYS_PAGE_MAX       256u   /* keys in one answer */
+#define KEYS_MAX            262144u /* keys of hosts; as many as sessions */
+#define KEYS_PAGE_MAX       256u    /* keys in one answer */
 
 /* The list of hosts. A host is listed for HOST_KEEP_MS after it was last seen, and its key then counts as unused. */
 #define HOST_KEEP_MS         INT64_C(2592000000) /* 30 days */
-#define HOST_RECORDS_MAX     (2u * SESSIONS_MAX) /* one for each host, replica and version; 30 MiB */
-#define HOSTS_FILE_BYTES_MAX (64u * MIB)         /* several times what these records need */
+#define HOST_RECORDS_MAX     (2u * SESSIONS_MAX) /* one for each host, replica and version; 120 MiB */
+#define HOSTS_FILE_BYTES_MAX (256u * MIB)        /* several times what these records need */
 #define HOSTS_PAGE_MAX       500u                /* hosts in one answer */
 
 /* Maximum number of host names that one event loop resolves at once. Each lookup has its own thread. The limit is twice

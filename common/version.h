@@ -58,5 +58,7 @@ extern const char version_text[];
 /* A mirror can read recent versions of files, hears when an ancestor moves, and reports its health. */
 #define FEATURE_WHOLE_STATES 15u
 #define FEATURE_RESUME       15u /* a mount gets the events that it has missed (Watch.missed) */
+/* A leader asks a majority before it expires a session. So a new leader can renew leases before its first commit. */
+#define FEATURE_EARLY_LEASES 15u
 #define FEATURE_FLEETS       15u /* higher limits for sessions, keys and reports */
 #define FEATURE_LEVEL_MAX    FEATURE_FLEETS

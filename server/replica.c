@@ -556,6 +556,7 @@ static uint64_t run_steps(struct replica *replica)
         deadline = least(deadline, leases_turn(replica));
         effects_round(replica);
         leases_confirm(replica);
+        leases_expire(replica);
         apply_committed(replica);
         lag_turn(replica);
         reaper_turn(replica);

@@ -16,6 +16,7 @@
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/agreement.h"
 #include "server/ensemble/forming.h"
+#include "server/ensemble/leadership.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/pasts.h"
 #include "server/ensemble/reports.h"
@@ -216,6 +217,9 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     peer->empty = false;
     if (message->clock_ns > 0 && members_is_member(replica, peer)) {
         agreed_time_heard(replica->agreed_time, peer->id, message->clock_ns, replica->now_ms);
+    }
+    if (message->type == RAFT_MSG_TRANSFER) {
+        leadership_note_chosen(replica, message->term + 1);
     }
     return replica_step(replica, &(struct raft_event){.type = RAFT_EV_MESSAGE, .message = message});
 }

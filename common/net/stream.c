@@ -1,46 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The input side of a stream: turns the bytes of a socket into frames. Also holds the hub. The invariants are in
+ * The input side of a stream: turns the bytes of a socket into frames. The states and invariants are in
  * stream_internal.h.
  */
+#include <errno.h>
 #include <stdlib.h>
-#include <string.h>
-#include <time.h>
+#include <unistd.h>
 
-#include "common/check.h"
 #include "common/net/stream_internal.h"
 
-#define READ_BYTES (256u * KIB)
+/* ---- closing ---- */
 
-/* ---- state and closing ---- */
-
-bool stream_is_over(const struct stream *stream)
+static void leave_hub(struct stream *stream)
 {
-    return stream->closing || stream->broken;
-}
-
-void stream_schedule_flush(struct stream *stream)
-{
-    if (!stream->is_changed && !stream->closing) {
-        stream->is_changed = true;
-        if (stream->events->is_urgent) {
-            TAILQ_INSERT_HEAD(&stream->hub->changed, stream, in_changed);
-        } else {
-            TAILQ_INSERT_TAIL(&stream->hub->changed, stream, in_changed);
-        }
-    }
-}
-
-static void leave_lists(struct stream *stream)
-{
-    if (stream->is_changed) {
-        stream->is_changed = false;
-        TAILQ_REMOVE(&stream->hub->changed, stream, in_changed);
-    }
-    if (stream->is_resumed) {
-        stream->is_resumed = false;
-        TAILQ_REMOVE(&stream->hub->resumed, stream, in_resumed);
-    }
+    stream_cancel_flush(stream);
+    stream_set_input(stream, INPUT_STOPPED);
 }
 
 void stream_release(struct stream *stream)
@@ -48,10 +22,9 @@ void stream_release(struct stream *stream)
     const struct stream_events *events = stream->events;
     void *arg = stream->arg;
 
-    if (!stream->closed || stream->resolving) {
+    if (stream->life != LIFE_CLOSED || stream->is_resolving) {
         return;
     }
-    stream_forget_large(stream);
     stream->hub->count--;
     stream->hub->is_busy = true;
     tls_free(stream->tls);
@@ -67,27 +40,19 @@ static void on_closed(uv_handle_t *handle)
 {
     struct stream *stream = handle->data;
 
-    stream->closed = true;
+    stream->life = LIFE_CLOSED;
     stream_release(stream);
 }
 
 void stream_close(struct stream *stream)
 {
-    if (stream->closing) {
+    if (stream->life >= LIFE_CLOSING) {
         return;
     }
-    leave_lists(stream);
-    stream->closing = true;
+    leave_hub(stream);
+    stream->life = LIFE_CLOSING;
     stream_stop_resolving(stream);
     uv_close(&stream->uv.handle, on_closed);
-}
-
-static void stop_reading(struct stream *stream)
-{
-    if (stream->is_reading) {
-        stream->is_reading = false;
-        (void)uv_read_stop(&stream->uv.stream);
-    }
 }
 
 void stream_fail(struct stream *stream, enum stream_break what, const char *reason)
@@ -95,11 +60,11 @@ void stream_fail(struct stream *stream, enum stream_break what, const char *reas
     if (stream_is_over(stream)) {
         return;
     }
-    stream->broken = true;
+    bool was_ending = stream->life != LIFE_OPEN;
+    stream->life = LIFE_BROKEN;
     stream->hub->is_busy = true;
-    stop_reading(stream);
-    leave_lists(stream);
-    if (stream->ending) {
+    leave_hub(stream);
+    if (was_ending) {
         stream_close(stream); /* the owner has called stream_end and needs no `broken` */
         return;
     }
@@ -110,8 +75,7 @@ void stream_fail(struct stream *stream, enum stream_break what, const char *reas
 
 static bool may_deliver(const struct stream *stream)
 {
-    return !stream_is_over(stream) && !stream->ending && !stream->is_paused &&
-           !stream->is_backlogged;
+    return stream->life == LIFE_OPEN && !stream->is_paused && !stream->is_backlogged;
 }
 
 /* True if the stream is allowed to read from its socket. A handshake continues even while the delivery of frames is
@@ -119,37 +83,7 @@ static bool may_deliver(const struct stream *stream)
 static bool may_read(const struct stream *stream)
 {
     return may_deliver(stream) ||
-           (!stream_is_over(stream) && stream->tls != NULL && !stream->is_secured);
-}
-
-/* Uses a cheap clock with a resolution of a few milliseconds. */
-static uint64_t now_ns(void)
-{
-    struct timespec now = {0};
-
-    (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
-}
-
-bool stream_is_time_over(const struct stream *stream)
-{
-    const struct stream_hub *hub = stream->hub;
-
-    return !stream->events->is_urgent && hub->turn_end_ns != 0 && now_ns() >= hub->turn_end_ns;
-}
-
-/* True if the stream's next frame must wait for a later turn. */
-static bool has_to_wait(const struct stream *stream)
-{
-    return stream_is_time_over(stream) || (stream->hub->is_suspended && !stream->events->is_urgent);
-}
-
-/* Starts the time budget of the current phase of the turn, unless it is running already. */
-static void start_time_budget(struct stream_hub *hub)
-{
-    if (hub->turn_end_ns == 0) {
-        hub->turn_end_ns = now_ns() + hub->turn_ns;
-    }
+           (!stream_is_over(stream) && stream->tls != NULL && !stream_is_secured(stream));
 }
 
 static enum frame_state cut(struct stream *stream, const uint8_t *bytes, size_t len,
@@ -165,7 +99,8 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
     size_t offset = 0;
 
     stream->partial_bytes = 0;
-    while (offset < len && may_deliver(stream) && !stream->is_tls_next && !has_to_wait(stream)) {
+    while (offset < len && may_deliver(stream) && stream->security != SECURITY_NEXT &&
+           !stream_has_to_wait(stream)) {
         struct frame frame = {0};
 
         switch (cut(stream, bytes + offset, len - offset, &frame)) {
@@ -177,7 +112,7 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
             return offset;
         case FRAME_WHOLE:
             offset += frame.total_len;
-            start_time_budget(stream->hub);
+            stream_hub_start_budget(stream->hub);
             stream->events->frame(stream->arg, &frame);
             stream->is_backlogged = !stream->events->is_asking && stream_is_backlogged(stream);
             break;
@@ -190,7 +125,7 @@ static size_t cut_frames(struct stream *stream, const uint8_t *bytes, size_t len
  * believed. A failure shows when the bytes arrive. */
 static void make_room_for_partial(struct stream *stream)
 {
-    if (stream->in.len >= READ_BYTES / 8 && stream->partial_bytes > stream->in.len) {
+    if (stream->in.len >= STREAM_READ_BYTES / 8 && stream->partial_bytes > stream->in.len) {
         (void)buffer_reserve(&stream->in, stream->partial_bytes - stream->in.len);
     }
 }
@@ -200,7 +135,7 @@ static void take_shared(struct stream *stream, const uint8_t *bytes, size_t len)
 {
     size_t taken = cut_frames(stream, bytes, len);
 
-    if (!stream_is_over(stream) && !stream->ending && taken < len &&
+    if (stream->life == LIFE_OPEN && taken < len &&
         buffer_append(&stream->in, bytes + taken, len - taken) != ERR_OK) {
         stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
     }
@@ -211,7 +146,7 @@ static void take_own(struct stream *stream)
 {
     size_t taken = cut_frames(stream, stream->in.data, stream->in.len);
 
-    if (stream_is_over(stream) || stream->ending) {
+    if (stream->life != LIFE_OPEN) {
         return;
     }
     buffer_consume(&stream->in, taken);
@@ -220,10 +155,8 @@ static void take_own(struct stream *stream)
 
 void stream_schedule_input(struct stream *stream)
 {
-    if (!stream->is_resumed && may_deliver(stream)) {
-        stream->is_resumed = true;
-        stream->resumed_turn = stream->hub->turn;
-        TAILQ_INSERT_TAIL(&stream->hub->resumed, stream, in_resumed);
+    if (stream->connection != CONNECTION_DIALING && may_read(stream)) {
+        stream_set_input(stream, INPUT_WAITING);
     }
 }
 
@@ -234,7 +167,7 @@ static void fail_handshake(struct stream *stream)
 {
     uv_buf_t alert = uv_buf_init((char *)stream->encrypted.data, (unsigned)stream->encrypted.len);
 
-    if (!stream->is_writing && alert.len != 0) {
+    if (stream->writing.len == 0 && alert.len != 0) {
         (void)uv_try_write(&stream->uv.stream, &alert, 1);
     }
     stream_fail(stream, STREAM_INSECURE, tls_reason(stream->tls));
@@ -242,10 +175,9 @@ static void fail_handshake(struct stream *stream)
 
 static void report_secured(struct stream *stream)
 {
-    stream->is_secured = true;
     stream_schedule_flush(stream); /* send any output held back during the handshake */
-    if (stream->is_dialed) {
-        stream->is_dialed = false;
+    if (stream->connection == CONNECTION_REACHED) {
+        stream->connection = CONNECTION_UP;
         stream->events->connected(stream->arg);
     } else {
         stream->events->secured(stream->arg, tls_key_name(stream->tls));
@@ -261,7 +193,7 @@ static void take_encrypted(struct stream *stream, const uint8_t *bytes, size_t l
 {
     struct buffer *plain = stream->in.len != 0 ? &stream->in : &stream->hub->plain;
 
-    start_time_budget(stream->hub);
+    stream_hub_start_budget(stream->hub);
     enum tls_state state = tls_take(stream->tls, bytes, len, plain, &stream->encrypted);
     if (state == TLS_FAILED) {
         buffer_clear(plain);
@@ -271,8 +203,11 @@ static void take_encrypted(struct stream *stream, const uint8_t *bytes, size_t l
     if (stream->encrypted.len != 0) {
         stream_schedule_flush(stream);
     }
-    stream->has_received_close = state == TLS_ENDED;
-    if (!stream->is_secured && state != TLS_HANDSHAKE) {
+    bool was_secured = stream_is_secured(stream);
+    if (state != TLS_HANDSHAKE) {
+        stream->security = state == TLS_ENDED ? SECURITY_ENDED : SECURITY_SECURED;
+    }
+    if (stream_is_secured(stream) && !was_secured) {
         report_secured(stream);
     }
     if (plain == &stream->in) {
@@ -292,24 +227,36 @@ static void switch_to_tls(struct stream *stream)
         stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
         return;
     }
-    stream->is_tls_next = false;
+    stream->security = SECURITY_HANDSHAKE;
     stream->in = (struct buffer){0};
     take_encrypted(stream, rest.data, rest.len);
     buffer_done(&rest);
 }
 
-/* The first byte tells whether the other side speaks TLS. */
+static bool has_hung_up(const struct stream *stream)
+{
+    uint8_t byte = 0;
+
+    return recv(stream_fd(stream), &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
+}
+
+/* The first byte tells whether the other side speaks TLS. A client that has given up waiting costs no handshake. */
 static void decide_tls(struct stream *stream, uint8_t first)
 {
-    const struct tls_server *server = stream->offers_tls;
-
-    stream->offers_tls = NULL;
-    if (first == TLS_FIRST_BYTE) {
-        stream->tls = tls_new_server(server);
-        if (stream->tls == NULL) {
-            stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
-        }
+    stream->security = SECURITY_PLAIN;
+    if (first != TLS_FIRST_BYTE) {
+        return;
     }
+    if (has_hung_up(stream)) {
+        stream_fail(stream, STREAM_CLOSED, "closed during the TLS handshake");
+        return;
+    }
+    stream->tls = tls_new_server(stream->offered_tls);
+    if (stream->tls == NULL) {
+        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
+        return;
+    }
+    stream->security = SECURITY_HANDSHAKE;
 }
 
 /* ---- reading ---- */
@@ -317,33 +264,21 @@ static void decide_tls(struct stream *stream, uint8_t first)
 /* True if incoming bytes must be decrypted. */
 static bool is_encrypted(const struct stream *stream)
 {
-    return stream->tls != NULL && !stream->is_tls_next;
+    return stream->security >= SECURITY_HANDSHAKE;
 }
 
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+/* Returns room for STREAM_READ_BYTES, or NULL if there is no memory. */
+static uint8_t *room_to_read(struct stream *stream)
 {
-    struct stream *stream = handle->data;
-    uint8_t *room = stream->hub->read_bytes;
-
-    (void)suggested;
-    /* Skip the read if the stream must wait for a later turn. No input is lost. The kernel reports the waiting sockets
-     * again, oldest first. */
-    stream->is_read_skipped = has_to_wait(stream);
-    if (stream->is_read_skipped) {
-        *buf = uv_buf_init(NULL, 0);
-        return;
-    }
-    if (stream->in.len != 0 && !is_encrypted(stream)) {
-        room = buffer_reserve(&stream->in, READ_BYTES);
-    }
-    /* If there is no memory, the buffer is empty, and libuv calls on_read with UV_ENOBUFS. */
-    *buf = uv_buf_init((char *)room, room == NULL ? 0 : READ_BYTES);
+    return stream->in.len != 0 && !is_encrypted(stream)
+               ? buffer_reserve(&stream->in, STREAM_READ_BYTES)
+               : stream->hub->read_bytes;
 }
 
 static void on_read_end(struct stream *stream, ssize_t status)
 {
-    start_time_budget(stream->hub);
-    if (status == UV_EOF && stream->tls != NULL && !stream->is_secured) {
+    stream_hub_start_budget(stream->hub);
+    if (status == UV_EOF && stream->tls != NULL && !stream_is_secured(stream)) {
         stream_fail(stream, STREAM_CLOSED, "closed during the TLS handshake");
     } else if (status == UV_EOF && stream->in.len != 0) {
         stream_fail(stream, STREAM_MALFORMED, "closed in the middle of a frame");
@@ -359,7 +294,7 @@ static void on_read_end(struct stream *stream, ssize_t status)
 /* Call after frames were delivered: switches to TLS, and pauses or continues reading. */
 static void after_delivery(struct stream *stream)
 {
-    if (!stream_is_over(stream) && stream->is_tls_next) {
+    if (!stream_is_over(stream) && stream->security == SECURITY_NEXT) {
         switch_to_tls(stream);
     }
     if (stream_is_over(stream)) {
@@ -367,35 +302,34 @@ static void after_delivery(struct stream *stream)
     }
     make_room_for_partial(stream);
     if (!may_read(stream)) {
-        stop_reading(stream);
+        stream_set_input(stream, INPUT_STOPPED);
         stream_schedule_flush(stream); /* the flush decides whether reading may resume */
-    } else if (stream->in.len != 0 && has_to_wait(stream)) {
-        stop_reading(stream);
+    } else if (stream->in.len != 0 && stream_has_to_wait(stream)) {
         stream_schedule_input(stream);
-    } else if (stream->has_received_close) {
+    } else if (stream->security == SECURITY_ENDED) {
         on_read_end(stream, UV_EOF);
     } else {
         stream_start_reading(stream);
     }
 }
 
-static void on_read(uv_stream_t *uv_stream, ssize_t count, const uv_buf_t *buf)
+/* Handles the result of a read into room_to_read: a number of bytes, 0 if none were there, or a libuv error. */
+static void take_read(struct stream *stream, const uint8_t *bytes, ssize_t count)
 {
-    struct stream *stream = uv_stream->data;
-    const uint8_t *bytes = (const uint8_t *)buf->base;
-
-    if (stream_is_over(stream) || count == 0 || stream->is_read_skipped) {
-        return;
-    }
     if (count < 0) {
         on_read_end(stream, count);
+    }
+    if (count <= 0) {
         return;
     }
     stream->hub->is_busy = true;
-    if (stream->offers_tls != NULL) {
+    stream->rank = stream->rank == STREAM_NEW ? STREAM_ADMITTED : stream->rank;
+    if (stream->security == SECURITY_OFFERED) {
         decide_tls(stream, bytes[0]);
     }
-    if (is_encrypted(stream)) {
+    if (stream_is_over(stream)) {
+        stream_hub_start_budget(stream->hub);
+    } else if (is_encrypted(stream)) {
         take_encrypted(stream, bytes, (size_t)count);
     } else if (stream->in.len != 0) {
         stream->in.len += (size_t)count;
@@ -403,17 +337,68 @@ static void on_read(uv_stream_t *uv_stream, ssize_t count, const uv_buf_t *buf)
     } else {
         take_shared(stream, bytes, (size_t)count);
     }
+}
+
+/* libuv passes a buffer without room on to on_read, as UV_ENOBUFS. One that is not NULL means that the stream waits. */
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+{
+    struct stream *stream = handle->data;
+
+    (void)suggested;
+    *buf = stream_has_to_wait(stream)
+               ? uv_buf_init((char *)stream->hub->read_bytes, 0)
+               : uv_buf_init((char *)room_to_read(stream), STREAM_READ_BYTES);
+}
+
+static void on_read(uv_stream_t *uv_stream, ssize_t count, const uv_buf_t *buf)
+{
+    struct stream *stream = uv_stream->data;
+
+    if (count == UV_ENOBUFS && buf->base != NULL) {
+        stream_set_input(stream, INPUT_WAITING);
+    } else if (count != 0 && !stream_is_over(stream)) {
+        take_read(stream, (const uint8_t *)buf->base, count);
+        after_delivery(stream);
+    }
+}
+
+/* Reads without libuv, which would serve the waiting sockets in its own order. */
+static void read_now(struct stream *stream)
+{
+    uint8_t *room = room_to_read(stream);
+
+    if (room == NULL) {
+        on_read_end(stream, UV_ENOBUFS);
+        return;
+    }
+    ssize_t count = read(stream_fd(stream), room, STREAM_READ_BYTES);
+    if (count >= 0) {
+        take_read(stream, room, count != 0 ? count : UV_EOF);
+    } else if (errno != EAGAIN && errno != EINTR) {
+        on_read_end(stream, uv_translate_sys_error(errno));
+    }
+}
+
+void stream_take_input(struct stream *stream)
+{
+    take_own(stream);
+    if (stream->input == INPUT_STOPPED && may_read(stream) && !stream_has_to_wait(stream) &&
+        stream->security != SECURITY_NEXT && stream->security != SECURITY_ENDED) {
+        read_now(stream);
+    }
     after_delivery(stream);
 }
 
 void stream_start_reading(struct stream *stream)
 {
-    if (stream->is_reading || !stream->is_connected || !may_read(stream)) {
+    if (stream->input != INPUT_STOPPED || stream->connection == CONNECTION_DIALING ||
+        !may_read(stream)) {
         return;
     }
     int status = uv_read_start(&stream->uv.stream, on_alloc, on_read);
-    stream->is_reading = status == 0;
-    if (status != 0) {
+    if (status == 0) {
+        stream_set_input(stream, INPUT_POLLED);
+    } else {
         stream_fail(stream, STREAM_LOST, uv_strerror(status));
     }
 }
@@ -431,67 +416,9 @@ void stream_resume(struct stream *stream)
 
 void stream_end(struct stream *stream)
 {
-    stream->ending = true;
+    stream->life = stream->life == LIFE_OPEN ? LIFE_ENDING : stream->life;
     if (!may_read(stream)) {
-        stop_reading(stream);
+        stream_set_input(stream, INPUT_STOPPED);
     }
     stream_schedule_flush(stream);
-}
-
-/* ---- hub ---- */
-
-enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
-{
-    *hub = (struct stream_hub){
-        .loop = loop, .read_bytes = malloc(READ_BYTES), .turn_ns = STREAM_TURN_NS};
-    TAILQ_INIT(&hub->changed);
-    TAILQ_INIT(&hub->resumed);
-    return hub->read_bytes != NULL ? ERR_OK : ERR_MEMORY;
-}
-
-void stream_hub_done(struct stream_hub *hub)
-{
-    CHECK_OP(hub->count, ==, 0u);
-    lookup_list_done(&hub->lookups);
-    buffer_done(&hub->plain);
-    free(hub->read_bytes);
-    hub->read_bytes = NULL;
-}
-
-void stream_hub_resume(struct stream_hub *hub)
-{
-    struct stream *stream = TAILQ_FIRST(&hub->resumed);
-
-    hub->turn_end_ns = 0;
-    hub->turn++;
-    /* Stop at the first stream that was resumed during this loop. Such streams are at the end of the list and must wait
-     * for the next turn. */
-    while (stream != NULL && stream->resumed_turn != hub->turn) {
-        if (has_to_wait(stream)) {
-            stream = TAILQ_NEXT(stream, in_resumed);
-            continue;
-        }
-        TAILQ_REMOVE(&hub->resumed, stream, in_resumed);
-        stream->is_resumed = false;
-        take_own(stream);
-        after_delivery(stream);
-        /* Restart from the head of the list, because a callback might have removed any other stream. */
-        stream = TAILQ_FIRST(&hub->resumed);
-    }
-}
-
-bool stream_hub_flush(struct stream_hub *hub)
-{
-    struct stream *stream = NULL;
-
-    hub->is_busy = false;
-    hub->turn_end_ns = 0;
-    while ((stream = TAILQ_FIRST(&hub->changed)) != NULL && !stream_is_time_over(stream)) {
-        TAILQ_REMOVE(&hub->changed, stream, in_changed);
-        stream->is_changed = false;
-        start_time_budget(hub);
-        stream_flush(stream);
-    }
-    hub->turn_end_ns = 0;
-    return hub->is_busy || !TAILQ_EMPTY(&hub->resumed) || !TAILQ_EMPTY(&hub->changed);
 }

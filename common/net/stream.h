@@ -26,15 +26,22 @@ struct stream;
 
 TAILQ_HEAD(stream_list, stream);
 
+/* The order in which waiting input is served. */
+enum stream_rank {
+    STREAM_URGENT,   /* stream_events.is_urgent */
+    STREAM_ADMITTED, /* oldest first */
+    STREAM_NEW,      /* accepted, but nothing read yet; newest first */
+    STREAM_RANKS,
+};
+
 struct stream_hub {
     uv_loop_t *loop;
-    struct stream_list changed; /* streams with something to write or to close */
-    struct stream_list resumed; /* streams that resume reading in the next turn */
+    struct stream_list changed;               /* streams with something to write or to close */
+    struct stream_list waiting[STREAM_RANKS]; /* streams whose input waits for a later turn */
     struct lookup_list lookups; /* host name lookups; they can outlive their streams */
     uint8_t *read_bytes;        /* shared read buffer for streams without a partial frame */
     struct buffer plain;        /* shared buffer for decrypted input */
     size_t count;               /* streams that are not yet freed */
-    size_t large_bytes;         /* unsent bytes of stream_send_large */
     bool is_busy;               /* a stream had an event since the last stream_hub_flush began */
     bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
     uint64_t turn;
@@ -71,6 +78,8 @@ struct stream_events {
     void (*secured)(void *arg, const char *key_name);
     /* A whole frame, valid during the call. */
     void (*frame)(void *arg, const struct frame *frame);
+    /* Optional. Called by a flush when the kernel has accepted all output. */
+    void (*drained)(void *arg);
     /* Reports that the stream has failed. `reason` is a sentence and is valid only during the call. This callback runs
      * at most once, and never after stream_close. Only `closed` follows. The owner must call stream_close, now or
      * later. */
@@ -83,7 +92,7 @@ struct stream_events {
 enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop);
 void stream_hub_done(struct stream_hub *hub);
 
-/* Delivers the postponed frames. A frame is postponed if its stream is paused or a turn runs out of time. */
+/* Serves the postponed input. Input is postponed if its stream is paused or a turn runs out of time. */
 void stream_hub_resume(struct stream_hub *hub);
 
 /* Writes the output queued since the last call. Returns true if the event loop must run again without waiting. */
@@ -135,26 +144,25 @@ enum err stream_subject(const struct stream *stream, struct buffer *out);
 /* Returns the buffer for outgoing frames. Pack the frames into it, then call stream_send_end. Returns NULL if the
  * stream is ended, broken or full. The caller must then drop the message. */
 struct buffer *stream_send_begin(struct stream *stream);
-/* `err` is the result of packing the frames. If it is an error, the next flush fails the stream. */
+/* `err` is the result of packing the frames. If it is an error, the next flush fails the stream: with STREAM_FULL
+ * for ERR_LIMIT, otherwise with STREAM_NO_MEMORY. */
 void stream_send_end(struct stream *stream, enum err err);
 
 /* Writes as much queued output as the kernel accepts now. Invokes no callback; the next stream_hub_flush writes the
  * rest and reports errors. */
 void stream_send_now(struct stream *stream);
 
-/* Declares that an oversized answer takes up `bytes` of the queued output. Call after stream_send_end. While the stream
- * is backlogged, these bytes count toward hub->large_bytes and not toward SEND_QUEUE_BYTES_MAX. */
-void stream_send_large(struct stream *stream, size_t bytes);
+/* Lets the kernel hold only about `bytes` that it has not sent yet. Urgent output then does not wait behind megabytes
+ * in the kernel. Has no effect on a unix socket, whose buffer is small. */
+void stream_limit_kernel_queue(struct stream *stream, size_t bytes);
+
+/* Frees the output buffers that are empty. */
+void stream_trim(struct stream *stream);
 
 /* Bytes queued but not yet taken by the kernel. */
 size_t stream_unsent_bytes(const struct stream *stream);
-/* The unsent bytes without those of stream_send_large. */
-size_t stream_ordinary_bytes(const struct stream *stream);
-/* True if so much output is unsent that no frames are delivered. */
-bool stream_is_backlogged(const struct stream *stream);
-/* True if the kernel has accepted output since the last call, or if no output is pending. Sets *out_is_slow if the
- * stream is still backlogged although the kernel has accepted output. */
-bool stream_moves(struct stream *stream, bool *out_is_slow);
+/* True if the kernel has accepted output since the last call, or if no output is pending. */
+bool stream_moves(struct stream *stream);
 
 /* stream_pause stops the delivery after the current frame. stream_resume restarts the delivery in the next turn. */
 void stream_pause(struct stream *stream);

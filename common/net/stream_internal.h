@@ -1,23 +1,69 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declarations shared by stream.c (closing, reading, the hub), stream_open.c (accepting and dialing), stream_write.c
- * (sending). Private to these files.
+ * Declarations shared by stream.c (closing, reading), stream_hub.c (turns), stream_open.c (accepting and dialing) and
+ * stream_write.c (sending). Private to these files.
  */
 #pragma once
 
 #include "common/limits.h"
 #include "common/net/stream.h"
 
+/*   OPEN ---> ENDING ---> FAREWELL ---> CLOSING ---> CLOSED
+ *     |          |            |            ^
+ *     +----------+------------+-> BROKEN --+
+ *
+ * stream_close leads from each earlier state to CLOSING. No state is entered twice. */
+enum stream_life {
+    LIFE_OPEN,
+    LIFE_ENDING,   /* after stream_end: the remaining output is being written */
+    LIFE_FAREWELL, /* TLS only: close_notify is being written */
+    LIFE_BROKEN,   /* the stream has failed, and waits for stream_close */
+    LIFE_CLOSING,  /* libuv is closing the socket */
+    LIFE_CLOSED,
+};
+
+/*   DIALING ---> REACHED ---> UP;  an accepted stream begins in UP. */
+enum stream_connection {
+    CONNECTION_DIALING,
+    CONNECTION_REACHED, /* the socket is connected, but `connected` waits for the TLS handshake */
+    CONNECTION_UP,
+};
+
+/*   PLAIN <--- OFFERED ---> HANDSHAKE ---> SECURED ---> ENDED
+ *     |                         ^
+ *     +-------> NEXT -----------+ */
+enum stream_security {
+    SECURITY_PLAIN,
+    SECURITY_OFFERED, /* the first byte will show whether the peer uses TLS */
+    SECURITY_NEXT,    /* TLS begins after the current frame */
+    SECURITY_HANDSHAKE,
+    SECURITY_SECURED,
+    SECURITY_ENDED, /* the other side has sent close_notify */
+};
+
+/* Each state can follow each other one. */
+enum stream_input {
+    INPUT_STOPPED,
+    INPUT_POLLED, /* libuv reads when bytes arrive */
+    INPUT_WAITING, /* in hub->waiting, and not polled: libuv would report the socket again and again */
+};
+
+/* A failure that the next flush reports, because it was found in a call that must not invoke callbacks. */
+enum stream_fault {
+    FAULT_NONE,
+    FAULT_CONNECT, /* see connect_status */
+    FAULT_MEMORY,
+    FAULT_FULL, /* the output exceeds SEND_QUEUE_BYTES_MAX */
+};
+
 /* Invariants:
- *   1. At most one write request is under way; later output accumulates in `out`.
+ *   1. A write request is under way exactly while `writing` has bytes; later output accumulates in `out`.
  *   2. The struct is freed only when its socket and `resolve.answered` are both closed.
  *   3. After `broken`, stream_end or stream_close no frame is delivered.
  *   4. A partial frame is stored in `in`, decrypted. A stream without a partial frame needs no input buffer.
  *   5. While more than BACKLOG_BYTES are unsent, no incoming frame is delivered, unless events->is_asking is set. So a
  *      peer that does not read its answers cannot cause more answers. Only unsolicited messages can fill the queue.
- *   6. A turn has three phases: resumed input, output and new input. Each phase ends after hub->turn_ns, and its
- *      remaining work is done in the next turn, oldest first. Urgent streams are exempt from this limit.
- *   7. With TLS, output is encrypted from `out` into `encrypted` and then written. Nothing from `out` is sent before
+ *   6. With TLS, output is encrypted from `out` into `encrypted` and then written. Nothing from `out` is sent before
  *      both sides are authenticated. */
 struct stream {
     struct stream_hub *hub;
@@ -33,11 +79,10 @@ struct stream {
     struct lookup_waiter resolve;
     uv_write_t write;
     TAILQ_ENTRY(stream) in_changed;
-    TAILQ_ENTRY(stream) in_resumed;
-    struct tls *tls; /* NULL unless TLS has begun */
-    /* set until the first byte shows whether the peer uses TLS */
-    const struct tls_server *offers_tls;
-    struct buffer writing; /* bytes of the running write request */
+    TAILQ_ENTRY(stream) in_waiting;
+    struct tls *tls;                      /* NULL unless TLS has begun */
+    const struct tls_server *offered_tls; /* for SECURITY_OFFERED */
+    struct buffer writing;                /* bytes of the running write request */
     /* leading bytes of `writing` that the kernel accepted before the write request began */
     size_t written;
     struct buffer encrypted; /* bytes ready for the wire */
@@ -45,41 +90,36 @@ struct stream {
     size_t out_encrypted; /* leading bytes of `out` that are already in `encrypted` */
     struct buffer in;
     size_t partial_bytes;  /* full length of the frame that has partly arrived, or 0 if unknown */
-    size_t large_bytes;    /* bytes declared with stream_send_large */
     uint64_t handed_bytes; /* total bytes passed to the kernel or to libuv */
     uint64_t seen_bytes;   /* total bytes that the kernel had accepted at the last stream_moves */
-    int dial_status;       /* an error of stream_dial, reported at the next flush */
-    uint64_t resumed_turn; /* the turn in which the stream entered hub->resumed */
-    bool is_unix;
-    bool resolving; /* the handle `resolve.answered` is open */
-    bool is_connected;
-    bool is_dialed;          /* opened by stream_dial, and `connected` has not been called yet */
-    bool is_tls_next;        /* TLS begins after the current frame */
-    bool is_secured;         /* the handshake is done */
-    bool has_sent_close;     /* we have sent TLS close_notify */
-    bool has_received_close; /* the other side has sent close_notify */
-    bool is_reading;
-    bool is_writing;
-    bool is_changed;      /* in hub->changed */
-    bool is_resumed;      /* in hub->resumed */
-    bool is_read_skipped; /* the read was postponed to a later turn (has_to_wait) */
-    bool is_paused;       /* the owner has called stream_pause */
-    bool is_backlogged;   /* too much output is unsent, so no frames are delivered */
-    bool no_memory;       /* There was no memory for output, so the next flush fails the stream. */
-    /* The output exceeds SEND_QUEUE_BYTES_MAX, so the next flush fails the stream. */
-    bool is_full;
-    bool ending;
-    bool broken;
-    bool closing;
-    bool closed;
+    int connect_status;    /* a libuv error, for FAULT_CONNECT */
+    uint64_t waiting_turn; /* the turn in which the stream entered hub->waiting */
+    uint64_t waiting_ns;   /* and the time */
+    enum stream_life life;
+    enum stream_connection connection;
+    enum stream_security security;
+    enum stream_input input;
+    enum stream_fault fault;
+    enum stream_rank rank;
+    bool is_resolving;  /* the handle `resolve.answered` is open */
+    bool is_changed;    /* in hub->changed */
+    bool is_paused;     /* the owner has called stream_pause */
+    bool is_backlogged; /* too much output is unsent, so no frames are delivered */
 };
 
+#define STREAM_READ_BYTES (256u * KIB) /* of one read from a socket */
+
+static inline bool stream_is_over(const struct stream *stream)
+{
+    return stream->life >= LIFE_BROKEN;
+}
+
+static inline bool stream_is_secured(const struct stream *stream)
+{
+    return stream->security >= SECURITY_SECURED;
+}
+
 /* ---- stream.c ---- */
-
-bool stream_is_over(const struct stream *stream);
-
-/* Schedules the stream for the next flush. */
-void stream_schedule_flush(struct stream *stream);
 
 /* Schedules the delivery of frames for the next turn. Delivers nothing during this call. */
 void stream_schedule_input(struct stream *stream);
@@ -93,9 +133,26 @@ void stream_start_reading(struct stream *stream);
 /* Frees the stream and calls `closed`, but only if its socket and `resolve.answered` are both closed. */
 void stream_release(struct stream *stream);
 
-/* True if the current phase of the turn has used up its time budget (hub->turn_ns). Always false for an urgent
- * stream. */
+/* Serves a stream that has left hub->waiting: delivers its frames, and reads once. */
+void stream_take_input(struct stream *stream);
+
+/* ---- stream_hub.c ---- */
+
+/* Schedules the stream for the next flush. */
+void stream_schedule_flush(struct stream *stream);
+void stream_cancel_flush(struct stream *stream);
+
+/* Changes stream->input, and keeps hub->waiting in step. */
+void stream_set_input(struct stream *stream, enum stream_input input);
+
+/* Starts the time budget of the current phase of the turn, unless it is running already. */
+void stream_hub_start_budget(struct stream_hub *hub);
+
+/* True if the current phase of the turn has used up its time budget. Always false for an urgent stream. */
 bool stream_is_time_over(const struct stream *stream);
+
+/* True if the stream's next input must wait for a later turn. */
+bool stream_has_to_wait(const struct stream *stream);
 
 /* ---- stream_open.c ---- */
 
@@ -107,8 +164,8 @@ void stream_stop_resolving(struct stream *stream);
 /* Frees the memory of a buffer that is empty and large. */
 void stream_trim_buffer(struct buffer *buffer);
 
+/* True if so much output is unsent that no frames are delivered. */
+bool stream_is_backlogged(const struct stream *stream);
+
 /* Writes pending output. Then fails the stream, closes it or resumes its input, as needed. */
 void stream_flush(struct stream *stream);
-
-/* Stops counting the bytes of stream_send_large separately. */
-void stream_forget_large(struct stream *stream);

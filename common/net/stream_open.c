@@ -4,6 +4,7 @@
  */
 #include <arpa/inet.h>
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +23,10 @@ static struct stream *stream_new(struct stream_hub *hub, bool is_unix,
     if (stream == NULL) {
         return NULL;
     }
-    *stream = (struct stream){.hub = hub, .events = events, .arg = arg, .is_unix = is_unix};
+    *stream = (struct stream){.hub = hub,
+                              .events = events,
+                              .arg = arg,
+                              .rank = events->is_urgent ? STREAM_URGENT : STREAM_ADMITTED};
     int status = is_unix ? uv_pipe_init(hub->loop, &stream->uv.pipe, 0)
                          : uv_tcp_init(hub->loop, &stream->uv.tcp);
     if (status != 0) {
@@ -36,12 +40,18 @@ static struct stream *stream_new(struct stream_hub *hub, bool is_unix,
 
 static void set_up_socket(struct stream *stream)
 {
-    stream->is_connected = true;
-    if (!stream->is_unix) {
+    if (!stream_is_unix(stream)) {
         /* Send answers without delay. A failure is harmless. */
         (void)uv_tcp_nodelay(&stream->uv.tcp, 1);
         (void)uv_tcp_keepalive(&stream->uv.tcp, 1, KEEPALIVE_S);
     }
+}
+
+static void note_connect_failed(struct stream *stream, int status)
+{
+    stream->fault = FAULT_CONNECT;
+    stream->connect_status = status;
+    stream_schedule_flush(stream);
 }
 
 static bool is_unix_socket(int fd)
@@ -64,15 +74,25 @@ struct stream *stream_accept(struct stream_hub *hub, int fd, const struct stream
     }
     int status = is_unix ? uv_pipe_open(&stream->uv.pipe, fd) : uv_tcp_open(&stream->uv.tcp, fd);
     if (status == 0) {
+        stream->connection = CONNECTION_UP;
+        stream->rank = events->is_urgent ? STREAM_URGENT : STREAM_NEW;
         set_up_socket(stream);
     } else {
         (void)close(fd);
-        stream->dial_status = status;
+        note_connect_failed(stream, status);
     }
     /* This function must not invoke callbacks, so failures are reported at the next flush. */
     stream_start_reading(stream);
     stream_schedule_flush(stream);
     return stream;
+}
+
+void stream_limit_kernel_queue(struct stream *stream, size_t bytes)
+{
+    const int value = (int)bytes;
+
+    /* Without the option only the delays are longer. */
+    (void)setsockopt(stream_fd(stream), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &value, sizeof(value));
 }
 
 /* ---- TLS ---- */
@@ -88,7 +108,8 @@ static void begin_handshake(struct stream *stream)
 
 void stream_offer_tls(struct stream *stream, const struct tls_server *server)
 {
-    stream->offers_tls = server;
+    stream->security = SECURITY_OFFERED;
+    stream->offered_tls = server;
 }
 
 void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
@@ -96,7 +117,7 @@ void stream_begin_tls(struct stream *stream, const struct tls_psk *key,
 {
     CHECK(stream->tls == NULL && stream->encrypted.len == 0);
     stream->tls = key != NULL ? tls_new_client(key) : tls_new_server(server);
-    stream->is_tls_next = true;
+    stream->security = SECURITY_NEXT;
     if (stream->tls == NULL) {
         stream_send_end(stream, ERR_MEMORY);
         return;
@@ -122,6 +143,7 @@ static void on_connect(uv_connect_t *request, int status)
         stream_fail(stream, STREAM_CONNECT_FAILED, uv_strerror(status));
         return;
     }
+    stream->connection = CONNECTION_REACHED;
     set_up_socket(stream);
     stream_start_reading(stream);
     if (stream_is_over(stream)) {
@@ -130,7 +152,7 @@ static void on_connect(uv_connect_t *request, int status)
     if (stream->tls != NULL) {
         begin_handshake(stream);
     } else {
-        stream->is_dialed = false;
+        stream->connection = CONNECTION_UP;
         stream->events->connected(stream->arg);
     }
 }
@@ -145,7 +167,7 @@ static void on_resolve_closed(uv_handle_t *handle)
 {
     struct stream *stream = handle->data;
 
-    stream->resolving = false;
+    stream->is_resolving = false;
     stream_release(stream);
 }
 
@@ -153,7 +175,7 @@ void stream_stop_resolving(struct stream *stream)
 {
     uv_handle_t *answered = (uv_handle_t *)&stream->resolve.answered;
 
-    if (stream->resolving && !uv_is_closing(answered)) {
+    if (stream->is_resolving && !uv_is_closing(answered)) {
         lookup_leave(&stream->resolve);
         uv_close(answered, on_resolve_closed);
     }
@@ -190,7 +212,7 @@ static int dial_host(struct stream *stream, const char *host, uint16_t port)
         return status;
     }
     stream->resolve.answered.data = stream;
-    stream->resolving = true;
+    stream->is_resolving = true;
     return lookup_join(&stream->hub->lookups, host, port, &stream->resolve);
 }
 
@@ -207,16 +229,16 @@ struct stream *stream_dial(struct stream_hub *hub, const struct stream_target *t
         return NULL;
     }
     stream->tls = tls;
-    stream->is_dialed = true;
+    stream->security = tls != NULL ? SECURITY_HANDSHAKE : SECURITY_PLAIN;
     if (is_unix) {
         stream->connect.data = stream;
         /* libuv reports any error to on_connect. */
         uv_pipe_connect(&stream->connect, &stream->uv.pipe, to->host, on_connect);
         return stream;
     }
-    stream->dial_status = dial_host(stream, to->host, to->port);
-    if (stream->dial_status != 0) {
-        stream_schedule_flush(stream);
+    int status = dial_host(stream, to->host, to->port);
+    if (status != 0) {
+        note_connect_failed(stream, status);
     }
     return stream;
 }
@@ -264,13 +286,13 @@ int stream_fd(const struct stream *stream)
 
 bool stream_is_reached(const struct stream *stream)
 {
-    /* Use our own flag, because uv_is_writable is already true while the stream is still connecting. */
-    return stream->is_connected;
+    /* Use our own state, because uv_is_writable is already true while the stream is still connecting. */
+    return stream->connection != CONNECTION_DIALING;
 }
 
 bool stream_is_unix(const struct stream *stream)
 {
-    return stream->is_unix;
+    return stream->uv.handle.type == UV_NAMED_PIPE;
 }
 
 void stream_address(const struct stream *stream, char *to, size_t to_bytes)
@@ -281,8 +303,8 @@ void stream_address(const struct stream *stream, char *to, size_t to_bytes)
     const struct sockaddr_in *v4 = (const struct sockaddr_in *)(const void *)&address;
     const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)(const void *)&address;
 
-    (void)snprintf(to, to_bytes, "%s", stream->is_unix ? "unix" : "?");
-    if (stream->is_unix ||
+    (void)snprintf(to, to_bytes, "%s", stream_is_unix(stream) ? "unix" : "?");
+    if (stream_is_unix(stream) ||
         uv_tcp_getpeername(&stream->uv.tcp, (struct sockaddr *)&address, &len) != 0) {
         return;
     }

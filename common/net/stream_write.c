@@ -11,35 +11,22 @@
 #define BACKLOG_BYTES (1u * MIB)   /* above this much unsent output, no frames are delivered */
 #define ENCRYPT_BYTES (256u * KIB) /* bytes encrypted at a time */
 
-void stream_forget_large(struct stream *stream)
-{
-    stream->hub->large_bytes -= stream->large_bytes;
-    stream->large_bytes = 0;
-}
-
 static bool is_overfull(const struct stream *stream)
 {
-    return !stream->events->is_asking &&
-           stream_unsent_bytes(stream) > SEND_QUEUE_BYTES_MAX + stream->large_bytes;
+    return !stream->events->is_asking && stream_unsent_bytes(stream) > SEND_QUEUE_BYTES_MAX;
 }
 
 struct buffer *stream_send_begin(struct stream *stream)
 {
-    if (stream_is_over(stream) || stream->ending || stream->no_memory || stream->is_full) {
+    if (stream->life != LIFE_OPEN || stream->fault != FAULT_NONE) {
         return NULL;
     }
     if (is_overfull(stream)) {
-        stream->is_full = true;
+        stream->fault = FAULT_FULL;
         stream_schedule_flush(stream);
         return NULL;
     }
     return &stream->out;
-}
-
-void stream_send_large(struct stream *stream, size_t bytes)
-{
-    stream->large_bytes += bytes;
-    stream->hub->large_bytes += bytes;
 }
 
 size_t stream_unsent_bytes(const struct stream *stream)
@@ -48,26 +35,18 @@ size_t stream_unsent_bytes(const struct stream *stream)
            stream->written;
 }
 
-size_t stream_ordinary_bytes(const struct stream *stream)
-{
-    size_t bytes = stream_unsent_bytes(stream);
-
-    return bytes - MIN(bytes, stream->large_bytes);
-}
-
 bool stream_is_backlogged(const struct stream *stream)
 {
     return stream_unsent_bytes(stream) > BACKLOG_BYTES;
 }
 
-bool stream_moves(struct stream *stream, bool *out_is_slow)
+bool stream_moves(struct stream *stream)
 {
     /* Measure progress by the total number of bytes that the kernel has accepted. The amount of unsent output cannot
      * show progress. That amount stays constant if a client sends a new request after each answer. */
     uint64_t taken = stream->handed_bytes - uv_stream_get_write_queue_size(&stream->uv.stream);
     bool has_taken = taken != stream->seen_bytes;
 
-    *out_is_slow = has_taken && stream_is_backlogged(stream);
     stream->seen_bytes = taken;
     return has_taken || stream_unsent_bytes(stream) == 0;
 }
@@ -81,15 +60,26 @@ void stream_trim_buffer(struct buffer *buffer)
     }
 }
 
-/* Encrypts the next part of the output. Returns false if there is no memory. */
-static bool encrypt_next(struct stream *stream)
+void stream_trim(struct stream *stream)
+{
+    if (stream->out.len == 0) {
+        buffer_done(&stream->out);
+    }
+    if (stream->encrypted.len == 0) {
+        buffer_done(&stream->encrypted);
+    }
+}
+
+/* Encrypts the next part of the output. Sets FAULT_MEMORY if there is no memory. */
+static void encrypt_next(struct stream *stream)
 {
     struct buffer *out = &stream->out;
     size_t count = MIN(out->len - stream->out_encrypted, ENCRYPT_BYTES);
 
     if (tls_send(stream->tls, out->data + stream->out_encrypted, count, &stream->encrypted) !=
         ERR_OK) {
-        return false;
+        stream->fault = FAULT_MEMORY;
+        return;
     }
     stream->out_encrypted += count;
     /* Compact the buffer only after more than half of it has been encrypted. This limits copying. */
@@ -98,7 +88,6 @@ static bool encrypt_next(struct stream *stream)
         stream->out_encrypted = 0;
         stream_trim_buffer(out);
     }
-    return true;
 }
 
 /* True if each answer needs its own TLS record. A peer with a certificate needs this, because it might use ZooKeeper's
@@ -106,36 +95,42 @@ static bool encrypt_next(struct stream *stream)
  * record. */
 static bool needs_own_records(const struct stream *stream)
 {
-    return stream->is_secured && tls_key_name(stream->tls)[0] == '\0';
+    return stream_is_secured(stream) && tls_key_name(stream->tls)[0] == '\0';
 }
 
 void stream_send_end(struct stream *stream, enum err err)
 {
-    stream->no_memory = stream->no_memory || err != ERR_OK;
-    while (!stream->no_memory && needs_own_records(stream) &&
+    if (err != ERR_OK && stream->fault == FAULT_NONE) {
+        stream->fault = err == ERR_LIMIT ? FAULT_FULL : FAULT_MEMORY;
+    }
+    while (stream->fault == FAULT_NONE && needs_own_records(stream) &&
            stream->out_encrypted < stream->out.len) {
-        stream->no_memory = !encrypt_next(stream);
+        encrypt_next(stream);
     }
     stream_schedule_flush(stream);
 }
 
-/* Returns the buffer to write next. Sets no_memory if the output cannot be encrypted. */
+/* Returns the buffer to write next. Sets FAULT_MEMORY if the output cannot be encrypted. */
 static struct buffer *find_next(struct stream *stream)
 {
     if (stream->tls == NULL) {
         return &stream->out;
     }
-    if (stream->encrypted.len == 0 && stream->is_secured && stream->out.len != 0 &&
-        !encrypt_next(stream)) {
-        stream->no_memory = true;
+    if (stream->encrypted.len == 0 && stream_is_secured(stream) && stream->out.len != 0) {
+        encrypt_next(stream);
     }
     return &stream->encrypted;
 }
 
+static bool may_write(const struct stream *stream)
+{
+    return stream->connection != CONNECTION_DIALING && stream->writing.len == 0 &&
+           !stream_is_over(stream) && stream->fault == FAULT_NONE;
+}
+
 void stream_send_now(struct stream *stream)
 {
-    if (!stream->is_connected || stream->is_writing || stream_is_over(stream) ||
-        stream->no_memory) {
+    if (!may_write(stream)) {
         return;
     }
     struct buffer *next = find_next(stream);
@@ -153,28 +148,28 @@ static void on_written(uv_write_t *request, int status)
 {
     struct stream *stream = request->data;
 
-    stream->is_writing = false;
-    buffer_clear(&stream->writing);
+    buffer_done(&stream->writing);
     stream->written = 0;
-    stream_trim_buffer(&stream->writing);
     if (stream_is_over(stream)) {
         return;
     }
     if (status != 0) {
         stream_fail(stream, STREAM_LOST, uv_strerror(status));
-    } else {
+    } else if (stream->rank == STREAM_URGENT) {
         stream_flush(stream);
+    } else {
+        stream_schedule_flush(stream); /* Thousands of sockets can have room at once. */
     }
 }
 
-/* Starts a write request for the bytes that the kernel has not accepted yet. Swaps buffers to avoid a large copy. */
+/* Starts a write request for the bytes that the kernel has not accepted yet. Takes over their buffer to avoid a large
+ * copy. The peer is slow, so the stream keeps no other buffer meanwhile. */
 static void write_rest(struct stream *stream, struct buffer *bytes, size_t written)
 {
-    struct buffer empty = stream->writing;
-
-    CHECK(!stream->is_writing && empty.len == 0);
+    CHECK(stream->writing.data == NULL);
     stream->writing = *bytes;
-    *bytes = empty;
+    *bytes = (struct buffer){0};
+    stream_trim(stream);
     stream->write.data = stream;
     stream->written = written;
     uv_buf_t rest = uv_buf_init((char *)stream->writing.data + written,
@@ -182,9 +177,7 @@ static void write_rest(struct stream *stream, struct buffer *bytes, size_t writt
     int status = uv_write(&stream->write, &stream->uv.stream, &rest, 1, on_written);
     if (status != 0) {
         stream_fail(stream, STREAM_LOST, uv_strerror(status));
-        return;
     }
-    stream->is_writing = true;
 }
 
 static void write_now(struct stream *stream, struct buffer *bytes)
@@ -208,13 +201,9 @@ static void write_now(struct stream *stream, struct buffer *bytes)
 
 static void write_all(struct stream *stream)
 {
-    while (stream->is_connected && !stream->is_writing && !stream_is_over(stream)) {
+    while (may_write(stream)) {
         struct buffer *next = find_next(stream);
-        if (stream->no_memory) {
-            stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
-            return;
-        }
-        if (next->len == 0) {
+        if (next->len == 0 || stream->fault != FAULT_NONE) {
             return;
         }
         write_now(stream, next);
@@ -228,8 +217,8 @@ static void write_all(struct stream *stream)
 /* Closes once all output is written. With TLS it first sends close_notify. */
 static void finish(struct stream *stream)
 {
-    if (stream->tls != NULL && !stream->has_sent_close) {
-        stream->has_sent_close = true;
+    if (stream->tls != NULL && stream->life == LIFE_ENDING) {
+        stream->life = LIFE_FAREWELL;
         tls_end(stream->tls, &stream->encrypted);
         write_all(stream);
     }
@@ -238,36 +227,43 @@ static void finish(struct stream *stream)
     }
 }
 
+static void report_fault(struct stream *stream)
+{
+    switch (stream->fault) {
+    case FAULT_NONE:
+        break;
+    case FAULT_CONNECT:
+        stream_fail(stream, STREAM_CONNECT_FAILED, uv_strerror(stream->connect_status));
+        break;
+    case FAULT_MEMORY:
+        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
+        break;
+    case FAULT_FULL:
+        stream_fail(stream, STREAM_FULL, "the other side does not read its messages");
+        break;
+    }
+}
+
 void stream_flush(struct stream *stream)
 {
-    if (stream_is_over(stream)) {
-        return;
-    }
-    if (stream->dial_status != 0) {
-        stream_fail(stream, STREAM_CONNECT_FAILED, uv_strerror(stream->dial_status));
-        return;
-    }
-    if (stream->no_memory) {
-        stream_fail(stream, STREAM_NO_MEMORY, "out of memory");
-        return;
-    }
     write_all(stream);
+    if (stream->fault == FAULT_NONE && is_overfull(stream)) {
+        stream->fault = FAULT_FULL;
+    }
+    report_fault(stream);
     if (stream_is_over(stream)) {
         return;
-    }
-    if (stream->is_full || is_overfull(stream)) {
-        stream_fail(stream, STREAM_FULL, "the other side does not read its messages");
-        return;
-    }
-    if (stream->ending && stream_unsent_bytes(stream) == 0) {
-        finish(stream);
-        return;
-    }
-    if (!stream_is_backlogged(stream)) {
-        stream_forget_large(stream);
     }
     if (stream->is_backlogged && !stream_is_backlogged(stream)) {
         stream->is_backlogged = false;
         stream_schedule_input(stream);
+    }
+    if (stream_unsent_bytes(stream) != 0) {
+        return;
+    }
+    if (stream->life != LIFE_OPEN) {
+        finish(stream);
+    } else if (stream->events->drained != NULL) {
+        stream->events->drained(stream->arg);
     }
 }

@@ -30,7 +30,7 @@
 /* The longest wait for a pong, in multiples of pong_limit_ms. After this wait the client disconnects, even if no other
  * replica answers. */
 #define OVERDUE_PONGS_MAX 4u
-#define CLOCK_JUMP_NS     UINT64_C(10000000000) /* the clocks of healthy replicas differ by less */
+#define ARRIVALS_IN_MS    4u /* the rate at which the clients of a lost replica connect anew */
 
 static void phase_set(struct client *client, enum phase phase)
 {
@@ -151,6 +151,13 @@ static uint64_t backoff_ms(const struct client *client)
     return wait - jitter_below(wait / 2 + 1);
 }
 
+/* Returns a random pause before the first attempt. The other clients of the replica have probably lost it too, and
+ * should not all arrive at the next one at once. The pause grows with their number, so a few clients hardly wait. */
+static uint64_t stagger_ms(const struct client *client)
+{
+    return jitter_below(within_timeout(client, client->replica_clients / ARRIVALS_IN_MS, 20) + 1);
+}
+
 /* Records the current time as the start of possibly stale reads, unless a start is already recorded. */
 static void note_stale(struct client *client)
 {
@@ -162,6 +169,7 @@ static void note_stale(struct client *client)
 /* Closes the link and clears all state that belongs to it. */
 static void link_drop(struct client *client)
 {
+    scout_close(client);
     stream_close(client->link->stream);
     client->link = NULL;
     phase_set(client, PHASE_IDLE);
@@ -195,17 +203,18 @@ static void note_left(struct client *client, const char *reason)
     client->reconnects++;
 }
 
-static bool has_worked(const struct client *client)
+bool attach_has_worked(const struct client *client)
 {
     return client->phase == (client->options.session ? PHASE_OPENED : PHASE_WELCOMED);
 }
 
-/* Call when the link has reached the phase of has_worked. */
+/* Call when the link has reached the phase of attach_has_worked. */
 static void note_worked(struct client *client)
 {
     client->good_ms = uv_now(client->loop) + client->timers.good_ms;
     client_server(client)->is_preferred = true;
     stream_note_worked(client->link->stream);
+    scout_start(client);
 }
 
 void attach_leave(struct client *client, const char *reason, enum leave how)
@@ -226,13 +235,15 @@ void attach_leave(struct client *client, const char *reason, enum leave how)
     server->is_refusing = how == LEAVE_REFUSED;
     server_note(server, reason);
     server->is_tried = true;
-    if (has_worked(client)) {
+    server->is_away = true;
+    uint64_t stagger = how == LEAVE_FOR_NEXT && attach_has_worked(client) ? stagger_ms(client) : 0;
+    if (attach_has_worked(client)) {
         servers_begin_round(&client->servers);
     }
     link_drop(client);
     probe_close(client);
     client->failures++;
-    client->retry_ms = uv_now(client->loop) + backoff_ms(client);
+    client->retry_ms = uv_now(client->loop) + MAX(stagger, backoff_ms(client));
     if (how != LEAVE_FOR_SAME) {
         client->server = servers_next(&client->servers, client->server);
     }
@@ -289,7 +300,7 @@ static void do_without_leader(struct client *client, uint64_t now_ms)
     }
 }
 
-static const char *why_no_leader(const struct client *client)
+const char *attach_why_no_leader(const struct client *client)
 {
     return client->status.is_behind ? "the replica is behind" : "the replica has no leader";
 }
@@ -314,7 +325,7 @@ static void set_leader(struct client *client, uint64_t leader)
         }
         return;
     }
-    server_note(client_server(client), why_no_leader(client));
+    server_note(client_server(client), attach_why_no_leader(client));
     note_stale(client);
     if (client->leaderless_ms == 0) {
         client->leaderless_ms = now_ms;
@@ -369,6 +380,8 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     }
     phase_set(client, PHASE_WELCOMED);
     client_server(client)->health[0] = '\0';
+    server_note_welcome(client_server(client), welcome->replica);
+    client->replica_clients = welcome->clients;
     client->key_refused_ms = 0;
     client->status.is_key_refused = false;
     client->replica = welcome->replica;
@@ -441,7 +454,8 @@ static void session_attached(struct client *client, const Wire__Opened *opened)
     client->status.replica_zxid = opened->zxid;
     note_mark(client, opened->zxid, opened->mark);
     client_note_time(client, opened->time_ns, client->open_ns);
-    client->lease_until_ms = client->open_boot_ms + (uint64_t)client->timeout_ms * 3 / 4;
+    client->lease_until_ms =
+        MAX(client->lease_until_ms, client->open_boot_ms + (uint64_t)client->timeout_ms * 3 / 4);
     phase_set(client, PHASE_OPENED);
     note_worked(client);
     if (client->leader != 0) {
@@ -486,10 +500,10 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
 }
 
 /* Extends the lease after a quorum has confirmed a ping. Returns false if the lease had already ended. Only a new
- * attach can renew an ended lease. */
+ * attach can renew an ended lease: the safety of locks depends on that (server/clients/leases.c). */
 static bool lease_renew(struct client *client, uint64_t confirmed_ping)
 {
-    if (confirmed_ping <= client->confirmed_ping || client->phase != PHASE_OPENED) {
+    if (confirmed_ping <= client->confirmed_ping || client->phase < PHASE_OPENING) {
         return true;
     }
     client->confirmed_ping = confirmed_ping;
@@ -497,24 +511,12 @@ static bool lease_renew(struct client *client, uint64_t confirmed_ping)
         return true;
     }
     if (clock_boottime_ms() >= client->lease_until_ms) {
-        return false;
+        return client->phase == PHASE_OPENING; /* That attach is on its way. */
     }
     uint64_t until_ms =
         client->ping_boot_ms[confirmed_ping % PING_TIMES] + (uint64_t)client->timeout_ms * 3 / 4;
     client->lease_until_ms = MAX(client->lease_until_ms, until_ms);
     return true;
-}
-
-/* Follows a jump of the ensemble's clock. Smaller errors are left to the next write, because a replica's own time can
- * differ from that of the leader, which dates the entries. */
-static void note_clock_jump(struct client *client, int64_t time_ns, uint64_t took_ms)
-{
-    uint64_t now_ns = clock_monotonic_ns();
-    uint64_t error_ns = (uint64_t)time_ns - now_ns - (uint64_t)client->status.clock_offset_ns;
-
-    if (MIN(error_ns, -error_ns) > CLOCK_JUMP_NS) {
-        client_note_time(client, time_ns, now_ns - MIN(took_ms * 1000000u, now_ns));
-    }
 }
 
 static void on_pong(struct client *client, const Wire__Pong *pong)
@@ -528,12 +530,13 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     }
     if (pong->ping == client->last_ping && client->silent_since_ms != 0) {
         uint64_t took_ms = uv_now(client->loop) - client->ping_last_ms;
-        note_clock_jump(client, pong->time_ns, took_ms);
+        client_note_clock_jump(client, pong->time_ns, took_ms);
         client->slow_ms = MAX(took_ms, client->slow_ms - client->slow_ms / 8);
         client->silent_since_ms = 0;
         client->is_pong_overdue = false;
     }
     client->asked_ping_ms = pong->ping_ms;
+    client->replica_clients = pong->clients;
     if (client->phase == PHASE_OPENING && pong->reaches_leader) {
         /* The disks or links of the ensemble are slow. Another replica would have to begin anew. */
         client->deadline_ms = uv_now(client->loop) + ping_interval_ms(client) +
@@ -542,7 +545,7 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
     if (uv_now(client->loop) >= client->good_ms) {
         client->failures = 0;
     }
-    client->status.replica_zxid = pong->applied_zxid;
+    client->status.replica_zxid = MAX(client->status.replica_zxid, pong->applied_zxid);
     client->status.is_behind = pong->is_behind;
     if (client->phase == PHASE_OPENED || (client->options.promises && client->timeout_ms == 0)) {
         /* Record the replica's mark (the hash of a log entry) only if the session is attached. The attach verifies that
@@ -563,9 +566,10 @@ static void on_pong(struct client *client, const Wire__Pong *pong)
 }
 
 void attach_adopt(struct client *client, struct link *link, size_t server,
-                  const Wire__Welcome *welcome)
+                  const Wire__Welcome *welcome, const char *reason)
 {
-    note_left(client, client->is_pong_overdue ? "no answer to a ping" : why_no_leader(client));
+    note_left(client, reason);
+    client_server(client)->is_away = client->leader == 0 || client->is_pong_overdue;
     link_drop(client);
     client->link = link;
     client->server = server;
@@ -633,6 +637,7 @@ void attach_message(struct client *client, Wire__ToClient *message)
     case WIRE__TO_CLIENT__BODY_WATCH_CHANGES:
         watches_changes(client, message->watch_changes);
         break;
+    case WIRE__TO_CLIENT__BODY_PIECE: /* link.c has joined the pieces, and they do not nest. */
     case WIRE__TO_CLIENT__BODY__NOT_SET:
     case _WIRE__TO_CLIENT__BODY__CASE_IS_INT_SIZE:
         attach_leave(client, "malformed message", LEAVE_FOR_NEXT);
@@ -714,6 +719,7 @@ static void welcomed_tick(struct client *client, uint64_t now_ms)
         send_ping(client, now_ms);
     }
     probe_tick(client, now_ms);
+    scout_tick(client, now_ms);
 }
 
 static void connecting_tick(struct client *client, uint64_t now_ms)
@@ -762,7 +768,7 @@ uint64_t attach_due_ms(const struct client *client)
     if (probe_is_wanted(client)) {
         due = MIN(due, client->probe_next_ms);
     }
-    return due;
+    return MIN(due, scout_due_ms(client));
 }
 
 void attach_shift(struct client *client, uint64_t gap_ms)

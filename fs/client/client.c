@@ -22,7 +22,8 @@
 #define STALL_MS 100u
 /* After delivering messages for this long, the client lets the loop run. Otherwise a flood of events would keep it
  * from sending pings. */
-#define DELIVERY_NS 100000000u
+#define DELIVERY_NS   100000000u
+#define CLOCK_JUMP_NS UINT64_C(10000000000) /* the clocks of healthy replicas differ by less */
 
 static const struct client_timers timers_default = {
     .connect_ms = 1000,
@@ -37,6 +38,7 @@ static const struct client_timers timers_default = {
     .refused_max_ms = 10000,
     .probe_after_ms = 500,
     .probe_ms = 200,
+    .scout_ms = 20000,
     .alone_ms = 2000,
     .cancel_ms = 2000,
     .close_ms = 1000,
@@ -69,6 +71,18 @@ void client_note_time(struct client *client, int64_t time_ns, uint64_t asked_ns)
     offset_ns = offset_ns != 0 ? offset_ns : clock_realtime_ns() - now_ns;
     offset_ns = MAX(offset_ns, time_ns - now_ns);
     client->status.clock_offset_ns = MIN(offset_ns, time_ns - (int64_t)asked_ns);
+}
+
+/* Smaller errors are left to the next write, because a replica's own time can
+ * differ from that of the leader, which dates the entries. */
+void client_note_clock_jump(struct client *client, int64_t time_ns, uint64_t took_ms)
+{
+    uint64_t now_ns = clock_monotonic_ns();
+    uint64_t error_ns = (uint64_t)time_ns - now_ns - (uint64_t)client->status.clock_offset_ns;
+
+    if (MIN(error_ns, -error_ns) > CLOCK_JUMP_NS) {
+        client_note_time(client, time_ns, now_ns - MIN(took_ms * 1000000u, now_ns));
+    }
 }
 
 /* ---- the turn ---- */

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * State and functions shared by the files of fs/client: client.c (lifetime, timer, turn), attach.c (session, pings,
- * lease), probe.c (other replicas), call.c and giveup.c (requests), promises.c (forgets, reclaims), watch.c
- * (streams of changes), hold.c (delayed messages), link.c (connections), servers.c (addresses). Outside this folder only tests include it.
+ * lease), probe.c and scout.c (other replicas), call.c and giveup.c (requests), promises.c (forgets, reclaims),
+ * watch.c (streams of changes), hold.c (delayed messages), link.c (connections), servers.c (addresses).
+ * Outside this folder only tests include it.
  */
 #pragma once
 
@@ -13,6 +14,7 @@
 #include "fs/client/call.h"
 #include "fs/client/client.h"
 #include "fs/client/link.h"
+#include "fs/client/scout.h"
 #include "fs/client/servers.h"
 
 #define PROTOCOL_VERSION   1u
@@ -36,6 +38,7 @@ struct client_timers {
     uint32_t refused_max_ms;
     uint32_t probe_after_ms; /* time without a leader before other servers are probed */
     uint32_t probe_ms;       /* interval between probes */
+    uint32_t scout_ms;       /* mean pause before a look for a better replica */
     uint32_t alone_ms;       /* how long a new mount looks for a leader before it does without */
     uint32_t cancel_ms;      /* time to wait for the outcome of a cancel */
     uint32_t close_ms;       /* time to wait for the close of the session */
@@ -115,8 +118,10 @@ struct client {
     struct link *probe;
     size_t probe_server;
     uint64_t probe_next_ms;
-    uint64_t leaderless_ms; /* when the leader was lost, or 0 while a leader is known */
-    uint64_t learn_ms;      /* earliest time to ask for the members again */
+    struct scout scout;
+    uint32_t replica_clients; /* connections of the replica, from its last Pong */
+    uint64_t leaderless_ms;   /* when the leader was lost, or 0 while a leader is known */
+    uint64_t learn_ms;        /* earliest time to ask for the members again */
     uint64_t replica;
     uint64_t leader;
     /* id from the first replica reached; replicas with another id are skipped */
@@ -171,6 +176,7 @@ struct client {
     uint64_t calls_wake_ms; /* time of the next deadline check; no call has an earlier deadline */
     uint64_t written_call;  /* id of the last write that succeeded */
     uint64_t written_ms;    /* when its answer arrived */
+    uint64_t piece_ms;      /* when the last piece of a long answer arrived */
     size_t call_count;
     size_t call_bytes;
     /* A write timed out for lack of a leader. Cleared when a leader is known again. */
@@ -223,6 +229,8 @@ void client_notify_state(struct client *client, enum client_state state);
 /* Corrects status.clock_offset_ns. The ensemble's clock has shown `time_ns` between `asked_ns` (CLOCK_MONOTONIC) and
  * now. Ignores a time of 0. */
 void client_note_time(struct client *client, int64_t time_ns, uint64_t asked_ns);
+/* Follows a jump of the ensemble's clock, which a pong has shown after `took_ms`. */
+void client_note_clock_jump(struct client *client, int64_t time_ns, uint64_t took_ms);
 
 /* ---- attach.c ---- */
 
@@ -250,9 +258,13 @@ void attach_stop(struct client *client);
 /* True if the sender of `welcome` belongs to our ensemble. The first replica that the client reached defines our
  * ensemble. */
 bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *welcome);
-/* Switches to a link on which `welcome` has just arrived. */
+/* Switches to a link on which `welcome` has just arrived. `reason` is a phrase for a message. */
 void attach_adopt(struct client *client, struct link *link, size_t server,
-                  const Wire__Welcome *welcome);
+                  const Wire__Welcome *welcome, const char *reason);
+/* True if the link has its Welcome and, if the client uses a session, that session is attached. */
+bool attach_has_worked(const struct client *client);
+/* A phrase for a message, while the replica names no leader. */
+const char *attach_why_no_leader(const struct client *client);
 
 /* ---- hold.c ---- */
 /* Offers a message on client->link to client_options.holds. Returns true if it was taken. */
@@ -276,6 +288,8 @@ void promises_send(struct client *client);
 
 /* ---- watch.c ---- */
 void watches_changes(struct client *client, const Wire__WatchChanges *message);
+/* The position of the watch that is furthest behind, or UINT64_MAX. */
+uint64_t watches_oldest_zxid(const struct client *client);
 /* Call when the link is gone, so that the watches are registered again on the next link. */
 void watches_detached(struct client *client);
 /* Resets each watch to zxid 0, so that the replica reports a gap to the watch. Call this after the ensemble was

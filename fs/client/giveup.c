@@ -146,11 +146,13 @@ static void deadline_passed(struct client *client, struct call *call)
 }
 
 /* A write that waits behind earlier writes is not stuck while those succeed, as on a slow link. So its timeout starts
- * again with each of their answers. */
+ * again with each of their answers. Likewise, a read is not stuck while the pieces of an answer arrive. */
 static void postpone_if_queued(const struct client *client, struct call *call)
 {
     if (call->write && call->give_up == ERR_OK && client->written_call < call->id) {
         call->deadline_ms = MAX(call->deadline_ms, client->written_ms + call->timeout_ms);
+    } else if (!call->write) {
+        call->deadline_ms = MAX(call->deadline_ms, client->piece_ms + call->timeout_ms);
     }
 }
 

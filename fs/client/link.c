@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends and receives the messages of one connection. Each frame of common/net/stream.c carries one message.
+ * Sends and receives the messages of one connection. Each frame of common/net/stream.c carries one message, or a
+ * piece of a long frame.
  */
 #include "fs/client/link.h"
 
@@ -26,13 +27,13 @@ static void on_connected(void *arg)
     if (host == NULL) {
         host = uname(&names) == 0 ? names.nodename : "";
     }
-    Wire__ClientHello *hello =
-        WIRE(ClientHello, client_hello, .version = PROTOCOL_VERSION,
-             .program = wire_text(options->program), .release = wire_text(version_text),
-             .faces = true, .health = true, .small_data = options->promises,
-             .host = wire_text(host), .takes_stale = options->promises,
-             .zxid_seen = link->client->zxid_seen, .errors = wire_bytes(err_numbers, err_count),
-             .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
+    Wire__ClientHello *hello = WIRE(
+        ClientHello, client_hello, .version = PROTOCOL_VERSION,
+        .program = wire_text(options->program), .release = wire_text(version_text), .faces = true,
+        .health = true, .takes_pieces = !stream_is_unix(link->stream),
+        .small_data = options->promises, .host = wire_text(host), .takes_stale = options->promises,
+        .zxid_seen = link->client->zxid_seen, .errors = wire_bytes(err_numbers, err_count),
+        .name_bytes_max = options->promises ? NAME_BYTES_SHOWN : NAME_BYTES_MAX);
     link_send(link, TO_REPLICA(HELLO, hello, hello));
 }
 
@@ -44,6 +45,8 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
     if (link == client->probe) {
         server_note(&client->servers.list[client->probe_server], reason);
         probe_close(client);
+    } else if (link == client->scout.link) {
+        scout_failed(client);
     } else {
         CHECK(link == client->link);
         client_server(client)->health[0] = '\0';
@@ -65,9 +68,9 @@ static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, stru
     return frame_parse(bytes, len, out);
 }
 
-static void on_frame(void *arg, const struct frame *frame)
+/* Returns NULL, and ends the link, if the message is malformed or there is no memory. */
+static Wire__ToClient *unpack(struct link *link, const struct frame *frame)
 {
-    struct link *link = arg;
     ProtobufCMessage *message = NULL;
     enum err err =
         wire_unpack(&wire__to_client__descriptor, frame->message, frame->message_len, &message);
@@ -75,25 +78,66 @@ static void on_frame(void *arg, const struct frame *frame)
     if (err != ERR_OK) {
         on_broken(link, STREAM_MALFORMED,
                   err == ERR_MEMORY ? "out of memory" : "malformed message");
+        return NULL;
+    }
+    return (Wire__ToClient *)message;
+}
+
+/* Adds the piece in `frame`. Returns the whole message after the last piece, and otherwise NULL. */
+static Wire__ToClient *join(struct link *link, const struct frame *frame, bool is_last)
+{
+    struct frame whole = {0};
+    enum err err = buffer_append(&link->pieces, frame->raw, frame->raw_len);
+
+    link->client->piece_ms = uv_now(link->client->loop);
+    if (err == ERR_OK && !is_last) {
+        return NULL;
+    }
+    if (err != ERR_OK || frame_parse(link->pieces.data, link->pieces.len, &whole) != FRAME_WHOLE ||
+        whole.total_len != link->pieces.len) {
+        on_broken(link, STREAM_MALFORMED,
+                  err == ERR_MEMORY ? "out of memory" : "malformed message");
+        return NULL;
+    }
+    Wire__ToClient *message = unpack(link, &whole);
+    buffer_done(&link->pieces);
+    return message;
+}
+
+static void on_frame(void *arg, const struct frame *frame)
+{
+    struct link *link = arg;
+    Wire__ToClient *message = unpack(link, frame);
+
+    if (message != NULL && message->body_case == WIRE__TO_CLIENT__BODY_PIECE) {
+        bool is_last = message->piece->is_last;
+        wire_free(&message->base);
+        message = join(link, frame, is_last);
+    }
+    if (message == NULL) {
         return;
     }
     if (link == link->client->probe) {
-        probe_message(link->client, (Wire__ToClient *)message);
+        probe_message(link->client, message);
+    } else if (link == link->client->scout.link) {
+        scout_message(link->client, message);
     } else {
         CHECK(link == link->client->link);
-        if (hold_offer(link->client, (Wire__ToClient *)message)) {
+        if (hold_offer(link->client, message)) {
             return;
         }
-        attach_message(link->client, (Wire__ToClient *)message);
+        attach_message(link->client, message);
     }
-    wire_free(message);
+    wire_free(&message->base);
 }
 
 static void on_closed(void *arg)
 {
-    struct client *client = ((struct link *)arg)->client;
+    struct link *link = arg;
+    struct client *client = link->client;
 
-    free(arg);
+    buffer_done(&link->pieces);
+    free(link);
     client_handle_closed(client);
 }
 
@@ -143,6 +187,7 @@ struct link *link_open(struct client *client, size_t server)
         return NULL;
     }
     link->client = client;
+    link->pieces.max = FRAME_HEADER_BYTES + FRAME_BYTES_MAX;
     link->stream = (to->is_relay ? open_relay : dial)(client, to, &events, link);
     if (link->stream == NULL) {
         free(link);

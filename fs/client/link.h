@@ -15,6 +15,7 @@
 
 /* A link is counted in client->handles until it is freed, which happens at the last event of its stream. */
 struct link {
+    struct buffer pieces;  /* of a long frame that has partly arrived */
     struct stream *stream; /* stream_close closes the link */
     struct client *client;
 };

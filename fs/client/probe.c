@@ -29,6 +29,7 @@ static void on_members(void *arg, enum err err, const Wire__Answer *answer)
         const ProtobufCBinaryData *clients = &answer->members[i]->clients;
         servers_learn(&client->servers, (const char *)clients->data, clients->len);
     }
+    servers_scatter(&client->servers);
     for (size_t i = 0; err == ERR_OK && i < client->servers.count; i++) {
         stream_hub_resolve(&client->hub, client->servers.list[i].host,
                            client->servers.list[i].port);
@@ -91,7 +92,9 @@ void probe_message(struct client *client, const Wire__ToClient *message)
         message->welcome->version == PROTOCOL_VERSION && is_better(client, message->welcome) &&
         attach_is_ours(client, client->probe_server, message->welcome)) {
         client->probe = NULL;
-        attach_adopt(client, probe, client->probe_server, message->welcome);
+        attach_adopt(client, probe, client->probe_server, message->welcome,
+                     client->is_pong_overdue ? "no answer to a ping"
+                                             : attach_why_no_leader(client));
     } else {
         probe_close(client);
     }

@@ -67,6 +67,7 @@ enum err servers_parse(const char *text, struct servers *out, struct buffer *err
             servers_done(out);
             return err;
         }
+        out->list[out->count - 1].is_named = true;
         out->list[out->count - 1].is_preferred = true;
         if (text[len] == '\0') {
             return ERR_OK;
@@ -120,6 +121,11 @@ static bool is_this_host(const char *host)
     return is_found;
 }
 
+static bool is_here(const struct server *server)
+{
+    return server->host[0] == '/' || parse_is_loopback(server->host) || is_this_host(server->host);
+}
+
 static void swap(struct server *a, struct server *b)
 {
     struct server first = *a;
@@ -133,8 +139,7 @@ void servers_spread(struct servers *servers)
     size_t here = 0; /* servers on this host found so far */
 
     for (size_t i = 0; i < servers->count; i++) {
-        const char *host = servers->list[i].host;
-        if (host[0] == '/' || parse_is_loopback(host) || is_this_host(host)) {
+        if (is_here(&servers->list[i])) {
             for (size_t to = i; to > here; to--) {
                 swap(&servers->list[to], &servers->list[to - 1]);
             }
@@ -177,6 +182,45 @@ size_t servers_next(struct servers *servers, size_t current)
         }
     }
     return next;
+}
+
+void servers_scatter(struct servers *servers)
+{
+    size_t named = 0;
+
+    while (named < servers->count && servers->list[named].is_named) {
+        named++;
+    }
+    if (named < servers->count) {
+        servers->last_other = named + jitter_below(servers->count - named);
+    }
+}
+
+enum server_merit servers_compare(const struct servers *servers, size_t server, size_t in_use)
+{
+    const struct server *other = &servers->list[server];
+    const struct server *own = &servers->list[in_use];
+
+    if (!other->is_named || own->is_relay) {
+        return SERVER_WORSE;
+    }
+    if (server == in_use) {
+        return own->is_pool ? SERVER_EQUAL : SERVER_WORSE;
+    }
+    if (!own->is_named) {
+        return SERVER_BETTER;
+    }
+    if (other->host[0] != '/' && own->host[0] != '/' && is_here(other) == is_here(own)) {
+        return SERVER_EQUAL;
+    }
+    return server < in_use && is_here(other) ? SERVER_BETTER : SERVER_WORSE;
+}
+
+void server_note_welcome(struct server *server, uint64_t replica)
+{
+    server->is_pool = server->is_pool || (server->replica != 0 && server->replica != replica);
+    server->replica = replica;
+    server->is_away = false;
 }
 
 void servers_learn(struct servers *servers, const char *address, size_t len)

@@ -22,7 +22,11 @@ struct server {
     char *address;                /* as it was given: HOST, HOST:PORT or unix:/PATH; owned */
     char host[SERVER_HOST_BYTES]; /* a DNS name, an IP address or the path of a socket */
     uint16_t port;
-    bool is_relay;                    /* `address` is the path of a mount's relay file */
+    bool is_relay;    /* `address` is the path of a mount's relay file */
+    uint64_t replica; /* the replica that answered last, or 0 */
+    bool is_named;    /* by the user */
+    bool is_pool; /* different replicas have answered: a name with several addresses, or a proxy */
+    bool is_away; /* the server has failed since it last answered */
     bool is_preferred;                /* the user has named the server, or it has worked */
     bool is_tried;                    /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
@@ -51,6 +55,22 @@ void servers_spread(struct servers *servers);
  * behind a proxy or firewall cannot reach the addresses that it has learned, and each of them costs a timeout. */
 size_t servers_next(struct servers *servers, size_t current);
 void servers_begin_round(struct servers *servers);
+
+/* Lets the first round that leaves the preferred servers end at a random one of the others. Otherwise all hosts that name
+ * a dead replica would move to the same one. */
+void servers_scatter(struct servers *servers);
+
+enum server_merit {
+    SERVER_WORSE,
+    SERVER_EQUAL, /* the one with fewer clients is better */
+    SERVER_BETTER,
+};
+
+/* Compares a server with the one in use. Named servers are better than learned ones. Among the named ones, a Unix
+ * socket and a server on this host keep their place in the list, and all others are equal. A pool equals itself. */
+enum server_merit servers_compare(const struct servers *servers, size_t server, size_t in_use);
+
+void server_note_welcome(struct server *server, uint64_t replica);
 
 /* Records why the server cannot be used. `reason` is a phrase for a message. */
 void server_note(struct server *server, const char *reason);

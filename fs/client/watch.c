@@ -151,6 +151,16 @@ void watches_send(struct client *client)
     }
 }
 
+uint64_t watches_oldest_zxid(const struct client *client)
+{
+    uint64_t zxid = UINT64_MAX;
+
+    for (const struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {
+        zxid = watch->has_position && !watch->failed ? MIN(zxid, watch->zxid) : zxid;
+    }
+    return zxid;
+}
+
 void watches_detached(struct client *client)
 {
     for (struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {

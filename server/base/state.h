@@ -26,14 +26,16 @@ struct lag {
 struct leadership {
     uint64_t slow_until_ms; /* the local disk counts as slow until then */
     uint64_t slow_due_ms;   /* earliest time of the next handover for a slow disk */
+    uint64_t chosen_term;   /* the last term that a leader has handed over to this replica */
     uint64_t term;          /* the following fields are valid while this replica leads this term */
     struct timed_entry {
         uint64_t index;
         uint64_t appended_ms;
         uint64_t committed_ms; /* 0: not yet */
     } newest, timed;
-    uint64_t priority_due_ms; /* time of the next search for a voter with a higher priority */
-    uint64_t checked_index;   /* the commit index at the last search */
+    uint64_t yield_due_ms;  /* earliest time for a handover to a higher priority */
+    uint64_t check_due_ms;  /* time of the next search for a voter with a higher priority */
+    uint64_t checked_index; /* the commit index at the last search */
 };
 
 /* server/ensemble/member_changes.c */

@@ -91,6 +91,7 @@ void client_closed(struct replica *replica, struct client *client)
     if (session != NULL && session->client == client) {
         session->client = NULL;
     }
+    client_stop_renewing(replica, client);
     host_records_uncount(replica, client);
     member_requests_client_closed(replica, client);
     share_client_closed(replica, client);
@@ -134,10 +135,40 @@ void clients_end_key(struct replica *replica, uint64_t key)
     }
 }
 
+/* ---- keeping a session alive ---- */
+
+static struct session *renewed_session(const struct replica *replica, const struct client *client)
+{
+    struct session *session = sessions_find(replica->sessions, client->renewed_session);
+
+    return session != NULL && session->renewer == client ? session : NULL;
+}
+
+void client_start_renewing(struct replica *replica, struct client *client, struct session *session)
+{
+    if (session->renewer != client) {
+        client_stop_renewing(replica, client);
+        client->renewed_session = session->id;
+        session->renewer = client;
+        session->renewer_number = ++replica->clients->last_renewer;
+    }
+    client_touch(replica, client);
+}
+
+void client_stop_renewing(struct replica *replica, struct client *client)
+{
+    struct session *session = renewed_session(replica, client);
+
+    if (session != NULL) {
+        session->renewer = NULL;
+    }
+    client->renewed_session = 0;
+}
+
 void client_touch(struct replica *replica, struct client *client)
 {
-    struct session *session = sessions_find(replica->sessions, client->session);
-    if (session != NULL && session->client == client) {
+    struct session *session = renewed_session(replica, client);
+    if (session != NULL) {
         session->ping = client->ping;
         session_touch(replica->sessions, session);
     }

@@ -19,6 +19,7 @@
 #include "server/clients/share.h"
 #include "server/clients/wait.h"
 
+struct session;
 struct tree_result;
 struct tree_secrets;
 
@@ -68,7 +69,9 @@ struct client {
     struct host_link host_link;
     uint64_t reads;   /* number of reads requested */
     uint64_t session; /* 0: none */
-    uint64_t epoch;   /* the epoch in which the client attached to the session */
+    /* The session that this client's messages keep alive, or 0. It can be set before `session` is. */
+    uint64_t renewed_session;
+    uint64_t epoch; /* the epoch in which the client attached to the session */
     /* Number of the client's newest command in this epoch. Used only if the protocol does not number commands
      * itself. */
     uint64_t sequence;
@@ -89,7 +92,7 @@ struct clients {
     size_t kept_bytes;  /* size of the requests that protocols have queued */
     bool is_overloaded; /* a global limit was reached and reading from clients is paused */
     struct shares shares;
-    uint64_t last_attachment;
+    uint64_t last_renewer;
     uint64_t sessions_full_due_ms; /* earliest time for the next warning about too many sessions */
 };
 
@@ -125,6 +128,9 @@ bool client_is_full(struct replica *replica, struct client *client);
 void client_add_pending(struct client *client, size_t bytes);
 /* Undoes client_add_pending. `client` can be NULL if the client has disconnected. */
 void client_remove_pending(struct replica *replica, struct client *client, size_t bytes);
+/* Makes the client the one whose messages keep the session alive on this replica, and whose pings are confirmed. */
+void client_start_renewing(struct replica *replica, struct client *client, struct session *session);
+void client_stop_renewing(struct replica *replica, struct client *client);
 /* Marks the client's session as alive. Any message from the client is a sign of life. */
 void client_touch(struct replica *replica, struct client *client);
 /* Sends the bytes to a ZooKeeper client at once. Ordinary replies are sent through zk_client.c instead. */

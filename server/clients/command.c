@@ -13,6 +13,7 @@
 
 #include "common/check.h"
 #include "common/logging.h"
+#include "common/plant.h"
 #include "common/version.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
@@ -32,14 +33,16 @@ static bool may_open_session(struct replica *replica, bool is_zookeeper)
 {
     uint64_t all = sessions_count(replica->sessions);
     uint64_t zookeeper = tree_zookeeper_sessions(replica->tree);
-    if (all < SESSIONS_MAX && (!is_zookeeper || zookeeper < ZK_SESSIONS_MAX)) {
+    uint32_t all_max = tree_fleet_limit(replica->tree, SESSIONS_MAX);
+    uint32_t zookeeper_max = tree_fleet_limit(replica->tree, ZK_SESSIONS_MAX);
+    if (all < all_max && (!is_zookeeper || zookeeper < zookeeper_max)) {
         return true;
     }
     if (replica->now_ms >= replica->clients->sessions_full_due_ms) {
         replica->clients->sessions_full_due_ms = replica->now_ms + FULL_AGAIN_MS;
         log_warn("request", "sessions_full",
                  "sessions=%" PRIu64 " max=%u zookeeper_sessions=%" PRIu64 " zookeeper_max=%u", all,
-                 SESSIONS_MAX, zookeeper, ZK_SESSIONS_MAX);
+                 all_max, zookeeper, zookeeper_max);
     }
     return false;
 }
@@ -215,6 +218,11 @@ enum err session_begin(struct replica *replica, struct client *client,
         nonce = wire_bytes(random_nonce, sizeof random_nonce);
     }
     if (request->session != 0) {
+        struct session *session = sessions_find(replica->sessions, request->session);
+        if (PLANT(LEASE_AFTER_ATTACH, false, request->renews_at_once) && session != NULL &&
+            tree_session_has_password(replica->tree, request->session, request->password.data)) {
+            client_start_renewing(replica, client, session);
+        }
         Wire__SessionAttachOp *attach =
             WIRE(SessionAttachOp, session_attach_op, .session = request->session,
                  .password = request->password, .nonce = nonce, .timeout_ms = request->timeout_ms,
@@ -326,9 +334,9 @@ static void session_opened(struct replica *replica, struct client *client,
             client_end(replica, session->client, "session attached again");
         }
         session->client = client;
-        session->attachment = ++replica->clients->last_attachment;
-        session->ping = client->ping;
-        session_touch(replica->sessions, session);
+        client_start_renewing(replica, client, session);
+    } else {
+        client_stop_renewing(replica, client);
     }
     client->protocol->opened(replica, client, result);
 }

@@ -37,6 +37,8 @@ struct session_request {
     /* The timeout, already clamped. If 0, an existing session keeps its timeout. */
     uint32_t timeout_ms;
     /* If true, the replicas assign the commands' sequence numbers, and the commands are applied in that order. */
+    /* The client's pings renew the session while the attach is still on its way through the log. */
+    bool renews_at_once;
     bool is_zookeeper;
 };
 

@@ -3,6 +3,13 @@
  * Session leases. Each replica sends the leader a "touch", which lists the sessions that were active on that replica.
  * The leader confirms the touch, and closes the sessions that are silent on all replicas (docs/internals/consensus.md,
  * "Leases").
+ *
+ * A new leader confirms touches before its first entry is committed, because that entry may wait behind a long backlog.
+ * Its log does not show all closes that can still take effect. A former leader may have one that reached no other
+ * replica, and may be elected again (Raft dissertation, figure 3.7). Two invariants make such a close harmless:
+ *   1. A leader proposes an expiry only after a majority has answered a round of heartbeats that began after the
+ *      session's deadline. So the lease has ended before any later leader is elected.
+ *   2. A client never renews an ended lease by a ping. It attaches again, and the new epoch disarms the close.
  */
 #include "server/clients/leases.h"
 
@@ -26,6 +33,7 @@
 #define ENDING_PAUSE_MS    5u /* pause between the parts of a close, to let other commands in */
 #define TOUCH_SESSIONS_MAX 8192u
 #define TOUCH_ROUNDS_MAX   256u
+#define CLOSE_BYTES_MAX    1024u /* no longer entry closes a session or removes a key */
 
 /* A touch that the leader has received. A touch is one replica's list of active sessions. Before the leader confirms
  * the touch, a majority must answer a new round of heartbeats. No disk is involved, so slow disks end no lease. */
@@ -40,6 +48,14 @@ struct touch_round {
 struct leases {
     uint64_t touch_due_ms;
     uint64_t expire_due_ms;
+    /* Invariant 1: the sessions that were expired at `at_ms` are closed when `round` of `term` is confirmed. */
+    struct expiry {
+        uint64_t term; /* 0: no round is awaited */
+        uint64_t round;
+        uint64_t at_ms;
+    } expiry;
+    uint64_t backlog_term;  /* the term in which `is_backlog_known` was set */
+    bool is_backlog_known;  /* each session that the backlog closes has close_asked_ms */
     uint64_t ending_due_ms; /* when to propose the next part of a multi-part close */
     uint64_t done_round;    /* the touches after this one, up to last_round, are waiting */
     uint64_t last_round;
@@ -66,15 +82,72 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 
 /* ---- touches ---- */
 
-/* The leader must not confirm a session whose close might already be in the log, because a confirmation promises
- * another full timeout. Two checks ensure this. leader_ready shows that all closes from earlier leaders have been
- * applied. close_asked_ms marks the closes that this leader has proposed. */
+/* Marks the session that an entry closes. Returns false if it is not known which sessions the entry ends. */
+static bool mark_closed(const struct replica *replica, const struct raft_entry *entry)
+{
+    ProtobufCMessage *message = NULL;
+
+    if (entry->type != RAFT_ENTRY_COMMAND || entry->len > CLOSE_BYTES_MAX) {
+        return true;
+    }
+    if (wire_unpack(&wire__command__descriptor, entry->data, entry->len, &message) != ERR_OK) {
+        return false;
+    }
+    const Wire__Op *op = ((const Wire__Command *)message)->op;
+    Wire__Op__BodyCase kind = op != NULL ? op->body_case : WIRE__OP__BODY__NOT_SET;
+    struct session *session = kind == WIRE__OP__BODY_SESSION_CLOSE
+                                  ? sessions_find(replica->sessions, op->session_close->session)
+                                  : NULL;
+    if (session != NULL && op->session_close->epoch >= session->epoch) {
+        session->close_asked_ms = replica->now_ms;
+    }
+    bool removes_key = kind == WIRE__OP__BODY_KEY && op->key->remove;
+    wire_free(message);
+    return !removes_key;
+}
+
+/* Marks the sessions that the backlog closes. The backlog is the unapplied entries. An administrator's close among
+ * them has not waited for the end of the lease, and may already be applied on another replica. */
+static bool mark_backlog(const struct replica *replica)
+{
+    struct raft_status raft;
+
+    raft_status(replica->raft, &raft);
+    for (uint64_t index = replica->applied_index + 1; index <= raft.last_index; index++) {
+        const struct raft_entry *entry = raft_entry_at(replica->raft, index);
+        if (entry == NULL || !mark_closed(replica, entry)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A confirmation promises another full timeout. So the leader must know which sessions are being closed: they have
+ * close_asked_ms. A ready leader has applied all closes of earlier leaders. */
+static bool may_confirm(const struct replica *replica)
+{
+    struct leases *leases = replica->leases;
+
+    if (replica->leader_ready) {
+        return true;
+    }
+    if (PLANT(LEASE_AFTER_COMMIT, true, replica->role != RAFT_LEADER) ||
+        tree_feature_level(replica->tree) < FEATURE_EARLY_LEASES) {
+        return false;
+    }
+    if (leases->backlog_term != replica->term) {
+        leases->backlog_term = replica->term;
+        leases->is_backlog_known = mark_backlog(replica);
+    }
+    return leases->is_backlog_known;
+}
+
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch)
 {
     struct leases *leases = replica->leases;
     struct raft_status raft;
 
-    if (!replica->leader_ready) {
+    if (!may_confirm(replica)) {
         return;
     }
     raft_status(replica->raft, &raft);
@@ -102,8 +175,8 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
 /* Tells a client of this replica which of its pings is confirmed. */
 static void ping_confirmed(void *arg, struct session *session, uint64_t ping)
 {
-    if (session->client->protocol->confirmed != NULL) {
-        session->client->protocol->confirmed(arg, session->client, ping);
+    if (session->renewer->protocol->confirmed != NULL) {
+        session->renewer->protocol->confirmed(arg, session->renewer, ping);
     }
 }
 
@@ -249,13 +322,38 @@ static bool expire(void *arg, struct session *session)
     return err == ERR_OK;
 }
 
-static void expire_sessions(struct replica *replica)
+/* Begins the round of invariant 1 if a session may have expired. */
+static void begin_expiry(struct replica *replica)
 {
-    if (!replica->leader_ready || replica->now_ms < replica->leases->expire_due_ms) {
+    struct leases *leases = replica->leases;
+    struct raft_status raft;
+
+    if (!replica->leader_ready || leases->expiry.term == replica->term ||
+        replica->now_ms < leases->expire_due_ms ||
+        !sessions_may_expire(replica->sessions, replica->now_ms)) {
         return;
     }
-    replica->leases->expire_due_ms = replica->now_ms + EXPIRE_MS;
-    sessions_expired(replica->sessions, replica->now_ms, expire, replica);
+    raft_status(replica->raft, &raft);
+    leases->expire_due_ms = replica->now_ms + EXPIRE_MS;
+    leases->expiry =
+        (struct expiry){.term = replica->term, .round = raft.round + 1, .at_ms = replica->now_ms};
+    replica_signal(replica, (struct raft_event){.type = RAFT_EV_ROUND});
+}
+
+void leases_expire(struct replica *replica)
+{
+    struct expiry *expiry = &replica->leases->expiry;
+    struct raft_status raft;
+
+    if (!replica->leader_ready || expiry->term != replica->term) {
+        return;
+    }
+    raft_status(replica->raft, &raft);
+    if (raft.term == expiry->term &&
+        PLANT(EXPIRE_NO_ROUND, true, raft.round_confirmed >= expiry->round)) {
+        expiry->term = 0;
+        sessions_expired(replica->sessions, expiry->at_ms, expire, replica);
+    }
 }
 
 /* Proposes the next part of a session's close, shortly after the previous part. A session is closed in parts if its
@@ -302,6 +400,7 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
     if (old != NULL && (result->session_closed || old->epoch != result->epoch)) {
         session->client = NULL;
         old->session = 0;
+        client_stop_renewing(replica, old);
         /* If the client itself requested the close, keep its connection for now. commands_applied sends the answer and
          * then closes the connection. */
         struct proposal_key key = {
@@ -310,6 +409,9 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
             client_end(replica, old,
                        result->session_closed ? "session closed" : "session attached elsewhere");
         }
+    }
+    if (result->session_opened || result->session_attached) {
+        replica->leases->backlog_term = 0; /* The backlog may close this session later. */
     }
     if (result->session_closed) {
         sessions_remove(replica->sessions, result->session);
@@ -323,7 +425,7 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
 uint64_t leases_turn(struct replica *replica)
 {
     send_touches(replica);
-    expire_sessions(replica);
+    begin_expiry(replica);
     continue_closing(replica);
     uint64_t due_ms = replica->now_ms + TOUCH_MS;
     uint64_t ending_ms = replica->leases->ending_due_ms;

@@ -17,6 +17,8 @@ void leases_free(struct leases *leases);
 void leases_take_touch(const struct replica *replica, uint64_t from, const Wire__Touch *touch);
 /* Confirms the touches whose quorum round has ended. */
 void leases_confirm(struct replica *replica);
+/* Proposes to close the sessions that had expired when a quorum round began, once that round has ended. */
+void leases_expire(struct replica *replica);
 /* Handles the leader's confirmation of this replica's sessions, and notifies their clients. */
 void leases_take_touched(struct replica *replica, const Wire__Touched *touched);
 /* Call when a ready leader has stepped down, before replica->term changes. Tells the members how long each session has

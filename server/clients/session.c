@@ -4,7 +4,8 @@
  *
  * Invariants:
  *   1. The table holds exactly the sessions of the tree at the applied index.
- *   2. touched_count is the number of sessions with `touched` set.
+ *   2. The list `touched` holds the sessions with `touched` set, oldest first, and touched_count counts them.
+ *   3. No session expires before first_expiry_ms. So a large and healthy ensemble rarely visits all its sessions.
  */
 #include "server/clients/session.h"
 
@@ -24,22 +25,28 @@ struct batch {
     size_t count;
     struct touched {
         uint64_t id;
-        uint64_t attachment;
+        uint64_t renewer_number;
         uint64_t ping;
     } * touched;
 };
 
 struct sessions {
     struct session *all;
+    TAILQ_HEAD(, session) touched;
     size_t touched_count;
-    struct session *next; /* where the next batch begins; NULL means the first session */
+    uint64_t first_expiry_ms;
     uint64_t last_batch;
     struct batch batch[BATCHES_MAX];
 };
 
 struct sessions *sessions_new(void)
 {
-    return calloc(1, sizeof(struct sessions));
+    struct sessions *sessions = calloc(1, sizeof *sessions);
+
+    if (sessions != NULL) {
+        TAILQ_INIT(&sessions->touched);
+    }
+    return sessions;
 }
 
 static void batch_clear(struct batch *batch)
@@ -96,7 +103,17 @@ enum err sessions_set(struct sessions *sessions, uint64_t id, uint64_t epoch, ui
     session->close_asked_ms = 0;
     session->key = 0;
     session->has_lost_key = false;
+    sessions->first_expiry_ms = MIN(sessions->first_expiry_ms, session->deadline_ms);
     return ERR_OK;
+}
+
+static void untouch(struct sessions *sessions, struct session *session)
+{
+    if (session->touched) {
+        session->touched = false;
+        TAILQ_REMOVE(&sessions->touched, session, in_touched);
+        sessions->touched_count--;
+    }
 }
 
 void sessions_remove(struct sessions *sessions, uint64_t id)
@@ -105,12 +122,7 @@ void sessions_remove(struct sessions *sessions, uint64_t id)
     if (session == NULL) {
         return;
     }
-    if (session->touched) {
-        sessions->touched_count--;
-    }
-    if (sessions->next == session) {
-        sessions->next = session->hh.next;
-    }
+    untouch(sessions, session);
     HASH_DEL(sessions->all, session);
     free(session);
 }
@@ -124,6 +136,7 @@ void session_touch(struct sessions *sessions, struct session *session)
 {
     if (!session->touched) {
         session->touched = true;
+        TAILQ_INSERT_TAIL(&sessions->touched, session, in_touched);
         sessions->touched_count++;
     }
 }
@@ -142,28 +155,17 @@ size_t sessions_take_batch(struct sessions *sessions, uint64_t *ids, size_t max,
     uint64_t number = ++sessions->last_batch;
     struct batch *batch = &sessions->batch[number % BATCHES_MAX];
     batch_clear(batch);
-    size_t count = 0;
-    struct session *session = sessions->next;
-    for (size_t left = HASH_COUNT(sessions->all); left > 0 && count < wanted; left--) {
-        session = session != NULL ? session : sessions->all;
-        if (session->touched) {
-            session->touched = false;
-            sessions->touched_count--;
-            touched[count] = (struct touched){
-                .id = session->id, .attachment = session->attachment, .ping = session->ping};
-            ids[count] = session->id;
-            count++;
-        }
-        session = session->hh.next;
+    for (size_t i = 0; i < wanted; i++) {
+        struct session *session = TAILQ_FIRST(&sessions->touched);
+        CHECK(session != NULL);
+        untouch(sessions, session);
+        touched[i] = (struct touched){
+            .id = session->id, .renewer_number = session->renewer_number, .ping = session->ping};
+        ids[i] = session->id;
     }
-    CHECK_OP(count, ==, wanted);
-    /* The next batch continues at this session. A batch must not always start at the head of the table, because the
-     * busy sessions there could fill every batch. The sessions near the end would then never be reported, and would
-     * expire. */
-    sessions->next = session;
-    *batch = (struct batch){.number = number, .count = count, .touched = touched};
+    *batch = (struct batch){.number = number, .count = wanted, .touched = touched};
     *out_batch = number;
-    return count;
+    return wanted;
 }
 
 void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct session_ids except,
@@ -185,8 +187,8 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
     /* If `except` does not match the batch, the reply is invalid and confirms nothing. */
     for (size_t i = 0; i < batch->count && left_out == except.count; i++) {
         struct session *session = sessions_find(sessions, batch->touched[i].id);
-        if (session != NULL && session->client != NULL &&
-            session->attachment == batch->touched[i].attachment) {
+        if (session != NULL && session->renewer != NULL &&
+            session->renewer_number == batch->touched[i].renewer_number) {
             each(arg, session, batch->touched[i].ping);
         }
     }
@@ -206,6 +208,7 @@ bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms)
 
 void sessions_check_keys(struct sessions *sessions, struct tree *tree)
 {
+    sessions->first_expiry_ms = 0;
     for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
         struct tree_client_key key;
         session->has_lost_key = session->key != 0 && !tree_client_key_get(tree, session->key, &key);
@@ -214,6 +217,7 @@ void sessions_check_keys(struct sessions *sessions, struct tree *tree)
 
 void sessions_extend_all(struct sessions *sessions, uint64_t now_ms)
 {
+    sessions->first_expiry_ms = 0;
     for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
         session->deadline_ms = now_ms + session->timeout_ms;
         session->close_asked_ms = 0;
@@ -233,6 +237,7 @@ void sessions_times(const struct sessions *sessions, uint64_t now_ms, uint64_t *
 /* Times of an earlier term are useless: a leader in between may have renewed the session. */
 void sessions_inherit(struct sessions *sessions, uint64_t term, uint64_t now_ms)
 {
+    sessions->first_expiry_ms = 0;
     for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
         if (session->left_term != 0 &&
             PLANT(TIMES_OF_ANY_TERM, true, session->left_term + 1 == term)) {
@@ -250,14 +255,20 @@ void sessions_shift(struct sessions *sessions, uint64_t gap_ms)
     }
 }
 
+bool sessions_may_expire(const struct sessions *sessions, uint64_t now_ms)
+{
+    return now_ms >= sessions->first_expiry_ms;
+}
+
 void sessions_expired(struct sessions *sessions, uint64_t now_ms,
                       bool (*each)(void *arg, struct session *session), void *arg)
 {
+    sessions->first_expiry_ms = UINT64_MAX;
     for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
-        if (session->deadline_ms > now_ms && !session->has_lost_key) {
-            continue;
-        }
-        if (session->close_asked_ms == 0 || now_ms - session->close_asked_ms >= CLOSE_AGAIN_MS) {
+        uint64_t expiry_ms = session->has_lost_key ? 0 : session->deadline_ms;
+        sessions->first_expiry_ms = MIN(sessions->first_expiry_ms, expiry_ms);
+        if (expiry_ms <= now_ms &&
+            (session->close_asked_ms == 0 || now_ms >= session->close_asked_ms + CLOSE_AGAIN_MS)) {
             session->close_asked_ms = each(arg, session) ? now_ms : session->close_asked_ms;
         }
     }

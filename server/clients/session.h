@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/queue.h>
 
 #include "common/err.h"
 #include "common/table.h"
@@ -28,10 +29,13 @@ struct session {
     uint32_t left_ms;     /* the time that the session had left when that leader stepped down */
     uint64_t close_asked_ms; /* when the leader proposed the close; 0 if it has not */
     struct client *client;   /* the local client that is attached in this epoch, or NULL */
-    /* Identifies the attachment of `client` to the session. Ping numbers restart at 1 with each attachment. */
-    uint64_t attachment;
-    uint64_t ping; /* newest ping of `client` */
-    bool touched;  /* the client was active since the last batch */
+    /* The local client whose messages keep the session alive, or NULL. It is `client`, or one whose attach is not
+     * applied yet. */
+    struct client *renewer;
+    uint64_t renewer_number; /* differs for each renewer, because ping numbers restart at 1 */
+    uint64_t ping;           /* newest ping of `renewer` */
+    bool touched;            /* the renewer was active since the last batch */
+    TAILQ_ENTRY(session) in_touched;
     struct usage usage;
     /* share.c */
     uint64_t worked_ms;   /* when the newest command was applied */
@@ -73,7 +77,7 @@ struct session_ids {
 
 /* Call when the leader has confirmed batch `number`. The leader does so after it has received the batch and verified
  * its own leadership. Calls each() for every session of the batch, and passes the confirmed ping number. Skips the
- * sessions in `except`. Also skips a session that was detached or reattached after the batch was sent. */
+ * sessions in `except`. Also skips a session whose renewer has changed since the batch was sent. */
 void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct session_ids except,
                             void (*each)(void *arg, struct session *session, uint64_t ping),
                             void *arg);
@@ -100,7 +104,11 @@ void sessions_inherit(struct sessions *sessions, uint64_t term, uint64_t now_ms)
 /* Postpones all deadlines by `gap_ms`, the time for which this process was stalled. Runs on the leader. */
 void sessions_shift(struct sessions *sessions, uint64_t gap_ms);
 
-/* Calls each() for every expired session. Skips a session if its close was proposed within the last second. If each()
- * returns true, the session's close is recorded as proposed. Runs on the leader. */
+/* False if no session is expired at `now_ms`. True if one might be. Runs on the leader. */
+bool sessions_may_expire(const struct sessions *sessions, uint64_t now_ms);
+
+/* Calls each() for every session that was expired at `now_ms` and has not been extended since. Skips a session if its
+ * close was proposed within the last second. If each() returns true, the session's close is recorded as proposed. Runs
+ * on the leader. */
 void sessions_expired(struct sessions *sessions, uint64_t now_ms,
                       bool (*each)(void *arg, struct session *session), void *arg);

@@ -9,6 +9,7 @@
  *   3. Of the waits that need rows from disk (`cold`), only the first few are visited, because the store fetches only a
  *      few rows at a time. Each fetched row triggers another turn.
  *   4. If a client's send queue is full (`blocked`), only its first wait is visited.
+ *   5. Of the waits that need memory for a large answer (`large`), only the first is visited. So no reader starves.
  */
 #include "server/clients/wait.h"
 
@@ -25,6 +26,7 @@ struct waits {
     struct wait_list asking;
     struct wait_tree applying;
     struct wait_list cold;
+    struct wait_list large;
     TAILQ_HEAD(, client) blocked; /* clients with waits in WAIT_BLOCKED */
     size_t count;                 /* number of wait_for_ensemble waits, in any state */
     uint64_t last;                /* the last wait number assigned */
@@ -50,6 +52,7 @@ struct waits *waits_new(void)
         TAILQ_INIT(&waits->asking);
         RB_INIT(&waits->applying);
         TAILQ_INIT(&waits->cold);
+        TAILQ_INIT(&waits->large);
         TAILQ_INIT(&waits->blocked);
     }
     return waits;
@@ -57,8 +60,9 @@ struct waits *waits_new(void)
 
 void waits_free(struct waits *waits)
 {
-    CHECK(waits == NULL || (TAILQ_EMPTY(&waits->asking) && RB_EMPTY(&waits->applying) &&
-                            TAILQ_EMPTY(&waits->cold) && TAILQ_EMPTY(&waits->blocked)));
+    CHECK(waits == NULL ||
+          (TAILQ_EMPTY(&waits->asking) && RB_EMPTY(&waits->applying) && TAILQ_EMPTY(&waits->cold) &&
+           TAILQ_EMPTY(&waits->large) && TAILQ_EMPTY(&waits->blocked)));
     free(waits);
 }
 
@@ -68,6 +72,7 @@ static void move(struct waits *waits, struct wait *wait, enum wait_place place)
     struct client *client = wait->client;
     struct wait_list *const lists[] = {[WAIT_ASKS] = &waits->asking,
                                        [WAIT_COLD] = &waits->cold,
+                                       [WAIT_LARGE] = &waits->large,
                                        [WAIT_BLOCKED] = &client->blocked};
 
     if (wait->place == WAIT_APPLIES) {
@@ -131,9 +136,11 @@ static bool end(struct replica *replica, struct wait *wait)
     enum wait_obstacle obstacle =
         wait->check != NULL ? wait->check(replica, client, wait) : WAIT_READY;
     if (obstacle != WAIT_READY) {
-        enum wait_place place = obstacle == WAIT_ON_DISK ? WAIT_COLD : WAIT_BLOCKED;
-        if (wait->place != place) {
-            move(replica->waits, wait, place);
+        static const enum wait_place places[] = {[WAIT_ON_DISK] = WAIT_COLD,
+                                                 [WAIT_NO_ROOM] = WAIT_BLOCKED,
+                                                 [WAIT_NO_MEMORY] = WAIT_LARGE};
+        if (wait->place != places[obstacle]) {
+            move(replica->waits, wait, places[obstacle]);
         }
         return false;
     }
@@ -144,6 +151,15 @@ static bool end(struct replica *replica, struct wait *wait)
 }
 
 /* ---- all waits ---- */
+
+bool waits_admit_large(const struct replica *replica, const struct client *client,
+                       const struct wait *wait)
+{
+    const struct wait *first = TAILQ_FIRST(&replica->waits->large);
+
+    return (first == NULL || first == wait) &&
+           replica->env.client_has_room(replica->env.context, client->conn, /* for_large */ true);
+}
 
 void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, enum err err)
 {
@@ -201,8 +217,17 @@ static void check_cold(struct replica *replica)
     }
 }
 
+static void check_large(struct replica *replica)
+{
+    struct wait *wait = NULL;
+    do {
+        wait = TAILQ_FIRST(&replica->waits->large);
+    } while (wait != NULL && (end(replica, wait) || wait->place != WAIT_LARGE));
+}
+
 void waits_recheck(struct replica *replica)
 {
+    check_large(replica);
     struct client *client = TAILQ_FIRST(&replica->waits->blocked);
     while (client != NULL) {
         struct client *next = TAILQ_NEXT(client, in_blocked);

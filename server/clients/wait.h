@@ -18,20 +18,22 @@ struct replica;
 
 /* The states of a wait. wait_for_ensemble starts in WAIT_ASKS, and moves to WAIT_APPLIES when the read index arrives.
  * wait_for_zxid starts in WAIT_APPLIES. Once the awaited entry is applied, check() is called. If it returns WAIT_READY,
- * over() is called. Otherwise the wait moves to WAIT_COLD or WAIT_BLOCKED and is checked again later. */
+ * over() is called. Otherwise the wait moves to WAIT_COLD, WAIT_BLOCKED or WAIT_LARGE and is checked again later. */
 enum wait_place {
     WAIT_NOWHERE,
     WAIT_ASKS,
     WAIT_APPLIES,
     WAIT_COLD,
     WAIT_BLOCKED,
+    WAIT_LARGE,
 };
 
 /* The obstacles that can delay a reply after the awaited entry is applied. */
 enum wait_obstacle {
-    WAIT_READY,   /* none */
-    WAIT_ON_DISK, /* the store is still fetching rows; the wait moves to WAIT_COLD */
-    WAIT_NO_ROOM, /* the client's queue or this turn is full; the wait moves to WAIT_BLOCKED */
+    WAIT_READY,     /* none */
+    WAIT_ON_DISK,   /* the store is still fetching rows; the wait moves to WAIT_COLD */
+    WAIT_NO_ROOM,   /* the client's queue or this turn is full; the wait moves to WAIT_BLOCKED */
+    WAIT_NO_MEMORY, /* see waits_admit_large; the wait moves to WAIT_LARGE */
 };
 
 /* Embedded in the waiting request; must start zeroed. */
@@ -63,6 +65,11 @@ void wait_for_zxid(struct replica *replica, struct client *client, uint64_t zxid
 void wait_for_ensemble(struct replica *replica, struct client *client, struct wait *wait);
 /* Cancels the wait because its client has disconnected. Does nothing if it is not waiting. */
 void wait_drop(struct replica *replica, struct wait *wait);
+
+/* True if a large answer may be built now: there is memory for it, and no earlier one is waiting. `wait` is NULL for a
+ * request that has just arrived. */
+bool waits_admit_large(const struct replica *replica, const struct client *client,
+                       const struct wait *wait);
 
 /* Handles Raft's answer to the read request `number`: the read index `index`, or an error. */
 void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, enum err err);

@@ -24,8 +24,10 @@
 /* The delay must also be this many times the time that the majority needed. Equal disks reach half of that, because an
  * entry may wait for other syncs on one disk and for none on the others. */
 #define SLOWER_TIMES 4u
-#define PRIORITY_MS  60000u /* a leader leads for this long before it yields to a higher priority */
-#define CHECK_MS     1000u  /* interval of the search for such a replica */
+#define PRIORITY_MS  5000u /* a leader leads for this long before it yields to a higher priority */
+/* The same if the last leader has handed over to it: that leader or an administrator had a reason. */
+#define PRIORITY_CHOSEN_MS 60000u
+#define CHECK_MS           1000u /* interval of the search for such a replica */
 
 void leadership_note_sync(struct replica *replica, uint64_t sync_us)
 {
@@ -111,20 +113,35 @@ static uint64_t find_preferred(const struct replica *replica, const struct raft_
     return fast_voters > raft_members_voters(members) / 2 ? id : 0;
 }
 
+/* A member without a client port is only there to make a majority, so it never stays for long. */
+static uint64_t time_in_office_ms(const struct replica *replica)
+{
+    bool is_chosen = replica->leadership.chosen_term == replica->term;
+
+    return is_chosen && replica->options.clients_at[0] != '\0' ? PRIORITY_CHOSEN_MS : PRIORITY_MS;
+}
+
 static void yield_to_priority(struct replica *replica, const struct raft_status *raft)
 {
     struct leadership *own = &replica->leadership;
 
-    if (replica->now_ms < own->priority_due_ms) {
+    if (replica->now_ms < own->check_due_ms) {
         return;
     }
-    uint64_t id = PLANT(PRIORITY_IGNORED, 0, find_preferred(replica, raft, own->checked_index));
+    bool is_due = PLANT(PRIORITY_IGNORED, false, replica->now_ms >= own->yield_due_ms);
+    uint64_t id = is_due ? find_preferred(replica, raft, own->checked_index) : 0;
     own->checked_index = raft->commit_index;
-    own->priority_due_ms = replica->now_ms + (id != 0 ? PRIORITY_MS : CHECK_MS);
+    own->check_due_ms = replica->now_ms + CHECK_MS;
     if (id != 0) {
+        own->yield_due_ms = replica->now_ms + time_in_office_ms(replica);
         log_info("replica", "priority_hands_over", "to=%" PRIu64, id);
         replica_signal(replica, (struct raft_event){.type = RAFT_EV_TRANSFER, .peer = id});
     }
+}
+
+void leadership_note_chosen(struct replica *replica, uint64_t term)
+{
+    replica->leadership.chosen_term = term;
 }
 
 void leadership_turn(struct replica *replica)
@@ -139,7 +156,9 @@ void leadership_turn(struct replica *replica)
     if (own->term != raft.term) {
         own->term = raft.term;
         own->newest = own->timed = (struct timed_entry){.index = 0};
-        own->priority_due_ms = replica->now_ms + PLANT(PRIORITY_AT_ONCE, 0, PRIORITY_MS);
+        own->check_due_ms = 0;
+        own->yield_due_ms =
+            replica->now_ms + PLANT(PRIORITY_AT_ONCE, 0, time_in_office_ms(replica));
     }
     hand_over_if_slow(replica, &raft);
     yield_to_priority(replica, &raft);

@@ -11,4 +11,6 @@
 void leadership_note_sync(struct replica *replica, uint64_t sync_us);
 /* True if a write to this replica's log was slow within the last minute. */
 bool leadership_disk_is_slow(const struct replica *replica);
+/* Records that the leader has asked this replica to lead `term`. */
+void leadership_note_chosen(struct replica *replica, uint64_t term);
 void leadership_turn(struct replica *replica);

@@ -396,6 +396,7 @@ static void turn(uv_prepare_t *prepare)
     uint64_t now_ms = clock_monotonic_ms();
     poll_log(daemon, now_ms);
     uint64_t peers_due_ms = peer_conns_turn(daemon->peers, now_ms);
+    client_conns_begin_turn(daemon->clients);
     uint64_t replica_due_ms = replica_turn(daemon->replica, now_ms, clock_realtime_ns());
     if (daemon->log_thread != NULL) {
         uint64_t term = 0;
@@ -414,7 +415,7 @@ static void turn(uv_prepare_t *prepare)
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
     notify_systemd(daemon, now_ms);
-    if (stream_hub_flush(&daemon->hub)) {
+    if (stream_hub_flush(&daemon->hub) || client_conns_are_busy(daemon->clients)) {
         uv_idle_start(&daemon->idle, on_idle);
     } else {
         uv_idle_stop(&daemon->idle);

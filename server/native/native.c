@@ -14,6 +14,7 @@
 #include "common/plant.h"
 #include "server/base/state.h"
 #include "server/clients/command.h"
+#include "server/clients/recent_changes.h"
 #include "server/clients/session.h"
 #include "server/native/feed.h"
 
@@ -47,6 +48,7 @@ void native_send_event(struct replica *replica, struct client *client, Wire__Eve
 static void send_welcome(struct replica *replica, struct client *client)
 {
     const struct client_origin *origin = &client->origin;
+    const struct change_position begin = recent_changes_begin(replica->recent_changes);
     struct tree_client_key key = {.path_len = 0};
     Wire__Welcome *welcome =
         WIRE(Welcome, welcome, .version = PROTOCOL_VERSION,
@@ -55,7 +57,9 @@ static void send_welcome(struct replica *replica, struct client *client)
              .applied_zxid = replica->applied_index,
              .file_bytes_max = command_file_bytes_max(replica), .trusted = origin->trusted,
              .watches = true, .admin = origin->admin, .read_only = origin->read_only,
-             .no_root = origin->no_root, .feature_level = replica->options.feature_level);
+             .no_root = origin->no_root, .feature_level = replica->options.feature_level,
+             .changes_from = begin.zxid + (begin.skip != 0 ? 1 : 0),
+             .clients = (uint32_t)replica->clients->count);
 
     if (origin->is_bound && tree_client_key_get(replica->tree, origin->key, &key)) {
         welcome->root = wire_bytes(key.path, key.path_len);
@@ -138,7 +142,8 @@ static void send_pong(struct replica *replica, struct client *client)
         .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
         .reaches_leader = reaches_leader(replica),
         .is_behind = replica->leader != replica_shown_leader(replica), .time_ns = replica->time_ns,
-        .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS));
+        .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS),
+        .clients = (uint32_t)replica->clients->count);
 
     native->is_leaderless = replica_shown_leader(replica) == 0;
     native->pong_ms = replica->now_ms;
@@ -155,7 +160,7 @@ static void send_pong(struct replica *replica, struct client *client)
 static void ping_confirmed(struct replica *replica, struct client *client, uint64_t ping)
 {
     struct native_client *native = native_of(client);
-    const struct session *session = sessions_find(replica->sessions, client->session);
+    const struct session *session = sessions_find(replica->sessions, client->renewed_session);
     if (ping <= native->confirmed_ping) {
         return;
     }
@@ -238,6 +243,7 @@ static enum err take_open(struct replica *replica, struct client *client,
         .password = open->password,
         .nonce = open->nonce,
         .timeout_ms = open->session == 0 ? session_clamp(open->timeout_ms, &limits) : 0,
+        .renews_at_once = restored_is_unlikely(replica, open->marked_zxid, open->mark),
     };
     native->promises = open->promises;
     native->marked_zxid = open->marked_zxid;

@@ -151,3 +151,6 @@ uint64_t restored_mark(const struct replica *replica);
  * compaction has removed the entry. Call this function just after applying a command of the client, because this
  * replica has then applied every entry that the client saw earlier. */
 bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark);
+/* Like !restored_lacks, before any command of the client is applied. An entry that is not applied yet only has to be
+ * within the log. */
+bool restored_is_unlikely(const struct replica *replica, uint64_t zxid, uint64_t mark);

@@ -19,6 +19,7 @@
 /* The cost of a read for a mirror is counted in rows (subtrees.h). A KiB of data counts as one row. */
 #define ANSWER_ROWS 10u  /* the cost of any answer */
 #define PAGE_ROWS   500u /* the cost of a full page of a listing */
+#define ENTRY_BYTES 150u /* of a typical entry in a listing */
 
 struct tree_identity read_identity(const struct client *client, const Wire__Identity *claimed)
 {
@@ -520,6 +521,25 @@ bool answer_is_cached(struct replica *replica, const Wire__Request *request)
         return true; /* Rows are not fetched in advance for the other requests. */
     }
     return tree_is_cached(replica->tree, &at, &rest);
+}
+
+bool answer_is_large(struct replica *replica, const Wire__Request *request)
+{
+    bool is_data = request->body_case == WIRE__REQUEST__BODY_DATA;
+    const struct tree_address at = address_of(request);
+    const struct tree_identity trusted = {.trusted = true};
+    struct node_attr attr;
+
+    if (is_data ? request->data->bytes_max <= SEND_PIECE_BYTES
+                : request->body_case != WIRE__REQUEST__BODY_CHILDREN) {
+        return false;
+    }
+    if ((is_data && request->data->mzxid != 0) ||
+        tree_lookup(replica->tree, &at, &trusted, &attr, NULL) != ERR_OK) {
+        return is_data && at.path_len == 0; /* The data of replaced and removed files is kept. */
+    }
+    return is_data ? attr.data_bytes > request->data->offset + SEND_PIECE_BYTES
+                   : attr.children > SEND_PIECE_BYTES / ENTRY_BYTES;
 }
 
 bool answer_is_due(struct replica *replica, struct client *client, const Wire__Request *request)

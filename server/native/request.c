@@ -51,6 +51,9 @@ static enum wait_obstacle find_obstacle(struct replica *replica, struct client *
     if (!is_late && !answer_is_cached(replica, request)) {
         return WAIT_ON_DISK;
     }
+    if (!waits_admit_large(replica, client, over) && answer_is_large(replica, request)) {
+        return WAIT_NO_MEMORY;
+    }
     return !request->for_mirror || answer_is_due(replica, client, request) ? WAIT_READY
                                                                            : WAIT_NO_ROOM;
 }
@@ -225,7 +228,8 @@ enum err native_request(struct replica *replica, struct client *client,
     uint64_t begin_us = replica_read_begins(replica);
     client->reads++;
     if (request->body_case == WIRE__REQUEST__BODY_SYNC || request->for_mirror ||
-        request->zxid_seen > replica->applied_index || !answer_is_cached(replica, request)) {
+        request->zxid_seen > replica->applied_index || !waits_admit_large(replica, client, NULL) ||
+        !answer_is_cached(replica, request)) {
         enum err err = read_later(replica, client, message, begin_us);
         if (err != ERR_OK) {
             answer_error(replica, client, request->call, err);

@@ -48,3 +48,15 @@ bool restored_lacks(const struct replica *replica, uint64_t zxid, uint64_t mark)
     raft_entry_unref(entry);
     return !is_same;
 }
+
+bool restored_is_unlikely(const struct replica *replica, uint64_t zxid, uint64_t mark)
+{
+    struct raft_status raft;
+
+    if (zxid < replica->applied_index) {
+        return !restored_lacks(replica, zxid, mark);
+    }
+    replica_raft_status(replica, &raft);
+    return zxid == replica->applied_index ? mark == restored_mark(replica)
+                                          : zxid <= raft.last_index;
+}

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Connects the streams of clients to the replica.
+ * Connects the streams of clients to the replica: accepts them, passes on their messages, and closes them.
  *
  * Invariants:
  *   1. conn->client is not NULL from the accept until client_closed. client_closed is called once, and never from
@@ -24,66 +24,24 @@
 #include "common/refusal.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
-#include "server/net/large_request.h"
-#include "server/net/set_watches.h"
+#include "server/net/client_internal.h"
 #include "server/tree/nodes/client_key.h"
 #include "server/zk/zk.h"
 
 #define SILENT_MS  10000u /* a connection that has sent nothing is closed after this */
-#define END_MS     2000u  /* time limit for a closing connection to send its output */
 #define STALLED_MS 30000u /* a client that reads nothing for this long is closed */
 #define LEFT_MS    10000u /* time allowed to close the session of a disconnected client */
 /* limit on the bytes read from a client that is refused as unencrypted */
 #define PLAIN_BYTES_MAX 1024u
-/* A ZooKeeper packet above this size counts as a large reply (client_conn_has_room). Only replies to a client's
- * requests get this large. */
-#define LARGE_BYTES (1u * MIB)
+/* While LARGE_ANSWERS_BYTES_MAX is reached, a client that reads nothing of a large answer is closed after this. */
+#define HOARDING_MS        5000u
+#define KERNEL_QUEUE_BYTES (128u * KIB) /* a Pong waits behind these: 0.5 s at 2 Mbit/s */
 /* The unsent output of all clients is added up each time that this much more was queued. */
 #define COUNT_AGAIN_BYTES (SEND_QUEUES_BYTES_MAX / 16u)
 /* A client does not keep up if it has read nothing for LAGGING_MS, or if more than LAGGING_BYTES are unsent. Answers
  * alone stay below that size, because the replica stops reading the requests of a client with a backlog. */
 #define LAGGING_MS    1000u
 #define LAGGING_BYTES (3u * MIB)
-
-enum protocol {
-    PROTOCOL_UNKNOWN, /* nothing received yet */
-    PROTOCOL_NATIVE,
-    PROTOCOL_ZOOKEEPER, /* packets with a be32 length prefix */
-    PROTOCOL_WORD,      /* a four-letter word */
-};
-
-struct client_conn {
-    LIST_ENTRY(client_conn) link;
-    TAILQ_ENTRY(client_conn) in_silent;
-    bool is_refused; /* the client is remote and unencrypted, and the configuration forbids that */
-    bool is_silent;  /* in conns->silent: no complete message received yet */
-    struct client_conns *conns;
-    struct stream *stream;
-    struct client *client;
-    struct client_origin origin;
-    struct tls_server tls;
-    uint64_t secrets_zxid; /* tree_secrets.zxid of the key in the handshake */
-    enum protocol protocol;
-    struct set_watches set_watches;
-    struct large_request large;
-    bool has_left;      /* the client has disconnected, and its session is being closed */
-    uint32_t too_large; /* length of a packet refused as too large; 0: none */
-    uint64_t limit_ms;  /* deadline for closing the connection; 0: none */
-    /* when the send queue last made progress or was empty, or 0 if not known yet */
-    uint64_t moved_ms;
-};
-
-struct client_conns {
-    struct stream_hub *hub;
-    struct replica *replica;
-    LIST_HEAD(, client_conn) all;
-    TAILQ_HEAD(, client_conn) silent; /* the oldest first */
-    size_t count;
-    size_t count_max;
-    size_t queued_bytes;                         /* output since the last sweep */
-    const struct tls_certificates *certificates; /* NULL: none */
-    bool plain_everywhere;
-};
 
 static void end_silence(struct client_conn *conn)
 {
@@ -111,6 +69,7 @@ static void detach(struct client_conn *conn)
 static void drop(struct client_conn *conn)
 {
     detach(conn);
+    outbox_done(&conn->outbox);
     stream_close(conn->stream);
 }
 
@@ -165,8 +124,9 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
     /* Keep a client that has asked to close its session. ZooKeeper's C client disconnects without waiting for the
      * answer. Dropping the client would discard its pending close, and the session would last until its timeout. The
      * replica ends the connection once the close is applied. */
-    conn->has_left = conn->client != NULL && conn->client->is_closing;
-    if (conn->has_left) {
+    if (conn->client != NULL && conn->client->is_closing && conn->state != CONN_ENDING) {
+        conn->state = CONN_LEFT;
+        outbox_done(&conn->outbox);
         conn->limit_ms = clock_monotonic_ms() + LEFT_MS;
     } else {
         drop(conn);
@@ -180,6 +140,7 @@ static void on_closed(void *arg)
     detach(conn);
     LIST_REMOVE(conn, link);
     conn->conns->count--;
+    outbox_done(&conn->outbox);
     set_watches_done(&conn->set_watches);
     large_request_done(&conn->large);
     free(conn->origin.groups);
@@ -278,9 +239,14 @@ static enum err take_native(struct client_conn *conn, const struct frame *frame)
                                        : wire_unpack(&wire__to_replica__descriptor, frame->message,
                                                      frame->message_len, &message);
 
-    if (err == ERR_OK) {
-        err = native_message(conn->conns->replica, conn->client, (const Wire__ToReplica *)message);
+    if (err != ERR_OK) {
+        return err;
     }
+    const Wire__ToReplica *request = (const Wire__ToReplica *)message;
+    if (request->body_case == WIRE__TO_REPLICA__BODY_HELLO) {
+        conn->takes_pieces = request->hello->takes_pieces;
+    }
+    err = native_message(conn->conns->replica, conn->client, request);
     wire_free(message);
     return err;
 }
@@ -325,55 +291,9 @@ static void on_frame(void *arg, const struct frame *frame)
         /* Stop reading after a four-letter word, so that an EOF does not close the connection. Many tools close their
          * side at once, but the reply can take several turns. */
         stream_pause(conn->stream);
+    } else {
+        client_conn_check_backlog(conn);
     }
-}
-
-void client_conn_send(struct client_conn *conn, const Wire__ToClient *message)
-{
-    struct buffer *out = stream_send_begin(conn->stream);
-
-    if (out != NULL) {
-        size_t before = out->len;
-        enum err err = wire_frame(&message->base, NULL, 0, out);
-        conn->conns->queued_bytes += out->len - before;
-        stream_send_end(conn->stream, err);
-    }
-}
-
-void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t len)
-{
-    struct buffer *out = stream_send_begin(conn->stream);
-
-    if (out != NULL) {
-        conn->conns->queued_bytes += len;
-        stream_send_end(conn->stream, buffer_append(out, bytes, len));
-        if (len > LARGE_BYTES) {
-            stream_send_large(conn->stream, len);
-        }
-    }
-}
-
-bool client_conn_has_room(const struct client_conn *conn, bool for_large)
-{
-    bool is_overloaded = for_large && conn->conns->hub->large_bytes > LARGE_ANSWERS_BYTES_MAX;
-
-    return conn->has_left || (!stream_is_backlogged(conn->stream) && !is_overloaded);
-}
-
-void client_conn_end(struct client_conn *conn, const char *reason)
-{
-    log_debug("net", "client_ended", "client=%s reason=\"%s\"", conn->origin.address, reason);
-    if (conn->has_left) {
-        stream_close(conn->stream); /* on_closed releases the client */
-        return;
-    }
-    conn->limit_ms = clock_monotonic_ms() + END_MS;
-    stream_end(conn->stream);
-}
-
-void client_conn_resume(struct client_conn *conn)
-{
-    stream_resume(conn->stream);
 }
 
 /* ---- accepting ---- */
@@ -523,6 +443,7 @@ void client_conns_accept(void *arg, int fd)
     static const struct stream_events events = {.cut = on_cut,
                                                 .secured = on_secured,
                                                 .frame = on_frame,
+                                                .drained = client_conn_drained,
                                                 .broken = on_broken,
                                                 .closed = on_closed};
     struct client_conns *conns = arg;
@@ -533,6 +454,7 @@ void client_conns_accept(void *arg, int fd)
         return;
     }
     conn->conns = conns;
+    outbox_init(&conn->outbox, &conns->outboxes);
     conn->stream = stream_accept(conns->hub, fd, &events, conn);
     if (conn->stream == NULL) {
         free(conn);
@@ -546,6 +468,7 @@ void client_conns_accept(void *arg, int fd)
                                     .arg = conn,
                                     .certificates = conns->certificates};
     stream_offer_tls(conn->stream, &conn->tls);
+    stream_limit_kernel_queue(conn->stream, KERNEL_QUEUE_BYTES);
     if (!find_origin(conn)) {
         refuse(conn, "its user is in too many groups");
         return;
@@ -598,11 +521,10 @@ struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *re
     return conns;
 }
 
-/* The memory that waits for this client to read. */
+/* The memory that waits for this client to read, besides large answers. */
 static size_t unread_bytes(const struct client_conn *conn)
 {
-    return conn->client != NULL ? stream_ordinary_bytes(conn->stream) + conn->client->deferred_bytes
-                                : 0;
+    return conn->client != NULL ? conn->outbox.own_bytes + conn->client->deferred_bytes : 0;
 }
 
 /* Closes lagging connections until the output of all is within its limit. Clients that read nothing go first. */
@@ -635,27 +557,35 @@ bool client_conns_need_sweep(const struct client_conns *conns)
     return conns->queued_bytes >= COUNT_AGAIN_BYTES;
 }
 
+/* True if the client has read nothing for too long. The time is short if other readers wait for its memory. */
+static bool is_stalled(const struct client_conn *conn, uint64_t now_ms)
+{
+    bool is_hoarding =
+        conn->outbox.body_count != 0 && conn->conns->outboxes.body_bytes > LARGE_ANSWERS_BYTES_MAX;
+
+    return now_ms - conn->moved_ms >= (is_hoarding ? HOARDING_MS : STALLED_MS);
+}
+
 void client_conns_sweep(struct client_conns *conns, uint64_t now_ms)
 {
     struct client_conn *conn = NULL;
 
     LIST_FOREACH(conn, &conns->all, link)
     {
-        bool is_slow = false;
-        if (stream_moves(conn->stream, &is_slow) || conn->moved_ms == 0) {
+        bool moves = stream_moves(conn->stream);
+        if (moves || conn->moved_ms == 0) {
             conn->moved_ms = now_ms;
         }
-        if (is_slow && conn->client != NULL) {
+        if (moves && !outbox_is_empty(&conn->outbox) && conn->client != NULL) {
             /* Keep the session alive. The client is still reading earlier replies, and this backlog delays its
              * pings. */
             client_touch(conns->replica, conn->client);
         }
-        if ((conn->limit_ms == 0 || now_ms < conn->limit_ms) &&
-            now_ms - conn->moved_ms < STALLED_MS) {
+        if ((conn->limit_ms == 0 || now_ms < conn->limit_ms) && !is_stalled(conn, now_ms)) {
             continue;
         }
         conn->limit_ms = 0;
-        if (conn->has_left) {
+        if (conn->state == CONN_LEFT) {
             drop(conn);
         } else {
             refuse(conn, conn->client != NULL ? "the client is silent or does not read its answers"
@@ -683,5 +613,8 @@ size_t client_conns_count(const struct client_conns *conns)
 
 void client_conns_free(struct client_conns *conns)
 {
+    if (conns != NULL) {
+        buffer_done(&conns->packed);
+    }
     free(conns);
 }

@@ -22,9 +22,9 @@
 #include "common/disk.h"
 #include "common/logging.h"
 
-/* This is Linux's default maximum (somaxconn). When a replica dies, all its mounts connect to the surviving replicas at
- * once. So the queue must be long. */
-#define BACKLOG              4096
+/* When a replica dies, all its mounts connect to the surviving replicas at once. So the queue must be long. Linux cuts
+ * it to net.core.somaxconn, by default 4,096. */
+#define BACKLOG              32768
 #define WHAT_BYTES           300u /* buffer size for an address in an error message */
 #define PAUSE_MS             100u
 #define ACCEPTS_PER_TURN_MAX 64u /* after this many accepts, the loop does other work */

@@ -280,6 +280,12 @@ bool tree_session_ending(struct tree *tree, struct tree_session *out);
 /* Returns false if there is no such session. */
 bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out);
 
+/* True if the session exists and has this password of PASSWORD_BYTES. */
+bool tree_session_has_password(struct tree *tree, uint64_t id, const uint8_t *password);
+
+/* Returns the value of SESSIONS_MAX, ZK_SESSIONS_MAX, KEYS_MAX or REPORTS_KEPT_MAX at the tree's feature level. */
+uint32_t tree_fleet_limit(const struct tree *tree, uint32_t limit);
+
 /* Calls each() for the sessions with an id above `after`, ascending, until it returns false. each() must not call into
  * the tree. */
 void tree_sessions(struct tree *tree, uint64_t after,

@@ -465,7 +465,7 @@ static struct node_attr node_of(const struct replica *replica, const uint8_t *bo
 bool zk_is_large_read(const struct replica *replica, int32_t type, const uint8_t *body, size_t len)
 {
     if (type == ZK_GET_DATA) {
-        return node_of(replica, body, len).data_bytes > FILE_BYTES_MAX;
+        return node_of(replica, body, len).data_bytes > SEND_PIECE_BYTES;
     }
     return type == ZK_MULTI_READ || type == ZK_GET_EPHEMERALS;
 }

@@ -97,6 +97,22 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
     on_host 2 quorumctl setup $HOSTS_ARE </dev/null
 }
 
+@test "a small member takes no clients and hands the leadership on" {
+    fails 2 "*'10.77.0.9' must be in the list*" on_host 1 quorumctl setup --small 10.77.0.9 $HOSTS_ARE
+    fails 2 "*--small needs two other hosts*" on_host 1 quorumctl setup --small 10.77.0.2 10.77.0.1 10.77.0.2
+    plain=$HOSTS_ARE
+    HOSTS_ARE="$HOSTS_ARE --small 10.77.0.3"
+    first_host_begins
+    fails 1 "*different list of hosts: $HOSTS_ARE*" on_host 3 quorumctl setup $plain <<<"$CODE"
+    on_host 2 quorumctl setup $HOSTS_ARE <<<"$CODE"
+    on_host 3 quorumctl setup $HOSTS_ARE <<<"$CODE"
+    wait "$FIRST"
+    wait_for 20 has_leader 3
+    not on_host 3 quorumctl --server 127.0.0.1:2181 --timeout 0.2 status
+    wait_for 20 on_host 1 quorumctl members transfer 3
+    wait_for 90 on_host 3 grep -q priority_hands_over /run/log
+}
+
 @test "setup names each error with its remedy, and leaves no files behind" {
     fails 1 '*10.77.0.1, port 2888: Connection refused*must be running on that host*' \
         on_host 2 quorumctl setup $HOSTS_ARE <<<AAAA-BBBB-CCCC-DDDD

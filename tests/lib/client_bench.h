@@ -210,6 +210,7 @@ static inline int bench_setup(void **state)
         .program = "test", .session = true, .event = bench_event, .state = bench_state};
     /* These timeouts are short enough for tests and long enough for a slow machine. */
     bench.timers = (struct client_timers){.connect_ms = 2000,
+                                          .scout_ms = 600000,
                                           .open_ms = 2000,
                                           .ping_ms = 20,
                                           .ping_busy_ms = 10,

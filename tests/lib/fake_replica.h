@@ -41,9 +41,10 @@ struct fake_replica {
     bool restored;    /* reports that the ensemble was restored from an older copy */
     uint64_t session; /* id returned when OpenSession asks for a new session */
     uint32_t timeout_ms;
-    uint32_t ping_ms; /* the ping interval that it asks clients to use */
-    uint64_t zxid;    /* zxid in answers; grows with each answer */
-    uint64_t mark;    /* hash of its newest log entry; 0 if it reports none */
+    uint32_t ping_ms;      /* the ping interval that it asks clients to use */
+    uint64_t zxid;         /* zxid in answers; grows with each answer */
+    uint64_t changes_from; /* as in Welcome */
+    uint64_t mark;         /* hash of its newest log entry; 0 if it reports none */
 
     /* Records of the received messages. */
     size_t connections;

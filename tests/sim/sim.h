@@ -89,6 +89,7 @@ struct sim_scene {
     uint64_t leaders;                /* how many terms had a leader before the scene */
     uint64_t leaders_max;            /* how many more may have one */
     bool leases_may_end;
+    bool loses_entries;      /* no entry or command reaches another replica */
     struct sim_node *victim; /* the node that the scene is about, or NULL */
     uint64_t doomed_session; /* the session of client 0, if that client is not healthy */
     struct sim_progress {
@@ -124,6 +125,7 @@ struct sim {
     struct client_conn *conns;
     struct sim_model *model;
     uint64_t level_zxid; /* the entry that enabled FEATURE_ZOOKEEPER, or UINT64_MAX */
+    uint64_t unready_us; /* when a leader was last seen that had not applied its first entry */
     struct sim_known known;
     struct sim_scene scene;
     struct sim_damage *damage; /* the disk fault in progress; NULL: none */

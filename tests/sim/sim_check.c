@@ -180,6 +180,7 @@ void sim_check_node(struct sim_node *node)
         sim_failed(sim, "applied what the own log does not hold", applied, status.durable_index);
     }
     if (status.role == RAFT_LEADER) {
+        sim->unready_us = node->replica->leader_ready ? sim->unready_us : sim->now_us;
         sim_only_one(sim, sim->known.leaders, status.term, node->id, "two leaders in one term");
         if (!node->led) {
             check_complete(node, status.term);

@@ -261,8 +261,14 @@ static void ponged(struct sim_client *client, const Wire__Pong *pong)
     if (client->attached) {
         take_mark(client, pong->applied_zxid, pong->mark);
     }
-    if (client->attached && confirmed != 0 && client->ping - confirmed < SIM_PINGS) {
-        lease_from(client, client->ping_us[confirmed % SIM_PINGS]);
+    if (confirmed == 0 || client->ping - confirmed >= SIM_PINGS) {
+        return;
+    }
+    /* A real client never renews an ended lease by a ping. But a ready leader must not depend on that, so its
+     * confirmations are all checked. */
+    uint64_t sent_us = client->ping_us[confirmed % SIM_PINGS];
+    if (sim_client_has_lease(client) || (client->attached && sent_us > client->sim->unready_us)) {
+        lease_from(client, sent_us);
     }
 }
 
@@ -322,6 +328,7 @@ static void receive(struct sim_client *client, const Wire__ToClient *message)
         shown(client, message->reclaimed->zxid, true);
         break;
     case WIRE__TO_CLIENT__BODY_HEALTH:
+    case WIRE__TO_CLIENT__BODY_PIECE:
     case WIRE__TO_CLIENT__BODY_WATCH_CHANGES:
         sim_failed(client->sim, "changes that nobody watches", client->id, 0);
         break;

@@ -256,7 +256,8 @@ static void post(struct sim *sim, struct packet *packet)
 {
     struct sim_link *link = link_of(sim, packet->from, packet->to->id);
     if (!link->up || sim->node[packet->from - 1].failed ||
-        sim->cut[packet->from - 1][packet->to->id - 1] || sim_chance(sim, sim->rates.loss_ppm)) {
+        sim->cut[packet->from - 1][packet->to->id - 1] || sim_chance(sim, sim->rates.loss_ppm) ||
+        (sim->scene.loses_entries && !sim->healing && packet->lane == LANE_ENTRIES)) {
         packet_free(packet);
         return;
     }

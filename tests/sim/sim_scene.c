@@ -27,7 +27,8 @@
 #define NAP_SESSION_MS   1000u
 #define NAP_US           1300000u /* the longest silence of a client with such a session */
 #define EXPIRY_LATE_US   (2 * SECOND_US)
-#define PRIORITY_TERM_US (60 * SECOND_US)
+#define PRIORITY_TERM_US (5 * SECOND_US)
+#define BACKLOG_US       (12 * SECOND_US) /* longer than a session timeout */
 
 struct sim_script {
     const char *name;
@@ -156,6 +157,66 @@ static void check_links(struct sim *sim)
     }
 }
 
+/* ---- a new leader whose first entry waits behind a backlog ---- */
+
+static void end_backlog(struct sim *sim, void *arg)
+{
+    (void)arg;
+    sim->scene.loses_entries = false;
+}
+
+static void begin_backlog(struct sim *sim)
+{
+    sim->scene.loses_entries = true;
+    kill_leader(sim, NULL);
+    sim_at(sim, sim->now_us + BACKLOG_US, end_backlog, NULL);
+}
+
+/* ---- a former leader that returns with entries that only it has ---- */
+
+static void return_leader(struct sim *sim, void *arg)
+{
+    (void)arg;
+    for (size_t i = 0; i < sim->node_count; i++) {
+        struct sim_node *node = &sim->node[i];
+        if (node->up && node->led && node != sim->scene.victim) {
+            sim_node_crash(node);
+        }
+    }
+    memset(sim->cut, 0, sizeof sim->cut);
+    end_backlog(sim, NULL);
+}
+
+static void isolate_leader(struct sim *sim, void *arg)
+{
+    struct sim_node *leader = leader_of(sim);
+
+    (void)arg;
+    sim->scene.victim = leader;
+    sim->scene.loses_entries = true;
+    for (size_t i = 0; leader != NULL && i < sim->node_count; i++) {
+        if (&sim->node[i] != leader) {
+            sim->cut[i][leader->id - 1] = sim->cut[leader->id - 1][i] = true;
+            sim_net_break(sim, leader, &sim->node[i]);
+        }
+    }
+    sim_at(sim, sim->now_us + SECOND_US + sim_random(sim, SECOND_US), return_leader, NULL);
+}
+
+/* The clients are silent just before the leader is cut off. So their sessions time out there before it steps down,
+ * while its successor renews their leases without a commit. The model checks that no session ends before its lease. */
+static void begin_return(struct sim *sim)
+{
+    uint64_t silence_us = NAP_SESSION_MS * (400 + sim_random(sim, 200));
+
+    sim->scene.leases_may_end = true;
+    sim->scene.leaders_max = UINT64_MAX;
+    for (size_t i = 0; i < SIM_CLIENTS; i++) {
+        sim->client[i].nap_until_us = sim->now_us + silence_us;
+    }
+    sim_at(sim, sim->now_us + silence_us, isolate_leader, NULL);
+}
+
 /* ---- a dead client while leaders change ---- */
 
 static void transfer(struct sim_node *leader)
@@ -244,6 +305,16 @@ static void send_to_sleep(struct sim *sim)
 
 /* ---- priorities ---- */
 
+static void take_office_away(struct sim *sim, void *arg)
+{
+    (void)arg;
+    if (!sim->scene.victim->led) {
+        sim_failed(sim, "the highest priority does not lead", sim->scene.victim->id, sim->now_us);
+    }
+    transfer(sim->scene.victim);
+}
+
+/* The highest priority takes over, and then hands over. It must get the office back neither early nor late. */
 static void begin_priorities(struct sim *sim)
 {
     for (size_t i = 0; i < sim->node_count; i++) {
@@ -252,15 +323,16 @@ static void begin_priorities(struct sim *sim)
         sim->scene.victim = node->led ? sim->scene.victim : node;
     }
     sim->scene.victim->replica->options.priority = 3;
-    sim->scene.leaders_max = 1;
+    sim->scene.leaders_max = 3;
+    sim_at(sim, sim->now_us + PRIORITY_TERM_US, take_office_away, NULL);
 }
 
 static void check_priorities(struct sim *sim)
 {
-    if (new_leaders(sim) > 0 && sim->now_us < PRIORITY_TERM_US) {
+    if (new_leaders(sim) > 2 && played_us(sim) < 2 * PRIORITY_TERM_US) {
         sim_failed(sim, "a priority takes over too early", sim->scene.victim->id, sim->now_us);
     }
-    if (played_us(sim) > PRIORITY_TERM_US && !sim->scene.victim->led) {
+    if (played_us(sim) > 2 * PRIORITY_TERM_US + 2 * SECOND_US && !sim->scene.victim->led) {
         sim_failed(sim, "the highest priority does not lead", sim->scene.victim->id, sim->now_us);
     }
 }
@@ -284,8 +356,10 @@ static const struct sim_script scripts[] = {
     {"a hanging disk", begin_hang, check_hang, 20 * SECOND_US, 8 * SECOND_US, SESSION_MS},
     {"slow links", begin_links, check_links, 30 * SECOND_US, 18 * SECOND_US, SESSION_MS},
     {"handovers", begin_handovers, check_handovers, 15 * SECOND_US, 3 * SECOND_US, SESSION_MS},
-    {"priorities", begin_priorities, check_priorities, 61 * SECOND_US, 3 * SECOND_US, SESSION_MS},
+    {"priorities", begin_priorities, check_priorities, 13 * SECOND_US, 3 * SECOND_US, SESSION_MS},
     {"a restored majority", begin_survivor, NULL, 20 * SECOND_US, 20 * SECOND_US, SESSION_MS},
+    {"a backlog", begin_backlog, NULL, 16 * SECOND_US, 15 * SECOND_US, SESSION_MS},
+    {"a leader returns", begin_return, NULL, 6 * SECOND_US, UINT64_MAX, NAP_SESSION_MS},
 };
 
 static void check_client(struct sim *sim, struct sim_client *client)

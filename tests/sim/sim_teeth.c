@@ -102,6 +102,10 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_PRIORITY_IGNORED] = {"priority-ignored", "a higher priority never takes over"},
     [PLANT_PRIORITY_AT_ONCE] = {"priority-at-once", "a higher priority takes over at once"},
     [PLANT_PASTS_MIX] = {"pasts-mix", "the survivor of a restored majority goes on"},
+    [PLANT_EXPIRE_NO_ROUND] = {"expire-no-round", "a leader expires sessions without a majority"},
+    [PLANT_LEASE_AFTER_COMMIT] = {"lease-after-commit", "leases wait for a new leader's backlog"},
+    [PLANT_LEASE_AFTER_ATTACH] = {"lease-after-attach",
+                                  "the lease of a moved client waits for the log"},
 };
 
 /* ---- one seed ---- */

@@ -23,10 +23,12 @@
 #include "common/parse.h"
 #include "fs/ctl/admin/setup.h"
 
-#define FOLDER        "/etc/quorumfs"
-#define CONFIGURATION "/etc/quorumfs/quorumd.conf"
-#define KEY_FILE      "/etc/quorumfs/peer.key"
-#define PEER_PORT     2888u
+#define FOLDER          "/etc/quorumfs"
+#define CONFIGURATION   "/etc/quorumfs/quorumd.conf"
+#define KEY_FILE        "/etc/quorumfs/peer.key"
+#define PEER_PORT       2888u
+#define SERVER_PRIORITY 10u /* of the other members if there is a small one */
+#define OPTION_SMALL    1
 
 bool setup_complain(const char *format, ...)
 {
@@ -230,16 +232,24 @@ static bool check_configuration(const struct setup *setup)
 
 static bool write_configuration(const struct setup *setup, bool is_loopback_only)
 {
+    bool is_small = setup->small == &setup->hosts[setup->own];
     struct buffer text = {0};
     enum err err = buffer_printf(&text,
                                  "# Made by `quorumctl setup`. See quorumd(8) for all settings.\n"
                                  "id = %zu\n"
                                  "data = /var/lib/quorumfs\n"
-                                 "listen = 127.0.0.1:2181\n"
+                                 "listen = %s\n"
                                  "socket = /run/quorumfs/quorumd.sock\n"
                                  "key_file = " KEY_FILE "\n",
-                                 setup->own + 1);
+                                 setup->own + 1, is_small ? "none" : "127.0.0.1:2181");
 
+    if (err == ERR_OK && setup->small != NULL) {
+        err =
+            buffer_printf(&text,
+                          "# %s is the small member: it takes no clients, and leads only briefly.\n"
+                          "priority = %u\n",
+                          setup->small->host, is_small ? 0 : SERVER_PRIORITY);
+    }
     if (err == ERR_OK && is_loopback_only) {
         err = buffer_printf(&text,
                             "# This host's name resolves to a loopback address here.\n"
@@ -330,6 +340,20 @@ static enum ctl_exit take_hosts(struct setup *setup, int argc, char **argv)
     return CTL_OK;
 }
 
+static enum ctl_exit take_small(struct setup *setup, const char *name)
+{
+    for (size_t i = 0; i < setup->count; i++) {
+        const struct setup_host *host = &setup->hosts[i];
+        if (strcmp(host->argument, name) == 0 || strcasecmp(host->host, name) == 0) {
+            setup->small = host;
+        }
+    }
+    if (setup->small == NULL) {
+        return ctl_usage(setup->ctl, "--small: '%s' must be in the list of hosts too", name);
+    }
+    return setup->count >= 3 ? CTL_OK : ctl_usage(setup->ctl, "--small needs two other hosts");
+}
+
 /* Sets up this host, skipping the steps that an earlier run has completed. */
 static bool set_up(struct setup *setup)
 {
@@ -360,6 +384,9 @@ static enum ctl_exit run(struct ctl *ctl)
     struct setup setup = {.ctl = ctl};
     enum ctl_exit code = take_hosts(&setup, ctl->argc, ctl->argv);
 
+    if (code == CTL_OK && ctl->given[OPTION_SMALL]) {
+        code = take_small(&setup, ctl->value[OPTION_SMALL]);
+    }
     if (code == CTL_OK && !set_up(&setup)) {
         code = ctl_failed(ctl);
     }
@@ -379,7 +406,11 @@ const struct command command_setup = {
             "\n"
             "The command writes /etc/quorumfs/quorumd.conf and /etc/quorumfs/peer.key, checks\n"
             "them and starts quorumd. It never overwrites a file, so it is safe to run again\n"
-            "after a failure.\n",
+            "after a failure.\n"
+            "\n"
+            "      --small HOST       this host of the list only helps to make a majority: it\n"
+            "                         takes no clients, and hands the leadership on\n",
+    .options = {{OPTION_SMALL, "small", true}},
     .arguments_min = 1,
     .arguments_max = MEMBERS_MAX,
     .run = run,

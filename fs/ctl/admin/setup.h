@@ -21,8 +21,9 @@ struct setup {
     const struct ctl *ctl;
     struct setup_host hosts[MEMBERS_MAX]; /* index + 1 is the replica's id */
     size_t count;
-    size_t own;            /* index of this host */
-    struct buffer members; /* the lines of the section [members], as a C string */
+    size_t own;                     /* index of this host */
+    const struct setup_host *small; /* the host that --small names, or NULL */
+    struct buffer members;          /* the lines of the section [members], as a C string */
     char key[SETUP_KEY_BYTES];
 };
 

@@ -262,6 +262,9 @@ static bool members_line(const struct setup *setup, struct buffer *out)
     for (size_t i = 0; i < setup->count && err == ERR_OK; i++) {
         err = buffer_printf(out, " %s", setup->hosts[i].argument);
     }
+    if (err == ERR_OK && setup->small != NULL) {
+        err = buffer_printf(out, " --small %s", setup->small->argument);
+    }
     return err == ERR_OK || setup_complain("out of memory");
 }
 

@@ -188,7 +188,7 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op)
     if (!node_shows_as_dir(&tree->scratch.at.node->attr)) {
         return ERR_NOT_DIR;
     }
-    if (row_number(tree, COUNT_KEY) >= KEYS_MAX) {
+    if (row_number(tree, COUNT_KEY) >= tree_fleet_limit(tree, KEYS_MAX)) {
         return ERR_LIMIT;
     }
     struct tree_client_key key = {.id = apply->zxid,

@@ -112,6 +112,19 @@ bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out)
     return true;
 }
 
+bool tree_session_has_password(struct tree *tree, uint64_t id, const uint8_t *password)
+{
+    struct session_row session;
+
+    return session_row_load(tree, id, &session) &&
+           memcmp(session.password, password, PASSWORD_BYTES) == 0;
+}
+
+uint32_t tree_fleet_limit(const struct tree *tree, uint32_t limit)
+{
+    return tree->feature_level >= FEATURE_FLEETS ? limit : limit / FLEET_FACTOR;
+}
+
 /* State of the scan in tree_ephemerals. */
 struct owned {
     bool (*each)(void *arg, uint64_t ino);

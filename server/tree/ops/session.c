@@ -104,8 +104,9 @@ enum err tree_session_open(struct apply *apply, const void *message)
         apply->out->replayed = true;
         return ERR_OK;
     }
-    if (tree->session_count >= SESSIONS_MAX ||
-        (op->in_order && tree->zookeeper_session_count >= ZK_SESSIONS_MAX)) {
+    if (tree->session_count >= tree_fleet_limit(tree, SESSIONS_MAX) ||
+        (op->in_order &&
+         tree->zookeeper_session_count >= tree_fleet_limit(tree, ZK_SESSIONS_MAX))) {
         return ERR_LIMIT;
     }
     memcpy(session.password, op->password.data, PASSWORD_BYTES);

@@ -348,7 +348,8 @@ static bool is_due(struct tree *tree, const struct report *report, const struct 
     if (!tree_history_next(tree, report->at.dir, &history) || history.ino != report->at.dir) {
         return true;
     }
-    return (sweep->count > REPORTS_KEPT_MAX || age_ms > report->age_ms + history.keep_ms) &&
+    return (sweep->count > tree_fleet_limit(tree, REPORTS_KEPT_MAX) ||
+            age_ms > report->age_ms + history.keep_ms) &&
            report_is_away(tree, report);
 }
 

@@ -65,6 +65,25 @@ TEST_REPLICA(a_ping_is_confirmed_while_the_session_lives, .feature_level = FEATU
     assert_int_equal(conn->confirmed_ping, 1);
 }
 
+TEST_REPLICA(pings_count_before_the_attach_is_applied_but_only_with_the_password,
+             .feature_level = FEATURE_BASE)
+{
+    struct client_conn owner = *conn_with_session(&admin_origin);
+    struct client_conn *moved = conn_greet(conn_new(&admin_origin));
+    struct client_conn *stranger = conn_greet(conn_new(&admin_origin));
+
+    fixture->delays_saves = true;
+    conn_ask_session(moved, &owner, "the nonce of one");
+    owner.password[0] ^= 1;
+    conn_ask_session(stranger, &owner, "the nonce of two");
+    conn_send_ping(moved, 1);
+    conn_send_ping(stranger, 1);
+    replica_fixture_pass_time(fixture, 200);
+    assert_int_equal(moved->opened_count, 0);
+    assert_int_equal(moved->confirmed_ping, 1);
+    assert_int_equal(stranger->confirmed_ping, 0);
+}
+
 TEST_REPLICA(a_ping_is_not_confirmed_when_its_session_may_be_closed, .feature_level = FEATURE_BASE)
 {
     struct client_conn *conn = conn_with_session(&admin_origin);

@@ -294,12 +294,10 @@ TEST_F(a_peer_that_never_reads_is_closed_at_the_limit)
 TEST_F(answers_of_equal_length_that_are_read_are_progress)
 {
     char answer[64];
-    bool is_slow = false;
 
     for (int i = 0; i < 5; i++) {
         send_bytes(sizeof(answer));
-        assert_true(stream_moves(server.stream, &is_slow) || i == 0);
-        assert_false(is_slow);
+        assert_true(stream_moves(server.stream) || i == 0);
         (void)stream_hub_flush(&hub);
         assert_int_equal(recv(peer_fd, answer, sizeof(answer), MSG_WAITALL), sizeof(answer));
     }
@@ -309,21 +307,18 @@ TEST_F(bytes_that_are_read_are_progress_however_many_are_left)
 {
     static char some[64u * KIB];
     size_t unsent = 0;
-    bool is_slow = false;
 
     send_bytes(8u * MIB);
-    for (int i = 0; i < TURNS_MAX && stream_moves(server.stream, &is_slow); i++) {
+    for (int i = 0; i < TURNS_MAX && stream_moves(server.stream); i++) {
         streams_turn();
     }
-    assert_false(stream_moves(server.stream, &is_slow)); /* The other side reads nothing. */
-    assert_false(is_slow);
+    assert_false(stream_moves(server.stream)); /* The other side reads nothing. */
     unsent = stream_unsent_bytes(server.stream);
     send_bytes(4u * MIB); /* More than the other side reads now. */
-    for (int i = 0; i < TURNS_MAX && !stream_moves(server.stream, &is_slow); i++) {
+    for (int i = 0; i < TURNS_MAX && !stream_moves(server.stream); i++) {
         assert_true(recv(peer_fd, some, sizeof(some), MSG_DONTWAIT) > 0 || errno == EAGAIN);
         streams_turn();
     }
-    assert_true(is_slow);
     assert_true(stream_unsent_bytes(server.stream) > unsent);
 }
 

@@ -31,7 +31,7 @@ static struct session *add_attached(uint64_t id)
 {
     add(id);
     struct session *session = sessions_find(sessions, id);
-    session->client = (struct client *)(void *)&sessions; /* It is only compared with NULL. */
+    session->renewer = (struct client *)(void *)&sessions; /* It is only compared with NULL. */
     return session;
 }
 
@@ -121,10 +121,10 @@ TEST_F(a_batch_confirms_no_ping_of_an_earlier_attachment)
     uint64_t ids[4];
     uint64_t batch = 0;
     struct session *session = add_attached(1);
-    session->attachment = 1;
+    session->renewer_number = 1;
     send_ping(session, 7);
     assert_int_equal(sessions_take_batch(sessions, ids, 4, &batch), 1);
-    session->attachment = 2; /* Another connection: its pings begin at 1. */
+    session->renewer_number = 2; /* Another connection: its pings begin at 1. */
     session->ping = 1;
     assert_int_equal(confirmed(batch), 0);
 }
@@ -190,7 +190,6 @@ TEST_F(each_touched_session_gets_its_turn)
     }
     assert_int_equal(taken, 0x3e);
     for (uint64_t id = 1; id <= 5; id++) {
-        /* This also removes the session at which the next batch would begin. */
         sessions_remove(sessions, id);
     }
     assert_int_equal(sessions_take_batch(sessions, (uint64_t[2]){0}, 2, &batch), 0);

@@ -138,6 +138,27 @@ TEST_F(only_one_read_of_a_slow_client_is_visited)
     assert_int_equal(conn->answer_count, FEW);
 }
 
+TEST_F(large_reads_wait_for_memory_in_order_and_small_ones_pass)
+{
+    static const uint8_t data[2 * SEND_PIECE_BYTES];
+    struct client_conn *early = conn_with_session(&admin_origin);
+    struct client_conn *late = conn_with_session(&admin_origin);
+
+    assert_ok(conn_ask(early, REQUEST_CREATE(AT("/large"), .kind = WIRE__KIND__KIND_FILE,
+                                             .data = wire_bytes(data, sizeof data))));
+    early->answer_count = 0;
+    early->is_overloaded = true;
+    conn_send(early, REQUEST_DATA(AT("/large"), .bytes_max = FILE_BYTES_MAX));
+    replica_fixture_turn(fixture);
+    conn_send(late, REQUEST_DATA(AT("/large"), .bytes_max = FILE_BYTES_MAX));
+    assert_ok(conn_ask(
+        late, REQUEST_DATA(AT("/large"), .offset = SEND_PIECE_BYTES, .bytes_max = FILE_BYTES_MAX)));
+    assert_int_equal(early->answer_count + late->answer_count, 1);
+    early->is_overloaded = false;
+    replica_fixture_turn(fixture);
+    assert_int_equal(early->answer_count + late->answer_count, 3);
+}
+
 /* ---- many clients ---- */
 
 static void promise_all(UNUSED struct replica_fixture *fixture, size_t count)

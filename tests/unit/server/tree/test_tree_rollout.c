@@ -362,7 +362,7 @@ TEST_F(a_host_that_keeps_changing_its_name_cannot_fill_the_disk)
 {
     uint8_t counter[16] = {0};
 
-    put_be64(counter, REPORTS_KEPT_MAX - 10);
+    put_be64(counter, tree_fleet_limit(TREE, REPORTS_KEPT_MAX) - 10);
     assert_ok(omap_put(tested->rows, "Ys", 2, counter, sizeof(counter)));
     add_host("good", "/config", "");
     for (size_t i = 0; i < 300; i++) {

@@ -203,19 +203,25 @@ TEST_F(a_client_may_have_more_ephemeral_nodes_than_one_entry_removes)
  * it times out. */
 TEST_F(mounts_can_open_sessions_when_clients_have_reached_their_limit)
 {
+    const uint32_t limit = 49152; /* Released replicas have it, so it must not change. */
+
     start_tree(FEATURE_ZOOKEEPER);
-    for (uint32_t i = 1; i <= ZK_SESSIONS_MAX; i++) {
+    for (uint32_t i = 1; i <= limit; i++) {
         assert_ok(open_numbered_session(i, /* in_order */ true));
     }
-    assert_err(open_numbered_session(ZK_SESSIONS_MAX + 1, true), ERR_LIMIT);
-    assert_ok(open_numbered_session(ZK_SESSIONS_MAX + 2, false));
+    assert_err(open_numbered_session(limit + 1, true), ERR_LIMIT);
+    assert_ok(open_numbered_session(limit + 2, false));
     reopen();
-    assert_int_equal(tree_zookeeper_sessions(TREE), ZK_SESSIONS_MAX);
-    assert_err(open_numbered_session(ZK_SESSIONS_MAX + 3, true), ERR_LIMIT);
+    assert_int_equal(tree_zookeeper_sessions(TREE), limit);
+    assert_err(open_numbered_session(limit + 3, true), ERR_LIMIT);
 
     assert_ok(open_numbered_session(1, true)); /* This repeats the open of an existing session. */
     assert_ok(close_session(RESULT.session));
-    assert_ok(open_numbered_session(ZK_SESSIONS_MAX + 3, true));
+    assert_ok(open_numbered_session(limit + 3, true));
+
+    assert_err(open_numbered_session(limit + 4, true), ERR_LIMIT);
+    raise_level(FEATURE_FLEETS);
+    assert_ok(open_numbered_session(limit + 4, true));
 }
 
 /* Such nodes would end with the mount's session instead of their own, and would not show as ephemerals. */

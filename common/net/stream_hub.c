@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Shares the time of an event loop among its streams: urgent ones first, then the admitted ones, and new ones only as
+ * fast as the admitted ones are served (docs/internals/consensus.md, "Crowds").
+ *
+ * A turn has four phases: waiting input of admitted streams, waiting input of new streams, output, and fresh input.
+ * Each phase ends after hub->turn_ns, and leaves its remaining work to the next turn. Urgent streams are exempt.
+ *
+ * New streams are served newest first. In a crowd the oldest are about to give up, so their handshakes would be wasted,
+ * and the next ones would be just as old when their turn comes. It also lets an administrator in at once.
+ */
+#include <stdlib.h>
+#include <time.h>
+
+#include "common/check.h"
+#include "common/net/stream_internal.h"
+
+/* While an admitted stream has waited this long, a turn admits only one new stream. */
+#define LATE_NS 50000000u
+
+/* ---- time ---- */
+
+/* Uses a cheap clock with a resolution of a few milliseconds. */
+static uint64_t now_ns(void)
+{
+    struct timespec now = {0};
+
+    (void)clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+}
+
+void stream_hub_start_budget(struct stream_hub *hub)
+{
+    if (hub->turn_end_ns == 0) {
+        hub->turn_end_ns = now_ns() + hub->turn_ns;
+    }
+}
+
+bool stream_is_time_over(const struct stream *stream)
+{
+    const struct stream_hub *hub = stream->hub;
+
+    return stream->rank != STREAM_URGENT && hub->turn_end_ns != 0 && now_ns() >= hub->turn_end_ns;
+}
+
+static bool is_late(const struct stream_hub *hub)
+{
+    const struct stream *oldest = TAILQ_FIRST(&hub->waiting[STREAM_ADMITTED]);
+
+    return oldest != NULL && now_ns() - oldest->waiting_ns >= LATE_NS;
+}
+
+bool stream_has_to_wait(const struct stream *stream)
+{
+    const struct stream_hub *hub = stream->hub;
+    bool has_begun = hub->turn_end_ns != 0;
+
+    return stream->rank != STREAM_URGENT &&
+           (hub->is_suspended || stream_is_time_over(stream) ||
+            (stream->rank == STREAM_NEW && has_begun && is_late(hub)));
+}
+
+/* ---- queues ---- */
+
+void stream_schedule_flush(struct stream *stream)
+{
+    if (stream->is_changed || stream->life >= LIFE_CLOSING) {
+        return;
+    }
+    stream->is_changed = true;
+    if (stream->rank == STREAM_URGENT) {
+        TAILQ_INSERT_HEAD(&stream->hub->changed, stream, in_changed);
+    } else {
+        TAILQ_INSERT_TAIL(&stream->hub->changed, stream, in_changed);
+    }
+}
+
+void stream_cancel_flush(struct stream *stream)
+{
+    if (stream->is_changed) {
+        stream->is_changed = false;
+        TAILQ_REMOVE(&stream->hub->changed, stream, in_changed);
+    }
+}
+
+void stream_set_input(struct stream *stream, enum stream_input input)
+{
+    struct stream_list *waiting = &stream->hub->waiting[stream->rank];
+
+    if (stream->input == input) {
+        return;
+    }
+    if (stream->input == INPUT_POLLED) {
+        (void)uv_read_stop(&stream->uv.stream);
+    } else if (stream->input == INPUT_WAITING) {
+        TAILQ_REMOVE(waiting, stream, in_waiting);
+    }
+    stream->input = input;
+    if (input != INPUT_WAITING) {
+        return;
+    }
+    stream->waiting_turn = stream->hub->turn;
+    stream->waiting_ns = now_ns();
+    if (stream->rank == STREAM_NEW) {
+        TAILQ_INSERT_HEAD(waiting, stream, in_waiting);
+    } else {
+        TAILQ_INSERT_TAIL(waiting, stream, in_waiting);
+    }
+}
+
+/* ---- the hub ---- */
+
+enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
+{
+    *hub = (struct stream_hub){
+        .loop = loop, .read_bytes = malloc(STREAM_READ_BYTES), .turn_ns = STREAM_TURN_NS};
+    TAILQ_INIT(&hub->changed);
+    for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
+        TAILQ_INIT(&hub->waiting[rank]);
+    }
+    return hub->read_bytes != NULL ? ERR_OK : ERR_MEMORY;
+}
+
+void stream_hub_done(struct stream_hub *hub)
+{
+    CHECK_OP(hub->count, ==, 0u);
+    lookup_list_done(&hub->lookups);
+    buffer_done(&hub->plain);
+    free(hub->read_bytes);
+    hub->read_bytes = NULL;
+}
+
+void stream_hub_resume(struct stream_hub *hub)
+{
+    hub->turn++;
+    for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
+        struct stream *stream = NULL;
+
+        hub->turn_end_ns = 0;
+        /* A stream that has begun to wait during this call is left to the next turn. */
+        while ((stream = TAILQ_FIRST(&hub->waiting[rank])) != NULL &&
+               stream->waiting_turn != hub->turn && !stream_has_to_wait(stream)) {
+            stream_set_input(stream, INPUT_STOPPED);
+            stream_take_input(stream);
+        }
+    }
+}
+
+bool stream_hub_flush(struct stream_hub *hub)
+{
+    struct stream *stream = NULL;
+
+    hub->is_busy = false;
+    hub->turn_end_ns = 0;
+    while ((stream = TAILQ_FIRST(&hub->changed)) != NULL && !stream_is_time_over(stream)) {
+        stream_cancel_flush(stream);
+        stream_hub_start_budget(hub);
+        stream_flush(stream);
+    }
+    hub->turn_end_ns = 0;
+    bool has_work = hub->is_busy || !TAILQ_EMPTY(&hub->changed);
+    for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
+        has_work = has_work || !TAILQ_EMPTY(&hub->waiting[rank]);
+    }
+    return has_work;
+}
