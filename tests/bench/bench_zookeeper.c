@@ -38,7 +38,6 @@
 #define BYTES_MAX   (1u * MIB)
 #define NODES_MAX   100000000u
 #define FILL_BYTES  (512u * KIB) /* size of a transaction that creates many nodes */
-#define OPENING_MAX 128u         /* connections that are opened at once */
 #define AGAIN_MS    20u          /* delay before retrying a refused connection */
 #define GIVE_UP_MS  120000u
 #define TYPE_CREATE 1
@@ -90,6 +89,7 @@ static struct {
     uint64_t nodes;
     uint64_t folders; /* number of directories for creates; 0 uses FOLDER itself */
     uint64_t bytes;
+    uint64_t opening_max; /* connections that are opened at once */
     uint64_t timeout_ms;
     int pid; /* makes new names unique */
     int epoll;
@@ -398,7 +398,7 @@ static void keep_up(void)
         if (session->state == STATE_OPEN && session->ping_ns <= now) {
             send_ping(session);
         } else if (session->state == STATE_CLOSED && session->again_ns <= now &&
-                   bench.opening < OPENING_MAX) {
+                   bench.opening < bench.opening_max) {
             dial(session);
         }
     }
@@ -672,6 +672,7 @@ static void take_options(int argc, char **argv)
     char *pids[HOSTS_MAX];
     const struct load_option options[] = {
         {"sessions", .number = &bench.session_count, 1, 60000},
+        {"opening", .number = &bench.opening_max, 1, 60000},
         {"in-flight", .number = &bench.in_flight, 1, IN_FLIGHT},
         {"seconds", .number = &seconds, 1, 3600},
         {"ms", .number = &ms, 1, 3600000},
@@ -684,6 +685,7 @@ static void take_options(int argc, char **argv)
         {0},
     };
 
+    bench.opening_max = 128;
     bench.what = load_options(argc, argv, options, 1,
                               "usage: bench_zookeeper --server HOST:PORT,... WHAT\n");
     bench.duration_ns = (ms != 0 ? ms : seconds * 1000) * 1000000;

@@ -57,7 +57,7 @@ for script in mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh e
 done
 tests/bench/history.sh writes
 tests/bench/history.sh versions
-for script in rollout.sh move.sh snapshot.sh; do
+for script in rollout.sh move.sh snapshot.sh herd.sh; do
     echo
     tests/bench/$script
 done

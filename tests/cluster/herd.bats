@@ -1,0 +1,47 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# Many hosts at once (docs/internals/consensus.md, "Crowds"). The tests assert counts; tests/bench/herd.sh has the times.
+# The crowd is larger than the 1,024 sockets that libuv polls at once.
+
+load ../lib/cluster
+load ../lib/herd
+
+HOSTS=${HOSTS:-1200}
+
+setup() { ensemble_setup; }
+teardown() { cluster_teardown; }
+
+@test "a crowd boots with one log entry each, and keeps its locks when its replica dies" {
+    start_ensemble 3
+    leader=$(leader)
+    victim=$((leader % 3 + 1))
+    start_herd "$leader" "$victim" --timeout-ms 120000
+    herd keys "$HOSTS"
+    index=$(applied "$leader")
+    herd boot "$HOSTS"
+    [ $(($(applied "$leader") - index)) -le $((HOSTS * 11 / 10)) ]
+    herd lock
+    kill_replica "$victim"
+    herd_has_lost_nothing
+    [ "$(status_of "$leader" sessions)" -gt "$HOSTS" ]
+    # The hosts had named only the dead replica, and have scattered over the two that they have learned.
+    [ "$(status_of "$leader" connections)" -gt $((HOSTS / 4)) ]
+    [ "$(status_of $((victim % 3 + 1)) connections)" -gt $((HOSTS / 4)) ]
+}
+
+# bats test_tags=timed
+@test "slow hosts that fetch the same file share its memory, and keep leases that are shorter than one answer" {
+    start_ensemble 1
+    ctl 1 create /file 0
+    start_herd 1 1 --rate 250000 --timeout-ms 5000
+    herd keys 150
+    herd boot 150
+    herd lock
+    herd mirror
+    before=$(memory_kib "${PIDS[1]}" VmHWM)
+    head -c 1M /dev/urandom | ctl 1 set /file -
+    herd fetched 1
+    herd_has_lost_nothing
+    [ -n "${QUORUMFS_SAN:-}" ] || [ $(($(memory_kib "${PIDS[1]}" VmHWM) - before)) -lt $((150 * 1024 / 3)) ]
+}
