@@ -16,6 +16,7 @@
 #include "fs/client/link.h"
 #include "fs/client/scout.h"
 #include "fs/client/servers.h"
+#include "fs/client/timers.h"
 
 #define PROTOCOL_VERSION   1u
 #define ENSEMBLE_ID_BYTES  CLIENT_ENSEMBLE_BYTES
@@ -23,26 +24,6 @@
 #define NODES_PER_MESSAGE  1024u /* nodes in one Forget or Reclaim */
 #define RECLAIMS_IN_FLIGHT 4u    /* unanswered Reclaim messages */
 #define PING_TIMES         64u   /* number of recent pings whose send times are stored */
-
-/* All timeouts and intervals of a client, in milliseconds. */
-struct client_timers {
-    uint32_t connect_ms;     /* time limit from connecting until the Welcome */
-    uint32_t open_ms;        /* time limit from OpenSession until Opened, if a leader is known */
-    uint32_t good_ms;        /* a connection that lasts this long resets `failures` */
-    uint32_t ping_ms;        /* interval between pings; at most a sixth of the session timeout */
-    uint32_t ping_busy_ms;   /* ping interval during calls, to notice a frozen replica sooner */
-    uint32_t pong_limit_ms;  /* how long the replica may be silent after a ping */
-    uint32_t backoff_min_ms; /* pause between attempts, once every server was tried */
-    uint32_t backoff_max_ms;
-    uint32_t refused_min_ms; /* replaces backoff_min_ms while all servers refuse us */
-    uint32_t refused_max_ms;
-    uint32_t probe_after_ms; /* time without a leader before other servers are probed */
-    uint32_t probe_ms;       /* interval between probes */
-    uint32_t scout_ms;       /* mean pause before a look for a better replica */
-    uint32_t alone_ms;       /* how long a new mount looks for a leader before it does without */
-    uint32_t cancel_ms;      /* time to wait for the outcome of a cancel */
-    uint32_t close_ms;       /* time to wait for the close of the session */
-};
 
 /* The state of the connection.
  *
@@ -263,8 +244,7 @@ void attach_adopt(struct client *client, struct link *link, size_t server,
                   const Wire__Welcome *welcome, const char *reason);
 /* True if the link has its Welcome and, if the client uses a session, that session is attached. */
 bool attach_has_worked(const struct client *client);
-/* A phrase for a message, while the replica names no leader. */
-const char *attach_why_no_leader(const struct client *client);
+const char *attach_why_no_leader(const struct client *client); /* a phrase for a message */
 
 /* ---- hold.c ---- */
 /* Offers a message on client->link to client_options.holds. Returns true if it was taken. */

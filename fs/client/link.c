@@ -24,6 +24,12 @@ static void on_connected(void *arg)
     const char *host = options->host;
     struct utsname names;
 
+    if (link == link->client->link) {
+        /* The replica has spent a handshake on us. In a crowd that may have taken most of the time limit. */
+        struct client *client = link->client;
+        client->deadline_ms =
+            MAX(client->deadline_ms, uv_now(client->loop) + client->timers.connect_ms);
+    }
     if (host == NULL) {
         host = uname(&names) == 0 ? names.nodename : "";
     }

@@ -21,7 +21,8 @@
 #define PROTOCOL_VERSION 1u
 /* Limit on the pings per ms from all clients together. The replica chooses the clients' ping interval to meet this
  * limit. */
-#define PINGS_IN_MS 2u
+#define PINGS_IN_MS   2u
+#define CROWD_CLIENTS 1000u /* from here on, that interval is longer than a client's own */
 /* A confirmed ping is reported to the client at once if the last report is at least (session timeout / CONFIRMED_PARTS)
  * old. */
 #define CONFIRMED_PARTS 4u
@@ -44,6 +45,8 @@ void native_send_event(struct replica *replica, struct client *client, Wire__Eve
 }
 
 /* ---- hello ---- */
+
+static void send_pong(struct replica *replica, struct client *client);
 
 static void send_welcome(struct replica *replica, struct client *client)
 {
@@ -68,6 +71,9 @@ static void send_welcome(struct replica *replica, struct client *client)
     native_of(client)->hello_waits = false;
     client->phase = CLIENT_GREETED;
     native_send(replica, client, WIRE_TO_CLIENT(WELCOME, .welcome = welcome));
+    if (replica->clients->count >= CROWD_CLIENTS) {
+        send_pong(replica, client); /* Its ping_ms makes the client patient from the start. */
+    }
 }
 
 static bool may_welcome(const struct replica *replica, const struct native_client *native)

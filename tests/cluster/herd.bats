@@ -12,6 +12,7 @@ HOSTS=${HOSTS:-1200}
 setup() { ensemble_setup; }
 teardown() { cluster_teardown; }
 
+# bats test_tags=timed
 @test "a crowd boots with one log entry each, and keeps its locks when its replica dies" {
     start_ensemble 3
     leader=$(leader)
