@@ -20,6 +20,7 @@
 #include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/tasks/retry.h"
 
 /* Adopts the additional kernel inodes of files. Call after the inodes have been created. */
 static enum err adopt_kinodes(struct mount *mount)
@@ -161,7 +162,7 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     }
     handle->direct = (record->open_flags & FOPEN_DIRECT_IO) != 0;
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;
-    if (record->locked != 0) {
+    if (record->locked != 0 && !mount->options->nolock) {
         handle_kill(handle);
     }
     if (handle_is_writer(handle) && inode->record->unpublished != 0) {
@@ -197,7 +198,9 @@ void adopt_files(struct mount *mount)
             inode->record->unpublished = 0;
             mount->publishes->lost_closes++;
         }
+        inode->dentry.parent = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
         stale_inode(mount, inode, false /* attr_only */);
     }
+    retries_adopt(mount);
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);
 }

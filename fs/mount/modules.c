@@ -37,6 +37,7 @@ enum err modules_new(struct mount *mount)
     }
     if (err == ERR_OK) {
         mount->tasks->is_dead = lease_is_dead;
+        mount->tasks->free_walk = retry_free_walk;
         mount->publishes->refused = lease_refused;
         mount->publishes->published = replay_published;
     }

@@ -65,7 +65,6 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
     exec 5<"$T/a/d/more"
     ctl 1 restore --replace "$T/snapshot" /d
     sync "$T/a"
-    wait_for 10 grep -qx 'replay_waiting 0' "$T/a/.quorumfs/status" # The replay of the move can cause ESTALE.
     [ "$(ls "$T/a/d")" = file ]
     kept d/file
     exec 5<&-

@@ -504,17 +504,6 @@ uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
     return env.lasts_ms;
 }
 
-uint64_t inval_names_dir(struct inval *inval)
-{
-    (void)inval;
-    return env.names_dir;
-}
-
-void inval_names_pause(struct inval *inval, uint64_t until_ms)
-{
-    (void)inval, (void)until_ms;
-}
-
 dev_t device_number(const struct device *device)
 {
     (void)device;

@@ -77,7 +77,6 @@ struct mount_fixture {
     uint64_t lasts_ms;               /* how long an invalidation of nodeid 4 has been running */
     size_t cuts;                     /* how often the FUSE connection was cut */
     struct growth growth;            /* of the last inval_extend */
-    uint64_t names_dir;              /* the result of inval_names_dir */
     fuse_interrupt_func_t interrupt; /* interrupt callback of the newest request */
     void *interrupt_arg;
 

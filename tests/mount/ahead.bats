@@ -93,10 +93,11 @@ make_sites()
 }
 
 # The mount defers owner and mode only for 100 ms, which a busy machine can exceed.
-@test "a new file costs 2 round trips, and sed -i costs 3" {
+@test "in a listed directory a new file costs 2 round trips, and sed -i costs 3" {
     echo old >"$A/conf"
     mount_distant
     has "$B/conf" old
+    ls "$B"
     sync "$B"
     costs_at_most 2 "echo text >$B/new"
     echo foreign >"$A/foreign"
@@ -106,7 +107,7 @@ make_sites()
     costs_at_most 2 "echo again >$B/new"
     chown 1000:1001 "$B/conf"
     wait_for 20 costs_at_most 3 "exec sed -i s/old/new/ $B/conf"
-    # Before Linux 6.16 the kernel forgets the closed file, which costs a lookup.
+    # The kernel forgets the closed file, which costs a lookup.
     wait_for 20 costs_at_most 4 "exec sed -i s/new$/newest/ $B/conf"
     sync "$A"
     has "$A/conf" newest
@@ -182,13 +183,13 @@ def state(top):
     found = {}
     for folder, _, names in os.walk(top):
         for path in (f'{folder}/{name}' for name in names):
-            may_fail((ENOENT, ESTALE), lambda: found.update({path[len(top):]: (read(path), os.stat(path).st_mode)}))
+            may_fail((ENOENT,), lambda: found.update({path[len(top):]: (read(path), os.stat(path).st_mode)}))
     return found
 
 def change(mount, top, choose):
     for number in range(25):
         one, other = (f'{mount}/{top}/site{choose(range(2))}/part{choose(range(3))}/{choose(range(8))}' for _ in 'ab')
-        may_fail((ENOENT, EEXIST, ESTALE), *choose((
+        may_fail((ENOENT, EEXIST), *choose((
             (write, one, f'{mount} {top} {number}'), (os.unlink, one), (os.rename, one, other), (os.link, one, other),
             (os.chmod, one, choose((0o600, 0o644))))))
 

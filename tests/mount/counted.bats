@@ -113,7 +113,7 @@ PYTHON
 
 @test "new names in a directory that this host has made need no lookup, and names from other hosts still appear" {
     mkdir "$B/new"
-    python <<<"assert cost('for i in range(50): os.mknod(f\"new/{i}\")', 'calls') < 75"
+    python <<<"os.chdir('new'); assert cost('for i in range(50): os.mknod(str(i))', 'calls') < 75"
     [ ! -e "$B/new/asked" ]
     ctl 1 create /new/asked
     ctl 1 create /new/unasked

@@ -343,6 +343,18 @@ for lock in fcntl.flock, fcntl.lockf:
 PYTHON
 }
 
+@test "ro and nolock: shared locks are granted on the host alone, and exclusive ones fail with ENOLCK" {
+    OPTIONS="-o ro,nolock" mount_tree c 3
+    python <<'PYTHON'
+writer, reader = open(f'{A}/file', 'r+'), open(f'{T}/c/file')
+for lock in fcntl.flock, fcntl.lockf:
+    lock(writer, LOCK_EX)
+    lock(reader, LOCK_SH)
+    lock(reader, fcntl.LOCK_UN)
+fails(ENOLCK, fcntl.flock, reader, LOCK_EX)
+PYTHON
+}
+
 @test "a paused host loses its lock: its descriptor gives EIO, and its later writes are dropped" {
     OPTIONS="-o session_timeout=2" mount_tree c 3
     start_python <<'PYTHON'

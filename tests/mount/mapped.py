@@ -182,14 +182,14 @@ def change_once():
 
 def change_elsewhere():
     while True:
-        may_fail((ENOENT, ESTALE), change_once)
+        may_fail((ENOENT,), change_once)
 
 
 def forever(work):
     """Does this work in a child, and again whenever the child ends. All of them are one process group."""
     os.setpgid(0, 0)
     while True:
-        os.waitpid(fork(may_fail, (ENOENT, ESTALE), work), 0)
+        os.waitpid(fork(may_fail, (ENOENT,), work), 0)
 
 
 def repeat(calls):

@@ -9,12 +9,11 @@ import random
 import stat
 import sys
 import zlib
-from errno import EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, ESTALE, EXDEV
+from errno import EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, EXDEV
 
 from mounts import exchange, may_fail, read, sync, write
 
-# On a busy host any call can give ESTALE while another host moves directories (docs/reference/filesystem.md).
-REFUSALS = (EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, ESTALE, EXDEV)
+REFUSALS = (EEXIST, EINVAL, EISDIR, ENOENT, ENOTDIR, ENOTEMPTY, EPERM, EXDEV)
 
 
 def paths(root):

@@ -243,7 +243,7 @@ def is_named_after_rename():
     sync(B)
     wait_until(lambda: figure(B, 'replayed') > replayed and figure(B, 'replay_waiting') == 0)
     return os.stat(path + '.1') and name_of(fd) == path + '.1'
-wait_until(is_named_after_rename)
+assert is_named_after_rename()
 PYTHON
 }
 

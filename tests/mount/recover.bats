@@ -26,6 +26,29 @@ kill_server() { kill -9 "$(server_of "$1")"; }
     kill -0 "${HOLDERS[a]}"
 }
 
+@test "a kill of the mount program gives no ESTALE to an open that the kernel is retrying" {
+    python "${HOLDERS[a]}" <<'PYTHON'
+def rewrite(path):
+    write(path, 'x')
+    while not shared[0]:
+        with open(path):  # The reader makes the mount ask for a second try.
+            assert error_of(write, path, 'x') != ESTALE
+        shared[1] = min(shared[1] + 1, 255)
+
+shared = mmap.mmap(-1, 2)
+writers = [fork(rewrite, f'{A}/{number}') for number in range(12)]
+try:
+    for _ in range(3):
+        shared[1] = 0
+        wait_until(lambda: shared[1] > 50)
+        os.kill(int(read(f'/proc/{ARGS[0]}/task/{ARGS[0]}/children').split()[0]), 9)
+        sync(A)
+finally:
+    shared[0] = 1
+join(*writers)
+PYTHON
+}
+
 @test "before Linux 6.9 a killed mount is mounted again: paths work, but open files do not" {
     QUORUMFS_KERNEL=6.1 mount_tree c 1
     echo text >"$T/c/f"

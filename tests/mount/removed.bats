@@ -296,16 +296,18 @@ is_copied() { [ "$(content_bytes)" -gt 0 ]; }
 is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
 
 @test "a file that is mounted elsewhere stays as it was when others replace or remove it" {
-    local how
+    local how round
     touch "$T/bound"
-    for how in "mv $B/new $B/f" "rm $B/f" "mv $A/new $A/f" "rm $A/f"; do
+    for round in 1 2 3 4; do
+        mkdir "$B/$round"
+        echo old >"$B/$round/f"
+        : >"$B/$round/new" # It is empty, because the mount caches the file that replaces a cached one.
+    done
+    mount_tree c 1
+    A=$T/c round=0
+    for how in "mv $B/1/new $B/1/f" "rm $B/2/f" "mv $A/3/new $A/3/f" "rm $A/4/f"; do
         echo "$how"
-        echo old >"$B/f"
-        : >"$B/new" # It is empty, because the mount caches the file that replaces a cached one.
-        sync "$A"
-        # The kernel may still be told that the name is new. That would undo the bind mount, or make it fail.
-        wait_for 10 grep -qx 'replay_waiting 0' "$A/.quorumfs/status"
-        wait_for 10 mount --bind "$A/f" "$T/bound"
+        mount --bind "$A/$((++round))/f" "$T/bound"
         $how
         sync "$A"
         [ "$(cat "$T/bound")" = old ]
@@ -318,7 +320,6 @@ is_forgotten() { [ "$(content_bytes)" -eq 0 ]; }
         [ "$(cat "$T/bound")" = old ]
         umount "$T/bound"
         wait_for 10 is_forgotten
-        rm -f "$A/f" "$A/new"
     done
 }
 

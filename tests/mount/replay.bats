@@ -152,19 +152,15 @@ def keep_writing():
         shared[0] = min(shared[0] + 1, 255)
         time.sleep(0.005)
 
-# The kernel can give ESTALE while a replay has the directory locked (docs/reference/filesystem.md).
-def move(old, new):
-    wait_until(lambda: error_of(os.rename, old, new) != ESTALE)
-
 writer, rounds = fork(keep_writing), 0
 try:
     while min(rounds := rounds + 1, shared[0]) <= int(ARGS[0]):
         assert rounds < 2000
-        move(f'{B}/d', f'{B}/others/d')
+        os.rename(f'{B}/d', f'{B}/others/d')
         os.symlink(f'{T}/victim', f'{B}/d')
         time.sleep(0.01)
         os.unlink(f'{B}/d')
-        move(f'{B}/others/d', f'{B}/d')
+        os.rename(f'{B}/others/d', f'{B}/d')
     for _ in range(20):
         libc('mount', f'{T}/victim', f'{B}/d', None, MS_BIND, None)
         time.sleep(0.02)

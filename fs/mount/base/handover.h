@@ -26,6 +26,9 @@
 /* Maximum number of replay workers that are recorded (replayer.h). */
 #define HANDOVER_WORKERS_MAX 8u
 
+/* Maximum number of second tries that are recorded. */
+#define HANDOVER_RETRIES_MAX 256u
+
 enum remounted {
     REMOUNTED_NOT, /* not remounted, so the command line applies */
     REMOUNTED_READ_ONLY,
@@ -65,6 +68,12 @@ struct handover_position {
     uint32_t is_current; /* every event received since has been replayed */
 };
 
+/* A system call that the kernel is retrying (retry.h). */
+struct handover_retry {
+    int32_t tid; /* 0 if the record is free */
+    uint32_t purpose;
+};
+
 struct handover_head {
     uint32_t layout;
     uint32_t init_bytes;
@@ -82,6 +91,7 @@ struct handover_head {
     uint64_t mirror_zxid; /* the state that the mirror shows; 0 if the mount works without one */
     /* An older program does not keep this field current. So it is valid only if its session is `session`. */
     struct handover_position replayed;
+    struct handover_retry retries[HANDOVER_RETRIES_MAX];
 };
 
 /* A new process reaches the replicas with this data if the key file or the name server fails. */

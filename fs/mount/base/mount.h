@@ -68,7 +68,7 @@ struct mount {
     struct stream *streams;        /* the open `.quorumfs/events` files */
     struct relay *relays;          /* the open relay files */
     struct renumbered *renumbered; /* maps temporary nodeids to inos (kinode.c) */
-    struct retry *retries;         /* threads whose system call the kernel will retry once */
+    struct walk *walks;            /* the system calls of threads (retry.c) */
     struct listing *listings;      /* pages of directories that are being listed */
 
     uint64_t root_ino;
@@ -131,13 +131,8 @@ struct mount {
     struct statvfs statfs; /* the last statistics received from the replica */
     uint64_t statfs_ms;    /* when they arrived */
 
-    /* The mount pauses replay workers and name invalidations, so that a program's retry after ESTALE can succeed
-     * (ops_moved.c). This struct describes the current pause. */
-    struct retry_pause {
-        pid_t tid; /* the thread that the pause is for; -1 if there are several */
-        uint64_t since_ms;
-        uint64_t until_ms;
-    } retry_pause;
+    /* ops_moved.c */
+    uint64_t aliases; /* the number of aliases made so far */
 
     /* ops.c */
     uint32_t feature_level; /* last known feature level of the ensemble */

@@ -442,6 +442,36 @@ bool process_opens(pid_t tid)
     return number == SYS_openat || number == SYS_openat2;
 }
 
+bool process_changes_by_path(pid_t tid, bool if_unknown)
+{
+    /* The numbers from 424 on are the same on all architectures, and missing in the headers of Debian 12. */
+    enum {
+        FCHMODAT2 = 452,
+        SETXATTRAT = 463,
+        REMOVEXATTRAT = 466
+    };
+    static const long numbers[] = {
+        SYS_fchmodat,  SYS_fchownat,    SYS_truncate,     SYS_setxattr,
+        SYS_lsetxattr, SYS_removexattr, SYS_lremovexattr, FCHMODAT2,
+#ifdef SYS_chmod
+        SYS_chmod,     SYS_chown,       SYS_lchown,       SYS_utimes,
+#endif
+#ifdef SYS_utime
+        SYS_utime,
+#endif
+    };
+    struct system_call call = system_call_of(tid);
+    if (call.number == SYS_utimensat || call.number == SETXATTRAT || call.number == REMOVEXATTRAT) {
+        return call.arguments[1] != 0; /* These take a descriptor alone if the path is NULL. */
+    }
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
+        if (call.number == numbers[i]) {
+            return true;
+        }
+    }
+    return call.number < 0 && if_unknown;
+}
+
 bool process_serves_nfs(pid_t tid)
 {
     char text[512];

@@ -121,6 +121,10 @@ bool process_reads(pid_t tid);
 /* Like process_reads, for openat(2). */
 bool process_opens(pid_t tid);
 
+/* True if thread `tid` is blocked in a system call that changes attributes or the length by path. Returns `if_unknown`
+ * without ptrace access. */
+bool process_changes_by_path(pid_t tid, bool if_unknown);
+
 /* True if the blocked thread `tid` belongs to an NFS server that runs as root. Two servers are recognized: the kernel's
  * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);

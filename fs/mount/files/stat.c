@@ -74,7 +74,8 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     struct kinode *kinode = kinode_find(inode, nodeid);
     shown_stat(mount, inode, (nodeid & 1) != 0 ? FACE_DIR : FACE_FILE, out);
     if (kinode == NULL) {
-        return timeout;
+        /* An alias gets no invalidations. A moving dentry must show the mount that a thread has reached it. */
+        return inode_is_alias(nodeid) || inode->dentry.is_moving ? 0.0 : timeout;
     }
     if (kinode_is_current(kinode)) {
         timeout = kinode_has_only_readers(kinode) && kinode->is_outdated ? 0.0 : timeout;

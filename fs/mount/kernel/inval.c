@@ -72,7 +72,6 @@ struct queue {
     struct item *items;         /* guarded by mutex, like all fields below */
     struct item *retries;       /* items to retry because the kernel did not know the inode */
     uint64_t last_number;       /* the number of the newest item */
-    uint64_t paused_until_ms;   /* no item starts before this time */
     const struct item *running; /* the item that the thread is sending to the kernel, or NULL */
     uint64_t running_since_ms;
     bool forgotten; /* the kernel has forgotten the nodeid of the running item meanwhile */
@@ -107,11 +106,11 @@ static struct item *first_retry(const struct queue *queue)
 static void queue_wait(struct queue *queue)
 {
     const struct item *first = first_retry(queue);
-    if (first == NULL && queue->items == NULL) {
+    if (first == NULL) {
         CHECK(pthread_cond_wait(&queue->arrived, &queue->mutex) == 0);
         return;
     }
-    uint64_t until_ms = first != NULL ? first->due_ms : queue->paused_until_ms;
+    uint64_t until_ms = first->due_ms;
     const struct timespec until = {.tv_sec = (time_t)(until_ms / 1000),
                                    .tv_nsec = (long)(until_ms % 1000) * 1000000};
     int result = pthread_cond_clockwait(&queue->arrived, &queue->mutex, CLOCK_MONOTONIC, &until);
@@ -126,7 +125,7 @@ static struct item *queue_next(struct queue *queue)
         DL_DELETE(queue->retries, item);
         return item;
     }
-    item = clock_monotonic_ms() < queue->paused_until_ms ? NULL : queue->items;
+    item = queue->items;
     if (item != NULL) {
         HASH_DEL(queue->items, item);
     }
@@ -457,20 +456,4 @@ uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid)
     *out_nodeid = running_nodeid(queue);
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     return ms;
-}
-
-uint64_t inval_names_dir(struct inval *inval)
-{
-    CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
-    uint64_t nodeid = running_nodeid(&inval->names);
-    CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
-    return nodeid;
-}
-
-void inval_names_pause(struct inval *inval, uint64_t until_ms)
-{
-    CHECK(pthread_mutex_lock(&inval->names.mutex) == 0);
-    inval->names.paused_until_ms = until_ms;
-    CHECK(pthread_cond_signal(&inval->names.arrived) == 0);
-    CHECK(pthread_mutex_unlock(&inval->names.mutex) == 0);
 }

@@ -59,9 +59,3 @@ bool inval_inode_waits(struct inval *inval, uint64_t nodeid);
 /* Returns how long the current inode invalidation has been running, and stores its nodeid. Returns 0 if none is
  * running. */
 uint64_t inval_running_ms(struct inval *inval, uint64_t *out_nodeid);
-
-/* Returns the nodeid of the directory that the kernel locks for the running name invalidation, or 0 if none is
- * running. */
-uint64_t inval_names_dir(struct inval *inval);
-/* Pauses name invalidations until this time (clock_monotonic_ms); 0 resumes them. */
-void inval_names_pause(struct inval *inval, uint64_t until_ms);

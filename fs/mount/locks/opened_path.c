@@ -11,13 +11,10 @@
  * also the shortest time between two barriers. */
 #define OPEN_MS 100u
 
-void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age,
-                       bool is_doubtful)
+void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age)
 {
     handle->opened_mark = age.mark;
-    if (is_doubtful) {
-        handle->path = PATH_DOUBTFUL;
-    } else if (!age.is_synced && !mount->options->nolock) {
+    if (!age.is_synced && !mount->options->nolock) {
         handle->path = PATH_UNCHECKED;
         timer_start(mount->path_timer, OPEN_MS);
     }

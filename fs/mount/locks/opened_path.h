@@ -11,8 +11,7 @@
 #include "fs/mount/tasks/task.h"
 
 /* Sets handle->path for a new open file. If the file stays open, a barrier in the background soon settles the path. */
-void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age,
-                       bool is_doubtful);
+void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age);
 
 /* Settles a path that is PATH_UNCHECKED. Call after a barrier that began after the open, and only if the mount knows
  * all changes that it has missed. */

@@ -44,17 +44,19 @@ struct inode {
      * a change of the file leaves those pages valid. */
     bool pages;
     bool has_range_locks; /* lock.c: programs of this host have requested range locks */
-    /* Loop time at which another host last removed a name of the node, or 0 (moved.c). */
-    uint64_t moved_ms;
-    /* Loop time at which a replay worker last looked up the node by nodeid, or 0. */
-    uint64_t visited_ms;
-    uint64_t moved_mark; /* mount->change_count at moved_ms */
-    /* True if the node was moved twice in quick succession: once at moved_ms and once shortly before (moved.c). */
-    bool moves_often;
+    uint64_t moved_mark;  /* mount->change_count when another host last removed a name (moved.h) */
+    /* The dentry of a directory (ops_moved.c). */
+    struct dentry {
+        uint64_t parent;  /* the nodeid in which the kernel has it, or was last asked to put it */
+        bool is_moving;   /* the kernel may have failed to put it there */
+        uint64_t nlookup; /* nlookup[FACE_DIR] when it began to move */
+        uint64_t aliases; /* lookup count of all aliases; each is one of `refs` */
+    } dentry;
     uint64_t names_mark; /* mount->change_count when this directory's entries last changed */
     /* Key under which this directory's names are cached, or 0 if none are (names.c). */
     uint64_t names_number;
-    bool has_all_names;    /* if true, a name that was never cached does not exist (names.c) */
+    bool has_all_names;    /* all names are cached, or marked as changed (names.c) */
+    bool was_listed;       /* a program has listed or made the directory (names.c) */
     bool has_listed_names; /* some cached names come from a listing, not from lookups (names.c) */
     uint32_t added_names;  /* names that other hosts have added since has_all_names was set */
 
@@ -105,6 +107,12 @@ struct inode {
 static inline bool inode_is_own(uint64_t nodeid)
 {
     return (nodeid & OWN_NODEID) != 0;
+}
+
+/* True for a further nodeid of a directory (ops/ops_moved.c). The nodeid must be one of the tree. */
+static inline bool inode_is_alias(uint64_t nodeid)
+{
+    return (nodeid & 1) != 0 && (nodeid & NODEID_SLOT_BITS) != 0;
 }
 
 /* True if the node is a directory, or a plain node. A plain node can be shown as a file or as a directory. */

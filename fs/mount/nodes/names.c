@@ -28,6 +28,7 @@ struct name_key {
 
 struct known_name {
     UT_hash_handle hh; /* keeps insertion order */
+    uint64_t dir;      /* its ino */
     uint64_t ino;
     struct name_key key; /* allocated only up to the end of the name */
 };
@@ -66,6 +67,37 @@ static void name_drop(struct names *names, struct known_name *known)
     free(known);
 }
 
+/* True if the name is current, and its node is cached. */
+static bool is_in_use(struct mount *mount, const struct known_name *known)
+{
+    const struct inode *dir = inode_find(mount, known->dir);
+    return dir != NULL && dir->names_number == known->key.dir_number &&
+           inode_find(mount, known->ino) != NULL;
+}
+
+/* Evicts the oldest name that is not in use. A cached file would be unreachable in an outage without its name. */
+static void make_room(struct mount *mount)
+{
+    struct names *names = mount->names;
+    size_t count = HASH_COUNT(names->table);
+    if (count < NAMES_KNOWN_MAX + HASH_COUNT(mount->inodes)) {
+        return;
+    }
+    for (struct known_name *oldest = NULL; (oldest = names->table) != NULL; count--) {
+        unsigned key_len = oldest->hh.keylen;
+        bool stays = count > 1 && is_in_use(mount, oldest);
+        HASH_DEL(names->table, oldest);
+        if (stays) {
+            HASH_ADD_KEYPTR(hh, names->table, &oldest->key, key_len, oldest);
+        }
+        if (!stays || oldest->hh.tbl == NULL) {
+            names->evicted = MAX(names->evicted, oldest->key.dir_number);
+            free(oldest);
+            return;
+        }
+    }
+}
+
 void names_learn(struct mount *mount, struct inode *dir, const void *name, size_t len, uint64_t ino)
 {
     struct known_name *known = name_find(mount, dir, name, len);
@@ -73,11 +105,7 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
         known->ino = ino;
         return;
     }
-    if (HASH_COUNT(mount->names->table) >= NAMES_KNOWN_MAX) {
-        struct known_name *oldest = mount->names->table;
-        mount->names->evicted = MAX(mount->names->evicted, oldest->key.dir_number);
-        name_drop(mount->names, oldest);
-    }
+    make_room(mount);
     known = malloc(offsetof(struct known_name, key.name) + len);
     if (known == NULL) {
         dir->has_all_names = false;
@@ -86,6 +114,7 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
     if (dir->names_number == 0) {
         dir->names_number = ++mount->names->numbers;
     }
+    known->dir = dir->ino;
     known->ino = ino;
     size_t key_len = key_set(&known->key, dir, name, len);
     HASH_ADD_KEYPTR(hh, mount->names->table, &known->key, key_len, known);
@@ -98,7 +127,7 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
 void names_learn_removed(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
-    if (!dir->has_all_names || len > SHORT_NAME_BYTES_MAX) {
+    if (!dir->has_all_names || !dir->was_listed || len > SHORT_NAME_BYTES_MAX) {
         names_learn(mount, dir, name, len, NAMES_NO_NODE);
     } else if (known != NULL) {
         name_drop(mount->names, known);
@@ -109,6 +138,7 @@ void names_learn_empty(struct mount *mount, struct inode *dir)
 {
     dir->names_number = ++mount->names->numbers;
     dir->has_all_names = true;
+    dir->was_listed = true;
 }
 
 uint64_t names_begin_listing(struct mount *mount, struct inode *dir)
@@ -137,7 +167,7 @@ void names_end_listing(struct inode *dir)
     dir->added_names = 0;
 }
 
-/* True if a name that is not cached does not exist. If other hosts might be using the directory, that is certain only
+/* True if a name that is not cached is in no listing. If other hosts might be using the directory, that is certain only
  * while changes are reported. Otherwise a program would miss a new file, for which it could have waited. */
 static bool knows_all(const struct mount *mount, const struct inode *dir)
 {
@@ -151,12 +181,19 @@ bool names_find(const struct mount *mount, const struct inode *dir, const void *
 {
     const struct known_name *known = name_find(mount, dir, name, len);
     /* The replica decides whether a long name is missing or too long. */
-    bool is_known = known != NULL ? known->ino != CHANGED
-                                  : knows_all(mount, dir) && len <= SHORT_NAME_BYTES_MAX;
+    bool is_known = known != NULL
+                        ? known->ino != CHANGED
+                        : dir->was_listed && knows_all(mount, dir) && len <= SHORT_NAME_BYTES_MAX;
     if (is_known) {
         *out_ino = known != NULL ? known->ino : NAMES_NO_NODE;
     }
     return is_known;
+}
+
+bool names_is_unlisted(const struct mount *mount, const struct inode *dir, const void *name,
+                       size_t len)
+{
+    return knows_all(mount, dir) && name_find(mount, dir, name, len) == NULL;
 }
 
 bool names_has_changed(const struct mount *mount, const struct inode *dir, const void *name,

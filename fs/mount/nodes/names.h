@@ -4,8 +4,8 @@
  * (docs/decisions.md, "The kernel caches no names"), so it asks for each component of each path.
  *
  * The replica's promise to report changes of a directory covers all its names, including names that do not exist. Code
- * that learns of a change must remove the name from this cache. The cache holds at most NAMES_KNOWN_MAX names and
- * evicts the oldest.
+ * that learns of a change must remove the name from this cache. The cache holds a name for each cached node, and at
+ * most NAMES_KNOWN_MAX more.
  */
 #pragma once
 
@@ -26,7 +26,8 @@ void names_learn_empty(struct mount *mount, struct inode *dir);
 
 /* These functions cache the names of a listing. Call names_end_listing only if the directory has not changed since the
  * first page, if dir->names_number is still the result of names_begin_listing, and if names_learn_listed has returned
- * true for all names. Lookups of other names then need no request. */
+ * true for all names. Lookups of other names then need no request, but only if dir->was_listed is set. Reading ahead must
+ * not make a program miss a new file that it has been told about. */
 uint64_t names_begin_listing(struct mount *mount, struct inode *dir);
 bool names_learn_listed(struct mount *mount, struct inode *dir, const void *name, size_t len,
                         uint64_t ino);
@@ -35,6 +36,10 @@ void names_end_listing(struct inode *dir);
 /* Looks up a name in the cache. Returns false if the name is not cached. */
 bool names_find(const struct mount *mount, const struct inode *dir, const void *name, size_t len,
                 uint64_t *out_ino);
+
+/* True if a complete listing of the directory lacks the name. */
+bool names_is_unlisted(const struct mount *mount, const struct inode *dir, const void *name,
+                       size_t len);
 
 /* True if the name has changed since all names of the directory were known. */
 bool names_has_changed(const struct mount *mount, const struct inode *dir, const void *name,

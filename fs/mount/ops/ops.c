@@ -31,6 +31,8 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
         (void)fuse_reply_err(req, EROFS);
     } else if (inode == NULL) {
         (void)fuse_reply_err(req, inode_is_own(nodeid) ? EPERM : ESTALE);
+    } else if (face == FACE_DIR) {
+        ops_moved_note_request(req, inode, nodeid);
     }
     if (out_face != NULL) {
         *out_face = face;
@@ -119,6 +121,9 @@ void ops_name_changed(struct mount *mount, struct inode *parent, const char *nam
     stale_name(mount, parent, name, len);
     refill_forget(mount, parent->ino, name, len);
     replay_touch(mount, parent->ino, name, len);
+    if (parent->dentry.aliases > 0) {
+        replay_rescan_dir(mount, parent); /* The kernel may report the change only to the alias. */
+    }
 }
 
 void ops_name_ended(struct task *task)
@@ -137,6 +142,7 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
     struct named_task *named = parent != NULL ? task_new(req, NULL, bytes) : NULL;
     if (named != NULL) {
         named->parent = parent;
+        named->parent_nodeid = parent_nodeid;
         inode_ref(parent);
         named->name_len = strlen(name);
         memcpy(named->name, name, named->name_len + 1);
@@ -156,7 +162,12 @@ void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
                          struct fuse_entry_param *out)
 {
     const struct kinode *kinode = kinode_find(inode, nodeid);
-    inode_add_lookup(inode, nodeid);
+    if (inode_is_alias(nodeid)) {
+        inode->dentry.aliases++;
+        inode_ref(inode);
+    } else {
+        inode_add_lookup(inode, nodeid);
+    }
     *out = (struct fuse_entry_param){.ino = nodeid};
     out->attr_timeout = shown_attr(mount, inode, nodeid, &out->attr);
     if (kinode != NULL) {
@@ -192,23 +203,30 @@ static void learn_name(struct named_task *named)
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out)
 {
     learn_name(named);
+    if ((nodeid & 1) != 0 && !inode_is_alias(nodeid)) {
+        ops_moved_offer(named->task.inode, named->parent_nodeid);
+    }
     ops_reference_entry(named->task.mount, named->task.inode, nodeid, out);
 }
 
-static void reply_no_entry(struct named_task *named)
+void ops_reply_nodeid(struct named_task *named, uint64_t nodeid)
 {
     struct task *task = &named->task;
-    learn_name(named);
-    /* If this request was a retry after ESTALE, the retry is over. */
-    (void)retry_take(task->mount, ops_tid(task));
-    task_fail(task, ERR_NO_NODE);
+    struct fuse_entry_param entry;
+    ops_fill_entry(named, nodeid, &entry);
+    if (fuse_reply_entry(task->req, &entry) != 0) {
+        /* The caller has been killed: the kernel did not count this lookup. */
+        ops_forget_nodeid(task->mount, nodeid, 1);
+    }
+    task_end(task);
 }
 
 void ops_reply_entry(struct task *task)
 {
     struct named_task *named = (void *)task;
     if (named->no_node) {
-        reply_no_entry(named);
+        learn_name(named);
+        task_fail(task, ERR_NO_NODE);
         return;
     }
     struct inode *inode = task->inode;
@@ -216,11 +234,5 @@ void ops_reply_entry(struct task *task)
     enum purpose purpose = inode_type(&inode->attr, face) == S_IFREG
                                ? retry_look_up(task->mount, ops_tid(task))
                                : FOR_ANYTHING;
-    struct fuse_entry_param entry;
-    ops_fill_entry(named, ops_nodeid_of_name(task->mount, inode, face, purpose), &entry);
-    if (fuse_reply_entry(task->req, &entry) != 0) {
-        /* The caller has been killed: the kernel did not count this lookup. */
-        inode_forget(task->mount, entry.ino, 1);
-    }
-    task_end(task);
+    ops_reply_nodeid(named, ops_nodeid_of_name(task->mount, inode, face, purpose));
 }

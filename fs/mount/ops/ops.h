@@ -26,11 +26,11 @@ extern const struct fuse_lowlevel_ops ops_replayer;
 struct named_task {
     struct task task;
     struct inode *parent; /* one reference */
+    uint64_t parent_nodeid;
     size_t name_len;
     char name[NAME_BYTES_SHOWN + 1];
-    unsigned pauses; /* ops_moved.c: how often the task has paused */
-    bool no_node;    /* the name is known not to exist */
-    bool is_data;    /* the name is DATA_NAME, and task.inode == parent */
+    bool no_node; /* the name is known not to exist */
+    bool is_data; /* the name is DATA_NAME, and task.inode == parent */
     /* ops_data.c: the next step, once the directory's attributes are known */
     void (*known)(struct named_task *named);
 };
@@ -74,6 +74,18 @@ struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face);
 /* Answers LOOKUP, MKDIR, MKNOD, SYMLINK or LINK with the entry of task->inode, and raises its lookup count. If
  * `no_node` is set, answers that the name does not exist. Ends the task, which must be a struct named_task. */
 void ops_reply_entry(struct task *task);
+
+/* Like ops_reply_entry, with this nodeid of task.inode. */
+void ops_reply_nodeid(struct named_task *named, uint64_t nodeid);
+
+/* Lowers the kernel's lookup count of any nodeid. */
+void ops_forget_nodeid(struct mount *mount, uint64_t nodeid, uint64_t count);
+
+/* Returns the error for a failed change of names. A directory that was removed meanwhile gives ENOENT. */
+static inline enum err ops_name_error(enum err err)
+{
+    return err == ERR_STALE ? ERR_NO_NODE : err;
+}
 
 /* Fills in the entry of task.inode for this nodeid, and raises its lookup count. */
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out);
@@ -125,13 +137,19 @@ void ops_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offse
                      struct fuse_file_info *fi);
 void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
 
-/* ops_moved.c: as ops_reply_entry, for LOOKUP. */
-void ops_reply_found(struct task *task);
-/* Call before the kernel retries the caller's system call after ESTALE. Pauses replay workers and name invalidations.
- * Both take kernel locks, and the retry fails if a lock that it needs is taken (ops_moved.c). `dir` is a directory
- * whose lock the caller might hold, or NULL. Returns true if a worker or an invalidation already holds a lock, in which
- * case the task must wait. */
-bool ops_pause_for_retry(const struct task *task, const struct inode *dir);
+/* ops_moved.c: follows where the kernel has the dentry of a directory. `parent` is a nodeid. */
+/* Answers a LOOKUP that has found a directory. */
+void ops_moved_reply(struct named_task *named);
+/* True if the kernel might have to move the dentry when it finds the directory in `parent`. */
+bool ops_moved_is_elsewhere(const struct mount *mount, const struct inode *dir, uint64_t parent);
+/* Call before the lookup count of the directory is raised for a name in `parent`. */
+void ops_moved_offer(struct inode *dir, uint64_t parent);
+/* Call when a RENAME moves the dentry. */
+void ops_moved_renamed(struct inode *dir, uint64_t parent);
+/* Call for each request about a directory. */
+void ops_moved_note_request(fuse_req_t req, struct inode *dir, uint64_t nodeid);
+/* Lowers the lookup count of an alias. */
+void ops_moved_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
 /* ops_make.c */
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev);

@@ -18,6 +18,7 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/tasks/quota.h"
+#include "fs/mount/tasks/retry.h"
 
 struct attr_task {
     struct task task;
@@ -559,10 +560,21 @@ static void setattr_begin(struct task *task)
     }
 }
 
+/* Writes back mapped pages first, because a later writeback would overwrite the time that is being set. */
+static void setattr_checked(struct task *task)
+{
+    const struct attr_task *set = (void *)task;
+    if (sets(set, TIMES) && !sets(set, FUSE_SET_ATTR_SIZE) &&
+        mapped_write_back_of(task->mount, task->inode)) {
+        task_reply(task, setattr_begin);
+    } else {
+        setattr_begin(task);
+    }
+}
+
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi)
 {
-    struct mount *mount = task_mount(req);
     enum face face = FACE_FILE;
     if (fi != NULL && task_is_refused(req, task_handle(fi))) {
         return;
@@ -584,10 +596,9 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
          * -a and tar continue. */
         set->valid &= ~OWNER_AND_MODE;
     }
-    /* Write back mapped pages first, because a later writeback would overwrite the time that is being set. */
-    if (sets(set, TIMES) && !sets(set, FUSE_SET_ATTR_SIZE) && mapped_write_back_of(mount, inode)) {
-        task_reply(task, setattr_begin);
+    if (fi == NULL) {
+        retry_check_node(task, setattr_checked);
     } else {
-        setattr_begin(task);
+        setattr_checked(task);
     }
 }

@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <sys/file.h>
 
+#include "fs/mount/files/reader.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lock.h"
 
@@ -16,11 +17,40 @@
  * a file that has no name yet. */
 static bool can_lock(fuse_req_t req, const struct fuse_file_info *fi, bool is_valid)
 {
-    if (!is_valid || task_mount(req)->options->nolock || unnamed_is(task_handle(fi)->inode)) {
+    const struct mount_options *options = task_mount(req)->options;
+    if (!is_valid || (options->nolock && !options->read_only) ||
+        unnamed_is(task_handle(fi)->inode)) {
         (void)fuse_reply_err(req, is_valid ? ENOLCK : EINVAL);
         return false;
     }
     return !task_is_refused(req, task_handle(fi));
+}
+
+/* Like any lock, a lock within the host shows its holder the newest content that the host has. */
+static void grant_here(struct task *task)
+{
+    if (readers_move_on_for_lock(task->mount, task->handle, process_tgid(ops_tid(task)))) {
+        task_reply(task, task_reply_ok);
+    } else {
+        task_pause(task, grant_here);
+    }
+}
+
+/* With the options `ro` and `nolock` no lock on this host is exclusive. So a shared lock conflicts with none, and needs
+ * no record. */
+static void change_lock(fuse_req_t req, const struct fuse_file_info *fi,
+                        const struct lock_wanted *wanted)
+{
+    if (!task_mount(req)->options->nolock) {
+        lock_change(req, fi, wanted);
+    } else if (wanted->type != WIRE__LOCK_TYPE__LOCK_TYPE_READ) {
+        (void)fuse_reply_err(req, wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_WRITE ? ENOLCK : 0);
+    } else {
+        struct task *task = task_new_for_file(req, fi, sizeof *task);
+        if (task != NULL) {
+            grant_here(task);
+        }
+    }
 }
 
 static Wire__LockType type_of(bool is_shared, bool is_exclusive)
@@ -44,7 +74,7 @@ void ops_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int
         .wait = (operation & LOCK_NB) == 0 && kind != LOCK_UN,
     };
     if (can_lock(req, fi, kind == LOCK_SH || kind == LOCK_EX || kind == LOCK_UN)) {
-        lock_change(req, fi, &wanted);
+        change_lock(req, fi, &wanted);
     }
 }
 
@@ -75,7 +105,7 @@ void ops_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, str
     (void)nodeid;
     const struct lock_wanted wanted = range_of(fi, lock, sleep != 0);
     if (can_lock(req, fi, has_valid_type(lock))) {
-        lock_change(req, fi, &wanted);
+        change_lock(req, fi, &wanted);
     }
 }
 
@@ -111,7 +141,12 @@ void ops_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, str
 {
     (void)nodeid;
     const struct lock_wanted wanted = range_of(fi, lock, false /* waits */);
-    if (can_lock(req, fi, has_valid_type(lock))) {
+    if (!can_lock(req, fi, has_valid_type(lock))) {
+        return;
+    }
+    if (task_mount(req)->options->nolock) {
+        (void)fuse_reply_lock(req, &(struct flock){.l_type = F_UNLCK, .l_whence = SEEK_SET});
+    } else {
         lock_query(req, fi, &wanted, ask_for_conflict);
     }
 }

@@ -15,6 +15,8 @@
 #include "common/check.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/files/reader.h"
+#include "fs/mount/files/recognized.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/order.h"
@@ -23,6 +25,7 @@
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/retry.h"
 
 #define COOKIE_SELF   1u
 #define COOKIE_PARENT 2u
@@ -30,13 +33,31 @@
 
 /* ---- lookup ---- */
 
+static void reply_found(struct task *task)
+{
+    struct named_task *named = (void *)task;
+    retry_note_lookup(task, named->parent);
+    if (task->inode != NULL && inode_face(&task->inode->attr) == FACE_DIR) {
+        ops_moved_reply(named);
+        return;
+    }
+    struct handle *cached =
+        task->inode != NULL ? recognized_note_lookup(task->inode, ops_tid(task)) : NULL;
+    if (cached != NULL) {
+        reader_follow(task->mount, cached);
+        task_reply(task, ops_reply_entry);
+    } else {
+        ops_reply_entry(task);
+    }
+}
+
 static void lookup_found(struct named_task *named)
 {
     struct task *task = &named->task;
     if (task->inode != NULL) {
         prefetch_note_found(task->mount, named->parent, task->inode, task->caller);
     }
-    task_reply(task, ops_reply_found);
+    task_reply(task, reply_found);
 }
 
 static void lookup_done(struct task *task, enum err err, const Wire__Answer *answer)
@@ -46,7 +67,9 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
         answer != NULL ? task_take_answer(task->mount, answer, err == ERR_OK) : NULL;
     if (err == ERR_NO_NODE) {
         named->no_node = true;
-        task_reply(task, ops_reply_entry);
+        lookup_found(named);
+    } else if (err == ERR_STALE) {
+        retry_fail_lookup(task);
     } else if (err != ERR_OK || inode == NULL) {
         task_fail_in_order(task, err != ERR_OK ? err : ERR_MEMORY);
     } else {
@@ -167,8 +190,9 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
     } else if (lookup_known(named)) {
         lookup_found(named);
     } else {
-        /* A replay looks up only the name that has changed. */
-        if (!replay_is_worker(mount, ops_tid(&named->task))) {
+        /* A replay looks up only the name that has changed. Another listing would not show that a name is missing. */
+        if (!replay_is_worker(mount, ops_tid(&named->task)) &&
+            !names_is_unlisted(mount, named->parent, name, named->name_len)) {
             prefetch_note_miss(mount, named->parent, named->task.caller,
                                names_has_changed(mount, named->parent, name, named->name_len));
         }
@@ -176,10 +200,12 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
     }
 }
 
-static void forget(struct mount *mount, fuse_ino_t nodeid, uint64_t count)
+void ops_forget_nodeid(struct mount *mount, uint64_t nodeid, uint64_t count)
 {
     if (view_has(nodeid)) {
         view_node_forget(mount, nodeid, count);
+    } else if (!inode_is_own(nodeid) && inode_is_alias(nodeid)) {
+        ops_moved_forget(mount, nodeid, count);
     } else {
         inode_forget(mount, nodeid, count);
         unnamed_forgotten(mount, nodeid);
@@ -188,14 +214,14 @@ static void forget(struct mount *mount, fuse_ino_t nodeid, uint64_t count)
 
 void ops_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t count)
 {
-    forget(task_mount(req), nodeid, count);
+    ops_forget_nodeid(task_mount(req), nodeid, count);
     fuse_reply_none(req);
 }
 
 void ops_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
 {
     for (size_t i = 0; i < count; i++) {
-        forget(task_mount(req), forgets[i].ino, forgets[i].nlookup);
+        ops_forget_nodeid(task_mount(req), forgets[i].ino, forgets[i].nlookup);
     }
     fuse_reply_none(req);
 }
@@ -211,6 +237,7 @@ void ops_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 
 struct list_task {
     struct task task;
+    uint64_t nodeid;
     uint64_t offset;
     size_t size;
     bool plus; /* with attributes */
@@ -275,6 +302,15 @@ static void fill_special_names(struct fill *fill)
     }
 }
 
+/* True if the entry of this child can have attributes, which makes it count as a lookup. Other clients can make a node
+ * with the relay's name; the kernel must not take it for the relay. A moved directory is left to a real lookup. */
+static bool may_look_up(const struct list_task *list, const struct listing_entry *child)
+{
+    const struct inode *known = inode_find(list->task.mount, child->attr.ino);
+    return strcmp(child->name, RELAY_NAME) != 0 && !inode_is_alias(list->nodeid) &&
+           (known == NULL || !ops_moved_is_elsewhere(list->task.mount, known, list->nodeid));
+}
+
 static void fill_child(struct fill *fill, const struct listing *listing, size_t index)
 {
     const struct listing_entry *child = &listing->entries[index];
@@ -282,8 +318,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     const struct task *task = &fill->list->task;
     struct mount *mount = task->mount;
     struct fuse_entry_param entry = {0};
-    /* Other clients can make a node with the relay's name. The kernel must not take it for the relay. */
-    if (!fill->counts_lookups || strcmp(child->name, RELAY_NAME) == 0) {
+    if (!fill->counts_lookups || !may_look_up(fill->list, child)) {
         /* The page stays cached when a plain node gains or loses children, although its type can change then. */
         const struct inode *known = inode_find(mount, child->attr.ino);
         enum face face = inode_face(known != NULL ? &known->attr : &child->attr);
@@ -304,6 +339,7 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
     }
     inode_set_name(inode, task->inode->ino, child->name, strlen(child->name));
     uint64_t nodeid = ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING);
+    ops_moved_offer(inode, fill->list->nodeid);
     ops_reference_entry(mount, inode, nodeid, &entry);
     fill_add(fill, child->name, &entry, cookie);
     if (listing->grant != 0 && task->inode->promised) {
@@ -312,14 +348,16 @@ static void fill_child(struct fill *fill, const struct listing *listing, size_t 
 }
 
 /* Undoes the lookup counts of a reply that did not reach the kernel. */
-static void undo_lookups(struct mount *mount, struct inode *parent, size_t from, size_t to)
+static void undo_lookups(const struct list_task *list, size_t from, size_t to)
 {
+    struct mount *mount = list->task.mount;
+    struct inode *parent = list->task.inode;
     /* Detach the page from its directory, because freeing a child would otherwise free the page. */
     struct listing *listing = parent->listing;
     parent->listing = NULL;
     for (size_t i = from; i < to; i++) {
         struct inode *inode = inode_find(mount, listing->entries[i].attr.ino);
-        if (inode != NULL) {
+        if (inode != NULL && may_look_up(list, &listing->entries[i])) {
             enum face face = inode_face(&inode->attr);
             inode_forget(mount, ops_nodeid_of_name(mount, inode, face, FOR_ANYTHING), 1);
         }
@@ -334,7 +372,7 @@ static void reply_end(struct task *task)
     struct inode *inode = task->inode;
     /* Drop the cached page, which also releases the promises that are no longer needed. */
     listing_drop(task->mount, inode);
-    if (listing_ended(inode)) {
+    if (listing_ended(inode) && inode->nlookup[FACE_DIR] > 0) {
         order_inode(task->mount, inode_nodeid(task->mount, inode->ino, FACE_DIR),
                     false /* attr_only */);
         task_reply(task, task_reply_ok);
@@ -374,7 +412,7 @@ static void readdir_reply(struct list_task *list, size_t from)
         listing_begun(task->inode);
     }
     if (fuse_reply_buf(task->req, fill.bytes, fill.len) != 0 && fill.counts_lookups) {
-        undo_lookups(task->mount, task->inode, from, to);
+        undo_lookups(list, from, to);
     } else if (to == listing->count && !listing->end) {
         listing_drop(task->mount, task->inode);
     }
@@ -427,10 +465,12 @@ static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
     if (list == NULL) {
         return;
     }
+    list->nodeid = nodeid;
     list->offset = (uint64_t)offset;
     list->size = size;
     list->plus = plus;
     if (offset == 0) {
+        inode->was_listed = true;
         prefetch_note_listing(list->task.mount, inode, list->task.caller);
     }
     if (inode->gone) {

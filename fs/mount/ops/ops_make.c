@@ -127,14 +127,24 @@ static void parent_answered(struct task *task, enum err err, const Wire__Answer 
 
 /* Refreshes the directory first if its cached lifetime policy may be stale. With a wrong lifetime, a lock file could
  * stay forever. */
-static void make_node(struct make_task *make)
+static void make_checked(struct task *task)
 {
+    struct make_task *make = (void *)task;
     const struct inode *parent = make->at.parent;
     if (parent->promised && !make->at.task.mount->events_missing) {
         make_in(make);
         return;
     }
     task_look_up(&make->at.task, parent->ino, "", 0, parent_answered);
+}
+
+static void make_node(struct make_task *make)
+{
+    if (S_ISSOCK(make->mode)) {
+        make_checked(&make->at.task); /* The kernel would not retry bind(2). */
+    } else {
+        retry_check_dirs(&make->at.task, make->at.parent, NULL, make_checked);
+    }
 }
 
 /* Applies the answer of a CreateOp to the cache. */
@@ -144,7 +154,7 @@ static enum err take_made(struct make_task *make, enum err err, const Wire__Answ
     struct inode *inode =
         answer != NULL ? task_take_answer(task->mount, answer, err == ERR_OK) : NULL;
     if (err != ERR_OK) {
-        return err;
+        return ops_name_error(err);
     }
     if (inode == NULL) {
         return answer == NULL || answer->attr == NULL ? ERR_MALFORMED : ERR_MEMORY;
@@ -329,8 +339,6 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
     if (make != NULL) {
         make->at.task.fi = *fi;
         make->opens = true;
-        /* If this request was a retry after ESTALE, the retry is over. */
-        (void)retry_take(make->at.task.mount, fuse_req_ctx(req)->pid);
         make_node(make);
     }
 }

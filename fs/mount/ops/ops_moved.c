@@ -2,106 +2,149 @@
  *
  * Keeps programs from getting ESTALE when they find a directory that another host has moved.
  *
- * The kernel keeps one dentry per directory, and moves that dentry when a lookup finds the directory elsewhere. For
- * this it needs the filesystem's rename lock and the lock of the old parent. If either lock is taken, the kernel walks
- * the path once more. If the second try fails too, the program gets ESTALE.
+ * The kernel keeps one dentry per directory inode, and moves that dentry when a lookup finds the directory in another
+ * parent. For this it tries the filesystem's rename lock and the lock of the old parent. Programs hold these locks while
+ * they wait for a replica. If either is taken, the kernel walks the path a second time, and then gives up with ESTALE.
  *
- * Replay workers and name invalidations take the same locks. Both might in turn be waiting for the program, so the
- * mount cannot delay the first try until they are done. But the mount can protect the second try. It pauses workers and
- * invalidations, and answers the thread's lookups only when the locks are free. The pause ends when the thread has
- * entered the directory.
+ * So the second try gets an "alias": a fresh nodeid for the directory, which has no dentry that would have to move. The
+ * directories below an alias are aliases too. An alias serves only the programs that have reached it. The next lookup
+ * offers the real nodeid again, because watches, mounts and working directories belong to that one.
+ *
+ * The kernel does not report whether it has moved a dentry. It has if the thread's next request is for the directory.
+ * It has not if the thread looks the directory up again.
  */
 #include "fs/mount/ops/ops.h"
 
-#include "common/clock.h"
-#include "fs/mount/files/reader.h"
-#include "fs/mount/files/recognized.h"
-#include "fs/mount/kernel/inval.h"
-#include "fs/mount/nodes/moved.h"
+#include <sys/param.h>
+
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
-/* Limits how often a request pauses to wait for a kernel lock. A limit is needed because the holder of that lock might
- * itself be waiting for the program. The mount cannot always detect such a deadlock. */
-#define PAUSES_MAX 100u
+#define ALIAS_SLOTS (NODEID_SLOT_BITS / NODEID_SLOT_ONE)
 
-/* Each lookup pauses workers and invalidations for RETRY_PAUSE_MS. Further lookups extend the pause to about
- * RETRY_PAUSE_MS_MAX in total. Workers and invalidations then run for GAP_MS before the next pause. */
-#define RETRY_PAUSE_MS     20u
-#define RETRY_PAUSE_MS_MAX 200u
-#define GAP_MS             2u
-
-static void set_pause(struct mount *mount, uint64_t until_ms)
+bool ops_moved_is_elsewhere(const struct mount *mount, const struct inode *dir, uint64_t parent)
 {
-    mount->retry_pause.until_ms = until_ms;
-    inval_names_pause(mount->inval, until_ms);
-    replay_pause(mount, until_ms);
+    /* A replay worker takes the dentry back to the old name before it moves it. */
+    return replay_will_move(mount, dir) ||
+           (dir->nlookup[FACE_DIR] > 0 && (dir->dentry.is_moving || dir->dentry.parent != parent));
 }
 
-bool ops_pause_for_retry(const struct task *task, const struct inode *dir)
+void ops_moved_offer(struct inode *dir, uint64_t parent)
 {
-    struct mount *mount = task->mount;
-    struct retry_pause *current = &mount->retry_pause;
-    pid_t tid = ops_tid(task);
-    uint64_t now_ms = clock_monotonic_ms();
-    if (now_ms >= current->until_ms + GAP_MS) {
-        *current = (struct retry_pause){.tid = tid, .since_ms = now_ms};
+    struct dentry *dentry = &dir->dentry;
+    if (dir->nlookup[FACE_DIR] == 0) {
+        dentry->is_moving = false;
+    } else if (dentry->parent != parent && !dentry->is_moving) {
+        dentry->is_moving = true;
+        dentry->nlookup = dir->nlookup[FACE_DIR];
     }
-    current->tid = current->tid == tid ? tid : -1;
-    if (now_ms - current->since_ms < RETRY_PAUSE_MS_MAX) {
-        set_pause(mount, now_ms + RETRY_PAUSE_MS);
-    }
-    uint64_t locked = inval_names_dir(mount->inval);
-    return replay_holds_other_lock(mount, dir) ||
-           (locked != 0 && (dir == NULL || locked != inode_nodeid(mount, dir->ino, FACE_DIR)));
+    dentry->nlookup = MIN(dentry->nlookup, dir->nlookup[FACE_DIR]);
+    dentry->parent = parent;
 }
 
-/* True if the kernel might know the directory by another name: either an old name, or the name that a replay worker
- * used. */
-static bool may_be_elsewhere(const struct mount *mount, const struct inode *dir)
+void ops_moved_renamed(struct inode *dir, uint64_t parent)
 {
-    return moved_itself_lately(mount, dir) ||
-           (dir->visited_ms != 0 && uv_now(mount->loop) - dir->visited_ms < RETRY_PAUSE_MS_MAX);
+    dir->dentry.parent = parent;
+    dir->dentry.is_moving = false;
 }
 
-void ops_reply_found(struct task *task)
+void ops_moved_note_request(fuse_req_t req, struct inode *dir, uint64_t nodeid)
 {
-    struct named_task *named = (void *)task;
-    struct mount *mount = task->mount;
-    const struct inode *inode = task->inode;
-    pid_t tid = ops_tid(task);
-    bool is_for_program = inode != NULL && !replay_is_worker(mount, tid);
-    bool is_known_dir = is_for_program && inode->nlookup[FACE_DIR] > 0;
-    /* Treat a directory as known to the kernel if its move is still to be replayed. The reason is that the replay
-     * worker will create a dentry for the old name, possibly before the kernel has processed this reply. */
-    bool will_move = is_for_program && replay_will_move(mount, inode);
-    bool is_moved = (is_known_dir || will_move) && may_be_elsewhere(mount, inode);
-    bool may_be_retry = retry_is_possible(mount, tid);
-    if (may_be_retry && !is_moved &&
-        (moved_lately(mount, named->parent) || replay_will_move(mount, named->parent))) {
-        /* The thread has entered the moved directory, so it needs the pause no longer. */
-        may_be_retry = false;
-        if (mount->retry_pause.tid == tid) {
-            set_pause(mount, 0);
-        }
-    }
-    /* Pause the workers if this directory has just moved. Also pause them if this lookup may be part of the kernel's
-     * second try, because the moved directory may come later in the path. But do not pause for an older move that is
-     * still waiting for its replay. Otherwise a program that polls the moved directory would keep the workers paused
-     * forever. */
-    bool needs_pause = is_moved || (may_be_retry && is_known_dir && !will_move);
-    if (needs_pause && ops_pause_for_retry(task, named->parent) && named->pauses++ < PAUSES_MAX) {
-        task_pause(task, ops_reply_found);
+    struct mount *mount = task_mount(req);
+    struct walk *walk = retry_find_walk(mount, fuse_req_ctx(req)->pid);
+    if (walk == NULL || walk->offered != nodeid) {
         return;
     }
-    if (is_moved || will_move) {
-        retry_may_come(mount, tid);
+    walk->offered = 0;
+    if (walk->offered_parent == dir->dentry.parent && !replay_will_move(mount, dir)) {
+        dir->dentry.is_moving = false;
     }
-    struct handle *cached = inode != NULL ? recognized_note_lookup(task->inode, tid) : NULL;
-    if (cached != NULL) {
-        reader_follow(mount, cached);
-        task_reply(task, ops_reply_entry);
+}
+
+/* True if the kernel has the dentry of `dir` above that of `parent`. The move would give ELOOP, without a second try. */
+static bool is_above(struct mount *mount, const struct inode *dir, const struct inode *parent)
+{
+    enum face face = FACE_DIR;
+    for (unsigned steps = 0; parent != NULL && parent != dir && steps < INODE_DEPTH_MAX; steps++) {
+        parent = parent->ino != mount->root_ino
+                     ? inode_of_nodeid(mount, parent->dentry.parent, &face)
+                     : NULL;
+    }
+    return parent == dir;
+}
+
+/* True if the kernel has returned the thread's offer by a FORGET. It does so if the name had the dentry of another
+ * inode. It then drops that dentry and repeats the lookup, which is no second try. A FORGET names no thread, so all
+ * offers since the last alias must have been returned. */
+static bool has_returned_offer(const struct mount *mount, const struct walk *walk,
+                               const struct inode *dir)
+{
+    return walk->aliases == mount->aliases &&
+           dir->nlookup[FACE_DIR] <= (dir->dentry.is_moving ? dir->dentry.nlookup : 0);
+}
+
+static void reply_alias(struct named_task *named)
+{
+    struct task *task = &named->task;
+    struct mount *mount = task->mount;
+    uint64_t slot = mount->aliases++ % ALIAS_SLOTS + 1;
+    ops_reply_nodeid(named,
+                     inode_nodeid(mount, task->inode->ino, FACE_DIR) + slot * NODEID_SLOT_ONE);
+}
+
+static void reply_moved(struct task *task)
+{
+    struct named_task *named = (void *)task;
+    struct inode *dir = task->inode;
+    uint64_t nodeid = inode_nodeid(task->mount, dir->ino, FACE_DIR);
+    struct walk *walk = retry_find_walk(task->mount, ops_tid(task));
+    bool has_failed = walk != NULL && walk->offered != 0 &&
+                      !(walk->offered == nodeid && has_returned_offer(task->mount, walk, dir));
+    if (has_failed && walk->attempt == ATTEMPT_FIRST) {
+        walk->attempt = ATTEMPT_UNASKED;
+    }
+    bool is_elsewhere = ops_moved_is_elsewhere(task->mount, dir, named->parent_nodeid);
+    bool is_last_try = walk != NULL && walk->attempt != ATTEMPT_FIRST;
+    bool needs_alias = is_elsewhere && (is_last_try || is_above(task->mount, dir, named->parent));
+    if (walk != NULL) {
+        walk->offered = is_elsewhere && !needs_alias ? nodeid : 0;
+        walk->offered_parent = named->parent_nodeid;
+        walk->aliases = task->mount->aliases;
+    }
+    if (needs_alias) {
+        dir->dentry.nlookup = dir->nlookup[FACE_DIR];
+        reply_alias(named);
     } else {
-        ops_reply_entry(task);
+        ops_reply_nodeid(named, nodeid);
     }
+}
+
+void ops_moved_reply(struct named_task *named)
+{
+    struct task *task = &named->task;
+    struct mount *mount = task->mount;
+    uint64_t nodeid = inode_nodeid(mount, task->inode->ino, FACE_DIR);
+    const struct walk *walk = retry_find_walk(mount, ops_tid(task));
+    if (inode_is_alias(named->parent_nodeid)) {
+        reply_alias(named);
+    } else if (replay_is_worker(mount, ops_tid(task))) {
+        ops_reply_nodeid(named, nodeid); /* A worker retries by itself. */
+    } else if (walk != NULL && walk->offered == nodeid) {
+        task_pause(task, reply_moved); /* The FORGET of a returned offer can follow this LOOKUP. */
+    } else {
+        reply_moved(task);
+    }
+}
+
+void ops_moved_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
+{
+    struct inode *dir = inode_find(mount, kinode_ino(mount, nodeid));
+    if (dir == NULL || dir->dentry.aliases < count) {
+        return; /* The previous mount process made the alias. */
+    }
+    dir->dentry.aliases -= count;
+    /* Watchers of the real nodeid get no events for what programs do through an alias. */
+    replay_rescan_dir(mount, dir);
+    dir->refs -= (uint32_t)count - 1;
+    inode_unref(mount, dir);
 }

@@ -13,6 +13,7 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/tasks/retry.h"
 
 /* True if the entry of this answer has changed the names of `dir`, and nothing has changed the directory since. The
  * answer then tells what the changed names refer to. */
@@ -24,6 +25,11 @@ static bool is_newest_change(const struct mount *mount, const struct inode *dir,
 }
 
 /* ---- removing ---- */
+
+struct remove_task {
+    struct named_task at;
+    Wire__RemoveWhat what;
+};
 
 /* Updates the other kinodes of the file. The kernel itself updates the kinode that the name resolved to. `inode` may be
  * NULL. */
@@ -40,7 +46,7 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
     /* `left` is not NULL if the file still has other names. */
     struct inode *left = ops_take_answer(task, answer);
     if (err != ERR_OK) {
-        task_fail_in_order(task, err);
+        task_fail_in_order(task, ops_name_error(err));
         return;
     }
     uint64_t removed_ino = answer != NULL ? answer->removed_ino : 0;
@@ -57,16 +63,23 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
     task_reply(task, task_reply_ok);
 }
 
+static void remove_checked(struct task *task)
+{
+    const struct remove_task *remove = (void *)task;
+    Wire__Address *at = AT_NAME(remove->at.parent->ino, remove->at.name, remove->at.name_len);
+    task_call(task, REQUEST_REMOVE(at, .what = remove->what), removed);
+}
+
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, Wire__RemoveWhat what)
 {
     if (strcmp(name, OWN_NAME) == 0) {
         (void)fuse_reply_err(req, EPERM);
         return;
     }
-    struct named_task *named = ops_name_task(req, parent, name, sizeof *named);
-    if (named != NULL) {
-        Wire__Address *at = AT_NAME(named->parent->ino, named->name, named->name_len);
-        task_call(&named->task, REQUEST_REMOVE(at, .what = what), removed);
+    struct remove_task *remove = ops_name_task(req, parent, name, sizeof *remove);
+    if (remove != NULL) {
+        remove->what = what;
+        retry_check_dirs(&remove->at.task, remove->at.parent, NULL, remove_checked);
     }
 }
 
@@ -162,7 +175,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     struct mount *mount = task->mount;
     struct inode *inode = ops_take_answer(task, answer);
     if (err != ERR_OK) {
-        task_fail_in_order(task, err);
+        task_fail_in_order(task, ops_name_error(err));
         return;
     }
     bool exchange = (rename->flags & RENAME_EXCHANGE) != 0;
@@ -175,6 +188,9 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
         inode->gone = false;
+        if (inode->dentry.aliases == 0 && rename->to_parent->dentry.aliases == 0) {
+            ops_moved_renamed(inode, inode_nodeid(mount, rename->to_parent->ino, FACE_DIR));
+        }
         notify_other_kinodes(mount, inode, REPLAY_RENAME);
     }
     /* The answer describes only one of the two exchanged nodes, so look up the other. The rename is already committed,
@@ -246,6 +262,19 @@ static void first_published(struct task *task, enum err err)
     }
 }
 
+static void rename_checked(struct task *task)
+{
+    struct rename_task *rename = (void *)task;
+    if (ops_data_is_name(rename->from.name) || ops_data_is_name(rename->to_name)) {
+        ops_data_rename(rename);
+    } else {
+        /* A program might rename a file over an existing file before closing the renamed file. So publish the file's
+         * writes first. Otherwise other hosts would see an empty file under the target name. And if the later publish
+         * failed, for example for lack of space, both the old and the new content would be lost. */
+        publish_before(&rename->from, rename->from.parent, rename->from.name, first_published);
+    }
+}
+
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent_nodeid,
                 const char *to_name, unsigned int flags)
 {
@@ -272,14 +301,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     rename->to_name_len = strlen(to_name);
     memcpy(rename->to_name, to_name, rename->to_name_len + 1);
     rename->from.task.ended = rename_ended;
-    if (ops_data_is_name(name) || ops_data_is_name(to_name)) {
-        ops_data_rename(rename);
-    } else {
-        /* A program might rename a file over an existing file before closing the renamed file. So publish the file's
-         * writes first. Otherwise other hosts would see an empty file under the target name. And if the later publish
-         * failed, for example for lack of space, both the old and the new content would be lost. */
-        publish_before(&rename->from, rename->from.parent, name, first_published);
-    }
+    retry_check_dirs(&rename->from.task, rename->from.parent, to_parent, rename_checked);
 }
 
 /* ---- linking ----
@@ -352,6 +374,19 @@ static void link_call(struct task *task, enum err err)
     }
 }
 
+static void link_checked(struct task *task)
+{
+    if (task->inode->gone && !unnamed_is(task->inode)) {
+        task_fail(task, ERR_NO_NODE);
+    } else if (task->inode->publish == NULL) {
+        link_call(task, ERR_OK);
+    } else {
+        /* Publish first, as for a rename, so that other hosts never see a half-written file under the new name. */
+        task->publish.ignores_error = true;
+        task_publish(task, link_call);
+    }
+}
+
 void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *name)
 {
     enum face face = FACE_FILE;
@@ -363,10 +398,6 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
         (void)fuse_reply_err(req, EPERM);
         return;
     }
-    if (inode->gone && !unnamed_is(inode)) {
-        (void)fuse_reply_err(req, ENOENT);
-        return;
-    }
     struct named_task *named = ops_name_task(req, parent, name, sizeof *named);
     if (named == NULL) {
         return;
@@ -374,11 +405,5 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
     struct task *task = &named->task;
     task->inode = inode;
     inode_ref(inode);
-    if (inode->publish == NULL) {
-        link_call(task, ERR_OK);
-        return;
-    }
-    /* Publish first, as for a rename, so that other hosts never see a half-written file under the new name. */
-    task->publish.ignores_error = true;
-    task_publish(task, link_call);
+    retry_check_dirs(task, named->parent, inode, link_checked);
 }

@@ -2,7 +2,7 @@
  *
  * Handles OPEN, in these steps:
  *
- * 1. The name is checked. The kernel opens the file that it has cached for a name, but another host may just have
+ * 1. The name is checked. The kernel opens the file that a lookup has found, but another host may just have
  *    removed or renamed that file. Writes to the file would then be lost, and a lock would exclude nobody. So a read
  *    barrier precedes every open for writing. The same goes for an empty file, which might be a lock file. If the name
  *    has changed, the kernel is made to retry the open (retry.h). If the retry also finds a removed file, that file was
@@ -28,7 +28,6 @@
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
-#include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
@@ -239,7 +238,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     }
     /* All writers share one kinode, so a retry would lead a writer back to it. */
     bool is_for_writers = purpose != FOR_READING && kinode->writers > 0;
-    if (!is_for_writers && open->attempt <= ATTEMPT_UNKNOWN && retry_ask(task, purpose)) {
+    if (!is_for_writers && open->attempt == ATTEMPT_FIRST && retry_ask(task, purpose)) {
         return true;
     }
     /* A reader can use this kinode if the open has been retried with a new lookup. That lookup chose the kinode while
@@ -256,13 +255,6 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
         readers_move_on(task->mount, task->inode, kinode);
     }
     return false;
-}
-
-/* True if an ancestor directory of the file is renamed often and no read barrier has confirmed the path yet. */
-static bool is_path_doubtful(const struct open_task *open)
-{
-    return open->attempt == ATTEMPT_FIRST && !open->task.path.is_synced &&
-           moved_often_above(open->task.mount, open->task.inode);
 }
 
 /* True if another program on this host was already replacing the content when the open began, and is halfway done. */
@@ -296,7 +288,7 @@ static void open_fetched(struct task *task, enum err err)
         return;
     }
     task_handle(&task->fi)->wants_newest = wants_newest;
-    opened_path_begin(task->mount, task_handle(&task->fi), task->path, is_path_doubtful(open));
+    opened_path_begin(task->mount, task_handle(&task->fi), task->path);
     task_reply(task, open_reply);
 }
 
@@ -322,41 +314,29 @@ static bool must_wait(const struct open_task *open)
     return (is_busy || unfinished_is_awaited(task->mount, task->inode)) && may_wait(open);
 }
 
-/* True if the open should be retried because the file or an ancestor has just moved. The path might now resolve to a
- * different file. If an ancestor is moved often (is_path_doubtful), only a move of the file itself counts. The reason
- * is that a retry could collide with the ancestor's next move and fail with ESTALE. */
+/* True if the path might now resolve to a different file, and the kernel should walk it again. If its second try may be
+ * spent, a writer still risks ESTALE rather than write to a removed file. */
 static bool has_lost_path(const struct open_task *open)
 {
     const struct task *task = &open->task;
-    if (open->attempt == ATTEMPT_FIRST && !is_path_doubtful(open)) {
-        return moved_lately(task->mount, task->inode);
+    if (open->attempt == ATTEMPT_FIRST) {
+        return task->inode->gone || retry_is_outdated(task, task->inode);
     }
-    return open->attempt <= ATTEMPT_UNKNOWN && moved_itself_lately(task->mount, task->inode);
-}
-
-/* Makes the kernel resolve the path again. Returns true if the task has ended or is waiting. */
-static bool look_up_again(struct open_task *open)
-{
-    struct task *task = &open->task;
-    /* The kernel retries only once, and replay workers or invalidations could make that retry fail. So pause both, and
-     * wait until they hold no kernel lock. */
-    if (moved_lately(task->mount, inode_parent(task->mount, task->inode)) &&
-        ops_pause_for_retry(task, NULL) && may_wait(open)) {
-        task_pause(task, open_start);
-        return true;
-    }
-    return !retry_is_impossible(task) && retry_ask(task, ops_open_purpose(task));
+    return open->attempt == ATTEMPT_UNASKED && task->inode->gone &&
+           handle_may_change(task->fi.flags);
 }
 
 static void open_start(struct task *task)
 {
     struct open_task *open = (void *)task;
-    if (has_lost_path(open)) {
-        if (look_up_again(open)) {
-            return;
-        }
-        /* No second try is possible. The path to a removed file is older than the removal. */
-        task->path = task->inode->gone ? (struct path_age){.mark = 0} : task->path;
+    if (has_lost_path(open) && !retry_is_impossible(task) &&
+        retry_ask(task, ops_open_purpose(task))) {
+        return;
+    }
+    if (open->attempt <= ATTEMPT_UNASKED &&
+        (task->inode->gone || retry_is_outdated(task, task->inode))) {
+        task->path = (struct path_age){
+            .mark = 0}; /* No second try is possible, and the path is older than the move. */
     }
     if (must_wait(open)) {
         task_pause(task, open_start);
@@ -375,7 +355,7 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
         task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
     } else {
         /* The barrier comes too late for a second try, whose path is not checked again. */
-        bool is_first = ((struct open_task *)(void *)task)->attempt <= ATTEMPT_UNKNOWN;
+        bool is_first = ((struct open_task *)(void *)task)->attempt <= ATTEMPT_UNASKED;
         task->path.is_synced = task->path.is_synced || (err == ERR_OK && is_first);
         /* A reader can open the file even without a leader. After a reconnect, task_reply waits until the mount knows
          * which files were removed meanwhile. */
@@ -386,8 +366,6 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
-    const struct path_age path = retry_path_age(mount, fuse_req_ctx(req)->pid);
-    enum attempt attempt = retry_take(mount, fuse_req_ctx(req)->pid);
     bool may_change = handle_may_change(fi->flags);
     enum face face = FACE_FILE;
     if (may_change && !ops_may_change(req)) {
@@ -406,9 +384,8 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         return;
     }
     open->task.fi = *fi;
-    open->task.path = path;
     open->nodeid = nodeid;
-    open->attempt = attempt;
+    open->attempt = retry_take(&open->task);
     open->began_ns = clock_monotonic_ns();
     if (caller_is_squashed_root(open->task.caller, &inode->attr,
                                 (fi->flags & O_ACCMODE) != O_WRONLY, may_change)) {

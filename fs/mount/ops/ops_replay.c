@@ -65,8 +65,9 @@ static void reply_nodeid(fuse_req_t req, struct inode *inode, uint64_t nodeid)
     }
 }
 
-static void reply_entry(fuse_req_t req, struct inode *inode, enum face face)
+static void reply_entry(fuse_req_t req, fuse_ino_t parent, struct inode *inode, enum face face)
 {
+    ops_moved_offer(inode, parent);
     reply_nodeid(req, inode, ops_nodeid_of_name(task_mount(req), inode, face, FOR_ANYTHING));
 }
 
@@ -102,9 +103,6 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
             return false;
         }
         node = inode_of_nodeid(mount, nodeid, &face);
-        if (node != NULL) {
-            node->visited_ms = uv_now(mount->loop);
-        }
     } else if (!replay_old_name(mount, dir != NULL ? dir->ino : REPLAY_NOWHERE, name, &node,
                                 &face)) {
         return false;
@@ -115,7 +113,7 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     } else if (op != NULL && op->kinode != 0 && kinode_find(node, op->kinode) != NULL) {
         reply_nodeid(req, node, op->kinode);
     } else {
-        reply_entry(req, node, face);
+        reply_entry(req, parent, node, face);
     }
     return true;
 }
@@ -131,7 +129,7 @@ static void make(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     const struct replay_op *op = ordered_at(req, parent, name);
     if (op != NULL && replay_makes_node(op->what.kind)) {
-        reply_entry(req, op->node, replay_face(op));
+        reply_entry(req, parent, op->node, replay_face(op));
     } else {
         (void)fuse_reply_err(req, EIO);
     }
@@ -210,6 +208,9 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
     if (op != NULL) {
         op->is_moved =
             replay_has_two_places(op->what.kind) && is_place(&op->order->to, to_parent, to_name);
+    }
+    if (op != NULL && op->is_moved && op->stand_in == 0) {
+        ops_moved_renamed(op->node, to_parent);
     }
     (void)fuse_reply_err(req, op != NULL && op->is_moved ? 0 : EIO);
 }

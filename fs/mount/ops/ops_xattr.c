@@ -26,6 +26,7 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/virtual.h"
+#include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/xattr.h"
 
 /* Maximum size of the extended attributes that are cached for one node. */
@@ -490,20 +491,8 @@ static void set_rights_first(struct task *task)
     task_call(task, REQUEST_OP(SETATTR, setattr, &rights.setattr), rights_are_set);
 }
 
-static void change_later(struct task *task, const struct new_value *value, int flags)
+static void change_later(struct task *task)
 {
-    struct xattr_task *xattr = xattr_of(task);
-    xattr->flags = flags;
-    task->ended = saved_ended;
-    if (value != NULL) {
-        xattr->size = value->len;
-        xattr->value = malloc(value->len + 1);
-        if (xattr->value == NULL) {
-            task_fail(task, ERR_MEMORY);
-            return;
-        }
-        memcpy(xattr->value, value->bytes, value->len);
-    }
     if (!is_capability(task)) {
         set_rights_first(task);
     } else if (mapped_write_back_of(task->mount, task->inode)) {
@@ -532,35 +521,46 @@ static bool waits_as_mode(struct task *task, const struct new_value *value)
 
 /* ---- operations ---- */
 
-void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char *value,
-                  size_t size, int flags)
+static void change_checked(struct task *task)
 {
-    const struct new_value new_value = {.bytes = value, .len = size};
-    struct task *task = ops_name_fits(req, name) ? xattr_task(req, nodeid, name, 0) : NULL;
-    if (task == NULL) {
-        return;
-    }
-    if (waits_as_mode(task, &new_value)) {
+    const struct xattr_task *xattr = xattr_of(task);
+    const struct new_value value = {.bytes = xattr->value, .len = xattr->size};
+    bool sets = xattr->value != NULL;
+    if (sets && waits_as_mode(task, &value)) {
         task_reply(task, task_reply_ok);
-    } else if (is_capability(task) || is_behind_rights(task)) {
+    } else if ((sets && is_capability(task)) || is_behind_rights(task)) {
         /* Publishing a write removes the file's capabilities. So earlier writes must be published before capabilities
          * are set. This includes writes through mappings. cp(1) needs this, because it sets capabilities before it
          * closes the file. */
-        change_later(task, &new_value, flags);
+        change_later(task);
     } else {
-        change(task, &new_value, flags);
+        change_saved(task, ERR_OK);
     }
+}
+
+void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const char *value,
+                  size_t size, int flags)
+{
+    struct task *task = ops_name_fits(req, name) ? xattr_task(req, nodeid, name, size) : NULL;
+    if (task == NULL) {
+        return;
+    }
+    struct xattr_task *xattr = xattr_of(task);
+    xattr->flags = flags;
+    xattr->value = malloc(size + 1);
+    if (xattr->value == NULL) {
+        task_fail(task, ERR_MEMORY);
+        return;
+    }
+    memcpy(xattr->value, value, size);
+    task->ended = saved_ended;
+    retry_check_node(task, change_checked);
 }
 
 void ops_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     struct task *task = ops_name_fits(req, name) ? xattr_task(req, nodeid, name, 0) : NULL;
-    if (task == NULL) {
-        return;
-    }
-    if (is_behind_rights(task)) {
-        change_later(task, NULL, 0 /* flags */);
-    } else {
-        change(task, NULL, 0 /* flags */);
+    if (task != NULL) {
+        retry_check_node(task, change_checked);
     }
 }

@@ -168,6 +168,13 @@ static void note_lost_name(struct replay *replay, const struct replay_op *op,
     }
 }
 
+void replay_rescan_dir(struct mount *mount, struct inode *dir)
+{
+    if (mount->replay != NULL && dir->nlookup[FACE_DIR] > 0) {
+        (void)replay_note_lost(mount->replay, dir, mount->replay->position.zxid);
+    }
+}
+
 void replay_rescan(struct replay *replay)
 {
     while (replay->lost != NULL && replay->stats.waiting < REPLAY_QUEUE_MAX / 2) {
@@ -259,7 +266,6 @@ static bool op_conflicts(const struct replay_op *op, const struct replay_op *old
 struct replay_op *replay_next(const struct replay *replay)
 {
     uint64_t done = inval_inodes_done(replay->mount->inval);
-    bool is_paused = clock_monotonic_ms() < replay->paused_until_ms;
     unsigned looked = 0;
     struct replay_op *op = NULL;
     DL_FOREACH(replay->queue, op)
@@ -267,8 +273,7 @@ struct replay_op *replay_next(const struct replay *replay)
         if (++looked > LOOK_MAX) {
             return NULL;
         }
-        bool free_to_start = op->order == NULL && op->ticket <= done &&
-                             !(is_paused && replay_changes_names(op->what.kind));
+        bool free_to_start = op->order == NULL && op->ticket <= done;
         const struct replay_op *older = replay->queue;
         for (; free_to_start && older != op; older = older->next) {
             free_to_start = !op_conflicts(op, older);
@@ -405,16 +410,11 @@ void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t
     }
 }
 
-bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name, size_t len)
-{
-    return mount->replay != NULL && pending_find(mount->replay, parent, name, len) != NULL;
-}
-
 bool replay_will_move(const struct mount *mount, const struct inode *dir)
 {
     return mount->replay != NULL && mount->replay->moves > 0 && dir->name != NULL &&
            inode_face(&dir->attr) == FACE_DIR &&
-           replay_is_pending(mount, dir->attr.parent, dir->name, strlen(dir->name));
+           pending_find(mount->replay, dir->attr.parent, dir->name, strlen(dir->name)) != NULL;
 }
 
 bool replay_will_open(const struct mount *mount, const struct inode *file)

@@ -110,12 +110,8 @@ bool replay_will_move(const struct mount *mount, const struct inode *dir);
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 
-/* True if a request should wait because a worker is changing a name. Such a worker might hold kernel locks. `dir` is
- * the directory whose lock the request holds, or NULL. A worker that needs the lock of `dir` does not count, because
- * waiting for it would deadlock. */
-bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir);
-/* Prevents workers from starting name changes before `until_ms` (clock_monotonic_ms). A value of 0 ends the pause. */
-void replay_pause(struct mount *mount, uint64_t until_ms);
+/* Sends the watchers of a directory the event for a rescan, within a second. */
+void replay_rescan_dir(struct mount *mount, struct inode *dir);
 
 /* Call when invalidations have taken effect. Starts the operations that waited for them. */
 void replay_progress(struct mount *mount);
@@ -123,9 +119,6 @@ void replay_progress(struct mount *mount);
 /* Takes a name that this host has just changed out of the pending replays. The watchers hear of that newer change from
  * the kernel, and an older event would mislead them. */
 void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t len);
-
-/* True if a replay is pending on the name. */
-bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name, size_t len);
 
 /* True if `pid`, the caller of the current request, is a worker or an abandoned worker. */
 bool replay_is_worker(const struct mount *mount, pid_t pid);

@@ -68,10 +68,8 @@ struct replay {
     struct pending *pending; /* names that queued operations change */
     struct lost *lost;       /* inodes whose watchers have missed events */
     uint64_t last_moved;     /* last number given to a stand-in name or directory */
-    /* Workers start no change of a name before this time (replay_pause). */
-    uint64_t paused_until_ms;
-    size_t moves;   /* number of queued directory renames */
-    size_t rescans; /* number of queued operations with is_rescan */
+    size_t moves;            /* number of queued directory renames */
+    size_t rescans;          /* number of queued operations with is_rescan */
     enum replay_source source;
     struct handover_position position; /* all changes before it are queued or done */
     struct naming *naming;             /* RESUMING, first step; else NULL */

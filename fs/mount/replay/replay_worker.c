@@ -259,34 +259,6 @@ void replay_workers_start(struct replay *replay)
     }
 }
 
-bool replay_holds_other_lock(const struct mount *mount, const struct inode *dir)
-{
-    for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
-        const struct worker *worker = mount->replay->worker[i];
-        const struct replay_op *op = worker != NULL ? worker->op : NULL;
-        if (op == NULL || !replay_changes_names(op->what.kind)) {
-            continue;
-        }
-        if (dir == NULL || op->is_moved ||
-            (dir != op->node && dir->ino != op->at.parent &&
-             !(replay_has_two_places(op->what.kind) && dir->ino == op->to.parent))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void replay_pause(struct mount *mount, uint64_t until_ms)
-{
-    struct replay *replay = mount->replay;
-    uint64_t now_ms = clock_monotonic_ms();
-    if (replay != NULL && !replay->is_closing) {
-        replay->paused_until_ms = until_ms;
-        CHECK(uv_timer_start(&replay->timer, on_timer,
-                             until_ms > now_ms ? until_ms - now_ms + 1 : 0, WATCH_TICK_MS) == 0);
-    }
-}
-
 bool replay_is_busy(const struct mount *mount)
 {
     for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {

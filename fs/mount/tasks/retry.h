@@ -1,49 +1,96 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tracks the kernel's retries. After ESTALE the kernel looks up the whole path again and repeats the request, at most
- * once per system call. The mount uses this second try to redirect a program to another file or kernel inode. The mount
- * must not answer the second try with ESTALE. The two tries of one system call are matched by the id of the calling
- * thread.
+ * Follows the system call of each thread: the names that the kernel has looked up for it (its "walk"), and whether this
+ * is its second try.
+ *
+ * The mount answers lookups from memory, so a walk can miss a change that another host has just made. After ESTALE the
+ * kernel walks the path again and repeats the request, at most once per system call. The mount uses this second try to
+ * redirect a program to another file or kernel inode, and must not answer it with ESTALE.
+ *
+ * The kernel does not say where a system call begins. So a walk can include lookups of the thread's earlier calls, which
+ * costs at most a needless retry. A thread in a pid namespace that the mount cannot see has no walk.
  */
 #pragma once
 
 #include "fs/mount/nodes/kinode.h"
 #include "fs/mount/tasks/task.h"
 
+/* A walk remembers this many of its last lookups. */
+#define WALK_STEPS_MAX 32u
+
 enum attempt {
     ATTEMPT_FIRST,
-    ATTEMPT_UNKNOWN, /* possibly a retry that the kernel has started on its own */
+    ATTEMPT_UNASKED, /* a second try after a lookup has failed */
     /* A second try that no lookup preceded. The kernel skips the lookup if the path ends in a bind mount, /proc/PID/fd
      * or a file handle. */
     ATTEMPT_SAME_PATH,
     ATTEMPT_LOOKED_UP, /* a second try after a lookup */
 };
 
+struct walk {
+    UT_hash_handle hh;
+    pid_t tid;
+    uint64_t used_ms;
+    enum attempt attempt;
+    enum purpose purpose;          /* of a second try */
+    struct path_age path;          /* a second try is at least this current */
+    struct handover_retry *record; /* tells the next mount process of a second try; or NULL */
+    bool has_missed;               /* the last lookup has found no node */
+    uint64_t
+        offered; /* a moved directory that the thread has not entered yet (ops_moved.c), or 0 */
+    uint64_t offered_parent; /* the nodeid in which the thread has found it */
+    uint64_t aliases;        /* mount->aliases at that time */
+    size_t count;
+    struct walk_step {
+        uint64_t ino;
+        uint64_t mark; /* mount->change_count at the lookup */
+        bool is_symlink;
+    } steps[WALK_STEPS_MAX];
+};
+
+/* ---- lookups ---- */
+
+/* Returns the walk of a thread, or NULL if it has none. */
+struct walk *retry_find_walk(struct mount *mount, pid_t tid);
+
+/* Records that a LOOKUP in `dir` has found task->inode, or no node if that is NULL. */
+void retry_note_lookup(const struct task *task, const struct inode *dir);
+
+/* Answers a LOOKUP in a directory that another host has removed. The path may lead to a new directory now, so the first
+ * try gets ESTALE, and the second ENOENT. */
+void retry_fail_lookup(struct task *task);
+
+/* Returns the purpose for which the thread looks up a file: that of its second try, or else FOR_ANYTHING. */
+enum purpose retry_look_up(struct mount *mount, pid_t tid);
+
+/* ---- the request at the end of a walk ---- */
+
+/* Moves the walk of the calling thread to task->walk, and sets task->path. Returns which try the request is. */
+enum attempt retry_take(struct task *task);
+
+/* True if a name of task->walk that leads to `node` has changed since its lookup. */
+bool retry_is_outdated(const struct task *task, const struct inode *node);
+
+/* Both functions call `then` if the path of a change was still current when the system call began. That takes a read
+ * barrier, unless the kernel has looked up no name. If another host has changed the path, the kernel retries instead.
+ *
+ * retry_check_node is for a change of task->inode. It does nothing for a change through a descriptor. retry_check_dirs
+ * is for a change of names in `dir`. `other` is the second node of a rename or link, or NULL. The task must keep references to both. */
+void retry_check_node(struct task *task, void (*then)(struct task *task));
+void retry_check_dirs(struct task *task, const struct inode *dir, const struct inode *other,
+                      void (*then)(struct task *task));
+
 /* Replies with ESTALE and ends the task, so that the kernel retries. The thread's next lookups get a kinode that suits
- * `purpose`. Returns false and does nothing if the thread is in a pid namespace that the mount cannot see. The mount
- * could not recognize the second try in that case. */
+ * `purpose`. Returns false and does nothing if the mount could not recognize the second try. */
 bool retry_ask(struct task *task, enum purpose purpose);
 
 /* True if the kernel itself makes this OPEN of a file that is already open, and would not retry it. The kernel does so
  * for some ioctls and for fanotify listeners. The test needs ptrace access to recognize the listeners. */
 bool retry_is_impossible(const struct task *task);
 
-/* Records that the kernel might retry the system call of thread `tid`, although the mount did not answer ESTALE. */
-void retry_may_come(struct mount *mount, pid_t tid);
+/* `walk` is that of a task, or NULL. */
+void retry_free_walk(struct walk *walk);
 
-/* True if retry_may_come was called for thread `tid` a short time ago. The thread's current request might then be a
- * retry. */
-bool retry_is_possible(struct mount *mount, pid_t tid);
-
-/* Records that the thread looks up a file. If the lookup is part of a retry, returns the purpose of that retry.
- * Otherwise returns FOR_ANYTHING. */
-enum purpose retry_look_up(struct mount *mount, pid_t tid);
-
-/* Returns the age of the path of the thread's request. Call before retry_take. A second try is as current as the mount
- * was when it asked for that try. For a first try the caller must check for recent moves itself (moved.h). */
-struct path_age retry_path_age(struct mount *mount, pid_t tid);
-
-/* Returns whether the thread's request is a first or a second try, and deletes the record of the thread's retry. */
-enum attempt retry_take(struct mount *mount, pid_t tid);
-
+/* Expects the second tries that the previous mount process has asked for. */
+void retries_adopt(struct mount *mount);
 void retries_free(struct mount *mount);

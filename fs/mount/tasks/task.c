@@ -122,6 +122,9 @@ void task_end(struct task *task)
         task->ended(task);
     }
     inode_unref(mount, task->inode);
+    if (task->walk != NULL) {
+        mount->tasks->free_walk(task->walk);
+    }
     caller_unref(task->caller);
     free(task);
 }

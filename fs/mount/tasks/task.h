@@ -21,6 +21,8 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/fetch.h"
 
+struct walk;
+
 /* How current the path is that the kernel has resolved for a system call. */
 struct path_age {
     bool is_synced; /* the path reflects all changes that were committed before the system call */
@@ -47,7 +49,12 @@ struct task {
     struct handle *handle; /* the open file of the request, or NULL */
     struct caller *caller; /* the requester, or the opener of `handle`; one reference, or NULL */
     uint64_t mark;         /* the value of mount->change_count when the answer arrived */
-    struct path_age path;  /* for OPEN */
+
+    /* The path of the system call (retry.h). */
+    struct walk *walk; /* owned, or NULL */
+    struct path_age path;
+    const struct inode
+        *path_ends[2]; /* the nodes whose paths are being checked; each may be NULL */
 
     /* The things that a task can wait for, and their callbacks. */
     struct call *call;
@@ -91,7 +98,8 @@ struct tasks {
     struct timer *timer;
     struct task *paused;
     struct timer *pause_timer;
-    struct author author; /* author of the last change */
+    struct author author;                 /* author of the last change */
+    void (*free_walk)(struct walk *walk); /* set by modules.c */
     /* True if the open file is dead (lease.h). Set by modules.c. */
     bool (*is_dead)(struct mount *mount, struct handle *handle);
 };

@@ -69,13 +69,13 @@ TEST_F(a_directory_that_loses_its_promise_forgets_all_names)
     assert_int_equal(known(dir, "b"), 22);
 }
 
-TEST_F(the_oldest_names_are_evicted_first)
+TEST_F(the_oldest_names_are_evicted_first_unless_their_nodes_are_cached)
 {
-    learn_many(NAMES_KNOWN_MAX);
-    learn(root, "newest", 20);
+    learn(root, "cached", root->ino);
+    learn_many(NAMES_KNOWN_MAX + HASH_COUNT(mount->inodes));
     assert_int_equal(known(root, "0"), 0);
     assert_int_equal(known(root, "1"), 101);
-    assert_int_equal(known(root, "newest"), 20);
+    assert_int_equal(known(root, "cached"), root->ino);
 }
 
 static void forget(struct inode *in, const char *name)
@@ -120,6 +120,6 @@ TEST_F(an_evicted_name_is_not_taken_for_a_missing_one)
 {
     names_learn_empty(mount, dir);
     learn(dir, "first", 5);
-    learn_many(NAMES_KNOWN_MAX);
+    learn_many(NAMES_KNOWN_MAX + HASH_COUNT(mount->inodes));
     assert_int_equal(known(dir, "first"), 0);
 }

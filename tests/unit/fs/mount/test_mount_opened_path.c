@@ -11,7 +11,7 @@ FIXTURE(void, locks_setup, locks_teardown);
 
 static void open_without_barrier(struct handle *handle)
 {
-    opened_path_begin(mount, handle, (struct path_age){.mark = mount->change_count}, false);
+    opened_path_begin(mount, handle, (struct path_age){.mark = mount->change_count});
 }
 
 static void learn_of_rename_over_file(void)

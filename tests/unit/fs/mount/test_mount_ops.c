@@ -6,19 +6,16 @@
  */
 #include "fs/mount/ops/ops.h"
 
-#include <sys/eventfd.h>
 #include <sys/mman.h>
 
 #include "common/clock.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/unfinished.h"
-#include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/names.h"
-#include "fs/mount/replay/replay_internal.h"
-#include "fs/mount/tasks/retry.h"
 #include "tests/lib/locks.h"
 
 static struct stat replied_attr;
+static uint64_t replied_nodeid;
 static struct fuse_file_info replied_file;
 static long callocs_left = -1; /* callocs until they fail; negative: none fails */
 
@@ -49,7 +46,7 @@ int fuse_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
 
 int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
 {
-    (void)e;
+    replied_nodeid = e->ino;
     return fuse_reply_err(req, 0);
 }
 
@@ -141,47 +138,50 @@ TEST_F(pages_are_tracked_until_the_last_close_after_a_failed_allocation)
 
 /* ---- Directories that another host has moved ---- */
 
-/* Makes `dir`, which has moved from "old" to "new". The replay of the move is queued. */
-static void queue_move(void)
+/* Makes `dir`, which the kernel knows in another directory, and which is now "new" in the root. */
+static void move_dir(void)
 {
     root = fixture_dir(1, 2);
     dir = fixture_dir(DIR_INO, 3);
-    inode_set_name(dir, root->ino, "new", 3);
+    dir->dentry.parent = 99;
     names_learn(mount, root, "new", 3, DIR_INO);
-    assert_int_equal(replay_open(mount, eventfd(0, EFD_CLOEXEC)), ERR_OK);
-    const struct replay_subject from = replay_subject(root->ino, "old", dir, FACE_DIR);
-    const struct replay_subject to = replay_subject(root->ino, "new", dir, FACE_DIR);
-    replay_queue_move(mount->replay, &from, &to);
 }
 
-static void on_replay_closed(void *arg)
+static uint64_t look_up_dir(void)
 {
-    (void)arg;
-}
-
-/* Looks the directory up, and checks that the mount expects a retry. Returns true if the lookup paused the workers. */
-static bool lookup_expects_retry_and_pauses(void)
-{
-    ops_lookup(fixture_request("lookup"), FUSE_ROOT_ID, "new");
-    bool is_paused = mount->replay->paused_until_ms != 0;
-    replay_close(mount, on_replay_closed, NULL);
+    ops_lookup(fixture_request("lookup"), ROOT_NODEID, "new");
+    while (mount->tasks->paused != NULL) {
+        (void)uv_run(mount->loop, UV_RUN_ONCE);
+    }
     expect_events("lookup -> OK");
-    assert_true(retry_is_possible(mount, getpid()));
-    return is_paused;
+    return replied_nodeid;
 }
 
-TEST_F(a_retry_is_expected_for_a_moved_directory_that_the_kernel_has_forgotten)
+TEST_F(only_the_second_try_gets_an_alias_of_a_moved_directory)
 {
-    queue_move();
-    moved_note(mount, dir);
-    inode_forget(mount, DIR_NODEID, dir->nlookup[FACE_DIR]);
-    assert_true(lookup_expects_retry_and_pauses());
+    move_dir();
+    assert_int_equal(look_up_dir(), DIR_NODEID);
+    uint64_t alias = look_up_dir();
+    assert_int_equal(alias, DIR_NODEID + NODEID_SLOT_ONE);
+    ops_forget_nodeid(mount, alias, 1);
+    assert_int_equal(dir->refs, 0);
 }
 
-TEST_F(a_retry_is_expected_until_an_old_move_is_replayed_but_workers_go_on)
+TEST_F(a_moved_directory_that_a_thread_has_entered_needs_no_alias)
 {
-    queue_move();
-    assert_false(lookup_expects_retry_and_pauses());
+    move_dir();
+    (void)look_up_dir();
+    ops_getattr(fixture_request("stat"), DIR_NODEID, NULL);
+    expect_events("stat -> OK");
+    assert_int_equal(look_up_dir(), DIR_NODEID);
+    assert_int_equal(look_up_dir(), DIR_NODEID);
+}
+
+TEST_F(a_lookup_that_is_repeated_for_an_outdated_dentry_is_no_second_try)
+{
+    move_dir();
+    ops_forget_nodeid(mount, look_up_dir(), 1);
+    assert_int_equal(look_up_dir(), DIR_NODEID);
 }
 
 /* ---- READDIRPLUS: a listing that cannot go on reports an error and never its end ---- */

@@ -118,7 +118,7 @@ TEST_F(the_first_miss_lists_a_small_directory)
     list_dir(3, ATTR(FILE, 0, 2, .data_bytes = 10));
     expect_events("children");
     assert_int_equal(known("2"), FIRST_INO + 2);
-    assert_int_equal(known("missing"), NAMES_NO_NODE);
+    assert_int_equal(known("missing"), 0); /* No program has asked for the listing. */
     assert_int_equal(dir->listing->count, 3);
 }
 
@@ -136,6 +136,7 @@ TEST_F(a_replaced_file_does_not_make_a_host_list_its_directory)
 
 TEST_F(missing_names_are_known_only_after_the_last_page)
 {
+    dir->was_listed = true;
     (void)miss_until_listed(4, false /* has_changed */);
     answer_page(0, 2, ATTR(FILE, 0, 2, ));
     assert_int_equal(known("3"), 0);
@@ -147,6 +148,7 @@ TEST_F(missing_names_are_known_only_after_the_last_page)
 
 TEST_F(a_name_that_is_made_between_two_pages_is_not_taken_for_missing)
 {
+    dir->was_listed = true;
     (void)miss_until_listed(4, false /* has_changed */);
     answer_page(0, 2, ATTR(FILE, 0, 2, ));
     assert_int_equal(run(), 1);
@@ -158,6 +160,7 @@ TEST_F(a_name_that_is_made_between_two_pages_is_not_taken_for_missing)
 
 TEST_F(a_name_that_is_made_after_the_listing_is_looked_up)
 {
+    dir->was_listed = true;
     list_dir(3, ATTR(FILE, 0, 2, ));
     create_elsewhere("late");
     assert_int_equal(known("late"), 0);
