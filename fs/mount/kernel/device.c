@@ -261,7 +261,8 @@ static ssize_t on_write(void *arg, const struct iovec *iov, int count)
     if (unique == 0) {
         return intercept_bypass(device->fd, iov, count);
     }
-    if (device->mount->client != NULL) {
+    /* The INIT that a new process repeats shows programs nothing. The replay still needs the earlier value. */
+    if (device->mount->client != NULL && device->init_answered) {
         device->mount->handover->head->zxid_seen = client_zxid_seen(device->mount->client);
     }
     opened_answer(device->opened, iov, count);
