@@ -14,7 +14,7 @@ void copy_switch_by_events(struct mount *mount, struct copy *next, struct backlo
 
 /* Makes `copy` the one that the mount shows, after events were missed. The backlog must have no applied changes.
  * Brings all inodes of that copy up to date, and starts to reclaim the promises for the others. `is_restored` is true if
- * the inos might have changed their meaning (changes_restored). The caller frees the former copy. */
+ * the inos might have changed their meaning (changes_restored). The former copy then belongs to the caller. */
 void copy_switch_by_comparing(struct mount *mount, struct copy *copy, struct backlog *backlog,
                               bool is_restored);
 

@@ -32,6 +32,7 @@
 #include "fs/mount/changes.h"
 #include "fs/mount/copy_switch.h"
 #include "fs/mount/mirror/copy_follow.h"
+#include "fs/mount/replay/replay.h"
 
 #define OFF_MS  10000u /* between attempts of a mirror that is off */
 #define GONE_MS 500u   /* the same while its directory does not exist */
@@ -111,11 +112,14 @@ static void show_clone(struct mirror *mirror)
     mirror->state = CURRENT;
     mirror->restores = restores;
     mirror->refusal = ERR_OK;
+    if (mount->is_offline) {
+        replay_lose_position(mount); /* A restore since the last save would go unnoticed. */
+    }
     mount->is_offline = false;
     if (old != NULL) {
         backlog_drop_changes(&mirror->backlog);
         copy_switch_by_comparing(mount, clone, &mirror->backlog, is_restored);
-        copy_free(old);
+        replay_keep_former(mount, old);
         return;
     }
     mount->copy = clone;

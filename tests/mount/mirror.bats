@@ -166,6 +166,44 @@ follows_random_changes()
     echo again >"$B/sites/changed"
 }
 
+@test "watchers that have missed changes get the events that lead from the old state to the new one" {
+    mkdir -p "$A"/etc/{enabled,disabled,blue,green,gone/inner}
+    echo old | tee "$A"/etc/{enabled/{away,out,log,log.1,mode},{blue,green,gone/inner}/file} >/dev/null
+    mount_mirror
+    boot_alone
+    cat "$B"/{blue,green}/file
+    watch "$B" "$T/events" -e create,delete,move,attrib . enabled disabled gone/inner
+    rearrange()
+    {
+        mv enabled/away disabled/
+        mv enabled/out ..
+        mv enabled/log.1 enabled/log.2
+        mv enabled/log enabled/log.1
+        echo new | tee enabled/log green/file >/dev/null
+        chmod 755 enabled/mode
+        mv blue was && mv green blue && mv was green
+        rm -r gone
+    }
+    cd "$A/etc"
+    behind_its_back rearrange
+    cd /
+    # Applies the events to the old names. The last ones ask for a rescan.
+    picture()
+    {
+        printf 'CREATE %s\n' ./{enabled,disabled,blue,green,gone} enabled/{away,out,log,log.1,mode} gone/inner/file |
+            cat - "$T/events" |
+            awk '/^(CREATE|MOVED_TO)/ { has[$2] } /^(DELETE|MOVED_FROM)/ { delete has[$2] } END { for (name in has) print name }' |
+            LC_ALL=C sort | xargs
+    }
+    wait_for 20 grep -qx 'ATTRIB,ISDIR enabled/' "$T/events"
+    wait_for 20 prints './blue ./disabled ./enabled ./green disabled/away enabled/log enabled/log.1 enabled/log.2 enabled/mode' picture
+    for event in 'MOVED_FROM enabled/away' 'ATTRIB enabled/mode' 'MOVED_TO,ISDIR ./blue'; do
+        wait_for 20 contains "$T/events" "$event"
+    done
+    is_figure "$B" replay_dropped 0
+    wait_for 20 is_same
+}
+
 @test "a directory with a lifetime is not mirrored, and shows its changes like any other" {
     mkdir "$A/etc/registry"
     echo first >"$A/etc/registry/first"
@@ -300,7 +338,7 @@ follows_random_changes()
 }
 
 @test "a mirror follows its path when its directory or an ancestor is restored, moved or made again" {
-    local target
+    local target reader
     mkdir "$A/etc/app"
     echo saved >"$A/etc/app/file"
     ctl 1 snapshot save "$T/snapshot"
@@ -314,8 +352,12 @@ while (data := read(f'{B}/file')) != b'saved\n':
     assert data == b'changed\n'
     time.sleep(0.001)
 PYTHON
+        reader=$!
+        watch "$B" "$T/events" -e moved_to .
         ctl 1 restore --replace "$T/snapshot" "$target"
-        wait "$!"
+        wait "$reader"
+        wait_for 20 contains "$T/events" 'MOVED_TO ./file'
+        end_process "$!"
     done
     sync "$A"
     mv "$A/etc/app" "$A/etc/old"

@@ -89,6 +89,10 @@ void replay_event(struct mount *mount, const Wire__Event *event,
 void replay_interrupt(struct mount *mount);
 void replay_resume(struct mount *mount);
 
+/* Takes over the copy that a mirror has shown until now. If the replica cannot supply the missed changes, the watchers get
+ * the difference between that copy and the present one. */
+void replay_keep_former(struct mount *mount, struct copy *former);
+
 /* Like replay_interrupt, if the log does not lead from the old state to the new one, as after a restore. */
 void replay_lose_position(struct mount *mount);
 

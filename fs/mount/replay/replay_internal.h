@@ -77,6 +77,7 @@ struct replay {
     /* If true, the events after the entry `gap_zxid` are lost, and watchers must be told when the mount has resumed. */
     bool has_gap;
     uint64_t gap_zxid;
+    struct copy *former; /* the state that a mirror showed at the interruption, or NULL; owned */
     struct replay_stats stats;
     bool is_closing;
     unsigned handles; /* libuv handles not yet closed */
@@ -147,6 +148,8 @@ bool replay_is_referenced_dir(struct mount *mount, uint64_t ino);
 /* Queues the operations for a live or a missed event. */
 void replay_queue_event(struct replay *replay, const Wire__Event *event,
                         const struct replay_before *before);
+/* Queues the operations that lead from one state of a mirror to another (replay_difference.c). */
+void replay_queue_difference(struct replay *replay, const struct copy *old, const struct copy *new);
 /* Queues WRITE, ATTR, TOUCH or CLOSE, unless nobody can be watching or a queued operation can stand for it. */
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);

@@ -2,7 +2,7 @@
  *
  * Keeps the mount's position in the feed of changes, and resumes from it after a break or a takeover (enum
  * replay_source). The reclaim has already brought the caches up to date, so the missed events serve only the watchers.
- * If the replica no longer has those events, the watchers are told to rescan.
+ * If the replica no longer has those events, the watchers are told to rescan. On a mirror they first get the difference.
  *
  * Invariant: each change is replayed from one source. Pushed events count only while LIVE. They arrive in one stream
  * with the feed, so once the feed has reached the newest zxid seen, it has delivered all that were ignored.
@@ -112,6 +112,11 @@ static void finish(struct replay *replay)
 {
     struct mount *mount = replay->mount;
     end_watch(replay);
+    if (replay->has_gap && replay->former != NULL && mount->copy != NULL) {
+        replay_queue_difference(replay, replay->former, mount->copy);
+    }
+    copy_free(replay->former);
+    replay->former = NULL;
     for (struct inode *inode = mount->inodes; inode != NULL && replay->has_gap;
          inode = inode->hh.next) {
         /* A write does not change the file's directory, so every directory might have lost events. */
@@ -351,6 +356,16 @@ void replay_interrupt(struct mount *mount)
     if (replay->naming != NULL) {
         replay->naming->replay = NULL;
         replay->naming = NULL;
+    }
+}
+
+void replay_keep_former(struct mount *mount, struct copy *former)
+{
+    struct replay *replay = mount->replay;
+    if (replay != NULL && replay->device != 0 && replay->former == NULL) {
+        replay->former = former;
+    } else {
+        copy_free(former);
     }
 }
 

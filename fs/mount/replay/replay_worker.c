@@ -19,6 +19,7 @@
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/logging.h"
+#include "fs/mount/mirror/copy.h"
 
 #define STUCK_MS      5000u /* a worker is abandoned if one operation takes this long */
 #define WATCH_TICK_MS 1000u
@@ -332,6 +333,7 @@ void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg)
         replay_op_drop(replay, replay->queue, "closing");
     }
     replay_rescan(replay);
+    copy_free(replay->former);
     mount->replay = NULL;
 }
 

@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Replays the difference between two states of a mirror, if the feed of changes does not lead from one to the other. First
+ * the names that are gone leave, from the bottom up. Then the new names arrive, from the top down.
+ */
+#include "fs/mount/replay/replay_internal.h"
+
+#include "fs/mount/mirror/copy.h"
+
+struct difference {
+    struct replay *replay;
+    const struct copy *old;
+    const struct copy *new;
+};
+
+/* Returns the node as the other copy has it, or NULL. A restore can give the ino to another node. */
+static const struct copy_node *node_in(const struct copy *copy, const struct copy_node *node)
+{
+    const struct copy_node *found = node->names == NULL ? copy->root : copy_find(copy, node->ino);
+    bool is_same = found != NULL && found->names != NULL &&
+                   found->attr.birth_ns == node->attr.birth_ns &&
+                   inode_face(&found->attr) == inode_face(&node->attr);
+    return node->names == NULL || is_same ? found : NULL;
+}
+
+static ProtobufCBinaryData text_of(const struct copy_name *name)
+{
+    return wire_bytes(name->text, name->len);
+}
+
+/* Returns the node that has this name in the other copy, or NULL. */
+static const struct copy_node *holder_in(const struct copy *copy, const struct copy_name *name)
+{
+    const struct copy_node *dir = node_in(copy, name->dir);
+    const struct copy_name *found =
+        dir != NULL ? copy_child(dir, name->cookie, text_of(name)) : NULL;
+    return found != NULL ? found->node : NULL;
+}
+
+/* True if `new` has taken the name of the removed file `old`, as by a rename over it. */
+static bool replaces(const struct difference *difference, const struct copy_node *new,
+                     const struct copy_node *old)
+{
+    return new != NULL &&old != NULL &&inode_face(&new->attr) ==
+           FACE_FILE &&inode_face(&old->attr) == FACE_FILE &&copy_find(difference->new, old->ino) ==
+           NULL;
+}
+
+/* Returns the new name of a node of the old copy, if one rename can have led there. Otherwise returns NULL. */
+static const struct copy_name *target_of(const struct difference *difference,
+                                         const struct copy_node *old)
+{
+    const struct copy_node *new = old != NULL ? node_in(difference->new, old) : NULL;
+    if (new == NULL || old->names->next != NULL || new->names->next != NULL ||
+        node_in(difference->old, new->names->dir) == NULL) {
+        return NULL;
+    }
+    const struct copy_node *holder = holder_in(difference->old, new->names);
+    return holder == NULL || replaces(difference, new, holder) ? new->names : NULL;
+}
+
+static uint64_t parent_of(const struct difference *difference, const struct copy_name *name)
+{
+    return name == NULL               ? REPLAY_NOWHERE
+           : name->dir->names == NULL ? difference->new->root->ino
+                                      : name->dir->ino;
+}
+
+/* Returns old attributes without their zxids, so that they never hide the present ones of the same ino. */
+static Wire__Attr former_attr(const struct copy_node *node)
+{
+    Wire__Attr attr = node->attr;
+    attr.azxid = attr.mzxid = attr.pzxid = 0;
+    return attr;
+}
+
+/* Replays a change of the node at the name `at`. A rename leads to `to`. One of the two may be NULL for a rename. */
+static void queue(const struct difference *difference, Wire__EventKind kind,
+                  const struct copy_name *at, const struct copy_name *to)
+{
+    const struct copy_node *node = to != NULL ? to->node : at->node;
+    const struct copy_node *replaced = to != NULL ? holder_in(difference->old, to) : NULL;
+    const struct copy_node *old = node_in(difference->old, node);
+    Wire__Attr attr =
+        copy_find(difference->new, node->ino) == node ? node->attr : former_attr(node);
+    Wire__Attr replaced_attr = WIRE__ATTR__INIT;
+    Wire__Event *event =
+        WIRE(Event, event, .kind = kind, .zxid = attr.czxid, .ino = node->ino, .attr = &attr,
+             .parent = parent_of(difference, at), .name = text_of(at != NULL ? at : to),
+             .to_parent = parent_of(difference, to), .to_name = text_of(to != NULL ? to : at));
+    if (replaces(difference, node, replaced)) {
+        replaced_attr = former_attr(replaced);
+        event->replaced_ino = replaced->ino;
+        event->replaced_attr = &replaced_attr;
+    }
+    struct replay_before before = replay_before(difference->replay->mount, event);
+    before.node = inode_face(&attr);
+    before.had_data = old != NULL && old->attr.data_bytes > 0;
+    replay_queue_event(difference->replay, event, &before);
+}
+
+static void replay_leaving(const struct difference *difference, const struct copy_name *name)
+{
+    const struct copy_node *holder = holder_in(difference->new, name);
+    const struct inode *inode = inode_find(difference->replay->mount, name->node->ino);
+    if ((holder != NULL && holder == node_in(difference->new, name->node)) ||
+        replaces(difference, holder, name->node)) {
+        return;
+    }
+    /* A removal would mark the kernel's inode as dead. */
+    bool is_alive =
+        copy_find(difference->new, name->node->ino) != NULL || (inode != NULL && !inode->gone);
+    queue(difference, is_alive ? WIRE__EVENT_KIND__EVENT_RENAMED : WIRE__EVENT_KIND__EVENT_REMOVED,
+          name, target_of(difference, name->node));
+}
+
+static void replay_arriving(const struct difference *difference, const struct copy_name *name)
+{
+    const struct copy_node *holder = holder_in(difference->old, name);
+    const struct copy_node *old = node_in(difference->old, name->node);
+    const Wire__Attr *attr = &name->node->attr;
+    if ((old == NULL || old != holder) && target_of(difference, old) == NULL) {
+        const struct inode *inode = inode_find(difference->replay->mount, attr->ino);
+        bool is_moved = old != NULL || (inode != NULL && inode->nlookup[FACE_DIR] > 0) ||
+                        replaces(difference, name->node, holder);
+        queue(difference,
+              is_moved ? WIRE__EVENT_KIND__EVENT_RENAMED : WIRE__EVENT_KIND__EVENT_CREATED,
+              is_moved ? NULL : name, is_moved ? name : NULL);
+    }
+    if (old == NULL || !copy_attrs_differ(&old->attr, attr)) {
+        return;
+    }
+    if (old->attr.mzxid != attr->mzxid || old->attr.mtime_ns != attr->mtime_ns) {
+        queue(difference, WIRE__EVENT_KIND__EVENT_DATA, name, NULL);
+    }
+    if (old->attr.aversion != attr->aversion || old->attr.mode != attr->mode ||
+        old->attr.uid != attr->uid || old->attr.gid != attr->gid) {
+        queue(difference, WIRE__EVENT_KIND__EVENT_ATTR, name, NULL);
+    }
+}
+
+/* Lists all names of a copy (const struct copy_name *), each after that of its directory. Without memory the list is
+ * incomplete; watchers are told to rescan in any case. */
+static struct buffer list_names(const struct copy *copy)
+{
+    struct buffer names = {0};
+    (void)buffer_append(&names, copy->root->children.data, copy->root->children.len);
+    for (size_t at = 0; at < names.len; at += sizeof(struct copy_name *)) {
+        const struct copy_node *node = (*(struct copy_name **)(void *)(names.data + at))->node;
+        (void)buffer_append(&names, node->children.data, node->children.len);
+    }
+    return names;
+}
+
+void replay_queue_difference(struct replay *replay, const struct copy *old, const struct copy *new)
+{
+    const struct difference difference = {.replay = replay, .old = old, .new = new};
+    struct buffer list = list_names(old);
+    const struct copy_name *const *names = (const void *)list.data;
+    for (size_t i = list.len / sizeof *names; i > 0; i--) {
+        replay_leaving(&difference, names[i - 1]);
+    }
+    buffer_done(&list);
+    list = list_names(new);
+    names = (const void *)list.data;
+    for (size_t i = 0; i < list.len / sizeof *names; i++) {
+        replay_arriving(&difference, names[i]);
+    }
+    buffer_done(&list);
+}
