@@ -53,7 +53,7 @@ extern const char version_text[];
 #define FEATURE_KEPT_DATA   14u
 #define FEATURE_HOSTS       14u /* replicas tell each other which hosts are connected */
 #define FEATURE_NEW_SECRETS 14u /* a key can get a new secret */
-/* An identity has up to GROUPS_MAX groups, also on a unix socket. An ACL with an empty mask is ignored, as in Linux. */
+/* An identity has up to GROUPS_MAX groups, capabilities and the options of its mount. ACLs apply exactly as in Linux. */
 #define FEATURE_CALLERS 15u
 /* A mirror can read recent versions of files, hears when an ancestor moves, and reports its health. */
 #define FEATURE_WHOLE_STATES 15u

@@ -7,6 +7,7 @@
  */
 #include "common/wire_level.h"
 
+#include "common/limits.h"
 #include "common/version.h"
 
 enum importance {
@@ -70,6 +71,9 @@ static const struct row rows[] = {
     {&wire__identity__descriptor, 21, 21, FEATURE_GUARDS, NEEDED},
     {&wire__identity__descriptor, 22, 22, FEATURE_KEYS, NEEDED},
     {&wire__identity__descriptor, 23, 23, FEATURE_WRITERS, NEEDED},
+    {&wire__identity__descriptor, 24, 25, FEATURE_CALLERS, HINT},
+    {&wire__identity__descriptor, 26, 26, FEATURE_CALLERS, NEEDED},
+    {&wire__shown__descriptor, 1, 6, FEATURE_CALLERS, NEEDED},
     {&wire__address__descriptor, 1, 3, FEATURE_BASE, NEEDED},
     {&wire__address__descriptor, 4, 4, FEATURE_HISTORY, NEEDED},
     {&wire__op__descriptor, 1, 10, FEATURE_BASE, NEEDED},
@@ -275,6 +279,17 @@ static enum err downgrade_field(ProtobufCMessage *message, const ProtobufCFieldD
         err = downgrade_value(field, values + i * value_size(field), level);
     }
     return err;
+}
+
+enum err wire_downgrade_identity(Wire__Identity *identity, uint32_t level)
+{
+    if (level >= FEATURE_CALLERS) {
+        return ERR_OK;
+    }
+    identity->n_groups = identity->n_groups < GROUPS_OLD_MAX ? identity->n_groups : GROUPS_OLD_MAX;
+    identity->capabilities = 0;
+    identity->top = 0;
+    return identity->shown == NULL ? ERR_OK : ERR_OLD_REPLICAS;
 }
 
 /* No message type contains itself, so the recursion is bounded. */

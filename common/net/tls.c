@@ -205,9 +205,7 @@ static SSL_CTX *make_context(const SSL_METHOD *method)
 
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
-        /* Allow only the cipher suites with SHA-256, which is the digest of our pre-shared keys. */
-        SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") !=
-            1 ||
+        SSL_CTX_set_ciphersuites(context, TLS_KEY_SUITES) != 1 ||
         SSL_CTX_set1_groups_list(context, groups) != 1 ||
         SSL_CTX_add_custom_ext(context, HINT_EXTENSION, SSL_EXT_CLIENT_HELLO, on_add_hint, NULL,
                                NULL, NULL, NULL) != 1 ||
@@ -372,6 +370,11 @@ static void explain(struct tls *tls)
         tls->state = TLS_FAILED;
         return;
     }
+    if (tls->server != NULL && tls->server->certificates != NULL &&
+        code == SSL_R_NO_SHARED_CIPHER) {
+        fail(tls, "it offers no cipher suite with AES-GCM or ChaCha20 and forward secrecy", false);
+        return;
+    }
     for (size_t i = 0; i < sizeof(causes) / sizeof(causes[0]); i++) {
         if (causes[i].code == code) {
             fail(tls, causes[i].text, causes[i].with_name);
@@ -415,6 +418,10 @@ static void run_handshake(struct tls *tls)
     } else {
         tls->state = TLS_SECURED;
         OPENSSL_cleanse(tls->psk.secret, sizeof(tls->psk.secret));
+        /* OpenSSL skips a key that does not suit the cipher, without any proof of its secret. */
+        if (SSL_session_reused(tls->ssl) != 1) {
+            tls->psk.name[0] = '\0';
+        }
     }
 }
 

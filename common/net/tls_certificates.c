@@ -185,6 +185,8 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
 
     if (certificates == NULL || context == NULL ||
         SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION) != 1 ||
+        /* Pre-shared keys need SHA-256, so we prefer those suites. */
+        SSL_CTX_set_ciphersuites(context, TLS_KEY_SUITES ":TLS_AES_256_GCM_SHA384") != 1 ||
         /* For TLS 1.2, allow only ciphers with forward secrecy. */
         SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20") != 1) {
         goto out;
@@ -192,6 +194,7 @@ enum err tls_certificates_read(const char *certificate, const char *key, const c
     /* OpenSSL requires a session id context whenever peer verification is on, even for connections with a pre-shared
      * key. */
     (void)SSL_CTX_set_session_id_context(context, (const unsigned char *)"quorumfs", 8);
+    SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
     /* As in a Java truststore, an authority is trusted even without its root certificate. */
     (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);

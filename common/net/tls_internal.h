@@ -8,6 +8,9 @@
 
 #include "common/net/tls.h"
 
+/* The cipher suites of TLS 1.3 with SHA-256, which is the digest of our pre-shared keys. */
+#define TLS_KEY_SUITES "TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256"
+
 struct tls_certificates {
     SSL_CTX *context;
     struct validity validity;

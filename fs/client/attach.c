@@ -483,7 +483,8 @@ static void on_opened(struct client *client, const Wire__Opened *opened)
         phase_set(client, PHASE_WELCOMED);
         set_leader(client, 0);
     } else if (err != ERR_OK) {
-        attach_leave(client, err_text(err), LEAVE_FOR_NEXT);
+        attach_leave(client, err == ERR_LIMIT ? "too many sessions" : err_text(err),
+                     LEAVE_FOR_NEXT);
     } else if (!opened_is_valid(client, opened)) {
         attach_leave(client, "malformed answer to a session request", LEAVE_FOR_NEXT);
     } else if (opened->restored && client->session != 0) {

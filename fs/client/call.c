@@ -116,6 +116,11 @@ void call_wake(struct client *client, uint64_t at_ms)
 
 /* ---- older replicas ---- */
 
+enum err client_downgrade_identity(const struct client *client, Wire__Identity *identity)
+{
+    return wire_downgrade_identity(identity, client->replica_level);
+}
+
 /* Converts a request to the feature level of the connected replica. Fails with ERR_OLD_REPLICAS if that is impossible.
  * An older replica would close the connection for an unknown request, ignore an unknown field of a read, or put an
  * unknown field into a log entry that it cannot read. */
@@ -126,8 +131,9 @@ static enum err downgrade(const struct client *client, Wire__Request *request)
     uint32_t level = client->replica_level == 0 ? FEATURE_ZOOKEEPER
                                                 : MAX(client->replica_level, FEATURE_CANCELS);
 
-    if (level < FEATURE_CALLERS && request->identity != NULL) {
-        request->identity->n_groups = MIN(request->identity->n_groups, GROUPS_OLD_MAX);
+    if (request->identity != NULL &&
+        client_downgrade_identity(client, request->identity) != ERR_OK) {
+        return ERR_OLD_REPLICAS;
     }
     return level >= FEATURE_LEVEL_MAX ? ERR_OK : wire_downgrade(&request->base, level);
 }

@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "fs/mount/base/timer.h"
+#include "fs/mount/control/relay_sessions.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/unfinished.h"
@@ -58,6 +59,7 @@ void modules_end(struct mount *mount)
 void modules_free(struct mount *mount)
 {
     handle_close_all(mount);
+    relay_sessions_expire(&mount->relay_sessions, UINT64_MAX);
     retries_free(mount);
     inode_free_all(mount);
     view_nodes_free(mount->view_nodes);

@@ -15,6 +15,7 @@
 #include "common/logging.h"
 #include "common/plant.h"
 #include "common/version.h"
+#include "common/wire_level.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
@@ -167,8 +168,8 @@ enum err command_change(struct replica *replica, struct client *client, const st
     };
     char writer[WRITER_BYTES_MAX];
     Wire__Identity identity = *change->identity;
-    if (tree_feature_level(replica->tree) < FEATURE_CALLERS && identity.n_groups > GROUPS_OLD_MAX) {
-        identity.n_groups = GROUPS_OLD_MAX;
+    if (wire_downgrade_identity(&identity, tree_feature_level(replica->tree)) != ERR_OK) {
+        return ERR_OLD_REPLICAS;
     }
     identity.key = client->origin.key;
     identity.writer = writer_of(replica, client, change, writer);

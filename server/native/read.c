@@ -21,17 +21,25 @@
 #define PAGE_ROWS   500u /* the cost of a full page of a listing */
 #define ENTRY_BYTES 150u /* of a typical entry in a listing */
 
+static struct tree_identity identity_of(const Wire__Identity *who)
+{
+    return (struct tree_identity){
+        .trusted = who->trusted,
+        .uid = who->uid,
+        .gid = who->gid,
+        .group_count = who->n_groups < GROUPS_MAX ? who->n_groups : GROUPS_MAX,
+        .groups = who->groups,
+        .capabilities = who->capabilities,
+        .top = who->top,
+        .shown = who->shown,
+    };
+}
+
 struct tree_identity read_identity(const struct client *client, const Wire__Identity *claimed)
 {
     const Wire__Identity who = request_identity(client, claimed);
 
-    return (struct tree_identity){
-        .trusted = who.trusted,
-        .uid = who.uid,
-        .gid = who.gid,
-        .group_count = who.n_groups < GROUPS_MAX ? who.n_groups : GROUPS_MAX,
-        .groups = who.groups,
-    };
+    return identity_of(&who);
 }
 
 void read_set_node(struct read *read, const struct node_attr *attr)
@@ -77,6 +85,22 @@ bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t f
 
 /* ---- handlers ---- */
 
+/* A mount that we do not trust cannot gain permissions by naming its caller. But it needs us to refuse a past that it may
+ * read and its caller may not. Call this after the mount's own permissions are checked. */
+static enum err check_named_caller(const struct read *read, bool reads_data)
+{
+    if (read->client->origin.trusted || read->request->identity == NULL || read->at.zxid == 0) {
+        return ERR_OK;
+    }
+    const struct tree_identity who = identity_of(read->request->identity);
+    struct buffer none = {0};
+    struct node_attr attr;
+    enum err err = reads_data ? tree_read(read->tree, &read->at, &who, 0, 0, &attr, &none)
+                              : tree_lookup(read->tree, &read->at, &who, &attr, NULL);
+    buffer_done(&none);
+    return err;
+}
+
 static enum err read_lookup(struct read *read)
 {
     struct node_attr attr;
@@ -85,6 +109,9 @@ static enum err read_lookup(struct read *read)
     Wire__Attr wire_parent;
     enum err err = tree_lookup(read->tree, &read->at, &read->who, &attr, &parent);
 
+    if (err == ERR_OK) {
+        err = check_named_caller(read, /* reads_data */ false);
+    }
     if (err == ERR_OK) {
         read_set_node(read, &attr);
     }
@@ -224,7 +251,9 @@ static enum err read_data(struct read *read)
     }
     enum err err = tree_read(read->tree, &read->at, &read->who, wanted->offset,
                              data_bytes_max(wanted), &attr, &data);
-    if (err == ERR_STALE) {
+    if (err == ERR_OK) {
+        err = check_named_caller(read, /* reads_data */ true);
+    } else if (err == ERR_STALE) {
         err = read_removed(read, &attr, &data);
         read->answer.removed_ino = err == ERR_OK ? attr.ino : 0;
     }

@@ -108,6 +108,10 @@ struct tree_identity {
     uint32_t gid;
     size_t group_count;
     const uint32_t *groups;
+    /* see Identity in wire.proto */
+    uint32_t capabilities;
+    uint64_t top;
+    const Wire__Shown *shown;
 };
 
 /* Fails with ERR_NO_NODE for a missing name, ERR_STALE for a missing ino, ERR_ACCESS without search permission,

@@ -284,21 +284,18 @@ static enum err add_watch(struct reading *reading)
                                   : WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE);
 }
 
-/* Converts a Watcher.WatcherType to watch bits, or returns 0 for an unknown type. `current` holds the client's current
- * watches. The types Children and Data select the one-shot watch. If the client has no such watch, they select the
- * persistent watches instead, because clients before 3.9 have no types for those. */
-static unsigned bits_of_type(int32_t type, unsigned current)
+/* Converts a Watcher.WatcherType to watch bits, or returns 0 for an unknown type. Clients before 3.9 remove persistent
+ * watches with the type Any. */
+static unsigned bits_of_type(int32_t type)
 {
     static const unsigned persistent = WATCH_DATA_PERSISTENT | WATCH_CHILD_PERSISTENT;
     static const unsigned recursive = WATCH_DATA_RECURSIVE | WATCH_CHILD_RECURSIVE;
 
     switch (type) {
     case 1: /* Children */
-        return (current & WATCH_CHILD) != 0 ? WATCH_CHILD
-                                            : WATCH_CHILD_PERSISTENT | WATCH_CHILD_RECURSIVE;
+        return WATCH_CHILD;
     case 2: /* Data */
-        return (current & WATCH_DATA) != 0 ? WATCH_DATA
-                                           : WATCH_DATA_PERSISTENT | WATCH_DATA_RECURSIVE;
+        return WATCH_DATA;
     case 3: /* Any */
         return WATCH_DATA | WATCH_CHILD | persistent | recursive;
     case 4: /* Persistent */
@@ -319,7 +316,7 @@ static enum err check_or_remove_watches(struct reading *reading)
         return ERR_MALFORMED;
     }
     unsigned current = zk_watch_clear(reading->replica, reading->client, &path, /* nothing */ 0);
-    unsigned bits = bits_of_type(type, current);
+    unsigned bits = bits_of_type(type);
     if (bits == 0) {
         return ERR_MALFORMED;
     }

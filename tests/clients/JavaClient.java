@@ -203,6 +203,8 @@ public final class JavaClient {
             other.zk.setData("/java/w", null, -1);
             one.expect(EventType.NodeDataChanged, "/java/w");
         }
+        fails(KeeperException.Code.NOWATCHER,
+                () -> one.zk.removeAllWatches("/java/w", Watcher.WatcherType.Children, false));
         create(other.zk, "/java/w/y", CreateMode.PERSISTENT);
         one.expect(EventType.NodeChildrenChanged, "/java/w");
         one.zk.removeAllWatches("/java/w", Watcher.WatcherType.Any, false);

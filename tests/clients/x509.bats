@@ -52,6 +52,28 @@ for i in range(100):
 PYTHON
 }
 
+# ask_srvr OPTION...: connects with the certificate of web1, and sends `srvr`.
+ask_srvr()
+{
+    timeout 20 openssl s_client -quiet -connect "127.0.0.1:${CLIENT_PORTS[1]}" -cert web1.pem -key web1.key -CAfile ca.pem \
+        "$@" <<<srvr
+}
+
+@test "a certificate works with each cipher suite of TLS 1.3, and the log says if no suite fits" {
+    start
+    for suite in TLS_AES_128_GCM_SHA256 TLS_AES_256_GCM_SHA384 TLS_CHACHA20_POLY1305_SHA256; do
+        ask_srvr -tls1_3 -ciphersuites "$suite" | grep Mode:
+    done
+    run ! ask_srvr -tls1_3 -ciphersuites TLS_AES_128_CCM_SHA256
+    wait_for 5 grep -q 'event=client_refused.*no cipher suite' 1/log
+}
+
+@test "a client with a certificate gets no key by naming it" {
+    start
+    ctl 1 key add --read-only guest >/dev/null # A ZooKeeper client with this key would be refused.
+    ask_srvr -tls1_3 -ciphersuites TLS_AES_256_GCM_SHA384 -psk_identity guest -psk "$(printf %064d 1)" | grep Mode:
+}
+
 @test "foreign certificates and an incomplete TLS configuration are refused with a reason" {
     start
     mkdir others

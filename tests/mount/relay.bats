@@ -207,3 +207,22 @@ END
     kill "$holder"
     ends_with 143 "$holder"
 }
+
+@test "the sessions of killed programs count against their user, and those of ended ones do not" {
+    install -d -o 1001 "$K/other"
+    guest lock --session-timeout 10m "$K/team/l" -- true
+    python3 - "$K" "$T/quorumctl" <<'END'
+import os, signal, subprocess, sys
+mount, quorumctl = sys.argv[1:]
+command = [quorumctl, "lock", "-s", "--session-timeout", "10m", mount + "/team/l", "--", "sh", "-c", "echo $PPID; exec cat"]
+for _ in range(16):
+    for launcher in [subprocess.Popen(command, user=1000, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(16)]:
+        keeper = int(launcher.stdout.readline())
+        launcher.send_signal(signal.SIGSTOP)  # It would end the keeper's session.
+        os.kill(keeper, signal.SIGKILL)
+        launcher.kill()
+        launcher.communicate()
+END
+    fails_with "too many sessions" guest --timeout 1 lock "$K/team/more" -- true
+    as 1001 "$T/quorumctl" lock "$K/other/l" -- true
+}

@@ -6,13 +6,17 @@
 #include "fs/mount/base/caller.h"
 
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/check.h"
+#include "common/posix_acl.h"
+#include "fs/mount/base/process.h"
 
-struct caller *caller_new(uint32_t uid, uint32_t gid)
+struct caller *caller_new(uint32_t uid, uint32_t gid, size_t group_count)
 {
-    struct caller *caller = calloc(1, sizeof *caller);
+    struct caller *caller = calloc(1, sizeof *caller + group_count * sizeof(uint32_t));
     if (caller == NULL) {
         return NULL;
     }
@@ -21,6 +25,65 @@ struct caller *caller_new(uint32_t uid, uint32_t gid)
     caller->identity.uid = uid;
     caller->identity.gid = gid;
     caller->identity.groups = caller->groups;
+    caller->identity.n_groups = group_count;
+    return caller;
+}
+
+/* Completes the identity with what else the kernel goes by: capabilities, the root of the mount, and its options. */
+static void apply_options(const struct mount *mount, struct caller *caller)
+{
+    const struct mount_options *options = mount->options;
+    Wire__Identity *identity = &caller->identity;
+
+    identity->trusted =
+        !options->default_permissions ||
+        (caller_is_capable(caller, CAP_DAC_OVERRIDE) && caller_is_capable(caller, CAP_FOWNER) &&
+         caller_is_capable(caller, CAP_FSETID));
+    if (identity->trusted) {
+        return;
+    }
+    identity->capabilities = (uint32_t)caller->capabilities;
+    identity->top = mount->root_ino;
+    if (options->show_uid || options->show_gid || options->show_mode) {
+        caller->shown = *WIRE(Shown, shown, .has_uid = options->show_uid, .uid = options->uid,
+                              .has_gid = options->show_gid, .gid = options->gid,
+                              .has_mode = options->show_mode, .mode = options->mode);
+        identity->shown = &caller->shown;
+    }
+}
+
+/* True if the replicas check at least what the kernel would. Replicas that do not trust the mount take every caller for
+ * the mount's user. With a key without root they take only the ids, and root for nobody. */
+static bool is_checkable(struct mount *mount, const Wire__Identity *identity)
+{
+    const struct client_status status = mount_status(mount);
+
+    /* Only a trusted mount has a mirror, and it can start before any replica answers. */
+    if (identity->trusted || (status.trusted && !status.no_root) || mount->copy != NULL) {
+        return true;
+    }
+    return identity->shown == NULL &&
+           (status.no_root ? identity->uid != 0 : status.is_unix && identity->uid == geteuid());
+}
+
+struct caller *caller_read(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid)
+{
+    struct process_credentials credentials;
+
+    process_read_credentials(tid, &credentials);
+    struct caller *caller = caller_new(uid, gid, MIN(credentials.group_count, GROUPS_MAX));
+    if (caller == NULL) {
+        return NULL;
+    }
+    memcpy(caller->groups, credentials.groups, caller->identity.n_groups * sizeof(uint32_t));
+    caller->capabilities = credentials.capabilities;
+    apply_options(mount, caller);
+    caller->has_all_groups = credentials.group_count <= GROUPS_MAX;
+    caller->is_checkable = caller->has_all_groups && is_checkable(mount, &caller->identity);
+    if (mount->names_callers) {
+        caller->identity.shown =
+            NULL; /* The replicas ignore it, but older ones would refuse every request. */
+    }
     return caller;
 }
 
@@ -42,13 +105,18 @@ void caller_unref(struct caller *caller)
     }
 }
 
-static bool is_in_group(const struct caller *caller, uint32_t gid)
+bool caller_is_capable(const struct caller *caller, unsigned capability)
 {
-    size_t i = 0;
-    while (i < caller->identity.n_groups && caller->groups[i] != gid) {
-        i++;
-    }
-    return caller->identity.gid == gid || i < caller->identity.n_groups;
+    return (caller->capabilities >> capability & 1u) != 0;
+}
+
+bool caller_is_member(const struct caller *caller, uint32_t gid)
+{
+    const struct posix_user user = {.gid = caller->identity.gid,
+                                    .groups = caller->groups,
+                                    .group_count = caller->identity.n_groups};
+
+    return posix_user_is_member(&user, gid);
 }
 
 bool caller_may(const struct caller *caller, const Wire__Attr *attr, int access)
@@ -58,7 +126,7 @@ bool caller_may(const struct caller *caller, const Wire__Attr *attr, int access)
     }
     bool is_root = caller->identity.uid == 0;
     bool is_owner = attr->uid == (is_root ? UID_NOBODY : caller->identity.uid);
-    bool is_member = is_root ? attr->gid == UID_NOBODY : is_in_group(caller, attr->gid);
+    bool is_member = is_root ? attr->gid == UID_NOBODY : caller_is_member(caller, attr->gid);
     uint32_t granted = is_owner ? attr->mode >> 6 : is_member ? attr->mode >> 3 : attr->mode;
     if (attr->kind == WIRE__KIND__KIND_PLAIN && (granted & R_OK) != 0) {
         granted |= X_OK; /* as stat(2) shows it */
@@ -71,4 +139,11 @@ bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr
 {
     return caller != NULL && caller->identity.uid == 0 &&
            !caller_may(caller, attr, (reads ? R_OK : 0) | (writes ? W_OK : 0));
+}
+
+bool caller_is_squashed(const struct caller *caller)
+{
+    return caller != NULL &&
+           (caller->identity.uid == 0 || caller_is_capable(caller, CAP_DAC_OVERRIDE) ||
+            caller_is_capable(caller, CAP_DAC_READ_SEARCH));
 }

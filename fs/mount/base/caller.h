@@ -2,29 +2,45 @@
  *
  * The "caller" is the user on whose behalf the mount sends a request. Normally the kernel checks this user's
  * permissions. Some keys do not allow the host to act as root (mount->names_callers). With such a key the replicas
- * check the permissions, so each request must carry the caller's identity. With any other key, only `.quorumfs/ctl` and
- * the view of the past use a caller. All other caller pointers are then NULL. The functions below accept NULL.
+ * check the permissions, so each request must carry the caller's identity. With any other key, only the ways beside the
+ * kernel use a caller: `.quorumfs/ctl`, the relay and the view of the past. All other caller pointers are then NULL. The
+ * functions below accept NULL, unless they say otherwise.
  */
 #pragma once
 
+#include <linux/capability.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "common/limits.h"
 #include "common/wire.h"
 #include "fs/mount/base/mount.h"
 
-/* A user and the groups of the calling process. Immutable once shared. */
+/* The credentials of the calling process. Immutable once shared. */
 struct caller {
     uint32_t refs;
-    Wire__Identity identity; /* identity.groups points to the array below */
-    uint32_t groups[GROUPS_MAX];
+    uint64_t capabilities; /* those that count in the mount's user namespace */
+    bool has_all_groups;   /* false above GROUPS_MAX; a missing group might take permissions away */
+    /* False if the replicas would let `identity` change more than the kernel lets the caller. */
+    bool is_checkable;
+    Wire__Identity identity; /* points to the fields below */
+    Wire__Shown shown;
+    uint32_t groups[];
 };
 
-/* Returns a caller with one reference and no groups, or NULL if memory runs out. */
-struct caller *caller_new(uint32_t uid, uint32_t gid);
+/* Says who is calling, with one reference; NULL if memory runs out. The ids are those of a kernel request, and the thread
+ * must be waiting for the reply. The identity makes the replicas decide as the kernel does on this mount. */
+struct caller *caller_read(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid);
+
+/* Returns a caller with one reference and room for this many groups, or NULL if memory runs out. */
+struct caller *caller_new(uint32_t uid, uint32_t gid, size_t group_count);
 struct caller *caller_ref(struct caller *caller);
 void caller_unref(struct caller *caller);
+
+/* These two functions do not accept NULL. */
+bool caller_is_capable(const struct caller *caller, unsigned capability);
+bool caller_is_member(const struct caller *caller, uint32_t gid);
 
 /* The identity to put in a request. A NULL `caller` means that the mount acts on its own behalf. If the replicas need
  * an identity in that case, the node's owner is used. */
@@ -42,3 +58,6 @@ bool caller_may(const struct caller *caller, const Wire__Attr *attr, int access)
  * never. Otherwise root could read cached data or change data that other users are writing. */
 bool caller_is_squashed_root(const struct caller *caller, const Wire__Attr *attr, bool reads,
                              bool writes);
+
+/* True if the kernel skips permission checks for the caller, but the replicas do not. */
+bool caller_is_squashed(const struct caller *caller);

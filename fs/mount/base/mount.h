@@ -61,12 +61,13 @@ struct mount {
     struct view_nodes *view_nodes;
 
     /* Tables and lists. Each belongs to the source file with the same name. */
-    struct inode *inodes;          /* by ino */
-    struct handle *handles;        /* all open files */
-    struct condition *conditions;  /* set by user.znode.if-version; the newest first */
-    struct watched *watched;       /* processes watched for their exit, by pid */
-    struct stream *streams;        /* the open `.quorumfs/events` files */
-    struct relay *relays;          /* the open relay files */
+    struct inode *inodes;         /* by ino */
+    struct handle *handles;       /* all open files */
+    struct condition *conditions; /* set by user.znode.if-version; the newest first */
+    struct watched *watched;      /* processes watched for their exit, by pid */
+    struct stream *streams;       /* the open `.quorumfs/events` files */
+    struct relay *relays;         /* the open relay files */
+    struct relay_session *relay_sessions;
     struct renumbered *renumbered; /* maps temporary nodeids to inos (kinode.c) */
     struct walk *walks;            /* the system calls of threads (retry.c) */
     struct listing *listings;      /* pages of directories that are being listed */

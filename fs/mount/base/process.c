@@ -192,17 +192,43 @@ uint64_t process_started(pid_t tgid)
     return read_stat(tgid, STAT_START);
 }
 
-bool process_has_capability(pid_t tid, int capability)
+/* True if the thread is in the user namespace of this process. Only a process that may trace the thread can see its
+ * namespace. Any other compares the maps of user ids. */
+static bool is_in_our_namespace(pid_t tid)
 {
     char path[64];
-    char status[4096];
     struct stat theirs;
     struct stat ours;
     (void)snprintf(path, sizeof path, "/proc/%d/ns/user", (int)tid);
-    return read_proc(tid, "status", status, sizeof status) &&
-           (number_after(status, "\nCapEff:", 16) >> capability & 1u) != 0 &&
-           stat(path, &theirs) == 0 && stat("/proc/self/ns/user", &ours) == 0 &&
-           theirs.st_ino == ours.st_ino;
+    if (stat(path, &theirs) == 0) {
+        return stat("/proc/self/ns/user", &ours) == 0 && theirs.st_ino == ours.st_ino;
+    }
+    char their_map[256];
+    char our_map[sizeof their_map];
+    return read_proc(tid, "uid_map", their_map, sizeof their_map) &&
+           read_proc(getpid(), "uid_map", our_map, sizeof our_map) &&
+           strcmp(their_map, our_map) == 0;
+}
+
+void process_read_credentials(pid_t tid, struct process_credentials *out)
+{
+    static const char key[] = "\nGroups:\t";
+    char status[4096 + GROUPS_MAX * sizeof "4294967295"];
+    const char *line = read_proc(tid, "status", status, sizeof status) ? strstr(status, key) : NULL;
+    out->capabilities = 0;
+    out->group_count = 0;
+    if (line == NULL) {
+        return;
+    }
+    char *end = NULL;
+    for (const char *at = line + strlen(key); *at >= '0' && *at <= '9'; at = end + (*end == ' ')) {
+        uint32_t gid = (uint32_t)strtoul(at, &end, 10);
+        if (out->group_count++ < GROUPS_MAX) {
+            out->groups[out->group_count - 1] = gid;
+        }
+    }
+    uint64_t capabilities = number_after(status, "\nCapEff:", 16);
+    out->capabilities = capabilities != 0 && is_in_our_namespace(tid) ? capabilities : 0;
 }
 
 bool process_will_continue(pid_t tid)

@@ -14,6 +14,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "common/limits.h"
 #include "common/wire.h"
 
 #define PROGRAM_NAME_BYTES 32u
@@ -129,9 +130,16 @@ bool process_changes_by_path(pid_t tid, bool if_unknown);
  * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
 
-/* True if thread `tid` has the capability and is in the user namespace of the mount process. False if the answer is
- * unknown. */
-bool process_has_capability(pid_t tid, int capability);
+/* What decides a thread's permissions, besides its user and its primary group. */
+struct process_credentials {
+    /* The effective capabilities. None count if the thread is in another user namespace than the mount process. */
+    uint64_t capabilities;
+    size_t group_count; /* above GROUPS_MAX if the groups do not fit */
+    uint32_t groups[GROUPS_MAX];
+};
+
+/* Reads the credentials of the blocked thread `tid`. A thread that /proc does not show has none. */
+void process_read_credentials(pid_t tid, struct process_credentials *out);
 
 /* Writes the name of the thread's process as a C string, which is empty if the process is unknown. */
 void process_name(pid_t tid, char *name, size_t name_bytes);

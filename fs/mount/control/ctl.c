@@ -44,7 +44,7 @@ struct ctl {
     size_t read; /* bytes of the answer already read */
 
     struct task *task; /* the write that is in flight, or NULL */
-    /* The writing user. Replicas check this user's permissions, unless the user is root. */
+    /* The writing user. Replicas check this user's permissions. */
     struct caller *caller;
     struct buffer text;
     size_t at; /* offset of the next line in `text` */
@@ -335,6 +335,12 @@ static void placed(struct task *task, enum err err, const Wire__Answer *answer)
 static void execute_lines(struct ctl *ctl)
 {
     ctl->executing = true;
+    if (!ctl->caller->is_checkable) {
+        ctl->reason =
+            "the replicas cannot check your permissions on this mount; use the files themselves";
+        task_fail(ctl->task, ERR_ACCESS);
+        return;
+    }
     ctl->policy_at = 0;
     if (mount_is_whole_tree(ctl->mount)) {
         ask_policies(ctl);
@@ -394,12 +400,12 @@ static enum err take_commit(struct ctl *ctl)
     return ERR_OK;
 }
 
-/* Only root and the user who mounted the filesystem may change the read-only mode. */
+/* The caller must be able to remount the filesystem, or be the user other than root who has mounted it. */
 static enum err set_read_only(struct ctl *ctl, bool read_only)
 {
     static struct mount_options changed; /* Static, because a process has only one mount. */
-    uid_t uid = fuse_req_ctx(ctl->task->req)->uid;
-    if (uid != 0 && uid != geteuid()) {
+    uid_t uid = ctl->caller->identity.uid;
+    if (!caller_is_capable(ctl->caller, CAP_SYS_ADMIN) && (uid == 0 || uid != geteuid())) {
         return ERR_PERM;
     }
     changed = *ctl->mount->options;
@@ -523,7 +529,6 @@ static void ctl_write(fuse_req_t req, fuse_ino_t nodeid, const char *text, size_
         task_fail(task, err);
         return;
     }
-    ctl->caller->identity.trusted = ctl->caller->identity.uid == 0;
     execute_text(ctl);
 }
 

@@ -266,8 +266,19 @@ static void start_once(struct stream *stream)
 
 /* ---- operations ---- */
 
+/* The stream shows the names in all directories. The file's mode admits root even if it may not list them all. */
+static bool may_list_all(fuse_req_t req)
+{
+    return !task_mount(req)->options->default_permissions ||
+           task_is_capable(req, CAP_DAC_OVERRIDE) || task_is_capable(req, CAP_DAC_READ_SEARCH);
+}
+
 static void stream_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
+    if (!may_list_all(req)) {
+        (void)fuse_reply_err(req, EACCES);
+        return;
+    }
     struct mount *mount = task_mount(req);
     uint64_t number = own_number(nodeid);
     struct stream *stream = calloc(1, sizeof *stream);

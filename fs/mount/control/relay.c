@@ -10,8 +10,7 @@
  *
  * Invariant 1: bytes of the caller reach the replica only through relay_filter.
  * Invariant 2: a relay is freed once its file is closed, its question is answered and its stream is gone.
- * Invariant 3: the replica grants the caller nothing that the kernel would refuse by modes. The replica checks the
- * caller's identity against the real modes, so a mount on which other rules apply serves only root.
+ * Invariant 3: the replica grants the caller nothing that the kernel would refuse by modes (caller.h).
  */
 #include "fs/mount/control/own.h"
 
@@ -26,18 +25,20 @@
 #include <utlist.h>
 
 #include "common/net/stream.h"
-#include "fs/mount/base/process.h"
+#include "common/refusal.h"
 #include "fs/mount/control/relay_filter.h"
+#include "fs/mount/control/relay_sessions.h"
 
-#define RELAYS_USER_MAX  (RELAYS_MAX / 4) /* so that one user cannot shut out the others */
-#define RELAYS_BYTES_MAX (32u * MIB)      /* bytes that wait in all relays together */
-#define RELAY_SURE_BYTES (16u * KIB)      /* a relay may hold these even beyond that limit */
+#define RELAYS_BYTES_MAX (32u * MIB) /* bytes that wait in all relays together */
+#define RELAY_SURE_BYTES (16u * KIB) /* a relay may hold these even beyond that limit */
 
 struct relay {
     struct mount *mount;
     struct relay *prev; /* in mount->relays */
     struct relay *next;
     struct caller *caller;
+    struct relay_session *session; /* NULL until the caller asks for one */
+    uint64_t close_call;           /* the request that closes the session, or 0 */
     uint64_t dir_ino;
     struct buffer dir_path;
     uint64_t lockable_ino; /* see struct relay_scope */
@@ -60,6 +61,8 @@ static void free_if_unused(struct relay *relay)
 {
     if (relay->is_closed && !relay->asks && relay->stream == NULL) {
         DL_DELETE(relay->mount->relays, relay);
+        relay_session_release(relay->session, uv_now(relay->mount->loop));
+        relay_sessions_expire(&relay->mount->relay_sessions, uv_now(relay->mount->loop));
         caller_unref(relay->caller);
         buffer_done(&relay->dir_path);
         buffer_done(&relay->input);
@@ -129,15 +132,52 @@ static void settle(struct relay *relay, enum err err)
     }
 }
 
-/* True if the kernel lets this caller do less than the mount itself may. */
-static bool is_restricted(const struct mount *mount, const struct caller *caller)
+/* ---- the session ---- */
+
+/* Counts the session that the caller asks for. Fails with ERR_LIMIT if there is no room for it. */
+static enum err note_request(struct relay *relay, const Wire__ToReplica *message)
 {
-    return mount->options->default_permissions && !caller->identity.trusted;
+    uint64_t now_ms = uv_now(relay->mount->loop);
+    const Wire__Request *request =
+        message->body_case == WIRE__TO_REPLICA__BODY_REQUEST ? message->request : NULL;
+    if (request != NULL && request->body_case == WIRE__REQUEST__BODY_OP &&
+        request->op->body_case == WIRE__OP__BODY_SESSION_CLOSE) {
+        relay->close_call = request->call;
+    }
+    if (message->body_case != WIRE__TO_REPLICA__BODY_OPEN) {
+        return ERR_OK;
+    }
+    relay_session_release(relay->session, now_ms);
+    relay->session = NULL;
+    relay->close_call = 0;
+    return relay_sessions_take(&relay->mount->relay_sessions, relay->caller->identity.uid,
+                               message->open, now_ms, &relay->session);
+}
+
+static void note_answer(const struct relay *relay, const Wire__ToClient *message)
+{
+    if (relay->session != NULL && message->body_case == WIRE__TO_CLIENT__BODY_OPENED) {
+        relay_session_opened(relay->session, message->opened);
+    } else if (relay->session != NULL && message->body_case == WIRE__TO_CLIENT__BODY_ANSWER &&
+               relay->close_call != 0 && message->answer->call == relay->close_call &&
+               message->answer->err == ERR_OK) {
+        relay_session_closed(relay->session);
+    }
+}
+
+static enum err refuse_session(struct relay *relay)
+{
+    const Wire__ToClient *refusal =
+        WIRE(ToClient, to_client, .body_case = WIRE__TO_CLIENT__BODY_OPENED,
+             .opened = WIRE(Opened, opened, .err = ERR_LIMIT));
+    refusal_log("relay", "session_refused", "client", "relay", "too many sessions", "uid=%u",
+                relay->caller->identity.uid);
+    return wire_frame(&refusal->base, NULL, 0, &relay->output);
 }
 
 /* ---- from the caller ---- */
 
-static enum err pass_frame(struct relay *relay, const struct frame *frame)
+static enum err pass_message(struct relay *relay, const Wire__ToReplica *message)
 {
     const struct mount_options *options = relay->mount->options;
     char host[HOST_NAME_MAX + 1] = "";
@@ -147,19 +187,31 @@ static enum err pass_frame(struct relay *relay, const struct frame *frame)
                                       .top = wire_bytes(relay->dir_path.data, relay->dir_path.len),
                                       .is_read_only = options->read_only,
                                       .lockable_ino = relay->lockable_ino};
-    ProtobufCMessage *message = NULL;
+    struct buffer *out = stream_send_begin(relay->stream);
+    if (out == NULL) {
+        return ERR_CLOSED;
+    }
+    enum err err = relay_filter(&scope, message, out, &relay->output);
+    stream_send_end(relay->stream, err);
+    return err;
+}
+
+static enum err pass_frame(struct relay *relay, const struct frame *frame)
+{
+    ProtobufCMessage *unpacked = NULL;
     enum err err =
-        wire_unpack(&wire__to_replica__descriptor, frame->message, frame->message_len, &message);
+        wire_unpack(&wire__to_replica__descriptor, frame->message, frame->message_len, &unpacked);
     if (err != ERR_OK) {
         return err;
     }
-    struct buffer *out = stream_send_begin(relay->stream);
-    err = ERR_CLOSED;
-    if (out != NULL) {
-        err = relay_filter(&scope, (const Wire__ToReplica *)message, out, &relay->output);
-        stream_send_end(relay->stream, err);
+    const Wire__ToReplica *message = (const Wire__ToReplica *)unpacked;
+    err = note_request(relay, message);
+    if (err == ERR_OK) {
+        err = pass_message(relay, message);
+    } else if (err == ERR_LIMIT) {
+        err = refuse_session(relay);
     }
-    wire_free(message);
+    wire_free(unpacked);
     return err;
 }
 
@@ -193,6 +245,7 @@ static void on_frame(void *arg, const struct frame *frame)
         if (message->body_case == WIRE__TO_CLIENT__BODY_ANSWER && message->answer->attr != NULL) {
             relay->lockable_ino = message->answer->attr->ino;
         }
+        note_answer(relay, message);
         err = buffer_append(&relay->output, frame->message - FRAME_HEADER_BYTES, frame->total_len);
     }
     wire_free(unpacked);
@@ -230,9 +283,11 @@ static void path_answered(void *arg, enum err err, const Wire__Answer *answer)
                                                 .closed = on_closed};
     struct relay *relay = arg;
     relay->asks = false;
-    /* A replica that does not trust the mount ignores the caller's identity, and uses that of the mount. */
-    bool is_safe =
-        mount_status(relay->mount).trusted || !is_restricted(relay->mount, relay->caller);
+    /* The mount might have come to another replica since the open. One that does not trust the mount would ignore the
+     * caller's identity. */
+    Wire__Identity *identity = &relay->caller->identity;
+    bool is_safe = (mount_status(relay->mount).trusted || identity->trusted) &&
+                   client_downgrade_identity(relay->mount->client, identity) == ERR_OK;
     if (err == ERR_OK && is_safe && !relay->has_ended && answer->name.len != 0 &&
         buffer_append(&relay->dir_path, answer->name.data, answer->name.len) == ERR_OK) {
         relay->stream = client_dial(relay->mount->client, &events, relay);
@@ -248,11 +303,9 @@ static void path_answered(void *arg, enum err err, const Wire__Answer *answer)
 /* Returns 0 if the caller may open another relay, or else an errno. */
 static int find_refusal(const struct mount *mount, const struct caller *caller)
 {
-    const struct mount_options *options = mount->options;
     size_t count = 0;
     size_t of_user = 0;
-    if ((options->show_uid || options->show_gid || options->show_mode) &&
-        is_restricted(mount, caller)) {
+    if (!caller->is_checkable || caller->identity.shown != NULL) {
         return EACCES;
     }
     for (const struct relay *each = mount->relays; each != NULL; each = each->next) {
@@ -270,9 +323,6 @@ static void relay_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info 
         (void)fuse_reply_err(req, ENOMEM);
         return;
     }
-    /* Root in a container often lacks this capability, and the kernel then applies modes to it. */
-    caller->identity.trusted = caller->identity.uid == 0 &&
-                               process_has_capability(fuse_req_ctx(req)->pid, CAP_DAC_OVERRIDE);
     int refusal = find_refusal(mount, caller);
     struct relay *relay = refusal == 0 ? malloc(sizeof *relay) : NULL;
     if (relay == NULL) {

@@ -32,6 +32,8 @@ static enum err pass_request(const struct passing *passing, Wire__Request *reque
     request->answered_below = passing->asked->answered_below;
     request->zxid_seen = passing->asked->zxid_seen;
     request->identity = passing->scope->identity;
+    request->program = wire_text("quorumctl");
+    request->program_uid = passing->scope->identity->uid;
     return pass(passing, TO_REPLICA(REQUEST, request, request));
 }
 

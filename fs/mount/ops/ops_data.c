@@ -230,7 +230,7 @@ static bool is_being_written(const struct inode *inode)
 static bool may_copy(const struct task *task, const struct inode *source)
 {
     uid_t uid = fuse_req_ctx(task->req)->uid;
-    return (uid == 0 || uid == source->attr.uid) &&
+    return (uid == source->attr.uid || task_is_capable(task->req, CAP_DAC_OVERRIDE)) &&
            !caller_is_squashed_root(task->caller, &source->attr, true /* reads */,
                                     false /* writes */);
 }

@@ -363,6 +363,56 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
     }
 }
 
+static void open_permitted(struct task *task)
+{
+    struct mount *mount = task->mount;
+    struct inode *inode = task->inode;
+    bool may_change = handle_may_change(task->fi.flags);
+    prefetch_note_open(mount, inode, task->caller, needs_content(inode, task->fi.flags));
+    if (mount->options->linearizable && !may_change) {
+        task_barrier(task, open_start);
+    } else if (may_change || (inode->attr.data_bytes == 0 && mount_is_up_to_date(mount))) {
+        task->call_ms = may_change ? 0 : LOCK_FILE_MS;
+        task_call(task, REQUEST_SYNC(), sync_answered);
+    } else {
+        open_start(task);
+    }
+}
+
+/* True if the kernel has let a privileged caller pass, and the cached modes do not prove that the replicas would. The
+ * caller could otherwise read what another user has brought into the cache. */
+static bool needs_replica_check(const struct task *task)
+{
+    const struct inode *node = task->inode;
+    if (!caller_is_squashed(task->caller)) {
+        return false;
+    }
+    for (size_t depth = 0; node != NULL && depth < INODE_DEPTH_MAX; depth++) {
+        if (node->attr.has_xattrs || node->attr.links > 1 ||
+            !caller_may(task->caller, &node->attr, depth == 0 ? R_OK : X_OK)) {
+            return true;
+        }
+        if (node->ino == task->mount->root_ino) {
+            return false;
+        }
+        node = inode_parent(task->mount, node);
+    }
+    return true;
+}
+
+static void check_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    if (err == ERR_OK) {
+        (void)task_take_answer(task->mount, answer, false /* make */);
+    }
+    /* The replica does not know a file that is removed or has no name yet. */
+    if (err == ERR_OK || err == ERR_STALE) {
+        open_permitted(task);
+    } else {
+        task_fail(task, err);
+    }
+}
+
 void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
@@ -392,13 +442,13 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         task_fail(&open->task, ERR_ACCESS);
         return;
     }
-    prefetch_note_open(mount, inode, open->task.caller, needs_content(inode, fi->flags));
-    if (mount->options->linearizable && !may_change) {
-        task_barrier(&open->task, open_start);
-    } else if (may_change || (inode->attr.data_bytes == 0 && mount_is_up_to_date(mount))) {
-        open->task.call_ms = may_change ? 0 : LOCK_FILE_MS;
-        task_call(&open->task, REQUEST_SYNC(), sync_answered);
+    if (needs_replica_check(&open->task)) {
+        Wire__Address *at = AT_INO(inode->ino);
+        task_call(&open->task,
+                  (fi->flags & O_ACCMODE) != O_WRONLY ? REQUEST_DATA(at, .bytes_max = 0)
+                                                      : REQUEST_LOOKUP(at),
+                  check_answered);
     } else {
-        open_start(&open->task);
+        open_permitted(&open->task);
     }
 }

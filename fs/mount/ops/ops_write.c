@@ -36,10 +36,7 @@ bool ops_is_sgid_member(fuse_req_t req, const struct inode *inode)
         return false;
     }
     struct caller *caller = task_read_caller(req);
-    bool is_member = fuse_req_ctx(req)->gid == inode->attr.gid;
-    for (size_t i = 0; caller != NULL && i < caller->identity.n_groups; i++) {
-        is_member = is_member || caller->groups[i] == inode->attr.gid;
-    }
+    bool is_member = caller != NULL && caller_is_member(caller, inode->attr.gid);
     caller_unref(caller);
     return is_member;
 }

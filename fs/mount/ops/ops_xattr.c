@@ -203,11 +203,13 @@ static struct task *xattr_task(fuse_req_t req, fuse_ino_t nodeid, const char *na
     return &xattr->task;
 }
 
-/* Stored attributes belong to the directory, not to the file that shows its data. */
+/* Stored attributes belong to the directory, not to the file that shows its data. But that file has the directory's
+ * mode, which is right only together with the ACL. */
 static bool has_stored(struct task *task)
 {
     const struct inode *inode = task->inode;
-    return !inode_is_data(inode, xattr_of(task)->face) &&
+    bool is_acl = strcmp(xattr_of(task)->name, ACL_OF_USERS) == 0;
+    return (is_acl || !inode_is_data(inode, xattr_of(task)->face)) &&
            (inode->attr.has_xattrs || !inode->promised);
 }
 
@@ -332,13 +334,13 @@ static void set_if_version(struct task *task, const struct new_value *value)
     task_fail(task, err);
 }
 
-/* True if the caller is root or the owner that stat(2) shows. chmod(2) has the same rule. */
+/* True if the caller is the owner that stat(2) shows, or has CAP_FOWNER. chmod(2) has the same rule. */
 static bool is_owner(struct task *task)
 {
     struct stat shown;
     uid_t uid = fuse_req_ctx(task->req)->uid;
     shown_stat(task->mount, task->inode, xattr_of(task)->face, &shown);
-    return uid == 0 || uid == shown.st_uid;
+    return uid == shown.st_uid || task_is_capable(task->req, CAP_FOWNER);
 }
 
 /* Sets the lifetime of nodes that are created in the directory from now on. */
@@ -361,8 +363,8 @@ static void set_lifetime(struct task *task, const struct new_value *value)
               changed);
 }
 
-/* Sets the quota of a directory's subtree. Setting 0 or removing the attribute lifts the limit. The caller's uid is
- * checked here, because if root runs the mount, the ensemble treats all its requests as root's. */
+/* Sets the quota of a directory's subtree. Setting 0 or removing the attribute lifts the limit. The caller is
+ * checked here as in quotactl(2), because if root runs the mount, the ensemble treats all its requests as root's. */
 static void set_quota(struct task *task, const struct new_value *value)
 {
     uint64_t limit = 0;
@@ -370,7 +372,7 @@ static void set_quota(struct task *task, const struct new_value *value)
     if (err == ERR_OK && value != NULL) {
         err = parse_number(value, INT64_MAX, &limit);
     }
-    if (err == ERR_OK && fuse_req_ctx(task->req)->uid != 0) {
+    if (err == ERR_OK && !task_is_capable(task->req, CAP_SYS_ADMIN)) {
         err = ERR_PERM;
     }
     if (err != ERR_OK) {

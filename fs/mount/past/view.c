@@ -212,7 +212,9 @@ static void open_answered(struct task *task, enum err err, const Wire__Answer *a
         task_fail(task, ERR_MEMORY);
         return;
     }
-    *file = (struct view_file){.node = view_of(task)->node, .caller = caller_ref(task->caller)};
+    *file =
+        (struct view_file){.node = view_of(task)->node,
+                           .caller = task->mount->names_callers ? caller_ref(task->caller) : NULL};
     view_node_ref(task->mount, file->node);
     const struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)file, .noflush = 1};
     if (fuse_reply_open(task->req, &fi) != 0) {
@@ -221,21 +223,18 @@ static void open_answered(struct task *task, enum err err, const Wire__Answer *a
     task_end(task);
 }
 
-/* The kernel has checked the permissions of the past, and its decision stands: it also knows capabilities, and where the
- * mount begins. But only the replica knows whether the data is still that of a file which is now private. */
-static void present_answered(struct task *task, enum err err, const Wire__Answer *answer)
+/* Returns the ino of the directory in whose `.quorumfs` the node is. */
+static uint64_t entrance_of(const struct view_node *node)
 {
-    caller_unref(task->caller);
-    task->caller = NULL;
-    if (err == ERR_ACCESS) {
-        task_call(task, REQUEST_DATA(AT_VIEW(view_of(task)->node), .bytes_max = 0), open_answered);
-    } else {
-        open_answered(task, err, answer);
+    while (node->key.kind == VIEW_PAST) {
+        node = node->parent;
     }
+    return node->key.ino;
 }
 
 /* Opens a file by reading zero bytes from the replica. The read checks that the moment still exists and that the user
- * has read permission. */
+ * has read permission. The kernel has checked the permissions of the past, but only the replica knows whether the data is
+ * still that of a file which is now private. */
 static void view_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     if (handle_may_change(fi->flags)) {
@@ -246,14 +245,9 @@ static void view_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *
     if (view == NULL) {
         return;
     }
-    struct task *task = &view->task;
-    bool asks_as_user = task->caller == NULL && fuse_req_ctx(req)->uid != 0;
-    if (asks_as_user && (task->caller = task_read_caller(req)) == NULL) {
-        task_fail(task, ERR_MEMORY);
-        return;
+    if (view_task_name_caller(view, entrance_of(view->node))) {
+        task_call(&view->task, REQUEST_DATA(AT_VIEW(view->node), .bytes_max = 0), open_answered);
     }
-    task_call(task, REQUEST_DATA(AT_VIEW(view->node), .bytes_max = 0),
-              asks_as_user ? present_answered : open_answered);
 }
 
 static void read_answered(struct task *task, enum err err, const Wire__Answer *answer)

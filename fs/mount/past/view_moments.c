@@ -150,12 +150,8 @@ static void look_up_moment(struct view_task *view, const Wire__History *history)
     struct task *task = &view->task;
     view->zxid = view->time_ns != 0 ? history->found_zxid : view->zxid;
     view->checks_parents = view->dir != history->ino && view->dir != task->mount->root_ino;
-    if (view->checks_parents && task->caller == NULL && fuse_req_ctx(task->req)->uid != 0) {
-        task->caller = task_read_caller(task->req);
-        if (task->caller == NULL) {
-            task_fail(task, ERR_MEMORY);
-            return;
-        }
+    if (view->checks_parents && !view_task_name_caller(view, task->mount->root_ino)) {
+        return;
     }
     task_call(task, REQUEST_LOOKUP(AT_PAST(view->path.data, view->path.len, view->zxid)),
               moment_answered);

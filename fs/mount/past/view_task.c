@@ -40,6 +40,20 @@ struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *n
     return view;
 }
 
+bool view_task_name_caller(struct view_task *view, uint64_t top)
+{
+    struct task *task = &view->task;
+    if (task->caller == NULL) {
+        task->caller = task_read_caller(task->req);
+    }
+    if (task->caller == NULL || !task->caller->has_all_groups) {
+        task_fail(task, task->caller == NULL ? ERR_MEMORY : ERR_ACCESS);
+        return false;
+    }
+    task->caller->identity.top = top;
+    return true;
+}
+
 bool view_task_accept(struct task *task, enum err err, const Wire__Answer *answer)
 {
     bool is_other = err == ERR_OK && (!answer->past || answer->attr == NULL ||

@@ -49,6 +49,10 @@ static inline struct view_task *view_of(struct task *task)
  * and returns NULL. */
 struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 
+/* Makes the replica check the task's requests against the caller's permissions, from the directory `top` down. If that
+ * is impossible, fails the task and returns false. */
+bool view_task_name_caller(struct view_task *view, uint64_t top);
+
 /* Checks that an answer describes the task's VIEW_PAST node. If it does not, fails the task and returns false. The
  * error is ESTALE if the moment has expired, or if the path now belongs to another history. */
 bool view_task_accept(struct task *task, enum err err, const Wire__Answer *answer);

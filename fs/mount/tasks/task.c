@@ -44,12 +44,15 @@ static void on_interrupt(fuse_req_t req, void *arg)
 struct caller *task_read_caller(fuse_req_t req)
 {
     const struct fuse_ctx *context = fuse_req_ctx(req);
-    struct caller *caller = caller_new(context->uid, context->gid);
-    if (caller != NULL) {
-        int count = fuse_req_getgroups(req, GROUPS_MAX, caller->groups);
-        caller->identity.n_groups = count > 0 ? MIN((size_t)count, GROUPS_MAX) : 0;
-    }
-    return caller;
+    return caller_read(task_mount(req), context->pid, context->uid, context->gid);
+}
+
+bool task_is_capable(fuse_req_t req, unsigned capability)
+{
+    struct caller *caller = task_read_caller(req);
+    bool is_capable = caller != NULL && caller_is_capable(caller, capability);
+    caller_unref(caller);
+    return is_capable;
 }
 
 /* Like task_new, but uses the identity of `caller`. Takes over the reference to `caller`. */

@@ -114,8 +114,11 @@ static inline struct mount *task_mount(fuse_req_t req)
  * out, replies with ENOMEM and returns NULL. */
 void *task_new(fuse_req_t req, struct inode *inode, size_t bytes);
 
-/* Returns the identity of the requester with one reference, or NULL if memory runs out. */
+/* Calls caller_read for the requester. */
 struct caller *task_read_caller(fuse_req_t req);
+
+/* True if the requester has the capability. False if that is not known. */
+bool task_is_capable(fuse_req_t req, unsigned capability);
 
 /* The open file of a request. */
 static inline struct handle *task_handle(const struct fuse_file_info *fi)

@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/mount/base/process.h"
+#include "fs/mount/tasks/task.h"
 
 enum err xattr_check_name(const char *name)
 {
@@ -35,7 +35,7 @@ void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len)
 static bool is_hidden(fuse_req_t req, const void *name, size_t len)
 {
     return len > strlen(XATTR_TRUSTED) && memcmp(name, XATTR_TRUSTED, strlen(XATTR_TRUSTED)) == 0 &&
-           !process_has_capability(fuse_req_ctx(req)->pid, CAP_SYS_ADMIN);
+           !task_is_capable(req, CAP_SYS_ADMIN);
 }
 
 enum err xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, size_t len)

@@ -3,8 +3,10 @@
  * Permission checks by mode bits and POSIX ACLs, following path_resolution(7), acl(5) and unlink(2).
  *
  * A trusted identity may do everything, because the kernel of its host has already checked. For all other identities
- * uid 0 has no privileges. The rules for ZooKeeper clients are in nodes/acl.h.
+ * uid 0 has no privileges; only capabilities have. The rules for ZooKeeper clients are in nodes/acl.h.
  */
+#include <linux/capability.h>
+
 #include "common/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/tree_internal.h"
@@ -28,9 +30,34 @@ static bool access_is_free(const struct tree_identity *who)
     return who->trusted || who->zookeeper_len != 0;
 }
 
+static bool is_capable(const struct tree_identity *who, unsigned capability)
+{
+    return (who->capabilities >> capability & 1u) != 0;
+}
+
+/* The rights of a node, as the caller's mount shows them. */
+struct shown {
+    uint32_t mode;
+    uint32_t uid;
+    uint32_t gid;
+    bool has_own_mode; /* `mode` is that of the node, and so its ACL applies */
+};
+
+static struct shown shown_to(const struct tree_identity *who, const struct node_attr *attr)
+{
+    static const Wire__Shown nothing;
+    const Wire__Shown *all = who->shown != NULL ? who->shown : &nothing;
+
+    return (struct shown){.mode = all->has_mode ? all->mode : attr->mode,
+                          .uid = all->has_uid ? all->uid : attr->uid,
+                          .gid = all->has_gid ? all->gid : attr->gid,
+                          .has_own_mode = !all->has_mode};
+}
+
 bool access_is_owner(const struct node_attr *attr, const struct tree_identity *who)
 {
-    return access_is_free(who) || who->uid == attr->uid;
+    return access_is_free(who) || who->uid == shown_to(who, attr).uid ||
+           is_capable(who, CAP_FOWNER);
 }
 
 enum err access_check_node(struct tree *tree, const struct node_attr *attr,
@@ -40,18 +67,28 @@ enum err access_check_node(struct tree *tree, const struct node_attr *attr,
                                    : access_check(tree, attr, who, wanted);
 }
 
+/* True if the directory is an ancestor of the one at which the caller has entered the tree. */
+static bool is_above_top(struct tree *tree, uint64_t dir, const struct tree_identity *who)
+{
+    uint64_t at = who->top;
+
+    for (uint64_t steps = 0; at != ROOT_INO && node_parent(tree, at, &at); steps++) {
+        CHECK_OP(steps, <=, tree->node_count); /* rename prevents cycles */
+        if (at == dir) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum err access_check_search(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who)
 {
     if (who->zookeeper_len != 0) {
         return acl_check_search(tree, attr, who);
     }
-    /* As in mounts, read permission on a PLAIN directory implies search permission. */
-    if (tree->feature_level >= FEATURE_GUARDS && attr->kind == NODE_PLAIN &&
-        access_check(tree, attr, who, ACCESS_READ) == ERR_OK) {
-        return ERR_OK;
-    }
-    return access_check(tree, attr, who, ACCESS_SEARCH);
+    enum err err = access_check(tree, attr, who, ACCESS_SEARCH);
+    return err != ERR_OK && is_above_top(tree, attr->ino, who) ? ERR_OK : err;
 }
 
 /* True if the node might have an ACL that counts. Linux ignores an ACL whose mask is empty (acl_permission_check). */
@@ -61,34 +98,50 @@ static bool may_have_acl(const struct tree *tree, const struct node_attr *attr)
            ((attr->mode & MODE_GROUP) != 0 || tree->feature_level < FEATURE_CALLERS);
 }
 
+static enum err check_rights(struct tree *tree, const struct node_attr *attr,
+                             const struct tree_identity *who, unsigned wanted)
+{
+    const struct buffer *acl = &tree->scratch.acl;
+    const struct shown shown = shown_to(who, attr);
+    unsigned granted = shown.mode;
+
+    if (access_is_free(who) || is_capable(who, CAP_DAC_OVERRIDE) ||
+        ((wanted & ACCESS_WRITE) == 0 && is_capable(who, CAP_DAC_READ_SEARCH))) {
+        return ERR_OK;
+    }
+    if (who->uid == shown.uid) {
+        granted = shown.mode >> 6;
+    } else if (shown.has_own_mode && may_have_acl(tree, attr) &&
+               xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
+        const struct posix_user user = user_of(who);
+        return posix_acl_grants(acl->data, acl->len, shown.gid, &user, wanted) ? ERR_OK
+                                                                               : ERR_ACCESS;
+    } else if (access_in_group(who, shown.gid)) {
+        granted = shown.mode >> 3;
+    }
+    return (wanted & ~granted) == 0 ? ERR_OK : ERR_ACCESS;
+}
+
 enum err access_check(struct tree *tree, const struct node_attr *attr,
                       const struct tree_identity *who, unsigned wanted)
 {
-    const struct buffer *acl = &tree->scratch.acl;
-    unsigned granted = attr->mode;
+    enum err err = check_rights(tree, attr, who, wanted);
+    /* As in mounts, read permission on a PLAIN directory implies search permission. */
+    uint32_t level = wanted == ACCESS_SEARCH ? FEATURE_GUARDS : FEATURE_CALLERS;
 
-    if (access_is_free(who)) {
-        return ERR_OK;
+    if (err == ERR_OK || (wanted & ACCESS_SEARCH) == 0 || attr->kind != NODE_PLAIN ||
+        !shown_to(who, attr).has_own_mode || tree->feature_level < level) {
+        return err;
     }
-    if (who->uid == attr->uid) {
-        granted = attr->mode >> 6;
-    } else if (may_have_acl(tree, attr) &&
-               xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        const struct posix_user user = user_of(who);
-        return posix_acl_grants(acl->data, acl->len, attr->gid, &user, wanted) ? ERR_OK
-                                                                               : ERR_ACCESS;
-    } else if (access_in_group(who, attr->gid)) {
-        granted = attr->mode >> 3;
-    }
-    return (wanted & ~granted) == 0 ? ERR_OK : ERR_ACCESS;
+    return check_rights(tree, attr, who, (wanted & ACCESS_WRITE) | ACCESS_READ);
 }
 
 enum err access_check_removal(struct tree *tree, const struct node_attr *parent,
                               const struct node_attr *node, const struct tree_identity *who)
 {
     enum err err = access_check(tree, parent, who, ACCESS_WRITE | ACCESS_SEARCH);
-    bool is_protected = (parent->mode & MODE_STICKY) != 0 && !access_is_owner(parent, who) &&
-                        !access_is_owner(node, who);
+    bool is_protected = (shown_to(who, parent).mode & MODE_STICKY) != 0 &&
+                        !access_is_owner(parent, who) && !access_is_owner(node, who);
 
     return err == ERR_OK && is_protected ? ERR_PERM : err;
 }

@@ -212,6 +212,14 @@ static void insert(struct apply *apply, const struct node_attr *dir, struct node
     quota_charge(tree, node->attr.parent, 1, 0);
 }
 
+/* As in Linux, one entry of an ACL or one capability must grant both permissions. */
+static enum err check_writable(const struct apply *apply, const struct node_attr *dir)
+{
+    unsigned search = apply->tree->feature_level >= FEATURE_CALLERS ? ACCESS_SEARCH : 0;
+
+    return access_check(apply->tree, dir, &apply->who, ACCESS_WRITE | search);
+}
+
 /* Finds the directory and the full name of a new node, and checks that the name is free. */
 static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct place *at,
                           struct node_name *out)
@@ -244,7 +252,7 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
     if (apply->who.zookeeper_len != 0 && ephemeral_session(apply->tree, &at->parent->attr) != 0) {
         return ERR_EPHEMERAL_CHILDREN;
     }
-    return access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
+    return check_writable(apply, &at->parent->attr);
 }
 
 /* True if the node's session has ended, but the node is not removed yet (ops/session.c removes nodes in batches). A
@@ -315,7 +323,7 @@ static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
                                  struct node_name *whole, int64_t bytes)
 {
     struct place *at = &apply->tree->scratch.at;
-    enum err err = access_check(apply->tree, &at->parent->attr, &apply->who, ACCESS_WRITE);
+    enum err err = check_writable(apply, &at->parent->attr);
 
     if (err == ERR_OK) {
         err = check_room(apply, op, &at->parent->attr, *whole, bytes);

@@ -158,8 +158,8 @@ TEST_F(a_full_cache_keeps_fetched_content_until_all_waiters_have_seen_it)
 
 TEST_F(a_waiter_without_read_permission_does_not_fail_the_others)
 {
-    struct caller *stranger = caller_new(1001, 1001);
-    struct caller *owner = caller_new(1000, 1000);
+    struct caller *stranger = caller_new(1001, 1001, 0);
+    struct caller *owner = caller_new(1000, 1000, 0);
     fetch_as("stranger", stranger);
     fetch_as("owner", owner);
     answer_error("read", ERR_ACCESS);

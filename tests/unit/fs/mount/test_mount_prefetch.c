@@ -306,7 +306,7 @@ TEST_F(a_second_subdirectory_brings_the_tree_up_to_the_limit_of_nodes)
 
 TEST_F(requests_carry_the_identity_of_the_program)
 {
-    struct caller *caller = caller_new(1000, 1000);
+    struct caller *caller = caller_new(1000, 1000, 0);
     mount->names_callers = true;
     dir->attr.children = 3;
     dir->attr.mode = 0750;

@@ -160,7 +160,7 @@ TEST_F(nothing_is_published_after_the_lost_beginning_of_a_new_file)
 TEST_F(a_change_is_published_in_the_name_of_the_user_who_opened_the_file)
 {
     struct handle *handle = file_open(O_WRONLY, 0);
-    handle->caller = caller_new(1000, 1000);
+    handle->caller = caller_new(1000, 1000, 0);
     rewrite("one");
     publish_note_author(file, handle->caller, 0, 0);
     assert_true(publish_now(file, NULL));

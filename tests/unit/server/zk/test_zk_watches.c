@@ -84,10 +84,11 @@ TEST_F(each_kind_of_watch_is_removed_by_its_name)
     assert_int_equal(ASK_NOW(conn, ZK_CHECK_WATCHES, "/w", .mode = PERSISTENT), ZK_NO_WATCHER);
     assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = RECURSIVE), ZK_OK);
     assert_int_equal(ASK_NOW(conn, ZK_CHECK_WATCHES, "/w", .mode = ANY), ZK_NO_WATCHER);
-    /* Clients before 3.9 can name persistent watches only as DATA or CHILDREN. */
+    /* DATA and CHILDREN never name a persistent watch. */
     assert_int_equal(ASK_NOW(conn, ZK_ADD_WATCH, "/w", .mode = 0), ZK_OK);
-    assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = DATA), ZK_OK);
-    assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = CHILDREN), ZK_OK);
+    assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = DATA), ZK_NO_WATCHER);
+    assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = CHILDREN), ZK_NO_WATCHER);
+    assert_int_equal(ASK_NOW(conn, ZK_REMOVE_WATCHES, "/w", .mode = ANY), ZK_OK);
     assert_int_equal(ASK_NOW(conn, ZK_CHECK_WATCHES, "/w", .mode = ANY), ZK_NO_WATCHER);
     assert_int_equal(ASK_NOW(conn, ZK_CHECK_WATCHES, "/w", .mode = 6), ZK_MARSHALLING_ERROR);
 }
