@@ -114,7 +114,6 @@ static void consider(struct guess *guess, const char *name)
 enum ctl_exit help_unknown_command(const struct ctl *ctl, const char *word)
 {
     struct guess guess = {.word = word, .len = strlen(word)};
-    const char *shown = ctl_escape(word, guess.len);
 
     for (size_t i = 0; i < ctl_command_count; i++) {
         consider(&guess, ctl_commands[i]->name);
@@ -123,8 +122,8 @@ enum ctl_exit help_unknown_command(const struct ctl *ctl, const char *word)
         guess.name = strcmp(word, other_names[i][0]) == 0 ? other_names[i][1] : guess.name;
     }
     return guess.name == NULL
-               ? ctl_usage(ctl, "unknown command '%s'", shown)
-               : ctl_usage(ctl, "unknown command '%s'; did you mean '%s'?", shown, guess.name);
+               ? ctl_usage(ctl, "unknown command '%s'", word)
+               : ctl_usage(ctl, "unknown command '%s'; did you mean '%s'?", word, guess.name);
 }
 
 enum ctl_exit help_unknown_option(const struct ctl *ctl, const char *word,
@@ -132,14 +131,13 @@ enum ctl_exit help_unknown_option(const struct ctl *ctl, const char *word,
 {
     const char *name = word + strspn(word, "-");
     struct guess guess = {.word = name, .len = strcspn(name, "=")};
-    const char *shown = ctl_escape(word, strlen(word));
 
     for (; options->name != NULL; options++) {
         consider(&guess, options->name);
     }
     return guess.name == NULL
-               ? ctl_usage(ctl, "unknown option '%s'", shown)
-               : ctl_usage(ctl, "unknown option '%s'; did you mean '--%s'?", shown, guess.name);
+               ? ctl_usage(ctl, "unknown option '%s'", word)
+               : ctl_usage(ctl, "unknown option '%s'; did you mean '--%s'?", word, guess.name);
 }
 
 /* ---- the command ---- */

@@ -221,7 +221,7 @@ static void refuse(struct migrate_task *task, enum err err)
     bool expires = err == ERR_UNSUPPORTED && task->node.ttl_ms != 0;
 
     (void)fprintf(stderr, "quorumctl: %s %s: left out: %s%s (%s)\n",
-                  task->migration->ctl->command->name, text(&task->from), err_text(err),
+                  task->migration->ctl->command->name, ctl_quote(text(&task->from)), err_text(err),
                   expires ? ": a time to live needs -Dzookeeper.extendedTypesEnabled=true" : "",
                   err_name(err));
     migrate_note_loss(task->migration, LOST_NODES, text(&task->from));
@@ -235,8 +235,8 @@ static void after_raise(struct migrate_task *task)
     if (task->err != ERR_OK) {
         migrate_note_loss(task->migration, LOST_NUMBERS, task->path);
         (void)fprintf(stderr, "quorumctl: %s %s: cannot raise its sequence number: %s (%s)\n",
-                      task->migration->ctl->command->name, task->path, err_text(task->err),
-                      err_name(task->err));
+                      task->migration->ctl->command->name, ctl_quote(task->path),
+                      err_text(task->err), err_name(task->err));
     }
     task_end(task);
 }

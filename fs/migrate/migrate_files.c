@@ -147,7 +147,7 @@ struct migrate_side *migrate_files_new(struct migration *migration, const char *
     enum err err = files_read(folder, log_folder, &files->image, &message);
     if (err == ERR_OK && message.len != 0) {
         (void)fprintf(stderr, "quorumctl: %s: %s\n", migration->ctl->command->name,
-                      (const char *)message.data);
+                      ESCAPED(message));
     }
     if (!report(migration, err, &message)) {
         files_free(&files->side);

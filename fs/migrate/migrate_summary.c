@@ -84,9 +84,9 @@ void migrate_fail(struct migration *migration, const char *path, const char *sid
                               FIELD_IF(path != NULL, "path", wire_text(path))));
     }
     (void)fprintf(stderr, "quorumctl: %s%s%s: %s%s%s%s%s (%s)\n", migration->ctl->command->name,
-                  path != NULL ? " " : "", path != NULL ? path : "", side != NULL ? side : "",
-                  side != NULL ? ": " : "", text, hint != NULL ? ": " : "",
-                  hint != NULL ? hint : "", err_name(err));
+                  path != NULL ? " " : "", path != NULL ? ctl_quote(path) : "",
+                  side != NULL ? side : "", side != NULL ? ": " : "", text,
+                  hint != NULL ? ": " : "", hint != NULL ? hint : "", err_name(err));
 }
 
 void migrate_no_memory(struct migration *migration)

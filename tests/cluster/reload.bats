@@ -325,3 +325,16 @@ PYTHON
         fails 2 '*--name takes 1 to 64 bytes*' ctl 1 watch --exec true --name "$name" /config
     done
 }
+
+@test "messages of watch and rollout escape the control characters of a path" {
+    local path=$'/config/a\e[2J\\b' shown='/config/a\x1b[2J\x5cb'
+    keep_history
+    watch web "$path" --exec false
+    wait_for 10 grep -F "watch $shown: the node does not exist" "$T/web.log"
+    ctl 1 create "$path" x
+    wait_for 10 grep -F "watch $shown: version 0" "$T/web.log"
+    run ctl 1 rollout wait -w 1 "$path/none"
+    [[ $output == *"$shown"* && $output != *$'\e'* ]]
+    run -2 ctl 1 rollout "$path" /config
+    [[ $output == *"not '$shown'"* ]]
+}

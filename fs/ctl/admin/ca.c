@@ -51,7 +51,7 @@ static struct file_name file_name(const char *name, const char *suffix)
 
 static bool complain(const char *file, const char *reason)
 {
-    (void)fprintf(stderr, "quorumctl: ca: %s: %s\n", file, reason);
+    (void)fprintf(stderr, "quorumctl: ca: %s: %s\n", ctl_quote(file), reason);
     return false;
 }
 

@@ -26,7 +26,7 @@
 
 static enum ctl_exit complain(const char *what, const char *path, const char *why)
 {
-    (void)fprintf(stderr, "quorumctl: snapshot: cannot %s '%s': %s\n", what, path, why);
+    (void)fprintf(stderr, "quorumctl: snapshot: cannot %s '%s': %s\n", what, ctl_quote(path), why);
     return CTL_FAILED;
 }
 

@@ -27,7 +27,8 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
     if (ctl->key_file != NULL &&
         key_file_read(ctl->key_file, key.name, key.secret, &error) != ERR_OK) {
         (void)fprintf(stderr, "quorumctl: %s\n",
-                      error.data != NULL ? (const char *)error.data : err_text(ERR_MEMORY));
+                      error.data != NULL ? ctl_quote((const char *)error.data)
+                                         : err_text(ERR_MEMORY));
         buffer_done(&error);
         return false;
     }
@@ -42,7 +43,7 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
     if (err == ERR_INVALID) {
         (void)fprintf(stderr,
                       "quorumctl: the mount's list of servers is invalid: %s; use --server\n",
-                      error.data != NULL ? (const char *)error.data : err_text(err));
+                      error.data != NULL ? ctl_quote((const char *)error.data) : err_text(err));
     } else if (err != ERR_OK) {
         (void)ctl_fail(ctl, NULL, err);
     }

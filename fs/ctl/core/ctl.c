@@ -18,13 +18,16 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
 {
     const char *name = ctl->command != NULL ? ctl->command->name : "";
     const char *blank = ctl->command != NULL ? " " : "";
+    char *text = NULL;
     va_list arguments;
 
-    (void)fprintf(stderr, "quorumctl: %s%s", name, ctl->command != NULL ? ": " : "");
     va_start(arguments, format);
-    (void)vfprintf(stderr, format, arguments);
+    int len = vasprintf(&text, format, arguments);
     va_end(arguments);
-    (void)fprintf(stderr, "\nTry 'quorumctl%s%s --help'\n", blank, name);
+    (void)fprintf(stderr, "quorumctl: %s%s%s\nTry 'quorumctl%s%s --help'\n", name,
+                  ctl->command != NULL ? ": " : "",
+                  len >= 0 ? ctl_quote(text) : err_text(ERR_MEMORY), blank, name);
+    free(len >= 0 ? text : NULL);
     return CTL_USAGE;
 }
 

@@ -120,7 +120,8 @@ struct command {
 
 /* ---- ctl.c ---- */
 
-/* Prints one line on stderr, followed by "Try ... --help". Returns CTL_USAGE. */
+/* Prints one line on stderr, followed by "Try ... --help". Escapes the line, so pass arguments as they are.
+ * Returns CTL_USAGE. */
 enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 

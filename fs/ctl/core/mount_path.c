@@ -182,7 +182,7 @@ bool ctl_use_mount(struct ctl *ctl, const char *path)
         ctl->is_ensemble_chosen = true;
         return true;
     }
-    (void)fprintf(stderr, "quorumctl: no quorumfs is mounted at %s\n", path);
+    (void)fprintf(stderr, "quorumctl: no quorumfs is mounted at %s\n", ctl_quote(path));
     return false;
 }
 
@@ -316,7 +316,8 @@ bool ctl_allow_relay(struct ctl *ctl)
         (void)fprintf(stderr,
                       "quorumctl: %s: cannot read the mount's key %s, and cannot open %s: %s; "
                       "use --key, or flock(1)\n",
-                      ctl->command->name, ctl->key_file, ctl->relay, why_no_relay(errno));
+                      ctl->command->name, ctl_quote(ctl->key_file), ctl_quote(ctl->relay),
+                      why_no_relay(errno));
         return false;
     }
     (void)close(fd);

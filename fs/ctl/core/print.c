@@ -122,6 +122,11 @@ const char *ctl_escape(const void *bytes, size_t len)
     return (const char *)text->data;
 }
 
+const char *ctl_quote(const char *text)
+{
+    return ctl_escape(text, strlen(text));
+}
+
 struct ctl_text ctl_mode_text(const Wire__Attr *attr)
 {
     static const char kinds[] = {[WIRE__KIND__KIND_NONE] = '?',

@@ -17,6 +17,7 @@
  * The result is meant as an argument of printf. Four buffers are used in turn, so only the last four results are valid.
  * Returns "" if memory runs out. */
 const char *ctl_escape(const void *bytes, size_t len);
+const char *ctl_quote(const char *text); /* the same for a C string */
 #define ESCAPED(bytes) \
     ctl_escape((bytes).data, (bytes).len) /* for a struct buffer or a field of an answer */
 

@@ -43,7 +43,7 @@ struct comparison {
 
 static enum err trouble(struct comparison *comparison, const char *what, const char *why)
 {
-    (void)fprintf(stderr, "quorumctl: diff: %s: %s\n", what, why);
+    (void)fprintf(stderr, "quorumctl: diff: %s: %s\n", ctl_quote(what), why);
     comparison->is_reported = true;
     return ERR_IO;
 }

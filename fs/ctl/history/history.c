@@ -282,7 +282,7 @@ static enum ctl_exit run(struct ctl *ctl)
         (void)fprintf(stderr,
                       "quorumctl: history %s: warning: its pins have ended, so all hosts take the "
                       "next change\n",
-                      (const char *)ctl->path.data);
+                      ESCAPED(ctl->path));
     }
     print_result(ctl, before->history);
     return CTL_OK;

@@ -205,7 +205,7 @@ static enum ctl_exit check_arguments(struct ctl *ctl)
     }
     if (outside != NULL && ctl->mountpoint.len != 0) {
         return ctl_usage(ctl, "%s is not in the mount %s: remove it with a command of its own",
-                         ctl_escape(outside, strlen(outside)), ESCAPED(ctl->mountpoint));
+                         outside, (const char *)ctl->mountpoint.data);
     }
     return CTL_OK;
 }

@@ -397,8 +397,7 @@ static enum ctl_exit read_and_put(struct put *put)
     }
     if (subtree_is_dir(&local->nodes[0]) ? !ctl->given['r']
                                          : local->nodes[0].attr.kind != WIRE__KIND__KIND_FILE) {
-        return ctl_usage(ctl, "'%s' is not a regular file; a directory needs -r",
-                         ctl_escape(local->top, strlen(local->top)));
+        return ctl_usage(ctl, "'%s' is not a regular file; a directory needs -r", local->top);
     }
     put->pairs = calloc(local->count, sizeof *put->pairs);
     if (put->pairs == NULL) {

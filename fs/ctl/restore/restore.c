@@ -31,7 +31,7 @@ struct restore {
 
 static enum ctl_exit complain(const char *path, const char *why)
 {
-    (void)fprintf(stderr, "quorumctl: restore: %s: %s\n", path, why);
+    (void)fprintf(stderr, "quorumctl: restore: %s: %s\n", ctl_quote(path), why);
     return CTL_FAILED;
 }
 
@@ -316,7 +316,7 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
         code = copy_subtree(restore, saved_tree(saved));
     } else {
         ctl_progress_end();
-        (void)fprintf(stderr, "quorumctl: restore: %s\n", (const char *)error.data);
+        (void)fprintf(stderr, "quorumctl: restore: %s\n", ctl_quote((const char *)error.data));
     }
     saved_close(saved);
     buffer_done(&error);

@@ -61,7 +61,7 @@ static void name_row(const struct plan *plan, const struct row *row, struct buff
 
     name = row->path[0] == '\0' && row->is_dir ? "." : name;
     buffer_clear(out);
-    (void)buffer_printf(out, "%s%s", ctl_escape(name, strlen(name)), row->is_dir ? "/" : "");
+    (void)buffer_printf(out, "%s%s", ctl_quote(name), row->is_dir ? "/" : "");
 }
 
 enum err plan_print(const struct plan *plan, size_t *out_count)

@@ -48,7 +48,7 @@ static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *
         why = "all hosts are away; 'quorumctl rollout status --long' names them";
     }
     (void)fprintf(stderr, "quorumctl: rollout %s: %s\n",
-                  row != NULL ? ESCAPED(row->path) : (const char *)ctl->path.data, why);
+                  row != NULL ? ESCAPED(row->path) : ESCAPED(ctl->path), why);
     return true;
 }
 
@@ -228,7 +228,7 @@ static void warn_if_missing(struct ctl *ctl)
 {
     if (ctl_ask(ctl, REQUEST_LOOKUP(AT_TARGET(ctl)), NULL) == ERR_NO_NODE) {
         (void)fprintf(stderr, "quorumctl: rollout %s: warning: this path does not exist\n",
-                      (const char *)ctl->path.data);
+                      ESCAPED(ctl->path));
     }
 }
 

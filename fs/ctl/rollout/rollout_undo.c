@@ -153,7 +153,7 @@ static void undo_path(struct ctl *ctl, struct undo *undo)
 static void print_outcome(const struct undo *undo)
 {
     const struct restore_request *request = &undo->request;
-    const char *path = ctl_escape(request->path, strlen(request->path));
+    const char *path = ctl_quote(request->path);
 
     if (undo->outcome == UNDO_RESTORED) {
         (void)printf("Undone: %s is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",

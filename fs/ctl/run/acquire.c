@@ -201,6 +201,6 @@ void queue_release(struct keeper *keeper, const struct queue_lock *lock)
         (void)fprintf(
             stderr,
             "quorumctl: %s %s: cannot release the lock: %s; it is released when the session ends\n",
-            keeper->ctl->command->name, keeper->path, err_text(err));
+            keeper->ctl->command->name, ctl_quote(keeper->path), err_text(err));
     }
 }

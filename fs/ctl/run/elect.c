@@ -65,7 +65,8 @@ static enum ctl_exit campaign_and_run(struct keeper *keeper)
     }
     enum ctl_exit code = keeper_run(keeper);
     if (code == CTL_LOST) {
-        (void)fprintf(stderr, "quorumctl: elect %s: joining the queue again\n", keeper->path);
+        (void)fprintf(stderr, "quorumctl: elect %s: joining the queue again\n",
+                      ctl_quote(keeper->path));
         return code;
     }
     keeper_begin_cleanup(keeper);

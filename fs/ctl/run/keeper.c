@@ -177,7 +177,7 @@ static void report_loss(struct keeper *keeper, const char *why)
 {
     keeper->is_terminating = true;
     (void)fprintf(stderr, "quorumctl: %s %s: the lock is lost: %s; terminating the program\n",
-                  keeper->ctl->command->name, keeper->path, why);
+                  keeper->ctl->command->name, ctl_quote(keeper->path), why);
 }
 
 /* Terminates the program if the lease has ended. */

@@ -308,7 +308,7 @@ enum ctl_exit launcher_start_program(const struct ctl *ctl, const struct launche
         (void)waitpid(program, NULL, 0);
         launcher_take_terminal(launcher, program);
     }
-    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, arguments[0],
+    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, ctl_quote(arguments[0]),
                   strerror(error));
     if (program < 0) {
         return CTL_BROKEN;

@@ -28,8 +28,8 @@ static enum ctl_exit take_and_run(struct keeper *keeper)
     }
     if (err != ERR_OK) {
         if (keeper_stop_code(keeper) == CTL_NOT_ACQUIRED) {
-            (void)fprintf(stderr, "quorumctl: lock %s: timed out after %.10g s\n", keeper->path,
-                          (double)locking->wait_ms / SECOND_MS);
+            (void)fprintf(stderr, "quorumctl: lock %s: timed out after %.10g s\n",
+                          ctl_quote(keeper->path), (double)locking->wait_ms / SECOND_MS);
         }
         return keeper_fail(keeper, keeper->path, err);
     }

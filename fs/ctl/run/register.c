@@ -162,7 +162,7 @@ void register_remove(struct keeper *keeper, struct registration *registration)
         (void)fprintf(
             stderr,
             "quorumctl: %s %s: cannot remove the node: %s; it is removed when the session ends\n",
-            keeper->ctl->command->name, (const char *)registration->path.data, err_text(err));
+            keeper->ctl->command->name, ESCAPED(registration->path), err_text(err));
     }
 }
 

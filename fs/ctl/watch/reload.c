@@ -180,7 +180,7 @@ static bool prevents_copy(const struct rounds *rounds, enum err err)
 static void print_no_copy(const struct rounds *rounds, enum err err)
 {
     (void)fprintf(stderr, "quorumctl: watch %s: the commands run without a copy in QUORUMFS_DIR: ",
-                  rounds->path);
+                  ctl_quote(rounds->path));
     if (err == ERR_TOO_BIG) {
         (void)fprintf(stderr, "the directory has more than %u nodes or %u MiB\n", RELOAD_NODES_MAX,
                       (unsigned)(RELOAD_BYTES_MAX / MIB));
@@ -260,7 +260,7 @@ static void print_status(const struct rounds *rounds, const struct state *state,
     (void)fprintf(stderr,
                   "quorumctl: watch %s: version %u (zxid %" PRIu64
                   "): %s exited with status %d; %s\n",
-                  rounds->path, state->attr.version, state->zxid, what, status, then);
+                  ctl_quote(rounds->path), state->attr.version, state->zxid, what, status, then);
 }
 
 /* Runs a command and returns its exit status. If the status is not 0, records a refusal in the report. */
@@ -388,7 +388,7 @@ static void keep_current_state(struct rounds *rounds, enum err err, uint64_t zxi
     uint64_t running_zxid = rounds->report.running_zxid;
 
     if (rounds->no_state_printed != err) {
-        (void)fprintf(stderr, "quorumctl: watch %s: %s\n", rounds->path,
+        (void)fprintf(stderr, "quorumctl: watch %s: %s\n", ctl_quote(rounds->path),
                       is_missing(err)
                           ? "the node does not exist; waiting for it"
                           : "'rollout only' pins this host to a state that is not in the history; "
@@ -418,7 +418,7 @@ static enum round fail(struct rounds *rounds, enum err err)
         (void)fprintf(stderr,
                       "quorumctl: watch %s: nodes without a history keep changing while they are "
                       "read; trying again\n",
-                      rounds->path);
+                      ctl_quote(rounds->path));
         rounds->no_copy_printed = err;
     } else if (err != ERR_BAD_VERSION && !rounds->ctl->interrupted) {
         (void)ctl_fail(rounds->ctl, rounds->path, err);

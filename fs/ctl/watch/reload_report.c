@@ -39,7 +39,7 @@ static void note_failure(struct reporter *reporter, enum err err)
 {
     if (reporter->retry_ms == 0) {
         (void)fprintf(stderr, "quorumctl: watch %s: cannot report: %s (%s); the watch continues\n",
-                      (const char *)reporter->ctl->path.data, err_text(err), err_name(err));
+                      ESCAPED(reporter->ctl->path), err_text(err), err_name(err));
     }
     reporter->retry_ms = reporter->retry_ms == 0 ? RETRY_FIRST_MS : 2 * reporter->retry_ms;
     reporter->retry_ms = reporter->retry_ms < REFRESH_MS ? reporter->retry_ms : REFRESH_MS;

@@ -193,7 +193,7 @@ static bool make_file(const struct buffer *data, struct buffer *out_name)
         done = close(file) == 0 && done;
     }
     if (!done) {
-        (void)fprintf(stderr, "quorumctl: watch: %s: %s\n", name, strerror(errno));
+        (void)fprintf(stderr, "quorumctl: watch: %s: %s\n", ctl_quote(name), strerror(errno));
         if (file >= 0) {
             (void)unlink(name);
         }
