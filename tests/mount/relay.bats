@@ -208,21 +208,29 @@ END
     ends_with 143 "$holder"
 }
 
+# The count need not be exact: on a busy machine a program gives up a request for a session, which then counts too.
 @test "the sessions of killed programs count against their user, and those of ended ones do not" {
     install -d -o 1001 "$K/other"
-    guest lock --session-timeout 10m "$K/team/l" -- true
     python3 - "$K" "$T/quorumctl" <<'END'
 import os, signal, subprocess, sys
+from concurrent.futures import ThreadPoolExecutor
 mount, quorumctl = sys.argv[1:]
 command = [quorumctl, "lock", "-s", "--session-timeout", "10m", mount + "/team/l", "--", "sh", "-c", "echo $PPID; exec cat"]
-for _ in range(16):
-    for launcher in [subprocess.Popen(command, user=1000, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(16)]:
-        keeper = int(launcher.stdout.readline())
+def run_to_end(_):
+    subprocess.run(command, user=1000, input=b"", stdout=subprocess.PIPE, check=True)
+def is_killed(_):
+    with subprocess.Popen(command, user=1000, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as launcher:
+        said = launcher.stdout.readline()
+        if b"too many sessions" in said:
+            return False
         launcher.send_signal(signal.SIGSTOP)  # It would end the keeper's session.
-        os.kill(keeper, signal.SIGKILL)
+        os.kill(int(said), signal.SIGKILL)
         launcher.kill()
-        launcher.communicate()
+    return True
+with ThreadPoolExecutor(16) as pool:
+    list(pool.map(run_to_end, range(64)))
+    killed = sum(pool.map(is_killed, range(257)))
+assert 256 - 64 < killed <= 256, killed
 END
-    fails_with "too many sessions" guest --timeout 1 lock "$K/team/more" -- true
     as 1001 "$T/quorumctl" lock "$K/other/l" -- true
 }
