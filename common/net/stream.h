@@ -37,6 +37,7 @@ enum stream_rank {
 struct stream_hub {
     uv_loop_t *loop;
     struct stream_list changed;               /* streams with something to write or to close */
+    struct stream_list continued;             /* streams that only go on with a long output */
     struct stream_list waiting[STREAM_RANKS]; /* streams whose input waits for a later turn */
     struct lookup_list lookups; /* host name lookups; they can outlive their streams */
     uint8_t *read_bytes;        /* shared read buffer for streams without a partial frame */

@@ -3,8 +3,9 @@
  * Shares the time of an event loop among its streams: urgent ones first, then the admitted ones, and new ones only as
  * fast as the admitted ones are served (docs/internals/consensus.md, "Crowds").
  *
- * A turn has four phases: waiting input of admitted streams, waiting input of new streams, output, and fresh input.
- * Each phase ends after hub->turn_ns, and leaves its remaining work to the next turn. Urgent streams are exempt.
+ * A turn has five phases: waiting input of admitted streams, waiting input of new streams, new output, the rest of long
+ * outputs, and fresh input. Each phase ends after hub->turn_ns, and leaves its remaining work to the next turn. Urgent
+ * streams are exempt.
  *
  * New streams are served newest first. In a crowd the oldest are about to give up, so their handshakes would be wasted,
  * and the next ones would be just as old when their turn comes. It also lets an administrator in at once.
@@ -62,25 +63,36 @@ bool stream_has_to_wait(const struct stream *stream)
 
 /* ---- queues ---- */
 
-void stream_schedule_flush(struct stream *stream)
+void stream_cancel_flush(struct stream *stream)
 {
-    if (stream->is_changed || stream->life >= LIFE_CLOSING) {
-        return;
-    }
-    stream->is_changed = true;
-    if (stream->rank == STREAM_URGENT) {
-        TAILQ_INSERT_HEAD(&stream->hub->changed, stream, in_changed);
-    } else {
-        TAILQ_INSERT_TAIL(&stream->hub->changed, stream, in_changed);
+    if (stream->flush_list != NULL) {
+        TAILQ_REMOVE(stream->flush_list, stream, in_changed);
+        stream->flush_list = NULL;
     }
 }
 
-void stream_cancel_flush(struct stream *stream)
+static void enter_flush_list(struct stream *stream, struct stream_list *list)
 {
-    if (stream->is_changed) {
-        stream->is_changed = false;
-        TAILQ_REMOVE(&stream->hub->changed, stream, in_changed);
+    if (stream->flush_list == list || stream->life >= LIFE_CLOSING) {
+        return;
     }
+    stream_cancel_flush(stream);
+    stream->flush_list = list;
+    if (stream->rank == STREAM_URGENT) {
+        TAILQ_INSERT_HEAD(list, stream, in_changed);
+    } else {
+        TAILQ_INSERT_TAIL(list, stream, in_changed);
+    }
+}
+
+void stream_schedule_flush(struct stream *stream)
+{
+    enter_flush_list(stream, &stream->hub->changed);
+}
+
+void stream_continue_flush(struct stream *stream)
+{
+    enter_flush_list(stream, &stream->hub->continued);
 }
 
 void stream_set_input(struct stream *stream, enum stream_input input)
@@ -115,6 +127,7 @@ enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
     *hub = (struct stream_hub){
         .loop = loop, .read_bytes = malloc(STREAM_READ_BYTES), .turn_ns = STREAM_TURN_NS};
     TAILQ_INIT(&hub->changed);
+    TAILQ_INIT(&hub->continued);
     for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
         TAILQ_INIT(&hub->waiting[rank]);
     }
@@ -146,19 +159,25 @@ void stream_hub_resume(struct stream_hub *hub)
     }
 }
 
-bool stream_hub_flush(struct stream_hub *hub)
+static void flush_phase(struct stream_hub *hub, struct stream_list *list)
 {
     struct stream *stream = NULL;
 
-    hub->is_busy = false;
     hub->turn_end_ns = 0;
-    while ((stream = TAILQ_FIRST(&hub->changed)) != NULL && !stream_is_time_over(stream)) {
+    while ((stream = TAILQ_FIRST(list)) != NULL && !stream_is_time_over(stream)) {
         stream_cancel_flush(stream);
         stream_hub_start_budget(hub);
         stream_flush(stream);
     }
     hub->turn_end_ns = 0;
-    bool has_work = hub->is_busy || !TAILQ_EMPTY(&hub->changed);
+}
+
+bool stream_hub_flush(struct stream_hub *hub)
+{
+    hub->is_busy = false;
+    flush_phase(hub, &hub->changed);
+    flush_phase(hub, &hub->continued);
+    bool has_work = hub->is_busy || !TAILQ_EMPTY(&hub->changed) || !TAILQ_EMPTY(&hub->continued);
     for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
         has_work = has_work || !TAILQ_EMPTY(&hub->waiting[rank]);
     }

@@ -80,7 +80,8 @@ struct stream {
     uv_write_t write;
     TAILQ_ENTRY(stream) in_changed;
     TAILQ_ENTRY(stream) in_waiting;
-    struct tls *tls;                      /* NULL unless TLS has begun */
+    struct stream_list *flush_list; /* hub->changed, hub->continued or NULL; linked by in_changed */
+    struct tls *tls;                /* NULL unless TLS has begun */
     const struct tls_server *offered_tls; /* for SECURITY_OFFERED */
     struct buffer writing;                /* bytes of the running write request */
     /* leading bytes of `writing` that the kernel accepted before the write request began */
@@ -102,7 +103,6 @@ struct stream {
     enum stream_fault fault;
     enum stream_rank rank;
     bool is_resolving;  /* the handle `resolve.answered` is open */
-    bool is_changed;    /* in hub->changed */
     bool is_paused;     /* the owner has called stream_pause */
     bool is_backlogged; /* too much output is unsent, so no frames are delivered */
 };
@@ -140,6 +140,8 @@ void stream_take_input(struct stream *stream);
 
 /* Schedules the stream for the next flush. */
 void stream_schedule_flush(struct stream *stream);
+/* Likewise, but behind all streams that have new output. */
+void stream_continue_flush(struct stream *stream);
 void stream_cancel_flush(struct stream *stream);
 
 /* Changes stream->input, and keeps hub->waiting in step. */

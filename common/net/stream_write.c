@@ -157,8 +157,8 @@ static void on_written(uv_write_t *request, int status)
         stream_fail(stream, STREAM_LOST, uv_strerror(status));
     } else if (stream->rank == STREAM_URGENT) {
         stream_flush(stream);
-    } else {
-        stream_schedule_flush(stream); /* Thousands of sockets can have room at once. */
+    } else if (stream->flush_list == NULL) {
+        stream_continue_flush(stream); /* Thousands of sockets can have room at once. */
     }
 }
 
@@ -265,5 +265,8 @@ void stream_flush(struct stream *stream)
         finish(stream);
     } else if (stream->events->drained != NULL) {
         stream->events->drained(stream->arg);
+        if (stream->flush_list != NULL && !stream_is_over(stream)) {
+            stream_continue_flush(stream);
+        }
     }
 }

@@ -110,11 +110,13 @@ static uint64_t ping_interval_ms(const struct client *client)
 }
 
 /* Returns the time at which the next ping is due. No ping is due while a ping is unanswered, because a second ping
- * would only add work for the replica. */
+ * would only add work for the replica. A download is the exception: the pong may be seconds behind in the buffers of
+ * the network, and a lease does not last for three such round trips. */
 static uint64_t ping_due_ms(const struct client *client)
 {
-    return client->silent_since_ms != 0 ? UINT64_MAX
-                                        : client->ping_last_ms + ping_interval_ms(client);
+    bool must_wait = client->silent_since_ms != 0 && client->piece_ms <= client->ping_last_ms;
+
+    return must_wait ? UINT64_MAX : client->ping_last_ms + ping_interval_ms(client);
 }
 
 static void send_ping(struct client *client, uint64_t now_ms)
@@ -127,7 +129,7 @@ static void send_ping(struct client *client, uint64_t now_ms)
                          WIRE(Ping, ping, .ping = number, .mirror = client->mirror_health,
                               .mirror_age_ms = client->mirror_age_ms)));
     client->ping_last_ms = now_ms;
-    client->silent_since_ms = now_ms;
+    client->silent_since_ms = client->silent_since_ms != 0 ? client->silent_since_ms : now_ms;
     client->is_behind_events = false;
 }
 
@@ -664,13 +666,16 @@ static uint64_t silence_due_ms(const struct client *client)
 
 /* Marks the pong as overdue. The client does not disconnect yet, because the other replicas might be just as
  * overloaded. The client stays until a different replica answers a probe (probe.c) or a longer time limit expires.
- * Returns false if the client must disconnect now. That is the case if the longer limit has expired or the client does
- * not probe. A client does not probe if it uses no session or knows only one server. */
+ * Returns false if the client must disconnect now. That is the case if the longer limit has expired or the client
+ * neither probes nor downloads. A client does not probe if it uses no session or knows only one server. */
 static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);
+    /* A new connection to the same replica would only start a download again. */
+    bool is_downloading = client->link->pieces.len != 0;
 
-    if (client->is_pong_overdue || !client->options.session || client->servers.count == 1) {
+    if (client->is_pong_overdue ||
+        (!is_downloading && (!client->options.session || client->servers.count == 1))) {
         return false;
     }
     client->is_pong_overdue = true;
@@ -760,8 +765,7 @@ uint64_t attach_due_ms(const struct client *client)
         return client->deadline_ms;
     }
     if (client->silent_since_ms != 0) {
-        /* A ping is unanswered, so no further ping is due. Wake up when the wait for its pong ends. */
-        due = MIN(silence_due_ms(client), backlog_due_ms(client));
+        due = MIN(due, MIN(silence_due_ms(client), backlog_due_ms(client)));
     }
     if (client->phase == PHASE_OPENING && client->leader != 0) {
         due = MIN(due, client->deadline_ms);

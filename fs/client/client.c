@@ -173,7 +173,8 @@ static void on_timer(uv_timer_t *timer)
 
     client->timer_ms = UINT64_MAX;
     if (now_ms > planned_ms + STALL_MS) {
-        attach_shift(client, now_ms - planned_ms);
+        /* Timers run before the loop reads. So leave time to read the answers that came during the stall. */
+        attach_shift(client, now_ms - planned_ms + STALL_MS);
     }
     attach_tick(client, now_ms);
     if (now_ms >= client->calls_wake_ms) {

@@ -18,7 +18,7 @@
 #define STREAM_BYTES         (62u * KIB) /* a stream with this much output takes no more messages */
 #define ROOM_BYTES           (256u * KIB) /* an outbox with this much takes no more answers to reads */
 #define BACKLOG_BYTES        (2u * MIB) /* above ROOM_BYTES and the largest answer to a read */
-#define TURN_LARGE_BYTES_MAX (8u * MIB) /* large answers that one turn builds, in about 4 ms */
+#define TURN_LARGE_BYTES_MAX (2u * MIB) /* a turn builds about as much as it can send */
 #define ZK_HEAD_BYTES        16u /* length, xid and zxid: what differs between replies to the same read */
 #define DATA_START_BYTES     256u /* enough of the data of an answer to find it in its frame */
 

@@ -2,7 +2,7 @@
  *
  * Simulates a fleet in one process, for tests/bench/herd.sh and tests/cluster/herd.bats. Each host is a client of
  * fs/client with its own key and session. The program obeys the lines on stdin, and answers each with a line that
- * begins with the same word and has key=value pairs. It ends with its input.
+ * begins with the same word and has key=value pairs. It ends with its input. With VERBOSE=1 the hosts log why they move.
  *
  *   keys N      adds the keys of the first N hosts, through --admin
  *   boot N      starts hosts until there are N, all at the same moment, and waits until they are attached
@@ -35,7 +35,7 @@
 #define LOOPS_MAX     (HOSTS_MAX / IN_LOOP_MAX + 2)
 #define LOCKS_IN_FILE 100u
 #define LOOK_MS       100u        /* interval of the checks of all leases and links */
-#define LINK_BYTES    (32u * KIB) /* the receive buffer of a slow host */
+#define LINK_BYTES    (96u * KIB) /* buffer of a slow host; above a packet of the loopback */
 #define PATIENCE_MS   140000u
 #define WATCHED       "/config/main"
 #define AT_WATCHED    AT_PATH(WATCHED, sizeof WATCHED - 1)
@@ -540,7 +540,7 @@ int main(int argc, char **argv)
     if (herd.server_count == 0 || herd.admin_server == NULL) {
         errx(2, "--server and --admin are needed");
     }
-    logging_set_level(LOG_LEVEL_ERROR);
+    logging_set_level(getenv("VERBOSE") != NULL ? LOG_LEVEL_INFO : LOG_LEVEL_ERROR);
     load_raise_file_limit();
     (void)setvbuf(stdin, NULL, _IONBF, 0); /* poll must see each line that is not read yet */
     herd.admin.group = group_add();
