@@ -98,6 +98,7 @@
     X(HISTORY_SMALL, 94, ENOSPC, "the history has no room for what this change would replace")     \
     X(ACCESS_NOW, 96, EACCES, "permission denied: a file that is now private still has this data") \
     X(PINNED, 97, EBUSY, "hosts are pinned here: end the pin first with quorumctl rollout all")    \
+    X(SUPERSEDED, 99, ESTALE, "the path has changed again since that change")                      \
     X(ACL_INVALID, 100, EINVAL, "not a valid ACL")                                                 \
     X(OUT_OF_ORDER, 101, EAGAIN, "an earlier command of the session is missing")                   \
     X(NO_WATCHER, 102, ENOENT, "no such watch")                                                    \

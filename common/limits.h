@@ -31,8 +31,10 @@
 /* A staged chunk (ChunkOp) counts with its size divided by this number, because a transaction takes it over without
  * loading it. So a session can stage almost 4 GiB of chunks. */
 #define STAGED_CHUNK_DIVISOR 32u
-#define FILE_NAMES_MAX       1000u       /* hard links of a file; a change is reported for each */
-#define XATTRS_BYTES_MAX     (64u * KIB) /* names and values of the stored attributes of a node */
+/* The data of one put or restore. The rest of a session's stages is for the parts of the transaction. */
+#define COPY_BYTES_MAX   (UINT64_C(3072) * MIB)
+#define FILE_NAMES_MAX   1000u       /* hard links of a file; a change is reported for each */
+#define XATTRS_BYTES_MAX (64u * KIB) /* names and values of the stored attributes of a node */
 /* Size of one POSIX ACL. This is as much as Linux reads at once. */
 #define POSIX_ACL_BYTES_MAX   4096u
 #define DATA_INLINE_BYTES_MAX 1024u /* data up to this size is stored in the node's row */
@@ -86,6 +88,8 @@
 #define PINS_PER_HISTORY_MAX 32u
 /* Maximum length of the host patterns in a pin. A rollout matches the patterns against every host that it counts. */
 #define PIN_PATTERNS_BYTES_MAX 1024u
+#define DEPLOYER_BYTES_MAX     400u /* user, host, process and note of a deploy; stored in its pin */
+#define NOTE_BYTES_MAX         200u /* the note of a transaction; `quorumctl log` shows it on one line */
 /* A user sees the output of a failed reload only with read permission on the whole subtree. The permission check visits
  * at most this many nodes. For a larger subtree, the output is hidden. */
 #define OUTPUT_NODES_MAX 1000u

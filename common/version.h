@@ -53,6 +53,8 @@ extern const char version_text[];
 #define FEATURE_KEPT_DATA   14u
 #define FEATURE_HOSTS       14u /* replicas tell each other which hosts are connected */
 #define FEATURE_NEW_SECRETS 14u /* a key can get a new secret */
+/* A pin can belong to a deploy, changes can depend on the newest change of a path, and transactions have notes. */
+#define FEATURE_DEPLOYS 15u
 /* An identity has up to GROUPS_MAX groups, capabilities and the options of its mount. ACLs apply exactly as in Linux. */
 #define FEATURE_CALLERS 15u
 /* A mirror can read recent versions of files, hears when an ancestor moves, and reports its health. */

@@ -141,8 +141,10 @@ static const struct row rows[] = {
     {&wire__multi_op__descriptor, 1, 1, FEATURE_FILES, NEEDED},
     {&wire__multi_op__descriptor, 2, 4, FEATURE_LARGE, NEEDED},
     {&wire__multi_op__descriptor, 5, 5, FEATURE_RESTORES, NEEDED},
+    {&wire__multi_op__descriptor, 30, 30, FEATURE_DEPLOYS, NEEDED},
     {&wire__check_op__descriptor, 1, 3, FEATURE_FILES, NEEDED},
     {&wire__check_op__descriptor, 4, 4, FEATURE_RESTORES, NEEDED},
+    {&wire__check_op__descriptor, 30, 31, FEATURE_DEPLOYS, NEEDED},
     {&wire__refused_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
 
     /* locks, lifetimes and quotas */
@@ -162,6 +164,7 @@ static const struct row rows[] = {
     {&wire__report_op__descriptor, 1, 7, FEATURE_HISTORY, NEEDED},
     {&wire__report_op__descriptor, 8, 10, FEATURE_ROLLOUTS, HINT},
     {&wire__rollout_op__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
+    {&wire__rollout_op__descriptor, 3, 6, FEATURE_DEPLOYS, NEEDED},
 
     /* sessions and the ensemble */
     {&wire__session_open_op__descriptor, 1, 3, FEATURE_BASE, NEEDED},

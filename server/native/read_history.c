@@ -170,6 +170,11 @@ static bool page_add(void *arg, const struct tree_logged *logged)
                     .data_bytes = logged->data_bytes, .mode = logged->mode, .uid = logged->uid,
                     .gid = logged->gid, .replaced = logged->replaced,
                     .exchanged = logged->exchanged, .rights = logged->rights);
+    /* A note is hidden with its writer. */
+    if (logged->note.len != 0 && change->writer.data == writer.data) {
+        change->note =
+            wire_bytes(copy(page, logged->note.bytes, logged->note.len), logged->note.len);
+    }
     if (logged->kind == CHANGE_RENAMED) {
         change->to_path = absolute(page, logged->to_path);
     }

@@ -8,6 +8,7 @@
 #include "server/tree/ops/multi.h"
 #include "server/tree/ops/history.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/rollout/pin.h"
 #include "server/tree/update/event.h"
 #include "server/tree/update/history_journal.h"
 #include "server/tree/update/quota.h"
@@ -228,15 +229,18 @@ bool condition_is_valid(const void *message)
 {
     const Wire__CheckOp *op = message;
 
-    return address_is_valid(op->at);
+    return address_is_valid(op->at) && (op->turn == 0 || op->change_zxid != 0);
 }
 
 enum err tree_multi_check(struct apply *apply, const void *message)
 {
     const Wire__CheckOp *op = message;
     struct place *at = &apply->tree->scratch.at;
-    enum err err = place_find_wire(apply, op->at, at);
 
+    if (op->change_zxid != 0) {
+        return pin_check(apply, op);
+    }
+    enum err err = place_find_wire(apply, op->at, at);
     if (err == ERR_OK && apply->who.zookeeper_len != 0) {
         err = tree_acl_check(apply->tree, &at->node->attr, &apply->who, ACL_READ);
     }
@@ -319,7 +323,7 @@ bool multi_is_valid(const void *message)
 {
     const Wire__MultiOp *op = message;
 
-    if (!has_parts(op)) {
+    if (!has_parts(op) || op->note.len > NOTE_BYTES_MAX) {
         return false;
     }
     for (size_t i = 0; i < op->n_parts; i++) {
@@ -408,6 +412,9 @@ enum err tree_multi(struct apply *apply, const void *message)
         progress.tried++;
     }
     err = err == ERR_OK && !is_complete(op, &progress) ? ERR_MALFORMED : err;
+    if (err == ERR_OK && op->note.len != 0) {
+        journal_add_note(tree, name_from_wire(op->note));
+    }
     if (err == ERR_OK && op->must_fit_history) {
         err = histories_check_room(apply);
     }

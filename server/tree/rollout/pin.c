@@ -6,7 +6,10 @@
  * Invariants:
  *   1. The tree has at most PINS_MAX pins, so a reader can load them all.
  *   2. The directory of a pin has a history.
- *   3. The zxid of a pin never changes; new patterns only change the hosts that it applies to.
+ *   3. The zxid of a pin changes only if an operation asks for that; new patterns only change the hosts that it applies to.
+ *   4. While the session of a deploy lasts, no other pin of the same history is at, above or below its pin.
+ *
+ * A row has pin_fields and the patterns. For a deploy there follow a NUL, turn_fields and the deployer.
  */
 #include "server/tree/rollout/pin.h"
 
@@ -19,9 +22,12 @@
 
 #define KEY_HEAD_BYTES 10u /* 'Y' 'p' be64(directory) */
 #define PIN_ONLY       24u /* offset of the patterns, after pin_fields */
+#define TURN_BYTES     16u
 
 static const struct row_field pin_fields[] = {
     ROW_FIELD(pin, zxid, 8), ROW_FIELD(pin, time_ns, 8), ROW_FIELD(pin, key, 8), {0}};
+static const struct row_field turn_fields[] = {
+    ROW_FIELD(pin, turn, 8), ROW_FIELD(pin, session, 8), {0}};
 
 /* ---- watched paths ---- */
 
@@ -103,6 +109,20 @@ static bool gather(void *arg, const struct row *row)
     return true;
 }
 
+/* Separates the fields of a deploy from pin->only, which has the whole end of the row. */
+static void split_turn(struct pin *pin)
+{
+    const uint8_t *end = pin->only.bytes + pin->only.len;
+    const uint8_t *nul = memchr(pin->only.bytes, '\0', pin->only.len);
+
+    if (nul != NULL) {
+        CHECK(end - nul > TURN_BYTES);
+        fields_decode(turn_fields, nul + 1, TURN_BYTES, pin);
+        pin->only.len = (size_t)(nul - pin->only.bytes);
+        pin->deployer = name_of(nul + 1 + TURN_BYTES, (size_t)(end - nul) - 1 - TURN_BYTES);
+    }
+}
+
 void pins_load(struct tree *tree, struct pins *out)
 {
     const struct row_key from = {.len = 2, .bytes = {'Y', 'p'}};
@@ -114,7 +134,24 @@ void pins_load(struct tree *tree, struct pins *out)
         pin->at.path.bytes = out->rows.data + offset;
         pin->only.bytes = pin->at.path.bytes + pin->at.path.len;
         offset += pin->at.path.len + pin->only.len;
+        split_turn(pin);
     }
+}
+
+static void pin_store(struct tree *tree, const struct pin *pin)
+{
+    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 1 + TURN_BYTES + DEPLOYER_BYTES_MAX];
+    size_t len = PIN_ONLY + pin->only.len;
+
+    fields_encode(pin_fields, pin, row);
+    memcpy(row + PIN_ONLY, pin->only.bytes, pin->only.len);
+    if (pin->turn != 0) {
+        row[len++] = '\0';
+        fields_encode(turn_fields, pin, row + len);
+        memcpy(row + len + TURN_BYTES, pin->deployer.bytes, pin->deployer.len);
+        len += TURN_BYTES + pin->deployer.len;
+    }
+    row_put(tree, key_of_pin(&pin->at), row, len);
 }
 
 void pins_drop(struct tree *tree, uint64_t dir)
@@ -130,6 +167,16 @@ void pins_drop(struct tree *tree, uint64_t dir)
     buffer_done(&pins.rows);
 }
 
+/* True if the pin is at, above or below the path, in the same history. */
+static bool overlaps(const struct pin *pin, const struct watched_path *at)
+{
+    const struct node_name pinned = pin->at.path;
+
+    return pin->at.dir == at->dir &&
+           (path_is_within(at->path.bytes, at->path.len, pinned.bytes, pinned.len) ||
+            path_is_within(pinned.bytes, pinned.len, at->path.bytes, at->path.len));
+}
+
 /* True if the pin belongs to a history above the directory, and its path is at, above or below the directory. */
 static bool crosses(struct tree *tree, const struct pin *pin, uint64_t dir)
 {
@@ -142,10 +189,8 @@ static bool crosses(struct tree *tree, const struct pin *pin, uint64_t dir)
         dir = path_row_decode(row, &name);
         CHECK(path_prepend(&path, name));
     }
-    const struct node_name pinned = pin->at.path;
-    bool is_crossed = dir == pin->at.dir && path.len != 0 &&
-                      (path_is_within(path.data, path.len, pinned.bytes, pinned.len) ||
-                       path_is_within(pinned.bytes, pinned.len, path.data, path.len));
+    bool is_crossed =
+        path.len != 0 && overlaps(pin, &(struct watched_path){dir, name_of(path.data, path.len)});
     buffer_done(&path);
     return is_crossed;
 }
@@ -188,6 +233,88 @@ bool pin_admits(const struct pin *pin, const char *host)
     return false;
 }
 
+/* ---- conditions ---- */
+
+bool pin_is_held(struct tree *tree, const struct pin *pin)
+{
+    struct tree_session session;
+
+    return pin->turn != 0 && tree_session_get(tree, pin->session, &session);
+}
+
+/* Returns the pin of exactly this path, or NULL. */
+static const struct pin *pin_at(const struct pins *pins, const struct watched_path *at)
+{
+    for (size_t i = 0; i < pins->count; i++) {
+        if (pins->pin[i].at.dir == at->dir && name_equals(pins->pin[i].at.path, at->path)) {
+            return &pins->pin[i];
+        }
+    }
+    return NULL;
+}
+
+static bool has_changed_since(struct tree *tree, const struct watched_path *at, uint64_t zxid)
+{
+    const struct tree_history *history = &history_get(tree, at->dir)->state;
+    struct watched watched;
+
+    /* The history cannot tell if it has dropped changes after `zxid`. */
+    if (zxid < history->since_zxid) {
+        return !watched_get(tree, at, &watched) || watched.zxid > zxid;
+    }
+    return tree_history_newest(tree, history, at->path) > zxid;
+}
+
+static enum err check_conditions(struct tree *tree, const struct pins *pins,
+                                 const struct watched_path *at, uint64_t turn, uint64_t change_zxid)
+{
+    const struct pin *pin = pin_at(pins, at);
+
+    if (turn != 0 && (pin == NULL || pin->turn != turn)) {
+        return ERR_LOCK_LOST;
+    }
+    if (change_zxid >= tree->index) {
+        return ERR_HISTORY_FUTURE;
+    }
+    return change_zxid != 0 && has_changed_since(tree, at, change_zxid) ? ERR_SUPERSEDED : ERR_OK;
+}
+
+enum err pin_check(const struct apply *apply, const Wire__CheckOp *op)
+{
+    struct pins pins = {.count = 0};
+    struct watched_path at;
+    enum err err = watched_path_find(apply, op->at, ACCESS_READ, &at);
+
+    if (err == ERR_OK) {
+        pins_load(apply->tree, &pins);
+        err = check_conditions(apply->tree, &pins, &at, op->turn, op->change_zxid);
+    }
+    buffer_done(&pins.rows);
+    return err;
+}
+
+/* Refuses an operation that would disturb a deploy, and a deploy that other pins would disturb. */
+static enum err check_others(struct tree *tree, const struct pins *pins,
+                             const struct watched_path *at, const Wire__RolloutOp *op)
+{
+    const struct pin *own = pin_at(pins, at);
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; op->turn == 0 && i < pins->count; i++) {
+        const struct pin *pin = &pins->pin[i];
+        if (!overlaps(pin, at)) {
+            continue;
+        }
+        if (pin_is_held(tree, pin)) {
+            return ERR_BUSY;
+        }
+        if (op->deployer.len != 0 && (pin != own || pin->turn == 0)) {
+            err = ERR_PINNED;
+        }
+    }
+    return err;
+}
+
 /* ---- the operation ---- */
 
 bool rollout_is_valid(const void *message)
@@ -195,73 +322,99 @@ bool rollout_is_valid(const void *message)
     const Wire__RolloutOp *op = message;
 
     return address_is_valid(op->at) && op->only.len <= PIN_PATTERNS_BYTES_MAX &&
-           (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL);
+           (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL) &&
+           op->deployer.len <= DEPLOYER_BYTES_MAX &&
+           (op->deployer.len == 0 || (op->only.len != 0 && op->turn == 0 && !op->advances));
 }
 
+/* A deploy that has begun must be able to end on a full disk. */
 bool rollout_grows(const void *message)
 {
     const Wire__RolloutOp *op = message;
 
-    return op->only.len != 0;
+    return op->only.len != 0 && op->turn == 0;
 }
 
 /* True if there is room for one more pin. There is also a limit per history, so that one directory cannot use up all
  * pins. */
-static bool has_room(struct tree *tree, uint64_t dir)
+static bool has_room(const struct pins *pins, uint64_t dir)
 {
-    struct pins pins = {.count = 0};
     size_t in_history = 0;
 
-    pins_load(tree, &pins);
-    for (size_t i = 0; i < pins.count; i++) {
-        in_history += pins.pin[i].at.dir == dir ? 1 : 0;
+    for (size_t i = 0; i < pins->count; i++) {
+        in_history += pins->pin[i].at.dir == dir ? 1 : 0;
     }
-    buffer_done(&pins.rows);
-    return pins.count < PINS_MAX && in_history < PINS_PER_HISTORY_MAX;
+    return pins->count < PINS_MAX && in_history < PINS_PER_HISTORY_MAX;
 }
 
-static enum err pin_set(const struct apply *apply, const struct watched_path *at,
-                        ProtobufCBinaryData only)
+/* Returns the pin after the operation. `old` is NULL if the path has none. */
+static struct pin next_pin(const struct apply *apply, const struct watched_path *at,
+                           const struct pin *old, const Wire__RolloutOp *op)
+{
+    struct pin pin = {.at = *at,
+                      .zxid = apply->zxid,
+                      .time_ns = apply->now_ns,
+                      .key = apply->who.key,
+                      .only = name_from_wire(op->only),
+                      .session = apply->session};
+
+    if (old != NULL && !op->advances) {
+        pin.zxid = old->zxid;
+        pin.time_ns = old->time_ns;
+    }
+    if (op->deployer.len != 0) {
+        pin.turn = apply->zxid;
+        pin.deployer = name_from_wire(op->deployer);
+        /* Other patterns would let more hosts load what the ended deploy has left. */
+        pin.only = old != NULL ? old->only : pin.only;
+    } else if (old != NULL && op->turn != 0) {
+        pin.turn = old->turn;
+        pin.deployer = old->deployer;
+    }
+    return pin;
+}
+
+static enum err change_pin(struct apply *apply, const struct pins *pins,
+                           const struct watched_path *at, const Wire__RolloutOp *op)
 {
     struct tree *tree = apply->tree;
-    const struct row_key key = key_of_pin(at);
-    const struct buffer *old = row_read(tree, key);
-    struct pin pin = {.zxid = apply->zxid, .time_ns = apply->now_ns};
-    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX];
+    const struct pin *old = pin_at(pins, at);
 
-    if (old != NULL) {
-        fields_decode(pin_fields, old->data, old->len, &pin);
-    } else if (!has_room(tree, at->dir)) {
+    if (op->only.len == 0 && old == NULL) {
+        return ERR_OK; /* No pin has changed, so no host needs to be notified. */
+    }
+    if (old == NULL && !has_room(pins, at->dir)) {
         return ERR_LIMIT;
     }
-    pin.key = apply->who.key;
-    fields_encode(pin_fields, &pin, row);
-    memcpy(row + PIN_ONLY, only.data, only.len);
-    row_put(tree, key, row, PIN_ONLY + only.len);
+    if (op->only.len != 0) {
+        const struct pin pin = next_pin(apply, at, old, op);
+        pin_store(tree, &pin);
+    } else {
+        row_remove(tree, key_of_pin(at));
+    }
+    watched_note_pin(apply, at);
+    apply->out->pin_path = tree_event_name(tree, name_from_wire(op->at->path));
     return ERR_OK;
 }
 
 enum err tree_rollout(struct apply *apply, const void *message)
 {
     const Wire__RolloutOp *op = message;
-    struct tree *tree = apply->tree;
+    struct pins pins = {.count = 0};
     struct watched_path at;
     enum err err = watched_path_find(apply, op->at, ACCESS_WRITE, &at);
 
     if (err != ERR_OK) {
         return err;
     }
-    const struct row_key key = key_of_pin(&at);
-    if (op->only.len != 0) {
-        err = pin_set(apply, &at, op->only);
-    } else if (row_read(tree, key) != NULL) {
-        row_remove(tree, key);
-    } else {
-        return ERR_OK; /* No pin has changed, so no host needs to be notified. */
+    pins_load(apply->tree, &pins);
+    err = check_others(apply->tree, &pins, &at, op);
+    if (err == ERR_OK) {
+        err = check_conditions(apply->tree, &pins, &at, op->turn, op->change_zxid);
     }
     if (err == ERR_OK) {
-        watched_note_pin(apply, &at);
-        apply->out->pin_path = tree_event_name(tree, name_from_wire(op->at->path));
+        err = change_pin(apply, &pins, &at, op);
     }
+    buffer_done(&pins.rows);
     return err;
 }

@@ -22,6 +22,10 @@ struct pin {
     int64_t time_ns;
     uint64_t key;          /* key of the client that set `only` */
     struct node_name only; /* patterns of the host names that may load new changes */
+    /* The remaining fields are 0 unless the pin belongs to a deploy. */
+    uint64_t turn;
+    uint64_t session;
+    struct node_name deployer;
 };
 
 /* All pins of the tree. Must start zeroed; the owner frees `rows`. */
@@ -34,6 +38,11 @@ struct pins {
 void pins_load(struct tree *tree, struct pins *out);
 /* True if the pin lets this host load new changes. `host` is NUL-terminated. */
 bool pin_admits(const struct pin *pin, const char *host);
+/* True if the pin belongs to a deploy whose session lasts. */
+bool pin_is_held(struct tree *tree, const struct pin *pin);
+/* Checks the conditions `change_zxid` and `turn` of a RolloutOp, which a CheckOp has too. Fails with ERR_SUPERSEDED,
+ * ERR_LOCK_LOST, or an error of watched_path_find. */
+enum err pin_check(const struct apply *apply, const Wire__CheckOp *op);
 /* Removes the pins of a history that has ended. */
 void pins_drop(struct tree *tree, uint64_t dir);
 /* True if a pin forbids this directory to gain, lose or switch its history setting. Always false below

@@ -216,15 +216,22 @@ static void find_pins(struct page *page, struct group *group)
     }
 }
 
+/* Orders the pins for show_pin. A deploy needs to see its own pin, so that comes first. */
+static uint64_t rank_of(const struct page *page, const struct group *group, size_t index)
+{
+    const struct pin *pin = &page->pins.pin[index];
+
+    return pin->turn != 0 && name_equals(page->pin_paths[index], group->path) ? 0 : pin->zxid;
+}
+
 /* Copies the oldest pin that applies to the group into the group's answer. */
 static void show_pin(struct page *page, struct group *group)
 {
-    static const char hidden[] = "-";
     size_t oldest = group->pins[0];
 
     for (size_t i = 1; i < group->pin_count; i++) {
         size_t at = group->pins[i];
-        oldest = page->pins.pin[at].zxid < page->pins.pin[oldest].zxid ? at : oldest;
+        oldest = rank_of(page, group, at) < rank_of(page, group, oldest) ? at : oldest;
     }
     const struct pin *pin = &page->pins.pin[oldest];
     struct node_name path = page->pin_paths[oldest];
@@ -232,10 +239,14 @@ static void show_pin(struct page *page, struct group *group)
     group->rollout.only_zxid = pin->zxid;
     group->rollout.only_ns = pin->time_ns;
     group->rollout.only_path = is_shown ? to_wire(path) : wire_bytes(NULL, 0);
-    group->rollout.only = is_shown && !is_of_other_key(page, pin->key)
-                              ? to_wire(pin->only)
-                              : wire_bytes(hidden, sizeof hidden - 1);
-    page->work += (group->rollout.only_path.len + group->rollout.only.len) / WORK_BYTES;
+    bool shows_names = is_shown && !is_of_other_key(page, pin->key);
+    group->rollout.only = shows_names ? to_wire(pin->only) : wire_text("-");
+    if (pin->turn != 0) {
+        group->rollout.turn = pin->turn;
+        group->rollout.deployer = shows_names ? to_wire(pin->deployer) : wire_text("-");
+        group->rollout.is_abandoned = !pin_is_held(page->tree, pin);
+    }
+    page->work += (path.len + pin->only.len + pin->deployer.len) / WORK_BYTES;
 }
 
 /* Returns the change that the hosts must have. Changes that the history does not list, such as those of locks, can
@@ -286,6 +297,7 @@ static void examine(struct page *page, struct group *group)
     }
     group->rollout.path = group->is_readable ? to_wire(group->path) : wire_bytes(NULL, 0);
     group->rollout.zxid = newest_change(page, group, &history, dir_len);
+    group->rollout.pin_change_zxid = group->watched.pin_zxid;
     group->since_zxid = history.since_zxid;
     find_pins(page, group);
     if (group->pin_count != 0) {

@@ -162,6 +162,24 @@ void journal_index(struct tree *tree)
     }
 }
 
+static struct row_key note_key(uint64_t dir, uint64_t zxid)
+{
+    return key_of_journal(dir, 'n', zxid);
+}
+
+void journal_add_note(struct tree *tree, struct node_name note)
+{
+    for (size_t i = 0; i < tree->output.change_count; i++) {
+        const struct tree_change *change = &tree->output.changes[i];
+        const struct history *history =
+            change->is_logged ? history_get(tree, change->history) : NULL;
+        if (history != NULL && is_listed(change, history)) {
+            past_add(tree, history, note_key(change->history, tree->index), note.bytes, note.len);
+            return;
+        }
+    }
+}
+
 /* Returns the row that the current entry has added to this history after `row`, or the first one if `row` is NULL. */
 static const struct omap_entry *next_added(const struct tree *tree, const struct history *history,
                                            const struct omap_entry *row)
@@ -377,11 +395,15 @@ struct reader {
     tree_logged_fn *each;
     void *arg;
     struct buffer row;
+    struct buffer note;
 };
 
 /* Passes the changes of the entry at the cursor to each(). Returns false if each() stopped the scan. */
 static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log_cursor *cursor)
 {
+    if (!row_get(tree, note_key(reader->dir, cursor->zxid), &reader->note)) {
+        buffer_clear(&reader->note);
+    }
     /* Skip the rows whose changes were already read. A division finds the next row, because a full row has
      * PART_RECORDS records and all changes of a log entry come before its keys. */
     for (uint32_t number = cursor->skip / PART_RECORDS;; number++) {
@@ -393,6 +415,7 @@ static bool read_entry(struct tree *tree, struct reader *reader, struct tree_log
         }
         struct journal_part part = journal_part_of(key.bytes, reader->row.data, reader->row.len);
         while (journal_next_change(&part, &change)) {
+            change.note = name_of(reader->note.data, reader->note.len);
             if (position++ >= cursor->skip && concerns(&change, reader->path) &&
                 !reader->each(reader->arg, &change)) {
                 cursor->skip = position;
@@ -423,6 +446,7 @@ bool tree_history_log(struct tree *tree, const struct tree_history *history, str
         *cursor = (struct tree_log_cursor){.zxid = zxid - 1};
     }
     buffer_done(&reader.row);
+    buffer_done(&reader.note);
     return is_at_end;
 }
 

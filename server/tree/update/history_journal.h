@@ -13,6 +13,8 @@ void journal_note_target(struct tree *tree, struct tree_change *change);
 /* Adds the changes since the last call to the index by path. A transaction calls this after each part, which spreads the
  * work over its turns. */
 void journal_index(struct tree *tree);
+/* Adds a note to the current entry in the history of its first listed change. Does nothing if there is no such change. */
+void journal_add_note(struct tree *tree, struct node_name note);
 /* Returns the bytes by which the current entry makes a history grow. Call journal_index first. */
 uint64_t journal_bytes(const struct apply *apply, const struct history *history);
 /* Writes the changes and the added rows of the current entry to the journal of a history. */

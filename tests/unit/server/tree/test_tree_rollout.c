@@ -432,6 +432,72 @@ TEST_F(a_pin_keeps_its_state_while_its_patterns_change)
     expect_name(RESULT.pin_path, "");
 }
 
+#define PIN_OP(path, ...) \
+    apply(REQUEST_OP(ROLLOUT, rollout, WIRE(RolloutOp, rollout_op, .at = AT(path), __VA_ARGS__)))
+
+static enum err take_turn(const char *path, const char *only)
+{
+    return PIN_OP(path, .only = wire_text(only), .deployer = wire_text("me"));
+}
+
+static enum err check_turn(uint64_t turn, uint64_t change_zxid)
+{
+    Wire__Part *part = WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK,
+                            .check = WIRE(CheckOp, check_op, .at = AT(NGINX), .turn = turn,
+                                          .change_zxid = change_zxid));
+
+    return apply(REQUEST_MULTI(&part, 1));
+}
+
+TEST_F(a_deploy_keeps_others_out_until_its_session_ends_and_then_its_pin_is_taken_over)
+{
+    uint64_t own_session = tested->session;
+    uint64_t first_session = new_session();
+
+    tested->session = first_session;
+    assert_ok(take_turn(NGINX, "web1"));
+    uint64_t first = last_zxid();
+    tested->session = own_session;
+    assert_int_equal(take_turn(NGINX, "web2"), ERR_BUSY);
+    assert_int_equal(take_turn("/config", "web2"), ERR_BUSY);
+    assert_int_equal(pin(MAIN, "web2"), ERR_BUSY);
+    assert_int_equal(pin(NGINX, ""), ERR_BUSY);
+    assert_ok(take_turn("/config/other", "web2"));
+
+    assert_ok(close_session(first_session));
+    assert_int_equal(take_turn(MAIN, "web2"), ERR_PINNED);
+    assert_ok(take_turn(NGINX, "*"));
+    uint64_t second = last_zxid();
+    assert_int_equal(allowed("web2", NGINX), first);
+    assert_int_equal(check_turn(first, second), ERR_LOCK_LOST);
+    assert_int_equal(PIN_OP(NGINX, .turn = first), ERR_LOCK_LOST);
+    assert_ok(PIN_OP(NGINX, .turn = second));
+    assert_ok(pin(NGINX, "web1"));
+    assert_int_equal(take_turn(NGINX, "web1"), ERR_PINNED);
+}
+
+TEST_F(a_pin_advances_or_ends_only_if_its_path_has_not_changed_since_the_named_change)
+{
+    assert_ok(take_turn(NGINX, "web1"));
+    uint64_t turn = last_zxid();
+    change(MAIN);
+    uint64_t zxid = last_zxid();
+    make_file("/config/beside", "1");
+    assert_ok(check_turn(turn, zxid));
+    assert_ok(PIN_OP(NGINX, .only = wire_text("web1"), .turn = turn, .change_zxid = zxid,
+                     .advances = true));
+    uint64_t advanced = last_zxid();
+
+    change(MAIN);
+    assert_int_equal(check_turn(turn, zxid), ERR_SUPERSEDED);
+    assert_int_equal(PIN_OP(NGINX, .turn = turn, .change_zxid = zxid), ERR_SUPERSEDED);
+    assert_int_equal(PIN_OP(NGINX, .turn = turn, .change_zxid = UINT64_MAX), ERR_HISTORY_FUTURE);
+    assert_ok(
+        apply(REQUEST_HISTORY(AT("/config"), .action = WIRE__HISTORY_ACTION__HISTORY_FORGET)));
+    assert_int_equal(check_turn(turn, zxid), ERR_SUPERSEDED);
+    assert_int_equal(allowed("web2", NGINX), advanced);
+}
+
 TEST_F(a_pin_holds_the_paths_above_and_below_it_and_the_oldest_pin_wins)
 {
     make_dir(NGINX "/run");
