@@ -31,7 +31,7 @@ x86_64/bookworm) uml=user-mode-linux ;;
 x86_64/*) kernel=/usr/local/lib/quorumfs-tests/linux-6.1 ;;
 esac
 to_test="lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyflakes3 openssl
-    faketime chromium curl prometheus e2fsprogs iproute2 nftables rsync python3 jq nginx-light
+    faketime chromium curl prometheus e2fsprogs iproute2 nftables rsync python3 jq nginx-light gettext-base
     lockfile-progs procmail openssh-client openssh-server
     zookeeper python3-kazoo default-jre-headless ecj libcurator-recipes-java libnetty-java
     krb5-kdc krb5-admin-server

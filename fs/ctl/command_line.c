@@ -156,7 +156,9 @@ static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
         return CTL_OK;
     }
     if (ctl->list_count == CTL_LIST_MAX) {
-        return ctl_usage(ctl, "-%c is given more than %u times", letter, CTL_LIST_MAX);
+        return letter >= ' '
+                   ? ctl_usage(ctl, "-%c is given more than %u times", letter, CTL_LIST_MAX)
+                   : ctl_usage(ctl, "an option is given more than %u times", CTL_LIST_MAX);
     }
     ctl->list[ctl->list_count++] = optarg;
     return CTL_OK;

@@ -9,6 +9,7 @@
 extern const struct command command_acl;
 extern const struct command command_ca;
 extern const struct command command_create;
+extern const struct command command_deploy;
 extern const struct command command_diff;
 extern const struct command command_du;
 extern const struct command command_elect;
@@ -47,7 +48,8 @@ const struct command *const ctl_commands[] = {
     &command_ls, &command_stat, &command_get, &command_set, &command_create, &command_put,
     &command_rm, &command_mv, &command_du, &command_sync, &command_quota, &command_acl,
 
-    &command_watch, &command_rollout, &command_lock, &command_locks, &command_run, &command_elect,
+    &command_watch, &command_deploy, &command_rollout, &command_lock, &command_locks, &command_run,
+    &command_elect,
 
     &command_history, &command_log, &command_diff, &command_restore, &command_snapshot,
 

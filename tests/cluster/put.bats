@@ -27,12 +27,44 @@ user()
     setpriv --reuid 1234 --regid 1234 --clear-groups "$T/quorumctl" --server "unix:$T/1/sock" "$@"
 }
 
+has_event_loop() { [ -n "$(find "/proc/$1/fd" -lname '*eventpoll*')" ]; }
+
 of() { field "$2" q --json stat "$1"; }
 
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %U:%G %l\n' -type f -exec cksum {} + | sort); }
 
 # The mount $T/a shows /config/app exactly like the local folder.
 is_equal() { sync "$T/a" && diff <(describe "$T/new") <(describe "$T/a/config/app"); }
+
+@test "put copies one release if its source is switched meanwhile, and nothing if a file is replaced" {
+    start
+    cp -a "$T/new" "$T/next"
+    echo ONE >"$T/next/a"
+    touch -r "$T/new/a" "$T/next/a"
+    ln -s new "$T/current"
+    # while_stopped COMMAND...: runs the command when a put has read the names, and waits for a replica.
+    while_stopped()
+    {
+        kill -STOP "${PIDS[1]}"
+        start_ctl 1 --timeout 60 put -r "$T/current" /config/app >"$T/put.log" 2>&1
+        wait_for 10 has_event_loop $!
+        "$@"
+        kill -CONT "${PIDS[1]}"
+        wait $!
+    }
+    while_stopped ln -sfn next "$T/current"
+    prints one q get /config/app/a
+    not while_stopped cp -p "$T/new/a" "$T/next/a"
+    grep 'current/a: it changed while it was read' "$T/put.log"
+}
+
+@test "put refuses more than 3 GiB before it copies anything" {
+    start
+    truncate -s 60M "$T/new/"{1..52}
+    fails 1 '*at most 3 GiB*nothing was changed*' put -n
+    fails 1 '*at most 3 GiB*nothing was changed*' put
+    [ "$(applied 1)" -lt 20 ]
+}
 
 @test "put makes a path equal to a folder in one entry, and changes only what differs" {
     start

@@ -85,8 +85,8 @@ bool ctl_open(struct ctl *ctl, const char *argument, bool session)
 static void on_signal(uv_signal_t *handle, int number)
 {
     struct ctl *ctl = handle->data;
-    (void)number;
 
+    ctl->last_signal = number;
     ctl->interrupted = true;
 }
 

@@ -36,7 +36,11 @@ static enum ctl_exit print_failure(const struct ctl *ctl, const char *path, enum
 {
     ProtobufCBinaryData name = wire_bytes(path, path != NULL ? strlen(path) : 0);
 
-    if (ctl->json) {
+    if (ctl->json_result != NULL) {
+        (void)json_object_update_missing_new(
+            ctl->json_result, OBJECT(FIELD("error", err_name(err)), FIELD("text", text)));
+        json_decref(object);
+    } else if (ctl->json) {
         ctl_json_print(OBJECT_ADD(object != NULL ? object : json_object(),
                                   FIELD("error", err_name(err)), FIELD("text", text),
                                   FIELD_IF(path != NULL, "path", name)));

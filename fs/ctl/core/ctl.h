@@ -61,6 +61,9 @@ struct ctl {
     bool key_given;       /* --key was given; it overrides a mount's key */
     const char *host;     /* the name that clients give to the ensemble; NULL: the host name */
     bool json;
+    /* If not NULL, the command prints this object at its end. The first failure is added to it instead of being printed
+     * as an object of its own. */
+    json_t *json_result;
     uint32_t timeout_ms;
     bool given[128];        /* whether each option was given, indexed by its letter */
     const char *value[128]; /* the last value of each option */
@@ -72,6 +75,7 @@ struct ctl {
     /* Set when the command must stop, for example after a signal. ctl_ask then cancels its request and returns
      * ERR_CANCELED, unless the request has already succeeded or failed. */
     bool interrupted;
+    int last_signal;             /* the signal that has last set `interrupted` */
     struct buffer servers_found; /* servers of the mount that the user named */
     struct buffer key_found;     /* key file of that mount */
     struct buffer mountpoint; /* local paths below this mountpoint map to the tree; may be empty */

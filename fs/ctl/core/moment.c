@@ -129,11 +129,13 @@ bool moment_find(struct ctl *ctl, struct buffer *path, const char *argument, str
     return err == ERR_OK;
 }
 
-enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment)
+enum err moment_last_change(struct ctl *ctl, ProtobufCBinaryData path, uint64_t zxid,
+                            struct last_change *out)
 {
     Wire__Request *request =
-        REQUEST_LOG(AT_PATH(path->data, path->len), .zxid = moment->zxid, .count_max = 1);
+        REQUEST_LOG(AT_PATH(path.data, path.len), .zxid = zxid, .count_max = 1);
 
+    *out = (struct last_change){.is_listed = false};
     for (bool is_found = false; !is_found;) {
         Wire__Answer *page = NULL;
         enum err err = ctl_ask(ctl, request, &page);
@@ -141,15 +143,31 @@ enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *
             return err;
         }
         is_found = page->n_changes != 0 || page->end || page->history == NULL;
-        if (page->history != NULL) {
-            moment->time_ns =
-                page->n_changes != 0 ? page->changes[0]->time_ns : page->history->since_ns;
+        if (page->n_changes != 0) {
+            const Wire__LoggedChange *change = page->changes[0];
+            *out = (struct last_change){
+                .is_listed = true, .zxid = change->zxid, .time_ns = change->time_ns};
+            (void)snprintf(out->writer, sizeof out->writer, "%.*s", (int)change->writer.len,
+                           change->writer.len != 0 ? (const char *)change->writer.data : "");
+        } else if (page->history != NULL) {
+            out->zxid = page->history->since_zxid;
+            out->time_ns = page->history->since_ns;
         }
         request->log->zxid = page->next_zxid;
         request->log->skip = page->next_skip;
         ctl_free(page);
     }
     return ERR_OK;
+}
+
+enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment)
+{
+    struct last_change change;
+    enum err err =
+        moment_last_change(ctl, wire_bytes(path->data, path->len), moment->zxid, &change);
+
+    moment->time_ns = change.time_ns;
+    return err;
 }
 
 enum ctl_exit moment_open(struct ctl *ctl, const char *argument, uint64_t *out_zxid)

@@ -33,8 +33,20 @@ bool moment_parse(const struct ctl *ctl, char option, struct moment *out);
  * failure, prints an error and returns false. `argument` is the path as the user typed it, for that message. */
 bool moment_find(struct ctl *ctl, struct buffer *path, const char *argument, struct moment *moment);
 
-/* Sets moment->time_ns to the time at which `path` got the state that moment_find has found: that of its last change up to
- * then, or the beginning of the history. */
+/* A change in a history, or the beginning of the history. */
+struct last_change {
+    bool is_listed; /* false for the beginning */
+    uint64_t zxid;
+    int64_t time_ns;
+    char writer[WRITER_BYTES_MAX + 1];
+};
+
+/* Finds the change by which `path` got the state that it had at `zxid`, or has now if `zxid` is 0. Fails with the errors of
+ * a LogRead. */
+enum err moment_last_change(struct ctl *ctl, ProtobufCBinaryData path, uint64_t zxid,
+                            struct last_change *out);
+
+/* Sets moment->time_ns to the time at which `path` got the state that moment_find has found. */
 enum err moment_date(struct ctl *ctl, const struct buffer *path, struct moment *moment);
 
 /* Starts a command that reads one node: calls ctl_open and handles the option --at. Without that option, *out_zxid is

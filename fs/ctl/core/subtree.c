@@ -8,6 +8,7 @@
  */
 #include "fs/ctl/core/subtree.h"
 
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -71,6 +72,41 @@ static bool has_children(const struct subtree_node *node)
            (node->attr.kind == WIRE__KIND__KIND_PLAIN && node->attr.children != 0);
 }
 
+/* ---- patterns ---- */
+
+bool subtree_has_excludes(const struct subtree *subtree)
+{
+    return subtree->excludes != NULL && subtree->excludes[0] != NULL;
+}
+
+static bool matches(const char *given, const char *path, bool is_dir)
+{
+    char pattern[PATH_BYTES_MAX + 1];
+    size_t len = strlen(given);
+    bool needs_dir = len > 1 && given[len - 1] == '/';
+
+    (void)snprintf(pattern, sizeof pattern, "%.*s", (int)(len - needs_dir), given);
+    if (needs_dir && !is_dir) {
+        return false;
+    }
+    if (strchr(pattern, '/') == NULL) {
+        return fnmatch(pattern, strrchr(path, '/') + 1, 0) == 0;
+    }
+    size_t top_len = strncmp(pattern, "./", 2) == 0 ? 2 : strspn(pattern, "/");
+    return fnmatch(pattern + top_len, path + 1, FNM_PATHNAME) == 0;
+}
+
+bool subtree_excludes(const struct subtree *subtree, const char *path, bool is_dir)
+{
+    for (size_t i = 0; path[0] != '\0' && subtree->excludes != NULL && subtree->excludes[i] != NULL;
+         i++) {
+        if (matches(subtree->excludes[i], path, is_dir)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- reading in rounds ---- */
 
 /* One request. */
@@ -113,8 +149,9 @@ static bool mark(const struct subtree *subtree, struct subtree_node *node)
     bool is_zookeeper = strcmp(subtree->top, "/") == 0 ? strcmp(node->path, "/zookeeper") == 0
                                                        : strcmp(subtree->top, "/zookeeper") == 0;
 
-    node->is_unrecorded =
-        node->attr.owner != 0 || is_zookeeper || (subtree->keeps_others && !is_local);
+    node->is_unrecorded = node->attr.owner != 0 || is_zookeeper ||
+                          (subtree->keeps_others && !is_local) ||
+                          subtree_excludes(subtree, node->path, subtree_is_dir(node));
     return !node->is_unrecorded && !is_local && node->path[0] != '\0' && subtree_is_dir(node);
 }
 

@@ -24,6 +24,9 @@ struct subtree_node {
     /* A plan (restore_plan.h) can put the node's data into a stage of the session, where later plans find it. */
     uint64_t stage; /* the number of that stage, or 0 */
     bool is_staged;
+    /* For a local node (folder.h): hashes by which a change is noticed, of the node and of the file with its data. */
+    uint64_t stamp;
+    uint64_t data_stamp;
     bool is_replaced; /* a plan must not reuse this current node */
 };
 
@@ -39,6 +42,8 @@ struct subtree {
      * its own history setting. With keeps_others, the nodes that it lacks are marked as unrecorded. */
     const struct subtree *local;
     bool keeps_others;
+    /* NULL, or a NULL-terminated list of patterns (subtree_excludes). Nodes that match are marked as unrecorded. */
+    const char *const *excludes;
     size_t nodes_max;           /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
     struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
     size_t count;
@@ -54,6 +59,12 @@ enum err subtree_read(struct subtree *subtree);
 /* Appends a node. Takes ownership of `path`, which is NULL if there was no memory for it. Fails with ERR_MEMORY or
  * ERR_TOO_BIG. */
 enum err subtree_add(struct subtree *subtree, char *path, const Wire__Attr *attr);
+
+bool subtree_has_excludes(const struct subtree *subtree);
+
+/* True if a pattern of subtree->excludes matches the node with this path. As in .gitignore, a pattern without a slash
+ * matches a name at any depth, any other matches the path from the top, and a slash at the end matches only directories. */
+bool subtree_excludes(const struct subtree *subtree, const char *path, bool is_dir);
 
 /* Sorts the nodes and sets their parents. Fails with ERR_MALFORMED if a path is repeated. */
 enum err subtree_arrange(struct subtree *subtree);

@@ -141,6 +141,17 @@ static int widen(int width, const char *text)
     return len <= WIDTH_MAX && (int)len > width ? (int)len : width;
 }
 
+/* Prints the note of a transaction below its last line. */
+static void print_note(const struct log *log, size_t index, int indent)
+{
+    const Wire__LoggedChange *change = log->lines[index].last;
+
+    if (change->note.len != 0 &&
+        (index + 1 == log->count || log->lines[index + 1].last->zxid != change->zxid)) {
+        (void)printf("%*s  note: %s\n", indent, "", ESCAPED(change->note));
+    }
+}
+
 static void print_table(struct log *log)
 {
     int zxid_width = snprintf(NULL, 0, "%4" PRIu64, log->lines[log->count - 1].last->zxid);
@@ -161,6 +172,7 @@ static void print_table(struct log *log)
         (void)printf("%-*s  ", path_width, path_cell(log, line, line->path));
         print_what(log, line);
         (void)putchar('\n');
+        print_note(log, i, zxid_width);
     }
 }
 
@@ -193,7 +205,7 @@ static json_t *line_json(const struct log_line *line)
                   FIELD_IF(line->other.len != 0, other_key, line->other),
                   FIELD("kind", word_of_kind(last->node_kind)), FIELD("bytes", last->data_bytes),
                   FIELD("mode", json_sprintf("%04o", last->mode)), FIELD("uid", last->uid),
-                  FIELD("gid", last->gid));
+                  FIELD("gid", last->gid), FIELD_IF(last->note.len != 0, "note", last->note));
 }
 
 static void print_json(const struct log *log)

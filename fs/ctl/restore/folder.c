@@ -2,28 +2,52 @@
  *
  * Reads a local directory. See folder.h.
  *
- * Invariant: an entry that cannot be read is an error. If it were left out, `put --delete` would remove it from the tree.
+ * Invariants:
+ *   1. An entry that cannot be read is an error. If it were left out, `put --delete` would remove it from the tree.
+ *   2. All names and data are those of one moment. Each node is examined again after the walk, and each file whenever its
+ *      data is read. Sizes and mtimes alone would not do, because reproducible builds give all files the same mtime.
  */
 #include "fs/ctl/restore/folder.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include <xxhash.h>
 
 #include "common/clock.h"
 #include "common/limits.h"
 #include "fs/ctl/core/rights.h"
 
 #define FIRST_INO (UINT64_C(1) << 63)
+#define CHANGED   "it changed while it was read: try again"
+
+static const char *const version_control[] = {
+    ".git",   ".hg", ".svn", ".bzr", ".jj",       ".pijul",   ".sl",
+    "_darcs", "CVS", "RCS",  "SCCS", ".fslckout", "_FOSSIL_",
+};
 
 static enum err fail(struct folder *folder, const char *why)
 {
     folder->why = why;
     return ERR_IO;
+}
+
+/* A directory counts as the same while names come and go in it. */
+static uint64_t stamp_of(const struct stat *status)
+{
+    bool is_dir = S_ISDIR(status->st_mode);
+    const uint64_t fields[] = {status->st_dev, status->st_ino,
+                               is_dir ? 0 : (uint64_t)status->st_size,
+                               is_dir ? 0 : (uint64_t)clock_date_ns(&status->st_mtim),
+                               is_dir ? 0 : (uint64_t)clock_date_ns(&status->st_ctim)};
+
+    return XXH3_64bits(fields, sizeof fields);
 }
 
 /* ---- names ---- */
@@ -61,13 +85,6 @@ static enum err read_target(struct folder *folder, const char *path, struct subt
     return node->target != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-/* Notes the length of a node's data, and the mtime by which folder_chunk notices a change. */
-static void note_data(const struct stat *status, Wire__Attr *attr)
-{
-    attr->data_bytes = (uint64_t)status->st_size;
-    attr->mtime_ns = clock_date_ns(&status->st_mtim);
-}
-
 static enum err add_entry(struct folder *folder, FTSENT *entry)
 {
     struct subtree *subtree = &folder->subtree;
@@ -81,7 +98,8 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
     char *path = NULL;
 
     if (!is_top && S_ISREG(status->st_mode) && strcmp(entry->fts_name, SUBTREE_DATA_NAME) == 0) {
-        note_data(status, &subtree->nodes[dir].attr);
+        subtree->nodes[dir].attr.data_bytes = (uint64_t)status->st_size;
+        subtree->nodes[dir].data_stamp = stamp_of(status);
         return ERR_OK;
     }
     if (!is_top && (strcmp(entry->fts_name, SUBTREE_DATA_NAME) == 0 ||
@@ -89,7 +107,7 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
         return fail(folder, "mounts reserve this name: rename or remove it");
     }
     if (S_ISREG(status->st_mode)) {
-        note_data(status, &attr);
+        attr.data_bytes = (uint64_t)status->st_size;
     }
     if (is_top) {
         path = strdup("");
@@ -102,6 +120,8 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
         return err;
     }
     struct subtree_node *node = &subtree->nodes[subtree->count - 1];
+    node->stamp = stamp_of(status);
+    node->data_stamp = node->stamp;
     if (S_ISLNK(status->st_mode)) {
         return read_target(folder, entry->fts_accpath, node);
     }
@@ -109,9 +129,36 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
                                                              : fail(folder, strerror(errno));
 }
 
-static enum err take_entry(struct folder *folder, FTSENT *entry)
+/* Returns the path of an entry in the form of subtree_node.path. */
+static const char *path_below(const struct folder *folder, const FTSENT *entry)
 {
-    if (subtree_join(entry->fts_path, "", &folder->subtree.path) != ERR_OK) {
+    size_t top_len = strcmp(folder->real_top, "/") != 0 ? strlen(folder->real_top) : 0;
+
+    return entry->fts_level != FTS_ROOTLEVEL ? entry->fts_path + top_len : "";
+}
+
+static bool is_left_out(const struct folder *folder, const FTSENT *entry)
+{
+    bool looks = folder->skips_version_control && entry->fts_level != FTS_ROOTLEVEL;
+
+    for (size_t i = 0; looks && i < sizeof version_control / sizeof version_control[0]; i++) {
+        if (strcmp(entry->fts_name, version_control[i]) == 0) {
+            return true;
+        }
+    }
+    return subtree_excludes(&folder->subtree, path_below(folder, entry),
+                            /* is_dir */ entry->fts_info == FTS_D);
+}
+
+static enum err take_entry(struct folder *folder, FTS *walk, FTSENT *entry)
+{
+    struct subtree *subtree = &folder->subtree;
+
+    if (is_left_out(folder, entry)) {
+        (void)fts_set(walk, entry, FTS_SKIP);
+        return ERR_OK;
+    }
+    if (subtree_join(subtree->top, path_below(folder, entry), &subtree->path) != ERR_OK) {
         return ERR_MEMORY;
     }
     switch (entry->fts_info) {
@@ -130,6 +177,40 @@ static enum err take_entry(struct folder *folder, FTSENT *entry)
     }
 }
 
+/* Sets `out` to the real path of a node, or of the file with its data. Sets subtree.path to the path for messages. */
+static enum err locate(struct folder *folder, const struct subtree_node *node, bool of_data,
+                       struct buffer *out)
+{
+    const char *name = of_data && subtree_is_dir(node) ? "/" SUBTREE_DATA_NAME : "";
+    struct buffer *shown = &folder->subtree.path;
+    enum err err = subtree_join(folder->subtree.top, node->path, shown);
+
+    if (err == ERR_OK) {
+        err = buffer_printf(shown, "%s", name);
+    }
+    return err == ERR_OK ? buffer_printf(out, "%s%s%s", folder->real_top, node->path, name) : err;
+}
+
+static enum err examine_again(struct folder *folder)
+{
+    struct buffer path = {0};
+    struct stat status;
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < folder->subtree.count; i++) {
+        const struct subtree_node *node = &folder->subtree.nodes[i];
+        buffer_clear(&path);
+        err = locate(folder, node, /* of_data */ false, &path);
+        if (err == ERR_OK && (fstatat(AT_FDCWD, (const char *)path.data, &status,
+                                      i != 0 ? AT_SYMLINK_NOFOLLOW : 0) != 0 ||
+                              stamp_of(&status) != node->stamp)) {
+            err = fail(folder, CHANGED);
+        }
+    }
+    buffer_done(&path);
+    return err;
+}
+
 enum err folder_read(struct folder *folder)
 {
     struct subtree *subtree = &folder->subtree;
@@ -138,8 +219,13 @@ enum err folder_read(struct folder *folder)
     if (err != ERR_OK) {
         return err;
     }
-    char *tops[] = {(char *)subtree->path.data, NULL};
-    FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL);
+    /* A file needs no real path, and one behind /dev/stdin might have none. */
+    struct stat status;
+    bool is_dir = stat(subtree->top, &status) == 0 && S_ISDIR(status.st_mode);
+    folder->real_top = is_dir ? realpath(subtree->top, NULL) : strdup(subtree->top);
+    char *tops[] = {folder->real_top, NULL};
+    FTS *walk =
+        tops[0] != NULL ? fts_open(tops, FTS_PHYSICAL | FTS_COMFOLLOW | FTS_NOCHDIR, NULL) : NULL;
     if (walk == NULL) {
         return fail(folder, strerror(errno));
     }
@@ -149,18 +235,25 @@ enum err folder_read(struct folder *folder)
             err = errno != 0 ? fail(folder, strerror(errno)) : subtree_arrange(subtree);
             break;
         }
-        err = take_entry(folder, entry);
+        err = take_entry(folder, walk, entry);
     }
     (void)fts_close(walk);
-    return err;
+    return err == ERR_OK ? examine_again(folder) : err;
+}
+
+void folder_done(struct folder *folder)
+{
+    subtree_done(&folder->subtree);
+    free(folder->real_top);
+    folder->real_top = NULL;
 }
 
 /* ---- data ---- */
 
-static enum err read_open_file(struct folder *folder, int fd, const Wire__Attr *attr, uint64_t at,
-                               struct buffer *out)
+static enum err read_open_file(struct folder *folder, int fd, const struct subtree_node *node,
+                               uint64_t at, struct buffer *out)
 {
-    size_t len = MIN(attr->data_bytes - at, DATA_CHUNK_BYTES);
+    size_t len = MIN(node->attr.data_bytes - at, DATA_CHUNK_BYTES);
     struct stat status;
     ssize_t count = 1;
 
@@ -174,31 +267,27 @@ static enum err read_open_file(struct folder *folder, int fd, const Wire__Attr *
     if (count < 0 || fstat(fd, &status) != 0) {
         return fail(folder, strerror(errno));
     }
-    bool is_same = out->len == len && (uint64_t)status.st_size == attr->data_bytes &&
-                   clock_date_ns(&status.st_mtim) == attr->mtime_ns;
-    return is_same ? ERR_OK : fail(folder, "it changed while it was read: try again");
+    bool is_same = out->len == len && stamp_of(&status) == node->data_stamp;
+    return is_same ? ERR_OK : fail(folder, CHANGED);
 }
 
 enum err folder_chunk(struct folder *folder, const struct subtree_node *node, uint32_t number,
                       struct buffer *out)
 {
-    struct buffer *path = &folder->subtree.path;
-    enum err err = subtree_join(folder->subtree.top, node->path, path);
+    struct buffer path = {0};
+    enum err err = locate(folder, node, /* of_data */ true, &path);
 
     buffer_clear(out);
-    if (err == ERR_OK && subtree_is_dir(node)) {
-        err = buffer_printf(path, "/%s", SUBTREE_DATA_NAME);
+    if (err == ERR_OK) {
+        /* O_NONBLOCK, in case a fifo has replaced the file. */
+        int fd = open((const char *)path.data,
+                      O_RDONLY | O_CLOEXEC | O_NONBLOCK | (node->path[0] != '\0' ? O_NOFOLLOW : 0));
+        err = fd >= 0 ? read_open_file(folder, fd, node, (uint64_t)number * DATA_CHUNK_BYTES, out)
+                      : fail(folder, strerror(errno));
+        if (fd >= 0) {
+            (void)close(fd);
+        }
     }
-    if (err != ERR_OK) {
-        return err;
-    }
-    /* O_NONBLOCK, in case a fifo has replaced the file. */
-    int fd = open((const char *)path->data,
-                  O_RDONLY | O_CLOEXEC | O_NONBLOCK | (node->path[0] != '\0' ? O_NOFOLLOW : 0));
-    if (fd < 0) {
-        return fail(folder, strerror(errno));
-    }
-    err = read_open_file(folder, fd, &node->attr, (uint64_t)number * DATA_CHUNK_BYTES, out);
-    (void)close(fd);
+    buffer_done(&path);
     return err;
 }

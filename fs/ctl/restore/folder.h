@@ -6,17 +6,21 @@
 
 #include "fs/ctl/core/subtree.h"
 
-/* The caller sets subtree.top to the local path, and zeroes the rest. */
+/* The caller sets subtree.top to the local path, may set subtree.excludes and skips_version_control, and zeroes the rest. */
 struct folder {
     /* Each name is a node of its own, with an ino that no node of the tree has. A file SUBTREE_DATA_NAME is the data of
      * its directory. */
     struct subtree subtree;
+    bool skips_version_control; /* leave out .git and its like */
+    char *
+        real_top; /* subtree.top; for a directory, with its links resolved when folder_read began */
     const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */
 };
 
-/* Reads the names, metadata and access ACLs. Follows a symbolic link only at the top. Fails with ERR_IO, ERR_MEMORY, or ERR_TOO_BIG
- * if there are more than SUBTREE_NODES_MAX nodes. Free the result with subtree_done. */
+/* Reads the names, metadata and access ACLs. Follows symbolic links only on the way to the top, and only once. Fails with ERR_IO, ERR_MEMORY, or ERR_TOO_BIG
+ * if there are more than SUBTREE_NODES_MAX nodes. */
 enum err folder_read(struct folder *folder);
+void folder_done(struct folder *folder);
 
 /* Sets `out` to the chunk with this number of a node's data. Fails with ERR_MEMORY, or with ERR_IO if the file cannot be
  * read or has changed since folder_read. */

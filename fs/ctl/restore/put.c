@@ -1,27 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl put: makes a path equal to a local directory or file, in one transaction.
+ * Makes a path equal to a local directory or file, in one transaction. See put.h.
  *
  * The local nodes take the place of the past in a restore (restore_plan.h). Before each plan, a local node gets the ino of
  * the current node with its path, and also that node's mzxid if their data is equal. The plan then treats the local node
  * as an earlier state of the current one.
  */
+#include "fs/ctl/restore/put.h"
+
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/ctl/core/resolve.h"
-#include "fs/ctl/restore/restore_plan.h"
-
-#define DELETE     1 /* id of --delete, which has no short option */
 #define CHUNKS_MAX (FILE_BYTES_LIMIT / DATA_CHUNK_BYTES)
 
 /* What a directory of the tree passes on to new nodes. */
 struct place {
     const struct buffer *default_acl;
     bool passes_group; /* it has set-group-ID */
+    uint32_t uid;
     uint32_t gid;
 };
 
@@ -35,7 +34,7 @@ struct pair {
 
 struct put {
     struct ctl *ctl;
-    const char *to; /* the target as the user gave it; ctl->path is its path in the tree */
+    struct put_options options;
     struct folder folder;
     struct pair *pairs; /* one for each node of the folder */
     struct subtree today;
@@ -60,7 +59,8 @@ static enum err take_chunk(void *arg, size_t item, enum err err, const Wire__Ans
     struct put *put = arg;
     struct pair *pair = &put->pairs[item / CHUNKS_MAX];
 
-    if (err == ERR_OK && pair->has_same_data) {
+    /* After a local error, the folder must keep the path of that file. */
+    if (err == ERR_OK && pair->has_same_data && put->folder.why == NULL) {
         err = folder_chunk(&put->folder, &put->folder.subtree.nodes[item / CHUNKS_MAX],
                            item % CHUNKS_MAX, &put->chunk);
         pair->has_same_data =
@@ -103,8 +103,10 @@ static void compare(struct put *put, struct pipeline *pipeline, size_t index)
 
 static struct place place_in(const Wire__Attr *dir, const struct buffer *default_acl)
 {
-    return (struct place){
-        .default_acl = default_acl, .passes_group = (dir->mode & S_ISGID) != 0, .gid = dir->gid};
+    return (struct place){.default_acl = default_acl,
+                          .passes_group = (dir->mode & S_ISGID) != 0,
+                          .uid = dir->uid,
+                          .gid = dir->gid};
 }
 
 /* Chooses the group of a copy by a user other than root. A group that the tree has chosen stays: that of a directory with
@@ -119,6 +121,22 @@ static uint32_t choose_group(const struct restore_user *user, const struct pair 
         return today->gid;
     }
     return place->passes_group ? place->gid : pair->local.attr.gid;
+}
+
+/* Chooses the owner and group of a copy without regard to the local ones. Only root can give a node away. */
+static void keep_owners(const struct restore_user *user, const struct place *place,
+                        const struct rights *old, struct rights *out)
+{
+    bool may_take_group =
+        user->is_root || place->passes_group || posix_user_is_member(POSIX_USER(user), place->gid);
+
+    if (old != NULL) {
+        out->uid = old->uid;
+        out->gid = old->gid;
+    } else {
+        out->uid = user->is_root ? place->uid : user->uid;
+        out->gid = may_take_group ? place->gid : user->gid;
+    }
 }
 
 /* Gets the rights that the copy of a local node is to have. `old` are those of pair->today, or NULL. */
@@ -137,13 +155,16 @@ static void choose_rights(const struct put *put, const struct pair *pair, const 
     if (local->kind != WIRE__KIND__KIND_SYMLINK) {
         rights_merge(out, old, place->default_acl);
     }
-    if (!user->is_root) {
+    if (put->options.keeps_owners) {
+        keep_owners(user, place, old, out);
+    } else if (!user->is_root) {
         out->uid = old != NULL ? old->uid : user->uid;
         out->gid = choose_group(user, pair, place);
-        /* As with cp -p, a copy does not run with the rights of another user or group than the original. */
-        out->mode &= is_dir || local->uid == user->uid ? ALLPERMS : ACCESSPERMS;
-        out->mode &= is_dir || local->gid == out->gid ? ALLPERMS : ~(uint32_t)S_ISGID;
     }
+    /* As with cp -p, a copy does not run with the rights of another user or group than the original. */
+    uint32_t uid = user->is_root ? out->uid : user->uid;
+    out->mode &= is_dir || local->uid == uid ? ALLPERMS : ACCESSPERMS;
+    out->mode &= is_dir || local->gid == out->gid ? ALLPERMS : ~(uint32_t)S_ISGID;
 }
 
 /* True if a file that differs must be replaced by a new one. A write would change its other names too, or the user
@@ -275,8 +296,8 @@ static enum ctl_exit check_target(struct put *put)
     bool is_dir = put->pairs[0].local.attr.kind == WIRE__KIND__KIND_DIR;
 
     if (put->today.count != 0 && is_dir != subtree_is_dir(&put->today.nodes[0])) {
-        return is_dir ? ctl_fail(ctl, put->to, ERR_NOT_DIR)
-                      : ctl_fail_because(ctl, put->to, ERR_IS_DIR,
+        return is_dir ? ctl_fail(ctl, put->options.to, ERR_NOT_DIR)
+                      : ctl_fail_because(ctl, put->options.to, ERR_IS_DIR,
                                          "is a directory: give the whole path of the file");
     }
     if (put->today.count != 0 && is_dir) {
@@ -288,48 +309,26 @@ static enum ctl_exit check_target(struct put *put)
         err = ERR_NOT_DIR;
     }
     return err == ERR_NO_NODE
-               ? ctl_fail_because(ctl, put->to, err,
+               ? ctl_fail_because(ctl, put->options.to, err,
                                   "the parent directory does not exist; create it first")
-               : ctl_end(ctl, put->to, err);
+               : ctl_end(ctl, put->options.to, err);
 }
 
-static enum ctl_exit report(const struct put *put)
+static enum err make_and_send(struct put *put, const struct plan_options *options)
 {
-    size_t count = 0;
-
-    if (put->ctl->json) {
-        ctl_json_print(OBJECT(FIELD("path", put->ctl->path), FIELD("zxid", put->zxid),
-                              FIELD("changes", plan_json(&put->plan))));
-        return CTL_OK;
-    }
-    if (plan_print(&put->plan, &count) != ERR_OK) {
-        return ctl_fail(put->ctl, put->to, ERR_MEMORY);
-    }
-    if (put->plan.packed.len == 0) {
-        (void)printf("Nothing %sdiffers.\n", count != 0 ? "else " : "");
-    } else if (put->zxid == 0) {
-        (void)printf("This is a dry run. Nothing was changed.\n");
-    } else {
-        (void)printf("Changed %s as zxid %" PRIu64 ".\n", ESCAPED(put->ctl->path), put->zxid);
-    }
-    return CTL_OK;
-}
-
-static enum err make_and_send(struct put *put)
-{
-    const struct plan_options options = {.is_forced = put->ctl->given['f']};
     enum err err = compare_all(put);
 
     if (err == ERR_OK) {
         err = plan_make(&put->plan);
     }
-    return err == ERR_OK && put->plan.packed.len != 0 && !put->ctl->given['n']
-               ? plan_send(&put->plan, &options, &put->zxid)
+    return err == ERR_OK && put->plan.packed.len != 0 && options != NULL
+               ? plan_send(&put->plan, options, &put->zxid)
                : err;
 }
 
 /* Reads the current subtree and changes it. Starts again if somebody else has changed it meanwhile. */
-static enum ctl_exit compare_and_send(struct put *put, const struct plan *empty)
+static enum err compare_and_send(struct put *put, const struct plan *empty,
+                                 const struct plan_options *options)
 {
     for (unsigned tries = 1;; tries++) {
         plan_done(&put->plan);
@@ -339,119 +338,139 @@ static enum ctl_exit compare_and_send(struct put *put, const struct plan *empty)
         if (err == ERR_BAD_VERSION && tries < PLAN_TRIES_MAX) {
             continue;
         }
-        enum ctl_exit code = err == ERR_OK ? check_target(put) : subtree_fail(&put->today, err);
-        if (code != CTL_OK) {
-            return code;
+        if (err != ERR_OK) {
+            (void)subtree_fail(&put->today, err);
+            return err;
         }
-        err = make_and_send(put);
+        if (check_target(put) != CTL_OK) {
+            return ERR_INVALID;
+        }
+        err = make_and_send(put, options);
         if (err == ERR_OK) {
-            return report(put);
+            return ERR_OK;
         }
         if (!plan_is_conflict(&put->plan, err) || tries == PLAN_TRIES_MAX) {
-            return plan_fail(&put->plan, put->to, err);
+            (void)plan_fail(&put->plan, put->options.to, err);
+            return err;
         }
     }
 }
 
-static enum ctl_exit connect_and_put(struct put *put)
-{
-    struct ctl *ctl = put->ctl;
-    struct plan empty = {.past = &put->folder.subtree,
-                         .today = &put->today,
-                         .folder = &put->folder,
-                         .failed = SUBTREE_NONE};
+/* ---- the interface ---- */
 
-    if (!ctl_open(ctl, put->to, /* session */ !ctl->given['n'])) {
-        return CTL_FAILED;
-    }
-    /* Like cp(1), copy a directory into the directory to which a link leads. A file replaces the link. */
-    enum err err = subtree_is_dir(&put->folder.subtree.nodes[0])
-                       ? resolve_now(ctl, FOLLOW_ALL, /* changes */ true, &ctl->path)
-                       : ERR_OK;
-    if (err == ERR_OK) {
-        err = plan_prepare(&empty, ctl);
-    }
-    if (err != ERR_OK || empty.is_old) {
-        return ctl_fail(ctl, put->to, err != ERR_OK ? err : ERR_OLD_REPLICAS);
-    }
-    put->today = (struct subtree){.ctl = ctl,
-                                  .top = (const char *)ctl->path.data,
-                                  .marks_unrecorded = true,
-                                  .reads_acls = true,
-                                  .local = &put->folder.subtree,
-                                  .keeps_others = !ctl->given[DELETE]};
-    enum ctl_exit code = check_sizes(put);
-    return code == CTL_OK ? compare_and_send(put, &empty) : code;
-}
-
-static enum ctl_exit read_and_put(struct put *put)
+static enum err read_local(struct put *put)
 {
-    struct ctl *ctl = put->ctl;
-    const struct subtree *local = &put->folder.subtree;
+    struct subtree *local = &put->folder.subtree;
     enum err err = folder_read(&put->folder);
 
     if (err != ERR_OK) {
-        return err == ERR_IO ? ctl_fail_because(ctl, (const char *)local->path.data, err, "%s",
-                                                put->folder.why)
-                             : subtree_fail(local, err);
-    }
-    if (subtree_is_dir(&local->nodes[0]) ? !ctl->given['r']
-                                         : local->nodes[0].attr.kind != WIRE__KIND__KIND_FILE) {
-        return ctl_usage(ctl, "'%s' is not a regular file; a directory needs -r", local->top);
+        return err;
     }
     put->pairs = calloc(local->count, sizeof *put->pairs);
     if (put->pairs == NULL) {
-        return ctl_fail(ctl, NULL, ERR_MEMORY);
+        return ERR_MEMORY;
     }
     for (size_t i = 0; i < local->count; i++) {
         put->pairs[i].local.attr = local->nodes[i].attr;
         put->pairs[i].local.acl = local->nodes[i].acl;
         local->nodes[i].acl = (struct buffer){0};
     }
-    return connect_and_put(put);
+    return ERR_OK;
 }
 
-static enum ctl_exit run(struct ctl *ctl)
+bool put_open(struct ctl *ctl, const struct put_options *options, struct put **out)
 {
-    struct put put = {
-        .ctl = ctl, .to = ctl->argv[1], .folder.subtree = {.ctl = ctl, .top = ctl->argv[0]}};
+    struct put *put = malloc(sizeof *put);
 
-    if (ctl->given[DELETE] && !ctl->given['r']) {
-        return ctl_usage(ctl, "--delete needs -r");
+    *out = put;
+    if (put == NULL) {
+        (void)ctl_fail(ctl, NULL, ERR_MEMORY);
+        return false;
     }
-    enum ctl_exit code = read_and_put(&put);
-    plan_done(&put.plan);
-    for (size_t i = 0; put.pairs != NULL && i < put.folder.subtree.count; i++) {
-        buffer_done(&put.pairs[i].local.acl);
+    *put = (struct put){
+        .ctl = ctl,
+        .options = *options,
+        .folder = {.subtree = {.ctl = ctl, .top = options->local, .excludes = options->excludes},
+                   .skips_version_control = options->is_deploy}};
+    const struct subtree *local = &put->folder.subtree;
+    enum err err = read_local(put);
+    if (err == ERR_IO) {
+        (void)ctl_fail_because(ctl, (const char *)local->path.data, err, "%s", put->folder.why);
+    } else if (err != ERR_OK) {
+        (void)subtree_fail(local, err);
     }
-    buffer_done(&put.above_acl);
-    subtree_done(&put.today);
-    subtree_done(&put.folder.subtree);
-    buffer_done(&put.chunk);
-    free(put.pairs);
-    return code;
+    return err == ERR_OK;
 }
 
-const struct command command_put = {
-    .name = "put",
-    .arguments = "LOCAL PATH",
-    .summary = "copy a local directory or file into the tree in one transaction",
-    .help = "Make PATH equal to the local file or directory LOCAL. One transaction changes\n"
-            "only what differs, so others see all of it or nothing. Data, modes, ACLs and\n"
-            "symbolic links are copied; root also copies owners. If PATH is an existing\n"
-            "directory, it keeps its own rights. ACLs in the tree stay unless LOCAL has one.\n"
-            "\n"
-            "  -r, --recursive        copy a directory\n"
-            "      --delete           remove what LOCAL lacks, except ephemeral nodes and\n"
-            "                         directories with their own history setting\n"
-            "  -n, --dry-run          only show what would change\n"
-            "  -f, --force            copy even if the history has no room for what is\n"
-            "                         removed or overwritten; it then loses its past\n",
-    .options = {{'r', "recursive", false},
-                {DELETE, "delete", false},
-                {'n', "dry-run", false},
-                {'f', "force", false}},
-    .arguments_min = 2,
-    .arguments_max = 2,
-    .run = run,
-};
+void put_close(struct put *put)
+{
+    if (put == NULL) {
+        return;
+    }
+    plan_done(&put->plan);
+    for (size_t i = 0; put->pairs != NULL && i < put->folder.subtree.count; i++) {
+        buffer_done(&put->pairs[i].local.acl);
+    }
+    buffer_done(&put->above_acl);
+    subtree_done(&put->today);
+    folder_done(&put->folder);
+    buffer_done(&put->chunk);
+    free(put->pairs);
+    free(put);
+}
+
+Wire__Kind put_local_kind(const struct put *put)
+{
+    return put->pairs[0].local.attr.kind;
+}
+
+enum err put_send(struct put *put, const struct plan_options *options, Wire__CheckOp *condition,
+                  uint64_t *out_zxid)
+{
+    struct ctl *ctl = put->ctl;
+    struct plan empty = {.past = &put->folder.subtree,
+                         .today = &put->today,
+                         .folder = &put->folder,
+                         .condition = condition,
+                         .failed = SUBTREE_NONE};
+    enum err err = plan_prepare(&empty, ctl);
+
+    *out_zxid = 0;
+    err = err == ERR_OK && empty.is_old ? ERR_OLD_REPLICAS : err;
+    if (ctl_end(ctl, put->options.to, err) != CTL_OK) {
+        return err;
+    }
+    if (check_sizes(put) != CTL_OK) {
+        return ERR_FILE_TOO_BIG;
+    }
+    put->today = (struct subtree){.ctl = ctl,
+                                  .top = (const char *)ctl->path.data,
+                                  .marks_unrecorded = true,
+                                  .reads_acls = true,
+                                  .local = put->options.is_deploy ? NULL : &put->folder.subtree,
+                                  .keeps_others = !put->options.deletes,
+                                  .excludes = put->options.excludes};
+    err = compare_and_send(put, &empty, options);
+    *out_zxid = put->zxid;
+    return err;
+}
+
+enum err put_print(const struct put *put)
+{
+    size_t count = 0;
+    enum err err = plan_print(&put->plan, &count);
+
+    if (put->plan.packed.len == 0) {
+        (void)printf("Nothing %sdiffers.\n", count != 0 ? "else " : "");
+    } else if (put->zxid == 0) {
+        (void)printf("This is a dry run. Nothing was changed.\n");
+    } else {
+        (void)printf("Changed %s as zxid %" PRIu64 ".\n", ESCAPED(put->ctl->path), put->zxid);
+    }
+    return err;
+}
+
+json_t *put_json(const struct put *put)
+{
+    return plan_json(&put->plan);
+}

@@ -99,6 +99,9 @@ static struct source choose_source(struct plan *plan, size_t index, bool may_sta
     if (node->needs_stage) {
         source.chunks = (uint32_t)howmany(bytes, DATA_CHUNK_BYTES);
         past->stage = past->stage != 0 ? past->stage : ++plan->today->ctl->last_stage;
+        plan->staged_bytes += bytes;
+        (void)plan_check(plan, SUBTREE_NONE,
+                         plan->staged_bytes > COPY_BYTES_MAX ? ERR_TOO_BIG : ERR_OK);
         return source;
     }
     plan->carried_bytes += bytes;

@@ -26,6 +26,7 @@ struct restore {
     struct subtree today;
     struct plan plan;
     uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
+    enum err err;  /* the error of the last plan */
 };
 
 /* ---- unseen directories ----
@@ -142,6 +143,7 @@ static enum err make_and_send(struct restore *restore)
 {
     const struct plan_options options = {
         .program = restore->request != NULL ? restore->request->program : NULL,
+        .note = restore->request != NULL ? restore->request->note : NULL,
         .is_forced = restore->is_forced};
     struct plan *plan = &restore->plan;
     enum err err = plan_prepare(plan, restore->ctl);
@@ -211,10 +213,13 @@ static enum ctl_exit compare_and_send(struct restore *restore)
         if (err != ERR_OK) {
             return subtree_fail(&restore->today, err);
         }
-        *plan =
-            (struct plan){.past = &restore->past, .today = &restore->today, .failed = SUBTREE_NONE};
+        *plan = (struct plan){.past = &restore->past,
+                              .today = &restore->today,
+                              .condition = request != NULL ? request->condition : NULL,
+                              .failed = SUBTREE_NONE};
         if (!check_target(restore, &plan->above) ||
-            (request != NULL && !request->may_restore(restore->ctl, request->arg))) {
+            (request != NULL && request->may_restore != NULL &&
+             !request->may_restore(restore->ctl, request->arg))) {
             return CTL_FAILED;
         }
         err = make_and_send(restore);
@@ -222,6 +227,7 @@ static enum ctl_exit compare_and_send(struct restore *restore)
             return request != NULL ? CTL_OK : report(restore);
         }
         if (!plan_is_conflict(plan, err) || tries == PLAN_TRIES_MAX) {
+            restore->err = err;
             return plan_fail(plan, restore->to, err);
         }
     }
@@ -240,7 +246,7 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
     if (err != ERR_OK) {
         return subtree_fail(&restore->past, err);
     }
-    if (restore->past.count == 0) {
+    if (restore->past.count == 0 && (restore->request == NULL || !restore->request->may_remove)) {
         return moment_end(ctl, argument, restore->moment.zxid, ERR_NO_NODE);
     }
     return compare_and_send(restore);
@@ -297,6 +303,7 @@ enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request
     enum ctl_exit code = read_and_restore(&restore, request->path, request->path, request->path);
 
     request->zxid = restore.zxid;
+    request->err = restore.err;
     restore_done(&restore);
     return code;
 }

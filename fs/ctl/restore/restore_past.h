@@ -12,14 +12,18 @@ enum ctl_exit restore_past(struct ctl *ctl);
 
 /* The parameters of restore_past_path, through which other quorumctl commands start a restore. */
 struct restore_request {
-    const char *path;    /* path in the tree */
-    uint64_t at_zxid;    /* the state to restore */
-    const char *program; /* program name that the history records for the restore */
-    /* Called after each read of the current state. If it returns false, nothing is restored. */
+    const char *path;         /* path in the tree */
+    uint64_t at_zxid;         /* the state to restore */
+    const char *program;      /* program name that the history records for the restore */
+    const char *note;         /* see MultiOp.note; may be NULL */
+    Wire__CheckOp *condition; /* see struct plan; may be NULL */
+    bool may_remove; /* if the path did not exist at at_zxid, remove it instead of failing */
+    /* May be NULL. Called after each read of the current state. If it returns false, nothing is restored. */
     bool (*may_restore)(struct ctl *ctl, void *arg);
     void *arg;
     uint64_t zxid; /* set to the zxid of the transaction, or to 0 if none was applied */
+    enum err err;  /* set to the error of the plan or its transaction */
 };
 
-/* Restores a path in place, using the session that is already open. Prints only errors. */
+/* Restores a path in place, using the session that is already open. Prints only errors, as plan_fail does. */
 enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request);

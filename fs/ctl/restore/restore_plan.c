@@ -252,8 +252,10 @@ static void finish_unneeded(struct plan *plan, size_t index)
                       .mode = today->attr.mode));
     }
     if (!today->is_unrecorded) {
-        plan_describe(plan, index, "stays: it contains nodes that the history does not cover");
-    } else if (plan->folder != NULL && !plan->today->keeps_others && today->attr.owner == 0) {
+        plan_describe(plan, index, "stays: it contains nodes that %sthe history does not cover",
+                      subtree_has_excludes(plan->today) ? "are excluded, or that " : "");
+    } else if (plan->folder != NULL && !plan->today->keeps_others && today->attr.owner == 0 &&
+               !subtree_excludes(plan->today, today->path, subtree_is_dir(today))) {
         plan_describe(plan, index, "stays: it has its own history setting");
     }
 }
@@ -415,19 +417,22 @@ static bool must_stay_unchanged(const struct plan *plan, size_t index)
            !(plan->today->keeps_others && subtree_is_dir(&plan->today->nodes[index]));
 }
 
-/* Begins the transaction of a `put` with checks of the nodes that it keeps, if they fit. Otherwise two puts at once could
- * leave a mixture, because each changes only what differed when it read the subtree. */
-static void guard_kept(struct plan *plan)
+/* Begins the transaction with plan->condition. For a `put`, checks of the nodes that it keeps follow, if they fit.
+ * Otherwise two puts at once could leave a mixture, because each changes only what differed when it read the subtree. */
+static void prepend_checks(struct plan *plan)
 {
     struct buffer packed = plan->packed;
     struct buffer subjects = plan->subjects;
+    bool guards_kept =
+        plan->folder != NULL && plan->today->count + subjects.len / 8 < MULTI_PARTS_LIMIT;
 
-    if (plan->today->count + subjects.len / 8 > MULTI_PARTS_LIMIT) {
-        return;
-    }
     plan->packed = (struct buffer){0};
     plan->subjects = (struct buffer){0};
-    for (size_t i = 0; i < plan->today->count; i++) {
+    if (plan->condition != NULL) {
+        plan_add(plan, SUBTREE_NONE,
+                 WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK, .check = plan->condition));
+    }
+    for (size_t i = 0; guards_kept && i < plan->today->count; i++) {
         const Wire__Attr *attr = &plan->today->nodes[i].attr;
         if (must_stay_unchanged(plan, i)) {
             plan_add(plan, i,
@@ -444,9 +449,9 @@ static void guard_kept(struct plan *plan)
 enum err plan_make(struct plan *plan)
 {
     plan->failed = SUBTREE_NONE;
-    plan->matches = calloc(plan->past->count, sizeof *plan->matches);
-    plan->node_of = calloc(plan->past->count, sizeof *plan->node_of);
-    plan->nodes = calloc(plan->past->count + plan->today->count, sizeof *plan->nodes);
+    plan->matches = calloc(plan->past->count + 1, sizeof *plan->matches);
+    plan->node_of = calloc(plan->past->count + 1, sizeof *plan->node_of);
+    plan->nodes = calloc(plan->past->count + plan->today->count + 1, sizeof *plan->nodes);
     if (plan->matches == NULL || plan->node_of == NULL || plan->nodes == NULL) {
         return ERR_MEMORY;
     }
@@ -455,8 +460,8 @@ enum err plan_make(struct plan *plan)
         make_model(plan);
         add_parts(plan);
     }
-    if (plan->err == ERR_OK && plan->folder != NULL && plan->packed.len != 0) {
-        guard_kept(plan);
+    if (plan->err == ERR_OK && plan->packed.len != 0) {
+        prepend_checks(plan);
     }
     return plan->err;
 }
@@ -466,6 +471,7 @@ enum err plan_make_smaller(struct plan *plan)
     const struct plan empty = {.past = plan->past,
                                .today = plan->today,
                                .folder = plan->folder,
+                               .condition = plan->condition,
                                .user = plan->user,
                                .is_old = plan->is_old,
                                .removes_first = true,

@@ -40,9 +40,11 @@ struct plan_node {
 
 /* The caller sets the fields before `matches` and zeroes the rest. */
 struct plan {
-    struct subtree *past; /* contains at least the top node */
+    struct subtree *past; /* if it is empty, the plan removes `today` */
     struct subtree *today;
     struct folder *folder; /* for `put`: the folder whose subtree is `past`; else NULL */
+    /* If not NULL, the transaction begins with this check. A plan without changes has no transaction. */
+    Wire__CheckOp *condition;
     struct restore_user user;
     bool is_old;        /* the ensemble is below FEATURE_RESTORES */
     bool removes_first; /* no name is replaced by a rename, which needs room in a quota */
@@ -55,6 +57,7 @@ struct plan {
     struct buffer subjects; /* for each part: be64(index of its node) */
     struct buffer paths[2]; /* for plan_at */
     uint64_t carried_bytes; /* data that the transaction writes itself, without a stage */
+    uint64_t staged_bytes;  /* data that it takes from stages */
     uint64_t lost_bytes;    /* data that it removes or overwrites */
     enum err err;           /* the first error; once it is set, no more parts are added */
     size_t failed;          /* the node that caused `err`, or SUBTREE_NONE */
@@ -82,6 +85,7 @@ enum err plan_prepare(struct plan *plan, struct ctl *ctl);
 
 struct plan_options {
     const char *program; /* program name that the history records, or NULL */
+    const char *note;    /* see MultiOp.note; may be NULL */
     bool is_forced;      /* apply the transaction even if a history has no room for it */
 };
 
@@ -92,6 +96,9 @@ enum err plan_send(struct plan *plan, const struct plan_options *options, uint64
 /* True if another client's change has caused this error of plan_make or plan_send, so that a new plan might work. */
 bool plan_is_conflict(const struct plan *plan, enum err err);
 
+/* True if the error means that plan->condition has failed, or that a signal has arrived. */
+bool plan_is_overruled(enum err err);
+
 /* ---- restore_print.c ---- */
 
 /* Prints a line for each name that the plan changes or cannot change. Sets *out_count to their number. Fails with
@@ -101,7 +108,8 @@ enum err plan_print(const struct plan *plan, size_t *out_count);
 /* Returns the same lines as a JSON array, or NULL if memory runs out. */
 json_t *plan_json(const struct plan *plan);
 
-/* Reports an error of plan_make or plan_send. `argument` is the target as the user gave it. Returns the exit code. */
+/* Reports an error of plan_make or plan_send. `argument` is the target as the user gave it. Returns the exit code.
+ * Prints nothing if plan_is_overruled is true. */
 enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err err);
 
 /* ---- for restore_content.c ---- */

@@ -109,12 +109,19 @@ json_t *plan_json(const struct plan *plan)
 
 static const char *cause_of(const struct plan *plan, enum err err)
 {
+    if (plan->staged_bytes > COPY_BYTES_MAX) {
+        return "one transaction copies at most 3 GiB: take some subdirectories first";
+    }
     if (err == ERR_TOO_BIG || err == ERR_LIMIT) {
         return "too many changes for one transaction: take some subdirectories first";
     }
     if (err == ERR_HISTORY_SMALL) {
-        return "the history has no room for what would be removed or overwritten, so it would lose "
-               "all its past: raise quorumctl history --bytes, or use --force";
+        return plan->condition != NULL
+                   ? "the history has no room for what would be removed or overwritten: raise "
+                     "quorumctl history --bytes"
+                   : "the history has no room for what would be removed or overwritten, so it "
+                     "would lose "
+                     "all its past: raise quorumctl history --bytes, or use --force";
     }
     if (plan->err == ERR_NOT_EMPTY && plan->folder == NULL) {
         return "is in the way of a restored node, and contains nodes that the history does not "
@@ -137,6 +144,9 @@ enum ctl_exit plan_fail(const struct plan *plan, const char *argument, enum err 
     const char *why = cause_of(plan, err);
     struct buffer path = {0};
 
+    if (plan_is_overruled(err)) {
+        return CTL_FAILED;
+    }
     if (err == ERR_IO && folder != NULL && folder->why != NULL) {
         argument = (const char *)folder->subtree.path.data;
         why = folder->why;

@@ -60,6 +60,11 @@ bool plan_is_conflict(const struct plan *plan, enum err err)
             err == ERR_NOT_EMPTY || err == ERR_NOT_DIR || err == ERR_IS_DIR || err == ERR_LOOP);
 }
 
+bool plan_is_overruled(enum err err)
+{
+    return err == ERR_SUPERSEDED || err == ERR_LOCK_LOST || err == ERR_CANCELED;
+}
+
 /* Sets plan->failed to the node of the part that has failed. `subjects` has be64(node) for each part. */
 static void blame(struct plan *plan, const uint8_t *subjects, size_t count, enum err err,
                   const Wire__Answer *answer)
@@ -220,6 +225,9 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
         return err;
     }
     multi.must_fit_history = !options->is_forced && !plan->is_old;
+    if (options->note != NULL) {
+        multi.note = wire_bytes(options->note, strlen(options->note));
+    }
     if (options->program != NULL) {
         request->program = wire_bytes(options->program, strlen(options->program));
         request->program_uid = geteuid();

@@ -1,27 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * quorumctl rollout: shows which hosts run the newest change, waits for them, and pins hosts (docs/using/rollout.md).
- *
- * `wait` polls, because the ensemble sends no event when a host reports.
  */
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
 #include "common/parse.h"
 #include "common/version.h"
+#include "fs/ctl/core/node.h"
+#include "fs/ctl/core/resolve.h"
 #include "fs/ctl/rollout/rollout.h"
 #include "fs/ctl/watch/reload_undoer.h"
 
-#define WAIT_MS_MAX     (366 * UINT64_C(86400000))
-#define PAGES_PER_PAUSE 4u /* the pause between polls grows with the number of pages in the table */
-#define UNDO            1  /* id of --undo, which has no short option */
+/* Ids of the options that have no short form. */
+#define UNDO   1
+#define CHANGE 2
 
 /* One run of `status` or `wait`. */
 struct wait {
     struct rollout_goal goal;
-    uint64_t begin_zxid; /* the ensemble's zxid when the wait began */
+    uint64_t begin_zxid;  /* the ensemble's zxid when the wait began */
+    uint64_t change_zxid; /* the value of --change, or 0 */
     uint64_t until_ms;
+    struct last_change later; /* the change that has superseded change_zxid; else all zero */
 };
 
 /* ---- explanations ---- */
@@ -72,38 +73,41 @@ static bool parse_goal(const struct ctl *ctl, struct rollout_goal *out)
     return false;
 }
 
-/* Connects, and waits until the replica has caught up with the leader. The user might just have made a change through a
- * different replica, and we must not miss that change. */
-static bool open_synced(struct ctl *ctl, const char *argument, bool session)
+static bool parse_change(const struct ctl *ctl, uint64_t *out)
 {
-    if (!ctl_open(ctl, argument, session)) {
-        return false;
-    }
-    enum err err = ctl_require_level(ctl, FEATURE_HISTORY);
-    if (err == ERR_OK) {
-        err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
-    }
-    return ctl_end(ctl, argument, err) == CTL_OK;
+    return ctl_number(ctl, CHANGE, 1, UINT64_MAX, out, "the zxid of a change");
 }
 
-static ProtobufCBinaryData variable(const char *name)
+/* Takes a link at the end of ctl->path for its target, on which watches report. Watches of older releases report on the
+ * link itself; if there are such reports, the path stays. */
+static enum err follow_link(struct ctl *ctl)
 {
-    const char *value = getenv(name);
+    struct rollout_table table = {.row_count = 0};
+    Wire__Attr attr;
 
-    return wire_bytes(value, value != NULL ? strlen(value) : 0);
+    if (node_stat(ctl, AT_TARGET(ctl), &attr) != ERR_OK || attr.kind != WIRE__KIND__KIND_SYMLINK) {
+        return ERR_OK;
+    }
+    (void)rollout_read(ctl, 0, /* all_reports */ false, &table);
+    const struct rollout_counts counts = rollout_count(&table);
+    rollout_table_done(&table);
+    return counts.applied + counts.refused + counts.waiting + counts.pinned == 0
+               ? resolve_now(ctl, FOLLOW_ALL, /* changes */ false, &ctl->path)
+               : ERR_OK;
 }
 
-/* Reads the table. If a `watch --exec` has started this command, that watch is left out of the table. The watch can
- * report only after this command has ended, so waiting for its report would be futile. */
-static enum err read_table(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
-                           struct rollout_table *table)
+/* Sets wait->later if the path has changed after the named change. Call this after reading the table, which counts the
+ * hosts for the newest change. */
+static enum err check_change(struct ctl *ctl, struct wait *wait)
 {
-    return rollout_table_read(ctl,
-                              WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
-                                   .all_reports = all_reports, .begin_zxid = begin_zxid,
-                                   .except_path = variable("QUORUMFS_PATH"),
-                                   .except_host = variable("QUORUMFS_HOST")),
-                              table);
+    struct last_change last;
+    enum err err = moment_last_change(ctl, wire_bytes(ctl->path.data, ctl->path.len), 0, &last);
+
+    if (err != ERR_OK || last.zxid <= wait->change_zxid) {
+        return err;
+    }
+    wait->later = last;
+    return last.is_listed ? ERR_OK : ERR_HISTORY_EXPIRED;
 }
 
 /* True if more time would not change the outcome. A stuck host might return, but only a wait with a limit can hope for
@@ -112,67 +116,101 @@ static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
                      const struct rollout_goal *goal)
 {
     enum ctl_exit verdict = rollout_verdict(table, goal);
-    uint64_t waiting = 0;
-    uint64_t stuck = 0;
+    const struct rollout_counts counts = rollout_count(table);
     bool has_witness = false;
 
     for (size_t i = 0; i < table->row_count; i++) {
-        waiting += table->rows[i]->waiting;
-        stuck += table->rows[i]->stuck;
         has_witness = has_witness || rollout_has_witness(table, table->rows[i]);
     }
     if (verdict == CTL_REFUSED) {
-        return !ctl->given[UNDO] || has_witness || waiting == stuck;
+        return !ctl->given[UNDO] || has_witness || counts.waiting == counts.stuck;
     }
-    return verdict == CTL_OK || (!ctl->given['w'] && stuck != 0 && waiting == stuck);
+    return verdict == CTL_OK ||
+           (!ctl->given['w'] && counts.stuck != 0 && counts.waiting == counts.stuck);
 }
 
 /* Polls until the verdict is final or the time is up. */
-static enum err poll_table(struct ctl *ctl, const struct wait *wait, struct rollout_table *table)
+static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_table *table)
 {
     bool has_explained = false;
 
     for (;;) {
-        enum err err = read_table(ctl, wait->begin_zxid, ctl->given['l'], table);
-        if (err != ERR_OK || is_final(ctl, table, &wait->goal)) {
+        enum err err = rollout_read(ctl, wait->begin_zxid, ctl->given['l'], table);
+        if (err == ERR_OK && wait->change_zxid != 0) {
+            err = check_change(ctl, wait);
+        }
+        if (err != ERR_OK || wait->later.is_listed || is_final(ctl, table, &wait->goal)) {
             return err;
         }
         has_explained = has_explained || explain_no_hosts(ctl, table);
         if (clock_monotonic_ms() >= wait->until_ms) {
             return ERR_OK;
         }
-        for (size_t i = 0; i <= table->pages.count / PAGES_PER_PAUSE; i++) {
-            ctl_pause(ctl);
-        }
+        rollout_pause(ctl, table);
     }
 }
 
+/* True if a running deploy is about to undo a refused change itself. Its user then sees the output of the refusal. */
+static bool is_up_to_deploy(const struct rollout_table *table)
+{
+    for (size_t i = 0; i < table->row_count; i++) {
+        const Wire__Rollout *row = table->rows[i];
+        if (row->refused != 0 && row->turn != 0 && !row->is_abandoned) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The undo needs the reports of all hosts, which the polls leave out. */
-static void undo(struct ctl *ctl, const struct rollout_table *table, uint64_t begin_zxid,
+static void undo(struct ctl *ctl, const struct rollout_table *table, const struct wait *wait,
                  json_t *json)
 {
     struct rollout_table all = {.row_count = 0};
-    enum err err = read_table(ctl, begin_zxid, /* all_reports */ true, &all);
+    enum err err = rollout_read(ctl, wait->begin_zxid, /* all_reports */ true, &all);
 
+    while (err == ERR_OK && is_up_to_deploy(&all) && clock_monotonic_ms() < wait->until_ms) {
+        rollout_pause(ctl, &all);
+        err = rollout_read(ctl, wait->begin_zxid, /* all_reports */ true, &all);
+    }
     if (err != ERR_OK) {
         (void)fprintf(stderr, "quorumctl: rollout: cannot read the reports: %s\n", err_text(err));
     }
-    rollout_undo(ctl, table, err == ERR_OK ? &all : NULL, begin_zxid, json);
+    rollout_undo(ctl, table, err == ERR_OK ? &all : NULL, wait->begin_zxid, json);
     rollout_table_done(&all);
+}
+
+/* The table is about the later change, so it is not shown. An undo means that a host has refused the named one. */
+static enum ctl_exit finish_superseded(const struct ctl *ctl, const struct wait *wait)
+{
+    const struct last_change *later = &wait->later;
+    bool is_undone = rollout_is_undo(later);
+
+    if (ctl->json) {
+        ctl_json_print(OBJECT(FIELD("result", is_undone ? "refused" : "superseded"),
+                              FIELD("superseded_by", later->zxid)));
+    }
+    (void)fprintf(stderr,
+                  "quorumctl: rollout %s: zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)\n",
+                  ESCAPED(ctl->path), wait->change_zxid, is_undone ? "undone" : "superseded",
+                  later->zxid, ctl_quote(later->writer));
+    return is_undone ? CTL_REFUSED : CTL_INCOMPLETE;
 }
 
 /* Prints the table, and undoes the refused changes if --undo was given. */
 static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
                             const struct wait *wait)
 {
+    if (wait->later.is_listed) {
+        return finish_superseded(ctl, wait);
+    }
     enum ctl_exit code = rollout_verdict(table, &wait->goal);
     json_t *object = ctl->json ? rollout_json(table) : NULL;
-
     if (!ctl->json) {
-        rollout_print(table, ctl->given['l']);
+        rollout_print(ctl, table, ctl->given['l']);
     }
     if (code == CTL_REFUSED && ctl->given[UNDO]) {
-        undo(ctl, table, wait->begin_zxid, object);
+        undo(ctl, table, wait, object);
     }
     if (ctl->json) {
         const char *result = code == CTL_REFUSED ? "refused" : "incomplete";
@@ -188,18 +226,20 @@ static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t u
     struct client_status status;
     struct wait wait = {.until_ms = until_ms};
 
-    if (!parse_goal(ctl, &wait.goal)) {
+    if (!parse_goal(ctl, &wait.goal) || !parse_change(ctl, &wait.change_zxid)) {
         return CTL_USAGE;
     }
     if (ctl->given[UNDO]) {
         undoer_accept();
     }
-    if (!open_synced(ctl, argument, /* session */ ctl->given[UNDO])) {
+    if (!rollout_open(ctl, argument, /* session */ ctl->given[UNDO], FEATURE_HISTORY) ||
+        ctl_end(ctl, argument, follow_link(ctl)) != CTL_OK) {
         return CTL_FAILED;
     }
     client_status(ctl->client, &status);
     wait.begin_zxid = status.zxid_seen;
-    enum err err = poll_table(ctl, &wait, &table);
+    enum err err =
+        wait.change_zxid <= wait.begin_zxid ? poll_table(ctl, &wait, &table) : ERR_HISTORY_FUTURE;
     enum ctl_exit code = err == ERR_OK ? finish(ctl, &table, &wait) : ctl_fail(ctl, argument, err);
     rollout_table_done(&table);
     return code;
@@ -212,9 +252,9 @@ static enum ctl_exit run_status(struct ctl *ctl, char **argv)
 
 static enum ctl_exit run_wait(struct ctl *ctl, char **argv)
 {
-    uint64_t wait_ms = WAIT_MS_MAX;
+    uint64_t wait_ms = ROLLOUT_WAIT_MS_MAX;
 
-    if (!ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, WAIT_MS_MAX, &wait_ms)) {
+    if (!ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX, &wait_ms)) {
         return CTL_USAGE;
     }
     return run_until(ctl, argv[0], clock_monotonic_ms() + wait_ms);
@@ -237,66 +277,41 @@ static void warn_if_missing(struct ctl *ctl)
 static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryData only)
 {
     struct rollout_table table = {.row_count = 0};
+    uint64_t change_zxid = 0;
+    uint64_t zxid = 0;
 
-    if (!open_synced(ctl, argument, /* session */ true)) {
+    if (!parse_change(ctl, &change_zxid)) {
+        return CTL_USAGE;
+    }
+    if (!rollout_open(ctl, argument, /* session */ true,
+                      change_zxid != 0 ? FEATURE_DEPLOYS : FEATURE_HISTORY)) {
         return CTL_FAILED;
     }
-    Wire__RolloutOp *op = WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = only);
-    enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
-    if (err == ERR_LIMIT) {
-        (void)fprintf(stderr,
-                      "quorumctl: rollout: too many pins (at most %u in one history and %u in the "
-                      "tree); end one "
-                      "with 'quorumctl rollout all'\n",
-                      PINS_PER_HISTORY_MAX, PINS_MAX);
+    Wire__RolloutOp *op =
+        WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = only, .change_zxid = change_zxid);
+    enum err err = rollout_change_pin(ctl, op, /* wait_ms */ 0, &zxid);
+    if (err != ERR_OK) {
+        return rollout_pin_failed(ctl, argument, err);
     }
-    if (err == ERR_OK) {
-        warn_if_missing(ctl);
-    }
+    warn_if_missing(ctl);
     /* Ignore a failure to read the table. The change was made, even if the user is not allowed to read the result. */
-    bool is_read = err == ERR_OK && read_table(ctl, 0, /* all_reports */ false, &table) == ERR_OK;
+    bool is_read = rollout_read(ctl, 0, /* all_reports */ false, &table) == ERR_OK;
     if (is_read && ctl->json) {
         ctl_json_print(rollout_json(&table));
     } else if (is_read) {
-        rollout_print_pins(&table);
+        rollout_print_pins(ctl, &table);
     }
     rollout_table_done(&table);
-    return ctl_end(ctl, argument, err);
-}
-
-/* Rewrites a list of patterns so that single commas separate them. In the input, blanks and line ends are separators
- * too, as in "$(cat canaries)". */
-static enum err join_patterns(const char *text, struct buffer *out)
-{
-    static const char separators[] = ", \t\r\n";
-    enum err err = ERR_OK;
-
-    out->max = PIN_PATTERNS_BYTES_MAX;
-    for (text += strspn(text, separators); *text != '\0' && err == ERR_OK;) {
-        size_t len = strcspn(text, separators);
-        err = buffer_append(out, ",", out->len != 0 ? 1 : 0);
-        if (err == ERR_OK) {
-            err = buffer_append(out, text, len);
-        }
-        text += len + strspn(text + len, separators);
-    }
-    return err;
+    return CTL_OK;
 }
 
 static enum ctl_exit run_only(struct ctl *ctl, char **argv)
 {
     struct buffer only = {0};
-    enum err err = join_patterns(argv[0], &only);
-    enum ctl_exit code = CTL_USAGE;
+    enum ctl_exit code = rollout_parse_hosts(ctl, argv[0], &only)
+                             ? pin(ctl, argv[1], wire_bytes(only.data, only.len))
+                             : CTL_USAGE;
 
-    if (err != ERR_OK) {
-        (void)ctl_usage(ctl, "the host names exceed %u bytes; use patterns such as 'web1*'",
-                        PIN_PATTERNS_BYTES_MAX);
-    } else if (only.len == 0 || only.data[0] == '/') {
-        (void)ctl_usage(ctl, "'%s' is not a list of hosts, such as 'web1?,db3'", argv[0]);
-    } else {
-        code = pin(ctl, argv[1], wire_bytes(only.data, only.len));
-    }
     buffer_done(&only);
     return code;
 }
@@ -312,13 +327,13 @@ static const struct action {
     const char *name;
     const char *arguments;
     int argument_count;
-    char options[5]; /* letters of the options that the action accepts */
+    char options[6]; /* letters of the options that the action accepts */
     enum ctl_exit (*run)(struct ctl *ctl, char **argv);
 } actions[] = {
     {"status", "PATH", 1, {'l', 'n'}, run_status},
-    {"wait", "PATH", 1, {'l', 'n', 'w', UNDO}, run_wait},
+    {"wait", "PATH", 1, {'l', 'n', 'w', UNDO, CHANGE}, run_wait},
     {"only", "HOSTS PATH", 2, {0}, run_only},
-    {"all", "PATH", 1, {0}, run_all},
+    {"all", "PATH", 1, {CHANGE}, run_all},
 };
 
 static enum ctl_exit run(struct ctl *ctl)
@@ -363,18 +378,20 @@ const struct command command_rollout = {
             "  -n, --hosts N          status, wait: succeed once N hosts have applied the\n"
             "                         change; N may be a percentage, such as 95%\n"
             "  -w, --wait TIME        wait: give up after this time (default: never)\n"
+            "      --change ZXID      wait, all: fail if PATH has changed again since ZXID,\n"
+            "                         which put and log print\n"
             "      --undo             wait: restore a refused path to the state that the\n"
             "                         refusing hosts still run, but never behind a state\n"
             "                         that most hosts have accepted\n"
             "\n"
             "Exit status of status and wait: 0 enough hosts have applied the change, 3 a host\n"
-            "refused it, 4 too few hosts have it.\n",
+            "refused it, 4 too few hosts have it, or it was superseded.\n",
     .options = {{'l', "long", false},
                 {'n', "hosts", true},
                 {'w', "wait", true},
-                {UNDO, "undo", false}},
+                {UNDO, "undo", false},
+                {CHANGE, "change", true}},
     .arguments_min = 1,
     .arguments_max = 3,
-    .follows_link = true,
     .run = run,
 };

@@ -1,10 +1,50 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of `quorumctl rollout` share.
+ * What the files of `quorumctl rollout` share, with each other and with `quorumctl deploy`.
  */
 #pragma once
 
+#include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/rollout_table.h"
+
+#define ROLLOUT_WAIT_MS_MAX (366 * UINT64_C(86400000))
+#define ROLLOUT_UNDO_PROGRAM \
+    "quorumctl undo" /* program name that the history records for an undo */
+
+/* ---- rollout_read.c ---- */
+
+/* Like ctl_open, but also requires a feature level, and waits until the replica has caught up with the leader. The user
+ * might just have made a change through a different replica. */
+bool rollout_open(struct ctl *ctl, const char *argument, bool session, uint32_t level);
+
+/* Reads the table of ctl->path; the arguments are those of a RolloutRead. If a `watch --exec` has started this command,
+ * that watch is left out, because it can report only after this command has ended. */
+enum err rollout_read(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
+                      struct rollout_table *table);
+
+/* Pauses between two polls, longer for a larger table. */
+void rollout_pause(struct ctl *ctl, const struct rollout_table *table);
+
+/* Returns the zxid under which `quorumctl log` lists the state that the path had at `zxid`. Returns `zxid` itself if the
+ * history cannot tell. */
+uint64_t rollout_change_name(struct ctl *ctl, ProtobufCBinaryData path, uint64_t zxid);
+
+/* ---- rollout_pin.c ---- */
+
+/* Converts a list of host patterns to the form of a RolloutOp. Blanks and line ends separate them too, as in
+ * "$(cat canaries)". On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
+bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer *out);
+
+/* Returns a row with the pin of a running deploy, or NULL. */
+const Wire__Rollout *rollout_find_deploy(const struct rollout_table *table);
+
+/* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys have their turns, and names each.
+ * Fails with ERR_BUSY if one of them takes longer than `wait_ms` plus the time to notice that it was killed. */
+enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
+                            uint64_t *out_zxid);
+
+/* Like ctl_fail, for an error of rollout_change_pin. */
+enum ctl_exit rollout_pin_failed(const struct ctl *ctl, const char *argument, enum err err);
 
 /* ---- rollout_verdict.c ---- */
 
@@ -13,6 +53,17 @@ struct rollout_goal {
     uint64_t hosts;   /* required number of hosts, or 0 if `percent` applies */
     uint64_t percent; /* required percentage of hosts; hosts that are away or pinned do not count */
 };
+
+/* The sums of all rows. `applied` leaves out the undo service. */
+struct rollout_counts {
+    uint64_t applied;
+    uint64_t refused;
+    uint64_t waiting;
+    uint64_t stuck; /* a part of `waiting` */
+    uint64_t pinned;
+};
+
+struct rollout_counts rollout_count(const struct rollout_table *table);
 
 /* Returns CTL_OK, CTL_REFUSED or CTL_INCOMPLETE. */
 enum ctl_exit rollout_verdict(const struct rollout_table *table, const struct rollout_goal *goal);
@@ -35,13 +86,18 @@ uint64_t rollout_accepted_zxid(const struct rollout_table *all, const Wire__Roll
 
 /* Prints the counts, the pins, the refusals and the stuck hosts. If `is_long` is set, also prints a line for each host and omits no
  * refusal. */
-void rollout_print(const struct rollout_table *table, bool is_long);
-/* Prints a line for each pin. */
-void rollout_print_pins(const struct rollout_table *table);
+void rollout_print(struct ctl *ctl, const struct rollout_table *table, bool is_long);
+/* Prints only the refusals and the stuck hosts. */
+void rollout_print_troubles(struct ctl *ctl, const struct rollout_table *table, bool is_long);
+/* Prints a line for each pin, and for that of a deploy how to end it. */
+void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table);
 /* An object with the lists "paths" and "hosts". */
 json_t *rollout_json(const struct rollout_table *table);
 
 /* ---- rollout_undo.c ---- */
+
+/* True if `rollout wait --undo` or a deploy has made this change to undo another. */
+bool rollout_is_undo(const struct last_change *change);
 
 /* Undoes the changes that hosts have refused, by restoring each affected path of the table. A path is skipped if it has
  * changed again since `begin_zxid`. If `json` is NULL, prints the outcome for each path. Otherwise adds the outcomes to

@@ -56,7 +56,21 @@ static void print_counts(const struct rollout_table *table)
     }
 }
 
-void rollout_print_pins(const struct rollout_table *table)
+/* Says who deploys, and how to end what a killed deploy leaves. The pin has the state of `zxid`. */
+static void print_deploy(const Wire__Rollout *row, uint64_t zxid)
+{
+    const char *path = row->only_path.len != 0 ? ESCAPED(row->only_path) : "PATH";
+
+    (void)printf(
+        row->is_abandoned
+            ? "    The deploy by %s has not finished. The next deploy ends it, or:\n"
+            : "    The deploy by %s is running. If it was killed, the next deploy ends it, or:\n",
+        ESCAPED(row->deployer));
+    (void)printf("    quorumctl restore --at %" PRIu64 " %s && quorumctl rollout all %s\n", zxid,
+                 path, path);
+}
+
+void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table)
 {
     const Wire__Rollout *shown[PINS_MAX];
     size_t count = 0;
@@ -71,11 +85,15 @@ void rollout_print_pins(const struct rollout_table *table)
             continue;
         }
         shown[count++] = row;
+        uint64_t zxid = rollout_change_name(ctl, row->only_path, row->only_zxid);
         print_word(row->only_path, 0);
-        (void)printf(" is pinned at zxid %" PRIu64 " (%.19s UTC), except on ", row->only_zxid,
+        (void)printf(" is pinned at zxid %" PRIu64 " (%.19s UTC), except on ", zxid,
                      ctl_time_text(row->only_ns).text);
         print_word(row->only, 0);
         (void)putchar('\n');
+        if (row->turn != 0) {
+            print_deploy(row, zxid);
+        }
     }
 }
 
@@ -113,18 +131,20 @@ static void print_output(ProtobufCBinaryData output)
     }
 }
 
-static void print_refusal(const Wire__HostReport *report, const Wire__Rollout *row)
+static void print_refusal(struct ctl *ctl, const Wire__HostReport *report, const Wire__Rollout *row)
 {
     print_word(report->host, 0);
     (void)fputs(" refused ", stdout);
     print_word(report->path, 0);
-    (void)printf(" at zxid %" PRIu64,
-                 report->state == WIRE__HOST_STATE__HOST_REFUSED ? row->zxid : report->zxid);
+    (void)printf(" at zxid %" PRIu64, report->state == WIRE__HOST_STATE__HOST_REFUSED
+                                          ? row->zxid
+                                          : rollout_change_name(ctl, report->path, report->zxid));
     if (report->exit_status != 0) { /* The exit status is 0 if no command ran. */
         (void)printf(" (exit status %d)", report->exit_status);
     }
     if (report->running_zxid != 0) {
-        (void)printf(" and runs zxid %" PRIu64, report->running_zxid);
+        (void)printf(" and runs zxid %" PRIu64,
+                     rollout_change_name(ctl, report->path, report->running_zxid));
     }
     (void)putchar('\n');
     if (report->output_hidden) {
@@ -133,7 +153,7 @@ static void print_refusal(const Wire__HostReport *report, const Wire__Rollout *r
     print_output(report->output);
 }
 
-static void print_refusals(const struct rollout_table *table, bool is_long)
+static void print_refusals(struct ctl *ctl, const struct rollout_table *table, bool is_long)
 {
     size_t count = 0;
 
@@ -143,7 +163,7 @@ static void print_refusals(const struct rollout_table *table, bool is_long)
             is_long ? report->refused : report->state == WIRE__HOST_STATE__HOST_REFUSED;
         if (is_refusal && (++count <= HOSTS_SHOWN || is_long)) {
             (void)fputs(count == 1 ? "\n" : "", stdout);
-            print_refusal(report, rollout_table_find(table, report->path));
+            print_refusal(ctl, report, rollout_table_find(table, report->path));
         }
     }
     if (count > HOSTS_SHOWN && !is_long) {
@@ -177,15 +197,20 @@ static void print_stuck(const struct rollout_table *table, bool is_long)
     }
 }
 
-void rollout_print(const struct rollout_table *table, bool is_long)
+void rollout_print_troubles(struct ctl *ctl, const struct rollout_table *table, bool is_long)
+{
+    print_refusals(ctl, table, is_long);
+    print_stuck(table, is_long);
+}
+
+void rollout_print(struct ctl *ctl, const struct rollout_table *table, bool is_long)
 {
     print_counts(table);
-    rollout_print_pins(table);
+    rollout_print_pins(ctl, table);
     if (is_long) {
         print_hosts(table);
     }
-    print_refusals(table, is_long);
-    print_stuck(table, is_long);
+    rollout_print_troubles(ctl, table, is_long);
 }
 
 /* ---- as JSON ---- */
@@ -200,6 +225,9 @@ static json_t *row_json(const Wire__Rollout *row)
     if (row->only_zxid != 0) {
         json_t *pin = OBJECT(FIELD("path", row->only_path), FIELD("only", row->only),
                              FIELD("zxid", row->only_zxid), FIELD("time_ns", row->only_ns));
+        if (row->turn != 0) {
+            OBJECT_ADD(pin, FIELD("deployer", row->deployer), FLAG("abandoned", row->is_abandoned));
+        }
         OBJECT_ADD(object, FIELD("pin", pin));
     }
     return object;

@@ -17,8 +17,6 @@
 #include "fs/ctl/restore/restore_past.h"
 #include "fs/ctl/rollout/rollout.h"
 
-#define PROGRAM "quorumctl undo" /* program name that the history records for an undo */
-
 enum outcome {
     UNDO_RESTORED,
     UNDO_CHANGED,
@@ -65,12 +63,13 @@ static uint64_t running_zxid(const struct rollout_table *table, const Wire__Roll
     return zxid;
 }
 
-static bool is_by_undo(const Wire__LoggedChange *change)
+bool rollout_is_undo(const struct last_change *change)
 {
-    size_t len = strlen(PROGRAM);
+    size_t len = strlen(change->writer);
+    size_t program_len = strlen(ROLLOUT_UNDO_PROGRAM);
 
-    return change->writer.len > len &&
-           memcmp(change->writer.data + change->writer.len - len, PROGRAM, len) == 0;
+    return len > program_len &&
+           strcmp(change->writer + len - program_len, ROLLOUT_UNDO_PROGRAM) == 0;
 }
 
 /* Returns false if the path has changed since the wait began, or if its last change is an undo. A write after this
@@ -80,25 +79,15 @@ static bool may_restore(struct ctl *ctl, void *arg)
 {
     struct undo *undo = arg;
     const char *path = undo->request.path;
-    Wire__LogRead *read =
-        WIRE(LogRead, log_read, .at = AT_PATH(path, strlen(path)), .count_max = 1);
-    bool is_decided = false;
+    struct last_change last;
+    enum err err = moment_last_change(ctl, wire_bytes(path, strlen(path)), 0, &last);
 
-    while (!is_decided) {
-        Wire__Answer *answer = NULL;
-        if (ctl_end(ctl, path, ctl_ask(ctl, REQUEST(LOG, log, read), &answer)) != CTL_OK) {
-            undo->outcome = UNDO_FAILED;
-            return false;
-        }
-        if (answer->n_changes != 0 && answer->changes[0]->zxid > undo->begin_zxid) {
-            undo->outcome = UNDO_CHANGED;
-        } else if (answer->n_changes != 0 && is_by_undo(answer->changes[0])) {
-            undo->outcome = UNDO_IS_UNDO;
-        }
-        is_decided = answer->n_changes != 0 || answer->end;
-        read->zxid = answer->next_zxid;
-        read->skip = answer->next_skip;
-        ctl_free(answer);
+    if (ctl_end(ctl, path, err) != CTL_OK) {
+        undo->outcome = UNDO_FAILED;
+    } else if (last.is_listed && last.zxid > undo->begin_zxid) {
+        undo->outcome = UNDO_CHANGED;
+    } else if (rollout_is_undo(&last)) {
+        undo->outcome = UNDO_IS_UNDO;
     }
     return undo->outcome == UNDO_RESTORED;
 }
@@ -150,14 +139,15 @@ static void undo_path(struct ctl *ctl, struct undo *undo)
     }
 }
 
-static void print_outcome(const struct undo *undo)
+static void print_outcome(struct ctl *ctl, const struct undo *undo)
 {
     const struct restore_request *request = &undo->request;
-    const char *path = ctl_quote(request->path);
+    ProtobufCBinaryData name = wire_bytes(request->path, strlen(request->path));
+    const char *path = ESCAPED(name);
 
     if (undo->outcome == UNDO_RESTORED) {
         (void)printf("Undone: %s is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",
-                     path, request->at_zxid, request->zxid);
+                     path, rollout_change_name(ctl, name, request->at_zxid), request->zxid);
     } else {
         (void)printf("Not undone: %s: %s.\n", path, outcomes[undo->outcome].why);
     }
@@ -187,16 +177,18 @@ void rollout_undo(struct ctl *ctl, const struct rollout_table *table,
             continue;
         }
         (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
-        struct undo undo = {
-            .request = {.path = path, .program = PROGRAM, .may_restore = may_restore, .arg = &undo},
-            .begin_zxid = begin_zxid};
+        struct undo undo = {.request = {.path = path,
+                                        .program = ROLLOUT_UNDO_PROGRAM,
+                                        .may_restore = may_restore,
+                                        .arg = &undo},
+                            .begin_zxid = begin_zxid};
         choose_state(ctl, table, all, row, &undo);
         undo_path(ctl, &undo);
         restored = undo.outcome == UNDO_RESTORED ? row : restored;
         if (json != NULL) {
             (void)json_array_append_new(list, outcome_json(&undo));
         } else {
-            print_outcome(&undo);
+            print_outcome(ctl, &undo);
         }
     }
     if (json != NULL) {

@@ -24,6 +24,21 @@ static bool has_hosts(const Wire__Rollout *row)
     return running_hosts(row) + row->refused + row->waiting + row->pinned + row->away != 0;
 }
 
+struct rollout_counts rollout_count(const struct rollout_table *table)
+{
+    struct rollout_counts counts = {.applied = 0};
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        const Wire__Rollout *row = table->rows[i];
+        counts.applied += running_hosts(row);
+        counts.refused += row->refused;
+        counts.waiting += row->waiting;
+        counts.stuck += row->stuck;
+        counts.pinned += row->pinned;
+    }
+    return counts;
+}
+
 static uint64_t newest_zxid(const struct rollout_table *table)
 {
     uint64_t zxid = 0;

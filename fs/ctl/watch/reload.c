@@ -15,7 +15,8 @@
  *      the newest change, or if the host is pinned.
  *   4. A host never applies a state newer than the one it is pinned to. To ensure this, the host reads the current
  *      state first and queries the pin afterwards. In the opposite order, the host could miss a pin that was set
- *      between the two requests.
+ *      between the two requests. If a pin has changed in between, the host reads again, because that pin might have held
+ *      back a state that is undone by now.
  *   5. If the path has a history, every new state is reported, even if no command ran, because `rollout wait` waits for
  *      that report.
  *   6. `running_content` is cleared when the --exec command fails, because the command might have installed half of the
@@ -55,9 +56,10 @@ struct rounds {
     bool has_level;   /* all replicas support histories */
     bool has_details; /* they also know the fields `pinned`, `shallow` and `undoes` of a report */
     bool has_history; /* the path had a history at the last query */
-    uint64_t asked_zxid;  /* the ensemble's zxid at the last query */
-    uint64_t pinned_zxid; /* zxid of the state to which this host is pinned, or 0 */
-    bool has_reported;    /* this process has reported since the path got its history */
+    uint64_t asked_zxid;      /* the ensemble's zxid at the last query */
+    uint64_t pinned_zxid;     /* zxid of the state to which this host is pinned, or 0 */
+    uint64_t pin_change_zxid; /* the newest change of a pin that the last query has shown */
+    bool has_reported;        /* this process has reported since the path got its history */
     size_t
         name_reports; /* reports under this host's name at the last query; 2 stands for more too */
     bool undoes;      /* the command has run `rollout wait --undo` (reload_undoer.h) */
@@ -127,6 +129,7 @@ static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
 
     rounds->asked_zxid = answer->zxid;
     rounds->pinned_zxid = rounds->undoes ? 0 : answer->allowed_zxid;
+    rounds->pin_change_zxid = answer->n_rollouts != 0 ? answer->rollouts[0]->pin_change_zxid : 0;
     rounds->name_reports = answer->n_reports;
     if (report->running_zxid > answer->zxid) {
         /* This host runs a state that is newer than the ensemble's newest state. So the ensemble must have been
@@ -211,8 +214,8 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
 
 /* Reads the state of the node that this host is allowed to apply. For a pinned host this is the pinned state, otherwise
  * the current state. If the path has a history, sets *out_zxid to the zxid of that state, even if the node cannot be
- * read. */
-static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
+ * read. Fails with ERR_STALE if it must be called again. */
+static enum err try_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
 {
     struct ctl *ctl = rounds->ctl;
     enum err err = state_read(ctl, 0, out);
@@ -222,6 +225,10 @@ static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t 
     if (asked != ERR_OK) {
         return asked;
     }
+    if (err == ERR_OK && rounds->has_history && rounds->pinned_zxid == 0 &&
+        rounds->pin_change_zxid > out->zxid) {
+        return ERR_STALE;
+    }
     if (err == ERR_OK && out->attr.owner != 0) {
         rounds->pinned_zxid = 0; /* An ephemeral node has no past to be pinned to. */
     }
@@ -229,6 +236,16 @@ static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t 
         *out_zxid = rounds->pinned_zxid != 0 ? rounds->pinned_zxid : rounds->asked_zxid;
         state_done(out);
         err = state_read(ctl, *out_zxid, out);
+    }
+    return err;
+}
+
+static enum err read_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
+{
+    enum err err = ERR_OK;
+
+    while ((err = try_allowed(rounds, out, out_zxid)) == ERR_STALE) {
+        state_done(out);
     }
     return err;
 }

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Makes a path equal to a local directory or file, for `quorumctl put` and `quorumctl deploy`.
+ */
+#pragma once
+
+#include "fs/ctl/restore/restore_plan.h"
+
+/* The strings must outlive the put. */
+struct put_options {
+    const char *local;
+    const char *to;              /* the target as the user gave it */
+    const char *const *excludes; /* as subtree.excludes */
+    bool deletes;                /* remove what `local` lacks */
+    bool keeps_owners; /* nodes keep their owners, and new ones get those of their directory */
+    /* Leave out the folders of version control systems, and change no directory with its own history setting, because a
+     * pin would not hold that change back. */
+    bool is_deploy;
+};
+
+struct put;
+
+/* Reads the local names. On failure, prints an error and returns false. Call put_close in any case. */
+bool put_open(struct ctl *ctl, const struct put_options *options, struct put **out);
+void put_close(struct put *put); /* accepts NULL */
+
+Wire__Kind put_local_kind(const struct put *put);
+
+/* Compares ctl->path with the local nodes, and changes what differs. If `options` is NULL, only compares. `condition` is
+ * as in struct plan. Sets *out_zxid to the transaction, or to 0 if there is none. Prints an error as plan_fail does. */
+enum err put_send(struct put *put, const struct plan_options *options, Wire__CheckOp *condition,
+                  uint64_t *out_zxid);
+
+/* These two describe the differences that put_send has found. put_print ends with a line that says what was done. */
+enum err put_print(const struct put *put);
+json_t *put_json(const struct put *put);

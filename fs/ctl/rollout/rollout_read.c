@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The reads that `rollout` and `deploy` share. They poll, because the ensemble sends no event when a host reports.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/ctl/core/resolve.h"
+#include "fs/ctl/rollout/rollout.h"
+
+#define PAGES_PER_PAUSE 4u
+
+static ProtobufCBinaryData variable(const char *name)
+{
+    const char *value = getenv(name);
+
+    return wire_bytes(value, value != NULL ? strlen(value) : 0);
+}
+
+enum err rollout_read(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
+                      struct rollout_table *table)
+{
+    return rollout_table_read(ctl,
+                              WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
+                                   .all_reports = all_reports, .begin_zxid = begin_zxid,
+                                   .except_path = variable("QUORUMFS_PATH"),
+                                   .except_host = variable("QUORUMFS_HOST")),
+                              table);
+}
+
+void rollout_pause(struct ctl *ctl, const struct rollout_table *table)
+{
+    for (size_t i = 0; i <= table->pages.count / PAGES_PER_PAUSE; i++) {
+        ctl_pause(ctl);
+    }
+}
+
+bool rollout_open(struct ctl *ctl, const char *argument, bool session, uint32_t level)
+{
+    if (!ctl_open(ctl, argument, session)) {
+        return false;
+    }
+    enum err err = ctl_require_level(ctl, level);
+    if (err == ERR_OLD_REPLICAS) {
+        (void)ctl_fail_because(ctl, argument, err,
+                               "this needs feature level %u: upgrade all replicas first", level);
+        return false;
+    }
+    if (err == ERR_OK) {
+        err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
+    }
+    if (err == ERR_OK) {
+        err = resolve_now(ctl, resolve_default(ctl), /* changes */ session, &ctl->path);
+    }
+    return ctl_end(ctl, argument, err) == CTL_OK;
+}
+
+uint64_t rollout_change_name(struct ctl *ctl, ProtobufCBinaryData path, uint64_t zxid)
+{
+    struct last_change change;
+    bool is_known = zxid != 0 && path.len != 0 &&
+                    moment_last_change(ctl, path, zxid, &change) == ERR_OK && change.zxid <= zxid;
+
+    return is_known ? change.zxid : zxid;
+}

@@ -1,0 +1,294 @@
+#!/usr/bin/env bats
+# shellcheck disable=SC2016,SC2030,SC2031 # commands for other shells; each test has its own DEPLOY
+# SPDX-License-Identifier: Apache-2.0
+#
+# quorumctl deploy with real watches (docs/using/deploying.md), and rollouts that name their change.
+
+load ../lib/cluster
+
+q() { ctl 1 "$@"; }
+
+setup()
+{
+    ensemble_setup
+    start_ensemble 1
+    wait_for 10 has_level 1 15
+    q create --dir /config
+    q history --keep 1d /config
+    mkdir "$T/new"
+    echo v1 >"$T/new/conf"
+    q put -r "$T/new" /config/app
+}
+
+teardown()
+{
+    rm -f "$T"/*.slow
+    cluster_teardown
+}
+
+# host NAME [PATH]: starts a host that appends each state that it installs to $T/NAME. It then refuses a state with "bad"
+# or "not-NAME". Its command waits while $T/NAME.slow exists.
+host()
+{
+    in_background env H="$T/$1" quorumctl --server "unix:$T/1/sock" watch -r -d 0 --name "$1" "${2:-/config/app}" \
+        --exec 'cat "$QUORUMFS_DIR/conf" >>"$H"; while [ -e "$H.slow" ]; do sleep 0.05; done
+            ! grep -e bad -e "not-$QUORUMFS_HOST" "$QUORUMFS_DIR/conf"' >>"$T/$1.log" 2>&1
+}
+
+two_hosts()
+{
+    host web1
+    host web2
+    q rollout wait -w 20 -n 2 /config/app
+}
+
+# deploy TEXT [OPTION...]: deploys a folder whose file has this text.
+deploy() { echo "$1" >"$T/new/conf" && q deploy "${@:2}" "$T/new" /config/app; }
+
+# start_deploy TEXT [OPTION...]: the same in the background, with the output in $T/TEXT.log; $! is its pid.
+start_deploy()
+{
+    mkdir "$T/$1"
+    echo "$1" >"$T/$1/conf"
+    start_ctl 1 deploy "${@:2}" "$T/$1" /config/app >"$T/$1.log" 2>&1
+}
+
+# stall HOST TEXT [OPTION...]: starts a deploy, and returns while the host's command runs. Sets DEPLOY to the pid.
+stall()
+{
+    : >"$T/$1.slow"
+    start_deploy "${@:2}"
+    DEPLOY=$!
+    wait_for 10 grep -x "$2" "$T/$1"
+}
+
+# ends_with STATUS TEXT PATTERN: the stalled deploy of TEXT exits with this status and output.
+ends_with()
+{
+    local status=0
+    wait "$DEPLOY" || status=$?
+    matches "$status" "$1" && matches "$(<"$T/$2.log")" "$3"
+}
+
+installed() { matches "$(xargs <"$T/$1")" "${*:2}"; }
+is_unpinned() { gives '[.paths[].pin] == [null]' q --json rollout status /config/app; }
+newest() { q --json log -n 1 /config/app | jq '.changes[-1].zxid'; }
+
+# Ends the session of the last deploy, as its timeout would.
+expire() { q session kill "$(q --json session ls | jq '[.[] | select(.host | startswith("web") | not)][0].id')"; }
+
+@test "a folder goes to the canary and then to all, and the log says who deployed it and why" {
+    two_hosts
+    prints $'web1 watches /config/app, as a canary\nweb2 watches /config/app\nconf *dry run*' deploy v2 -n --canary web1
+    installed web1 v1
+    run -0 deploy v2 --canary web1 -m $'why\nnot'
+    zxid=$(newest)
+    matches "$output" "conf *as zxid $zxid."$'\n'"1 canary runs zxid $zxid."$'\n'"2 hosts run zxid $zxid."
+    installed web2 v1 v2
+    is_unpinned
+    prints '*quorumctl deploy  app/conf*note: why\x0anot' q log /config/app
+    prints "Nothing differs.*2 hosts run zxid $zxid." deploy v2
+    gives '.result == "done" and .zxid > 0 and (.hosts | length) == 2 and (.changes | length) == 1' deploy v3 --json
+    installed web1 v1 v2 v3
+}
+
+@test "a refusal by the canary or a later host is undone, and all messages use the zxids of the log" {
+    two_hosts
+    good=$(newest)
+    run -3 deploy bad --canary web1
+    read -r bad undo < <(q --json log -n 2 /config/app | jq -r '[.changes[].zxid] | join(" ")')
+    matches "$output" "*web1 refused /config/app at zxid $bad (exit status 1) and runs zxid $good*    bad*\
+back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
+    installed web1 v1 bad v1
+    installed web2 v1
+    gives '.result == "refused" and .undo.result == "done" and .hosts[1].output == "not-web2" and .pinned == false' \
+        deploy not-web2 --canary web1 --json
+    installed web2 v1 not-web2 v1
+    prints v1 q get /config/app/conf
+    is_unpinned
+}
+
+@test "a deploy that times out is undone, and names the host that is not back" {
+    two_hosts
+    : >"$T/web2.slow"
+    fails 4 '*web2 has not answered*Undone*Not all hosts are back*web2 has not answered, and last ran zxid*' deploy v2 -w 1
+    prints v1 q get /config/app/conf
+    is_unpinned
+}
+
+@test "a second deploy says for whom it waits, and its refused folder reaches only the canary" {
+    two_hosts
+    stall web1 v2 --canary web1 -m first
+    first=$DEPLOY
+    start_deploy bad --canary web1
+    DEPLOY=$!
+    wait_for 10 grep "waiting for the deploy of /config/app by .*(pid $first: first)" "$T/bad.log"
+    rm "$T/web1.slow"
+    wait "$first"
+    ends_with 3 bad '*web1 refused*'
+    installed web1 v1 v2 bad v2
+    installed web2 v1 v2
+}
+
+@test "a change by other means fails the deploy and stays, and the untested state stays on the canary" {
+    two_hosts
+    stall web1 v2 --canary web1
+    q create /config/app/other mine
+    ends_with 4 v2 '*was changed meanwhile*Not undone*its pin is left*'
+    prints mine q get /config/app/other
+    rm "$T/web1.slow"
+    installed web2 v1
+
+    deploy v3 --canary web1
+    stall web2 v4 --canary web1
+    q set /config/app/conf v5
+    ends_with 4 v4 '*was changed meanwhile*Not undone*'
+    prints v5 q get /config/app/conf
+    is_unpinned
+}
+
+@test "the undo service leaves a refusal to the deploy, and one that comes first does not make it succeed" {
+    two_hosts
+    start_ctl 1 watch -r -d 0 --no-copy --name undo /config \
+        --exec "quorumctl --server unix:$T/1/sock rollout wait -w 20 --undo /config || true" >"$T/undo.log" 2>&1
+    q rollout wait -w 20 /config
+    fails 3 '*web1 refused*Undone*' deploy bad --canary web1
+
+    stall web1 bad2 --canary web1
+    kill -STOP "$DEPLOY"
+    expire
+    rm "$T/web1.slow"
+    wait_for 20 prints v1 q get /config/app/conf
+    kill -CONT "$DEPLOY"
+    ends_with 3 bad2 '*quorumctl undo*already back*2 hosts run*'
+    installed web2 v1
+    is_unpinned
+}
+
+@test "a signal undoes a deploy, and after kill -9 the status says what is left and the next deploy ends it" {
+    two_hosts
+    stall web1 v2 --canary web1
+    kill -TERM "$DEPLOY"
+    wait_for 10 grep Undone "$T/v2.log"
+    rm "$T/web1.slow"
+    ends_with 143 v2 '*2 hosts run*interrupted'
+    is_unpinned
+
+    base=$(newest)
+    stall web1 v3 --canary web1
+    kill -KILL "$DEPLOY"
+    expire
+    rm "$T/web1.slow"
+    prints "*has not finished*quorumctl restore --at $base /config/app && quorumctl rollout all /config/app" \
+        q rollout wait -w 20 /config/app
+    prints 'Undid an unfinished deploy*' deploy v4
+    installed web2 v1 v4
+    is_unpinned
+}
+
+@test "a deploy that has lost its turn changes nothing more" {
+    two_hosts
+    stall web1 v2 --canary web1
+    kill -STOP "$DEPLOY"
+    expire
+    rm "$T/web1.slow"
+    deploy v3 --canary web1
+    kill -CONT "$DEPLOY"
+    ends_with 4 v2 '*somebody else*'
+    prints v3 q get /config/app/conf
+    installed web2 v1 v3
+}
+
+@test "a refused first deploy removes the path again" {
+    q rm -r /config/app
+    host web1
+    host web2
+    wait_for 10 gives '.paths[0].applied == 2' q --json rollout status /config/app
+    fails 3 '*Undone*' deploy bad --canary web1
+    fails 1 '*(NO_NODE)' q stat /config/app
+    deploy v2 --canary web1
+    installed web2 v2
+}
+
+@test "a deploy is refused without a history, a host or a canary, and under a pin or another history" {
+    fails 1 '*quorumctl history --keep 30d /other (NO_HISTORY)' q deploy "$T/new" /other
+    fails 1 '*no running host*--no-hosts*' deploy v2
+    deploy v2 --no-hosts
+    two_hosts
+    gives '.result == "failed" and (.text | contains("wbe2"))' deploy v3 --json --canary web1,wbe2
+    fails 2 '*exceeds 200 bytes*' deploy v3 -m "$(printf %0201d 0)"
+    q rollout only web1 /config
+    fails 1 '*(PINNED)' deploy v3
+    q rollout all /config
+    q create --dir /config/app/ssl
+    q history --none /config/app/ssl
+    mkdir "$T/new/ssl"
+    fails 1 '*/config/app/ssl: *its own history setting*' deploy v3
+    prints v2 q get /config/app/conf
+    is_unpinned
+}
+
+@test "a change that no canary watches is undone" {
+    two_hosts
+    q create -p /config/db/conf d1
+    host db1 /config/db
+    q rollout wait -w 20 /config/db
+    mkdir -p "$T/all/"{app,db}
+    echo v2 >"$T/all/app/conf"
+    echo d2 >"$T/all/db/conf"
+    fails 4 '*No canary runs the newest state of /config/db*Undone*' q deploy --canary web1 "$T/all" /config
+    installed db1 d1
+    q deploy --canary web1,db1 "$T/all" /config
+    installed web2 v1 v2
+}
+
+@test "a deploy leaves out version control and excluded names, and copies no owners" {
+    needs_root
+    mount_tree a 1
+    mkdir -p "$T/a/config/app/"{.git,keep} "$T/new/"{.git,sub/.svn,tmp}
+    touch "$T/a/config/app/keep/"{a.local,b} "$T/new/"{sub/.git,sub/tmp,b.local,tmp/x}
+    chown 5:6 "$T/a/config/app"
+    chown 7:8 "$T/a/config/app/conf"
+    chown -R 1000:1000 "$T/new"
+    install -m 4755 -o 1000 /dev/null "$T/new/sub/tool"
+    deploy v2 --no-hosts --exclude '*.local' --exclude tmp/
+    sync "$T/a"
+    diff - <(find "$T/a/config/app" -mindepth 1 -printf '%P %U:%G\n' | LC_ALL=C sort) <<'END'
+conf 7:8
+keep 0:0
+keep/a.local 0:0
+sub 5:6
+sub/tmp 5:6
+sub/tool 5:6
+END
+    [ ! -u "$T/a/config/app/sub/tool" ]
+    q put -r --no-owners --exclude /sub/tmp "$T/new" /config/copy
+    prints $'.git\n.svn\ntool' q ls /config/copy/sub
+    prints 0 field uid q --json stat /config/copy/conf
+}
+
+@test "rollout wait and all fail if the change that they name was superseded or undone" {
+    two_hosts
+    q rollout only web1 /config/app
+    q set /config/app/conf v2
+    mine=$(newest)
+    q rollout wait --change "$mine" /config/app
+    q set /config/app/conf bad
+    theirs=$(newest)
+    fails 4 "*zxid $mine was superseded by zxid $theirs*" q rollout wait --change "$mine" /config/app
+    fails 1 '*(SUPERSEDED)' q rollout all --change "$mine" /config/app
+    run -3 q rollout wait --undo --change "$theirs" /config/app
+    fails 3 '*was undone by*' q rollout wait --change "$theirs" /config/app
+    fails 1 '*(HISTORY_FUTURE)' q rollout wait --change 99999999 /config/app
+    q rollout all --change "$(newest)" /config/app
+    q rollout wait /config/app
+    installed web2 v1 v2
+}
+
+@test "overlapping deploys keep their promises while deployers, hosts and replicas are killed" {
+    end_replicas
+    rm -r "$T/1"
+    start_ensemble 3
+    end_replicas
+    python3 -S "$BATS_TEST_DIRNAME/deploy_storm.py" "$T" "${SEED:-$RANDOM}" "${DEPLOYS:-24}" 3>&- 8>&-
+}

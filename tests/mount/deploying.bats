@@ -1,0 +1,107 @@
+#!/usr/bin/env bats
+# shellcheck disable=SC2016 # commands for other shells
+# SPDX-License-Identifier: Apache-2.0
+#
+# Runs the commands of docs/using/deploying.md with Debian's nginx and its configuration. Each host has its own name,
+# network, /etc/nginx and /run. A function stands in for systemd, which tests/cluster/boot.bats runs the unit with.
+
+load ../lib/mounts
+own_replicas
+
+# block SECTION N: prints the N-th code block of that section of the page, for the mount and the replica of this test.
+block()
+{
+    awk -v section="## $1" -v wanted="$2" '
+        /^## / { is_here = $0 == section }
+        is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
+        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/using/${PAGE:-deploying}.md" |
+        sed "s|/mnt/q|$A|g; s|host1,host2,host3|127.0.0.1:${CLIENT_PORTS[1]}|" | grep .
+}
+
+follow() { bash -ec "$(block "$@")"; }
+
+on_host() { nsenter -t "${HOSTS[$1]}" --mount --net --uts "${@:2}"; }
+
+start_host()
+{
+    mkdir -p "$T/web$1/"{run,log,lib}
+    cp -a /etc/nginx "$T/web$1/etc"
+    # The namespace drops its copies of the mounts of other tests, which would outlive them.
+    in_background unshare --mount --net --uts sh -ec '
+        awk -v own="$T/" "\$2 ~ /quorumfs-test/ && index(\$2, own) != 1 { print \$2 }" /proc/self/mounts |
+            xargs -r umount -lcn || true
+        hostname "$0"; ip link set lo up; cd "$T/$0"
+        mount --bind etc /etc/nginx; mount --bind log /var/log/nginx; mount --bind lib /var/lib/nginx; mount --bind run /run
+        exec nginx -g "daemon off;"' "web$1" >>"$T/web$1.log" 2>&1
+    HOSTS[$1]=$!
+    wait_for 10 test -s "$T/web$1/run/nginx.pid"
+}
+
+# start_watch N: does what quorumfs-watch@.service does with the file $T/watch.
+start_watch()
+{
+    local settings
+    mapfile -t settings <"$T/watch"
+    [ -z "${WATCHES[$1]:-}" ] || end_process "${WATCHES[$1]}"
+    in_background nsenter -t "${HOSTS[$1]}" --mount --net --uts env TMPDIR="$T" "${settings[@]}" sh -c \
+        'exec quorumctl --mount "$MOUNTPOINT" watch -r $OPTIONS --check "$CHECK" --exec "$EXEC" "$WATCH"' >>"$T/web$1.log" 2>&1
+    WATCHES[$1]=$!
+}
+
+all_answer()
+{
+    for i in "${!HOSTS[@]}"; do
+        wait_for 10 prints "${1//N/$i}" on_host "$i" curl -s "${@:2}" http://127.0.0.1/
+    done
+}
+
+site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
+
+@test "the page takes a git checkout to nginx on five hosts" {
+    [ "$EUID" -eq 0 ] || skip "needs root"
+    HOSTS=() WATCHES=() PATH=$T/bin:$QUORUMFS_BIN:$PATH
+    start_ensemble 1
+    mount_tree a 1
+    wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log"
+    cd "$T"
+    follow 'The first time' 1
+    [[ $(readlink nginx/sites-enabled/default) == /etc/nginx/* ]]
+    follow 'The first time' 2
+
+    mkdir bin
+    PAGE=recipes block 'Reloads that report back' 2 | install /dev/stdin bin/reload-workers
+    block 'On each host' 1 >watch
+    prints 'systemctl enable --now quorumfs-watch@nginx' block 'On each host' 2
+    for i in 1 2 3 4 5; do
+        start_host "$i"
+        start_watch "$i"
+    done
+    ctl 1 rollout wait -n 5 -w 60 /config/nginx
+
+    site 'return 200 v2;'
+    run -0 follow 'Each deploy' 1
+    [[ $output == *'web1 watches /config/nginx, as a canary'*'1 canary runs'*'5 hosts run'* ]]
+    all_answer v2
+    [ ! -e web5/etc/.git ]
+    site 'sevrer_name example.org;'
+    run -3 follow 'Each deploy' 1
+    [[ $output == *'web1 refused'*'"sevrer_name" in /etc/nginx/sites-enabled/default:1'*'Undone'*'5 hosts run'* ]]
+    all_answer v2
+
+    site 'return 200 v3;'
+    git -C nginx add .
+    git -C nginx -c user.name=test -c user.email=test@example.org commit -qm 'third version'
+    follow 'In a pipeline' 1
+    follow 'In a pipeline' 2
+    prints 'done' jq -r .result deploy.json
+    [[ $(ctl 1 log /config/nginx) == *'note: '*' third version' ]]
+    all_answer v3
+
+    follow 'Values that differ by host' 1
+    follow 'Each deploy' 1
+    block 'Values that differ by host' 2 >>watch
+    for i in 1 2 3 4 5; do
+        start_watch "$i"
+    done
+    all_answer webN -o /dev/null -w '%header{x-served-by}'
+}
