@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2016,SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
 # Paths lead to the right nodes while other hosts change names (docs/reference/filesystem.md, "Names").

@@ -233,17 +233,14 @@ assert os.stat(f'{B}/d/log').st_size == (1 << 20) + 54 and figure(B, 'old_versio
 assert {name_of(fd) for fd in [writer, *readers]} == {f'{B}/d/log'}
 fails(EAGAIN, fcntl.fcntl, readers[0], fcntl.F_SETLEASE, fcntl.F_RDLCK)
 
-# On a busy machine, a lookup of the kernel can still overtake the replay of the rename.
-def is_named_after_rename():
-    path = f'{B}/d/{time.monotonic_ns()}'
-    write(path)
-    fd = os.open(path, O_RDONLY)
-    replayed = figure(B, 'replayed')
-    os.rename(path.replace(B, A), path.replace(B, A) + '.1')
-    sync(B)
-    wait_until(lambda: figure(B, 'replayed') > replayed and figure(B, 'replay_waiting') == 0)
-    return os.stat(path + '.1') and name_of(fd) == path + '.1'
-assert is_named_after_rename()
+path = f'{B}/d/rotated'
+write(path)
+fd = os.open(path, O_RDONLY)
+replayed = figure(B, 'replayed')
+os.rename(path.replace(B, A), path.replace(B, A) + '.1')
+sync(B)
+wait_until(lambda: figure(B, 'replayed') > replayed and figure(B, 'replay_waiting') == 0)
+assert os.stat(path + '.1') and name_of(fd) == path + '.1'
 PYTHON
 }
 

@@ -335,8 +335,8 @@ static void open_start(struct task *task)
     }
     if (open->attempt <= ATTEMPT_UNASKED &&
         (task->inode->gone || retry_is_outdated(task, task->inode))) {
-        task->path = (struct path_age){
-            .mark = 0}; /* No second try is possible, and the path is older than the move. */
+        /* No second try is possible, and the path is older than the move. */
+        task->path = (struct path_age){.mark = 0};
     }
     if (must_wait(open)) {
         task_pause(task, open_start);
