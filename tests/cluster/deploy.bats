@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# shellcheck disable=SC2016,SC2030,SC2031 # commands for other shells; each test has its own DEPLOY
 # SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016,SC2030,SC2031 # commands for other shells; each test has its own DEPLOY
 #
 # quorumctl deploy with real watches (docs/using/deploying.md), and rollouts that name their change.
 

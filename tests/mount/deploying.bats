@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
-# shellcheck disable=SC2016 # commands for other shells
 # SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016 # commands for other shells
 #
 # Runs the commands of docs/using/deploying.md with Debian's nginx and its configuration. Each host has its own name,
 # network, /etc/nginx and /run. A function stands in for systemd, which tests/cluster/boot.bats runs the unit with.
