@@ -318,7 +318,116 @@ PYTHON
     cat "$T"/web?.time | sort -n | awk 'NR == 1 { first = $1 } END { exit $1 - first < 0.2 }'
 }
 
+says_why() { ctl 1 rollout status /config | grep -A 1 "^$1 is waiting with" | grep -- "$2"; }
+
+@test "a host without a temporary folder refuses nothing, says why it waits, and catches up" {
+    keep_history
+    ctl 1 create /config/a one
+    TMPDIR=$T/missing watch dir -r /config --exec "$DIR"
+    TMPDIR=$T/missing watch file /config/a --exec "$FILE"
+    wait_for 20 says_why dir 'cannot write to the temporary folder'
+    wait_for 20 says_why file 'No such file'
+    prints '[0,2]' jq -c '[([.paths[].refused] | add), ([.hosts[].reason] | length)]' < <(ctl 1 --json rollout status /config)
+    mkdir "$T/missing"
+    applied_by 2
+    ran dir one
+    ran file one
+}
+
+@test "--retry repeats a failed command, and refuses only when its time is over" {
+    keep_history
+    ctl 1 create /config/a one
+    watch patient /config/a --retry 60 --exec '[ -e "$T/up" ] &&'"{ $FILE; }"
+    wait_for 20 says_why patient 'exited with status 1'
+    touch "$T/up"
+    applied_by 1
+    ran patient one
+    end_watch
+    watch brief /config/a --retry 1 --exec 'echo try >>"$T/tries"; false'
+    wait_for 20 grep -q 'runs again at the next change' "$T/brief.log"
+    refused
+    [ "$(wc -l <"$T/tries")" -ge 2 ]
+}
+
+# Hangs if the data is "hang", in a child that ignores SIGTERM.
+HANGS='if grep -q hang "$QUORUMFS_FILE"; then (trap "" TERM; exec sleep 600) & echo $! >"$T/child"; wait; fi; '$FILE
+
+@test "--command-timeout ends a command with its children, and the next change is applied" {
+    keep_history
+    ctl 1 create /config/a hang
+    watch web /config/a --command-timeout 3 --exec "$HANGS"
+    wait_for 20 test -s "$T/child"
+    refused
+    [[ $output == *"exit status 124"*--command-timeout* ]]
+    has_ended "$(<"$T/child")"
+    ctl 1 set /config/a two
+    ran web two
+}
+
+@test "a command that runs for long is reported, and a signal still ends it and the watch" {
+    keep_history
+    ctl 1 create /config/a hang
+    watch web /config/a --exec "$HANGS"
+    wait_for 30 says_why web 'has been running for more than'
+    end_watch
+    has_ended "$(<"$T/child")"
+    prints 0 jq '.paths[0].refused' < <(ctl 1 --json rollout status /config)
+}
+
+# link NAME TARGET: creates or switches a symbolic link in /config.
+link()
+{
+    mkdir -p "$T/links"
+    ln -sfn "$2" "$T/links/$1"
+    ctl 1 put -r "$T/links" /config
+}
+
+@test "a watch follows the links of its path when they come, are switched or lead out" {
+    ctl 1 create -p /config/v1/conf one
+    ctl 1 create -p /config/v2/conf two
+    watch middle /config/current/conf --exec "$FILE"
+    in_background quorumctl --server "$(servers)" watch --since "$(applied 1)" /config/current/conf >"$T/lines"
+    wait_for 10 grep -q 'does not exist' "$T/middle.log"
+    link current v1
+    link last current/conf
+    ran middle one
+    watch last /config/last --exec "$FILE"
+    watch dir -r /config/current --exec "$DIR"
+    ran last one
+    ran dir one
+    link current v2
+    for host in middle last dir; do ran "$host" one,two; done
+    ctl 1 set /config/v1/conf unseen
+    ctl 1 set /config/v2/conf three
+    for host in middle last dir; do ran "$host" one,two,three; done
+    wait_for 10 grep -q 'data /config/v2/conf' "$T/lines"
+    link current ../../etc
+    wait_for 10 grep -q 'leads out of the tree' "$T/middle.log"
+    fails 1 '*leads out of the tree*' ctl 1 watch /config/last --exec true
+    link current v1
+    for host in middle last dir; do ran "$host" one,two,three,unseen; done
+}
+
+@test "a pin holds back the switch of a link, and a switch runs the command even for the same content" {
+    keep_history
+    ctl 1 create -p /config/v1/conf same
+    ctl 1 create -p /config/v2/conf same
+    link current v1
+    watch canary -r /config/current --exec "$DIR"
+    watch other -r /config/current --exec "$DIR"
+    applied_by 2
+    ctl 1 rollout only canary /config
+    link current v2
+    ran canary same,same
+    ctl 1 set /config/v2/conf new
+    ran canary same,same,new
+    has_run other same
+    ctl 1 rollout all /config
+    ran other same,new
+}
+
 @test "wrong options name the cause" {
+    fails 2 '*--retry require --exec*' ctl 1 watch --command-timeout 1 /config
     fails 2 '*require --exec*' ctl 1 watch --back /config
     fails 2 "*'1,5' is not a time from 0 to *" ctl 1 watch --exec true --splay 1,5 /config
     for name in '' 'a b' a,b "$(printf '%065d' 0)"; do

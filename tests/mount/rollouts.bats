@@ -130,7 +130,7 @@ SCRIPT
     hosts_have 3 /config/nginx
 
     nginx_site bad 'sevrer_name example.org;' >"$site"
-    is_undone 'unknown directive "sevrer_name" in /config/nginx/sites/main.conf:1' 3
+    is_undone '/etc/nginx/sites/main.conf:1' 3
 
     stop_host 3
     nginx_site v2 | tee "$T/good/sites/main.conf" >"$site"
@@ -194,6 +194,21 @@ SCRIPT
     [[ $output == *"web1 has gone away since the change"* ]]
     wait_for 10 serves_text 2 v3
     diff -r "$T/good" "$T/web1/etc/nginx"
+}
+
+@test "the check of nginx reads the new files through the absolute paths and links of Debian's layout" {
+    prepare_nginx
+    local etc=$T/web1/etc/nginx
+    mkdir "$A/config/nginx/sites-enabled"
+    ln -s "$etc/sites/main.conf" "$A/config/nginx/sites-enabled/main"
+    echo "user root; events {} http { access_log off; include $etc/sites-enabled/*; }" >"$A/config/nginx/nginx.conf"
+    start_host 1 v1
+    hosts_have 1 /config/nginx
+    nginx_site bad 'sevrer_name example.org;' >"$A/config/nginx/sites/main.conf"
+    run -3 ctl 1 rollout wait -w 30 /config/nginx
+    [[ $output == *sevrer_name* ]]
+    contains "$T/web1.log" 'the check exited with status 1'
+    prints "$(nginx_site v1)" cat "$etc/sites-enabled/main"
 }
 
 # ---- the other programs ----

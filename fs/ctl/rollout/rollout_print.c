@@ -171,6 +171,32 @@ static void print_refusals(struct ctl *ctl, const struct rollout_table *table, b
     }
 }
 
+static bool says_why_it_waits(const Wire__HostReport *report)
+{
+    return report->state == WIRE__HOST_STATE__HOST_WAITING && !report->refused &&
+           report->output.len != 0;
+}
+
+static void print_waiting(const struct rollout_table *table, bool is_long)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        if (says_why_it_waits(report) && (++count <= HOSTS_SHOWN || is_long)) {
+            (void)fputs(count == 1 ? "\n" : "", stdout);
+            print_word(report->host, 0);
+            (void)fputs(" is waiting with ", stdout);
+            print_word(report->path, 0);
+            (void)putchar('\n');
+            print_output(report->output);
+        }
+    }
+    if (count > HOSTS_SHOWN && !is_long) {
+        (void)printf("%zu more hosts say why they wait; --long shows all\n", count - HOSTS_SHOWN);
+    }
+}
+
 static const char *stuck_name(Wire__Stuck stuck)
 {
     return stuck == WIRE__STUCK__STUCK_SHALLOW ? "shallow" : "lost";
@@ -201,6 +227,7 @@ void rollout_print_troubles(struct ctl *ctl, const struct rollout_table *table, 
 {
     print_refusals(ctl, table, is_long);
     print_stuck(table, is_long);
+    print_waiting(table, is_long);
 }
 
 void rollout_print(struct ctl *ctl, const struct rollout_table *table, bool is_long)
@@ -240,6 +267,7 @@ static json_t *report_json(const Wire__HostReport *report)
         FIELD("state", state_name(report->state)), FIELD("zxid", report->zxid),
         FIELD("running_zxid", report->running_zxid), FIELD("time_ns", report->time_ns),
         FIELD_IF(report->stuck != WIRE__STUCK__STUCK_NO, "stuck", stuck_name(report->stuck)),
+        FIELD_IF(says_why_it_waits(report), "reason", report->output),
         FIELD_IF(report->refused && report->exit_status != 0, "exit_status",
                  (int64_t)report->exit_status),
         FIELD_IF(report->refused && !report->output_hidden, "output", report->output));

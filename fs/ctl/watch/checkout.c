@@ -25,11 +25,14 @@
 #define NS_PER_S  1000000000
 #define OPEN_DIRS 16 /* descriptors for nftw */
 
-static enum err local_error(const struct ctl *ctl, const struct buffer *path)
+static enum err local_error(const struct ctl *ctl, const struct buffer *path,
+                            struct checkout *checkout)
 {
-    const char *why = strerror(errno);
+    int error = errno;
 
-    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, ESCAPED(*path), why);
+    checkout->local_errno = error;
+    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, ESCAPED(*path),
+                  strerror(error));
     return ERR_IO;
 }
 
@@ -92,7 +95,7 @@ static enum err write_node(const struct ctl *ctl, const struct subtree_node *nod
         is_done = write_file((const char *)local->data, data) &&
                   set_metadata((const char *)local->data, node, /* is_data */ true, checkout);
     }
-    return is_done ? ERR_OK : local_error(ctl, local);
+    return is_done ? ERR_OK : local_error(ctl, local, checkout);
 }
 
 static enum err write_nodes(struct subtree *subtree, const char *top, struct checkout *checkout)
@@ -133,7 +136,7 @@ static enum err write_metadata(const struct subtree *subtree, const char *top,
         err = subtree_join(top, node->path, &local);
         if (err == ERR_OK && is_copied(node) &&
             !set_metadata((const char *)local.data, node, /* is_data */ false, checkout)) {
-            err = local_error(subtree->ctl, &local);
+            err = local_error(subtree->ctl, &local, checkout);
         }
     }
     buffer_done(&local);
@@ -146,7 +149,7 @@ static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
         buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp"));
 
     if (err == ERR_OK && mkdtemp((char *)checkout->folder.data) == NULL) {
-        err = local_error(ctl, &checkout->folder);
+        err = local_error(ctl, &checkout->folder, checkout);
     }
     if (err != ERR_OK) {
         buffer_clear(&checkout->folder);
@@ -155,7 +158,7 @@ static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
     /* The copy must not inherit an ACL from the temporary folder. */
     if (removexattr((const char *)checkout->folder.data, POSIX_ACL_DEFAULT) != 0 &&
         errno != ENODATA && errno != ENOTSUP) {
-        return local_error(ctl, &checkout->folder);
+        return local_error(ctl, &checkout->folder, checkout);
     }
     return buffer_printf(&checkout->path, "%s/copy", (const char *)checkout->folder.data);
 }

@@ -24,6 +24,7 @@ struct checkout {
     struct buffer path;   /* path of the copy, inside `folder`; a C string */
     Wire__Attr attr;      /* attributes of the node that was copied */
     uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
+    int local_errno;      /* the cause of ERR_IO */
     size_t nodes;         /* number of nodes so far */
     uint64_t bytes;       /* their data */
     bool has_lost_acl;    /* an ACL could not be stored; a warning was printed on stderr */

@@ -22,33 +22,42 @@
  *   6. `running_content` is cleared when the --exec command fails, because the command might have installed half of the
  *      new state. The command therefore runs for the next state, even if that state equals the last one that worked.
  *   7. A report never names a state with a change that this watch would not have got.
+ *   8. Only a command that has run can refuse a state. After trouble of the host, the round is repeated.
  */
+#include <errno.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
+#include "common/path.h"
 #include "common/version.h"
 #include "fs/client/jitter.h"
+#include "fs/ctl/core/resolve.h"
 #include "fs/ctl/watch/reload_report.h"
 #include "fs/ctl/watch/reload_shell.h"
 #include "fs/ctl/watch/reload_state.h"
 #include "fs/ctl/watch/reload_undoer.h"
 #include "fs/ctl/watch/watch.h"
 
-#define WAIT_FACTOR   10u   /* a round is delayed by at most this many debounce intervals */
-#define READ_AGAIN_MS 500u  /* pause after a failed read */
-#define POLL_MS       5000u /* average interval between calls of poll_rollout */
+#define READ_AGAIN_MS 500u   /* pause after a failed read */
+#define PAUSE_MS_MAX  30000u /* the pauses after ROUND_WAITS double up to this length */
+#define POLL_MS       5000u  /* average interval between calls of poll_rollout */
+
+#define TIMED_OUT "the command was ended, because it ran longer than --command-timeout"
 
 enum round {
     ROUND_RAN,     /* --exec has run or was not needed; rounds.status is its exit status */
     ROUND_SKIPPED, /* the state was refused or already handled, or there is no state to apply */
     ROUND_FAILED,  /* a signal arrived, or an error was printed and the round is retried */
+    ROUND_WAITS, /* the host has trouble, or --retry applies; the round is repeated after a growing pause */
 };
 
 /* The state that lasts from round to round. */
 struct rounds {
     struct ctl *ctl;
-    const char *path; /* the watched path */
+    const char *path; /* watching->name */
     struct watching *watching;
     const struct reload_options *options;
     struct shell shell;
@@ -74,6 +83,10 @@ struct rounds {
     uint64_t last_version;     /* state.version of the last round that had a state */
     enum err no_state_printed; /* the last printed reason why there was no state to apply */
     enum err no_copy_printed;  /* the last printed reason why the directory was not copied */
+    struct buffer tried_path;  /* ctl->path in the last round that had a state */
+    uint64_t pause_ms;         /* the last pause after ROUND_WAITS; 0 after any other round */
+    uint64_t
+        retry_until_ms; /* the end of --retry; 0 until the command fails for the newest change */
 };
 
 static bool is_missing(enum err err)
@@ -83,11 +96,8 @@ static bool is_missing(enum err err)
 
 /* ---- reports ---- */
 
-static void report_send(struct rounds *rounds, uint64_t zxid)
+static void send_as_host(struct rounds *rounds, struct report *report)
 {
-    struct report *report = &rounds->report;
-
-    report->zxid = zxid;
     report->pinned = rounds->has_details && rounds->pinned_zxid != 0;
     report->shallow = rounds->has_details && !rounds->ctl->given['r'];
     report->undoes = rounds->has_details && rounds->undoes;
@@ -95,6 +105,46 @@ static void report_send(struct rounds *rounds, uint64_t zxid)
     if (rounds->has_history) {
         reporter_send(&rounds->reporter, report);
     }
+}
+
+static void report_send(struct rounds *rounds, uint64_t zxid)
+{
+    rounds->report.zxid = zxid;
+    send_as_host(rounds, &rounds->report);
+}
+
+/* Logs and reports why the host has no result for the new state yet. Such a report has an output and no refusal. It names
+ * a state that the host runs, so the host counts as waiting. */
+static void __attribute__((format(printf, 2, 3)))
+report_waiting(struct rounds *rounds, const char *format, ...)
+{
+    const struct report *last = &rounds->report;
+    struct report report = {.zxid =
+                                last->refused ? MIN(last->zxid, last->running_zxid) : last->zxid,
+                            .running_zxid = last->running_zxid};
+    char *text = (char *)report.output;
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof report.output, format, arguments);
+    va_end(arguments);
+    report.output_len = strlen(text);
+    (void)fprintf(stderr, "quorumctl: watch %s: %s\n", ctl_quote(rounds->path), ctl_quote(text));
+    send_as_host(rounds, &report);
+}
+
+static void on_long_command(void *arg)
+{
+    report_waiting(arg,
+                   "a command has been running for more than %u s; --command-timeout sets a limit",
+                   SHELL_LONG_MS / SECOND_MS);
+}
+
+static enum round wait_for_room(struct rounds *rounds, const struct state *state)
+{
+    report_waiting(rounds, "cannot write to the temporary folder %s: %s; trying again",
+                   ctl_temporary_folder("/tmp"), strerror(state->local_errno));
+    return ROUND_WAITS;
 }
 
 /* Records a refusal in the report. Long output is cut down to its end, at a line boundary if possible. */
@@ -172,6 +222,40 @@ static enum err ask_rollout(struct rounds *rounds)
     return err;
 }
 
+/* Makes a pin on one of the path's links hold the host back too, because the switch of a link is a change. */
+static enum err ask_turns(struct rounds *rounds)
+{
+    const char *host = rounds->options->host;
+    enum err err = ERR_OK;
+
+    for (const char *turn = NULL; err == ERR_OK && rounds->has_level && !rounds->undoes &&
+                                  (turn = watching_next_turn(rounds->watching, turn)) != NULL;) {
+        Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_PATH(turn, strlen(turn)),
+                                       .host = wire_text(host));
+        Wire__Answer *answer = NULL;
+        /* A missing ancestor is no link, and its other pins do not concern this watch. */
+        if (path_is_within(rounds->ctl->path.data, rounds->ctl->path.len, turn, strlen(turn))) {
+            continue;
+        }
+        err = ctl_ask(rounds->ctl, REQUEST(ROLLOUT, rollout, read), &answer);
+        if (err == ERR_OK && answer->allowed_zxid != 0 &&
+            (rounds->pinned_zxid == 0 || answer->allowed_zxid < rounds->pinned_zxid)) {
+            rounds->pinned_zxid = answer->allowed_zxid;
+        }
+        err = err == ERR_NO_HISTORY || err == ERR_ACCESS ? ERR_OK : err;
+        ctl_free(answer);
+    }
+    return err;
+}
+
+/* True if the host could not write the copy, for a reason that does not lie in the names of the directory. */
+static bool is_trouble(const struct state *state)
+{
+    int error = state->local_errno;
+
+    return error != 0 && error != ENAMETOOLONG && error != EEXIST && error != EILSEQ;
+}
+
 /* True if retrying the copy is pointless: the error is permanent, or the whole directory changes too often. With a
  * history, only the parts outside it can change during a copy. */
 static bool prevents_copy(const struct rounds *rounds, enum err err)
@@ -202,7 +286,7 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
     enum err err =
         rounds->options->copies ? state_copy(rounds->ctl, state, rounds->has_history) : ERR_OK;
 
-    if (err != ERR_OK && !prevents_copy(rounds, err)) {
+    if (err != ERR_OK && (is_trouble(state) || !prevents_copy(rounds, err))) {
         return err;
     }
     if (err != ERR_OK && err != rounds->no_copy_printed) {
@@ -212,16 +296,54 @@ static enum err add_copy(struct rounds *rounds, struct state *state)
     return ERR_OK;
 }
 
+/* Reads the current state. Fails with ERR_STALE if a link was switched meanwhile. */
+static enum err read_current(struct rounds *rounds, struct state *out)
+{
+    struct ctl *ctl = rounds->ctl;
+    struct watching *watching = rounds->watching;
+    struct buffer again = {0};
+    enum err err = watching_follow(watching, client_zxid_seen(ctl->client));
+
+    err = err == ERR_OK ? state_read(ctl, 0, out) : err;
+    if (err == ERR_OK && out->attr.kind == WIRE__KIND__KIND_SYMLINK) {
+        return ERR_STALE;
+    }
+    if (is_missing(err) || (err == ERR_OK && watching->turn_count != 0)) {
+        enum err resolved = resolve_now(ctl, FOLLOW_ALL, /* changes */ false, &again);
+        bool is_same = resolved == ERR_OK &&
+                       strcmp((const char *)again.data, (const char *)ctl->path.data) == 0;
+        err = is_same ? err : ERR_STALE;
+    }
+    buffer_done(&again);
+    return err;
+}
+
+/* Reads the state after the entry `zxid`, through the links of that time. Sets ctl->path to their target. */
+static enum err read_past(struct ctl *ctl, uint64_t zxid, struct state *out)
+{
+    enum err err = resolve_path(ctl, &(struct resolve_options){.follow = FOLLOW_ALL, .zxid = zxid},
+                                &ctl->path);
+
+    return err == ERR_OK ? state_read(ctl, zxid, out) : err;
+}
+
+static bool is_bad_link(const struct rounds *rounds, enum err err)
+{
+    return err != ERR_OK && err == rounds->ctl->link_err;
+}
+
 /* Reads the state of the node that this host is allowed to apply. For a pinned host this is the pinned state, otherwise
  * the current state. If the path has a history, sets *out_zxid to the zxid of that state, even if the node cannot be
  * read. Fails with ERR_STALE if it must be called again. */
 static enum err try_allowed(struct rounds *rounds, struct state *out, uint64_t *out_zxid)
 {
     struct ctl *ctl = rounds->ctl;
-    enum err err = state_read(ctl, 0, out);
-    enum err asked = err == ERR_OK || is_missing(err) ? ask_rollout(rounds) : err;
+    enum err err = read_current(rounds, out);
+    enum err asked =
+        err == ERR_OK || is_missing(err) || is_bad_link(rounds, err) ? ask_rollout(rounds) : err;
 
-    *out_zxid = out->zxid;
+    asked = asked == ERR_OK ? ask_turns(rounds) : asked;
+    *out_zxid = is_bad_link(rounds, err) ? rounds->asked_zxid : out->zxid;
     if (asked != ERR_OK) {
         return asked;
     }
@@ -235,7 +357,7 @@ static enum err try_allowed(struct rounds *rounds, struct state *out, uint64_t *
     if (rounds->pinned_zxid != 0 || (rounds->has_history && is_missing(err))) {
         *out_zxid = rounds->pinned_zxid != 0 ? rounds->pinned_zxid : rounds->asked_zxid;
         state_done(out);
-        err = state_read(ctl, *out_zxid, out);
+        err = read_past(ctl, *out_zxid, out);
     }
     return err;
 }
@@ -280,7 +402,7 @@ static void print_status(const struct rounds *rounds, const struct state *state,
                   ctl_quote(rounds->path), state->attr.version, state->zxid, what, status, then);
 }
 
-/* Runs a command and returns its exit status. If the status is not 0, records a refusal in the report. */
+/* Runs a command and returns its exit status. If the command has run and failed, records a refusal in the report. */
 static int try_command(struct rounds *rounds, const struct state *state, const char *command)
 {
     struct buffer note = {0};
@@ -290,8 +412,12 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
     undoer_offer(rounds->options->may_undo && !rounds->undoes, &note);
     int status = shell_run(&rounds->shell, command, /* captures */ rounds->has_history);
     rounds->undoes = undoer_has_accepted(&note) || rounds->undoes;
-    if (status != 0) {
+    if (status > 0) {
         shell_tail(&rounds->shell, &output);
+        if (rounds->shell.has_timed_out) {
+            (void)fprintf(stderr, "quorumctl: watch %s: %s\n", ctl_quote(rounds->path), TIMED_OUT);
+            (void)buffer_printf(&output, "%s", TIMED_OUT);
+        }
         state_rewrite_paths(rounds->ctl, state, output.data, output.len, &text);
         report_refusal(rounds, status, text.data, text.len);
     }
@@ -305,6 +431,7 @@ static int try_command(struct rounds *rounds, const struct state *state, const c
  * if its private copy has changed, for example through a command or a cleanup of /tmp. */
 static bool find_running(struct rounds *rounds)
 {
+    struct ctl *ctl = rounds->ctl;
     struct state *running = &rounds->running;
     uint64_t zxid = rounds->report.running_zxid;
 
@@ -312,15 +439,20 @@ static bool find_running(struct rounds *rounds)
         return true;
     }
     state_done(running);
-    return rounds->has_history && zxid != 0 && state_read(rounds->ctl, zxid, running) == ERR_OK &&
-           add_copy(rounds, running) == ERR_OK && running->content != 0;
+    struct buffer path = ctl->path;
+    ctl->path = (struct buffer){0};
+    bool is_found = rounds->has_history && zxid != 0 && read_past(ctl, zxid, running) == ERR_OK &&
+                    add_copy(rounds, running) == ERR_OK && running->content != 0;
+    buffer_done(&ctl->path);
+    ctl->path = path;
+    return is_found;
 }
 
 static void go_back(struct rounds *rounds, const struct state *failed)
 {
     struct state *running = &rounds->running;
 
-    if (!find_running(rounds) || !state_export(rounds->ctl, running)) {
+    if (!find_running(rounds) || !state_export(rounds->path, running)) {
         print_status(rounds, failed, "the command", rounds->status,
                      "there is no earlier state to go back to");
         return;
@@ -352,11 +484,32 @@ static void adopt(struct rounds *rounds, struct state *state)
     }
 }
 
+/* True if the command, which has just failed, gets another try. */
+static bool may_retry(struct rounds *rounds)
+{
+    uint64_t now_ms = watching_now_ms(rounds->watching);
+
+    if (rounds->retry_until_ms == 0) {
+        rounds->retry_until_ms = now_ms + rounds->options->retry_ms;
+    }
+    return now_ms < rounds->retry_until_ms && !rounds->ctl->interrupted;
+}
+
+static enum round wait_for_shell(struct rounds *rounds)
+{
+    report_waiting(rounds, "cannot start /bin/sh; trying again");
+    return ROUND_WAITS;
+}
+
 static enum round run_commands(struct rounds *rounds, struct state *state)
 {
     const struct reload_options *options = rounds->options;
+    const struct report before = rounds->report;
     int status = options->check != NULL ? try_command(rounds, state, options->check) : 0;
 
+    if (status == SHELL_NOT_RUN) {
+        return wait_for_shell(rounds);
+    }
     if (status != 0) {
         print_status(rounds, state, "the check", status, "this version is skipped");
         rounds->refused_version =
@@ -371,7 +524,16 @@ static enum round run_commands(struct rounds *rounds, struct state *state)
         adopt(rounds, state);
         return ROUND_RAN;
     }
+    if (rounds->status == SHELL_NOT_RUN) {
+        return wait_for_shell(rounds);
+    }
     rounds->running_content = 0;
+    if (may_retry(rounds)) {
+        rounds->report = before;
+        report_waiting(rounds, "the command exited with status %d; trying again (--retry)",
+                       rounds->status);
+        return ROUND_WAITS;
+    }
     rounds->refused_version = rounds->has_history ? state->version : 0;
     if (options->goes_back) {
         go_back(rounds, state);
@@ -386,6 +548,14 @@ static enum round run_commands(struct rounds *rounds, struct state *state)
 
 static enum round take_state(struct rounds *rounds, struct state *state)
 {
+    const char *path = (const char *)rounds->ctl->path.data;
+
+    /* The switch of a link runs the command, even if both targets have the same content. */
+    if (rounds->tried_path.len == 0 || strcmp((const char *)rounds->tried_path.data, path) != 0) {
+        buffer_clear(&rounds->tried_path);
+        (void)buffer_printf(&rounds->tried_path, "%s", path);
+        rounds->running_content = 0;
+    }
     rounds->no_state_printed = ERR_OK;
     rounds->last_version = state->version;
     if (state->version != 0 && state->version == rounds->refused_version) {
@@ -395,29 +565,35 @@ static enum round take_state(struct rounds *rounds, struct state *state)
         adopt(rounds, state);
         return ROUND_RAN;
     }
-    return state_export(rounds->ctl, state) ? run_commands(rounds, state) : ROUND_FAILED;
+    return state_export(rounds->path, state) ? run_commands(rounds, state)
+                                             : wait_for_room(rounds, state);
 }
 
 /* Handles a round that has no state to apply. `err` is the reason. The host continues to run its current state. */
 static void keep_current_state(struct rounds *rounds, enum err err, uint64_t zxid)
 {
-    static const char gone[] = "the node does not exist";
+    bool is_link = is_bad_link(rounds, err);
+    bool is_refusal = is_link || is_missing(err);
+    const char *why =
+        is_link ? (const char *)rounds->ctl->link_problem.data : "the node does not exist";
     uint64_t running_zxid = rounds->report.running_zxid;
 
-    if (rounds->no_state_printed != err) {
-        (void)fprintf(stderr, "quorumctl: watch %s: %s\n", ctl_quote(rounds->path),
-                      is_missing(err)
-                          ? "the node does not exist; waiting for it"
-                          : "'rollout only' pins this host to a state that is not in the history; "
-                            "the host keeps its files until 'rollout all'");
+    if (rounds->no_state_printed != err && is_refusal) {
+        (void)fprintf(stderr, "quorumctl: watch %s: %s; waiting for %s\n", ctl_quote(rounds->path),
+                      why, is_link ? "a change" : "it");
+    } else if (rounds->no_state_printed != err) {
+        (void)fprintf(stderr,
+                      "quorumctl: watch %s: 'rollout only' pins this host to a state that is not "
+                      "in the history; the host keeps its files until 'rollout all'\n",
+                      ctl_quote(rounds->path));
     }
     rounds->no_state_printed = err;
     rounds->refused_version = 0;
     rounds->report = (struct report){.running_zxid = running_zxid};
-    if (is_missing(err) && running_zxid != 0) {
-        report_refusal(rounds, 0, (const uint8_t *)gone, sizeof gone - 1);
+    if (is_refusal && running_zxid != 0) {
+        report_refusal(rounds, 0, (const uint8_t *)why, strlen(why));
     }
-    report_send(rounds, is_missing(err) ? zxid : running_zxid);
+    report_send(rounds, is_refusal ? zxid : running_zxid);
 }
 
 /* True if the host is pinned and the last round has already handled this state. A pinned state can still change,
@@ -437,7 +613,7 @@ static enum round fail(struct rounds *rounds, enum err err)
                       "read; trying again\n",
                       ctl_quote(rounds->path));
         rounds->no_copy_printed = err;
-    } else if (err != ERR_BAD_VERSION && !rounds->ctl->interrupted) {
+    } else if (err != ERR_BAD_VERSION && err != ERR_STALE && !rounds->ctl->interrupted) {
         (void)ctl_fail(rounds->ctl, rounds->path, err);
     }
     return ROUND_FAILED;
@@ -455,13 +631,13 @@ static enum round run_round(struct rounds *rounds, struct state *state)
         watching->pending = watching->pending && watching->changed_zxid > zxid;
         err = add_copy(rounds, state);
     }
-    if (is_gone ||
+    if (is_gone || is_bad_link(rounds, err) ||
         (rounds->pinned_zxid != 0 && (err == ERR_HISTORY_EXPIRED || err == ERR_NO_HISTORY))) {
         keep_current_state(rounds, is_gone ? ERR_NO_NODE : err, zxid);
         return ROUND_SKIPPED;
     }
     if (err != ERR_OK) {
-        return fail(rounds, err);
+        return is_trouble(state) ? wait_for_room(rounds, state) : fail(rounds, err);
     }
     if (has_handled_pin(rounds, state)) {
         return ROUND_SKIPPED;
@@ -469,7 +645,8 @@ static enum round run_round(struct rounds *rounds, struct state *state)
     enum round round = take_state(rounds, state);
     /* Do not report a refusal after a signal, because the signal might have caused the command to fail. Such a report
      * would make `rollout wait --undo` revert a good change. */
-    if (round != ROUND_FAILED && !(watching->ctl->interrupted && rounds->report.refused)) {
+    if (round != ROUND_FAILED && round != ROUND_WAITS &&
+        !(watching->ctl->interrupted && rounds->report.refused)) {
         report_send(rounds, zxid);
     }
     /* A watch that has just turned out to be exempt from its pin needs a round for the newest state. */
@@ -509,39 +686,7 @@ static void poll_rollout(struct rounds *rounds)
     report_send(rounds, zxid);
 }
 
-/* ---- changes ---- */
-
-static void note_change(struct watching *watching, uint64_t zxid)
-{
-    uint64_t now_ms = uv_now(&watching->ctl->loop);
-
-    watching->changed_zxid = zxid;
-    watching->last_ms = now_ms;
-    if (!watching->pending) {
-        watching->pending = true;
-        watching->first_ms = now_ms;
-    }
-    client_watch_more(watching->watch);
-}
-
-void reload_changes(void *arg, Wire__Change *const *changes, size_t count)
-{
-    note_change(arg, changes[count - 1]->zxid);
-}
-
-void reload_gap(void *arg, uint64_t from, uint64_t to)
-{
-    (void)from;
-    note_change(arg, to);
-}
-
 /* ---- the loop ---- */
-
-static uint64_t now_ms_of(struct watching *watching)
-{
-    uv_update_time(&watching->ctl->loop);
-    return uv_now(&watching->ctl->loop);
-}
 
 static void wait_for_change(struct rounds *rounds)
 {
@@ -549,7 +694,7 @@ static void wait_for_change(struct rounds *rounds)
     uint64_t poll_ms = 0;
 
     while (!watching->pending && !watching_is_over(watching)) {
-        uint64_t now_ms = now_ms_of(watching);
+        uint64_t now_ms = watching_now_ms(watching);
         if (now_ms < poll_ms) {
             ctl_wait(watching->ctl, poll_ms);
             continue;
@@ -557,31 +702,30 @@ static void wait_for_change(struct rounds *rounds)
         if (poll_ms != 0) {
             poll_rollout(rounds);
         }
-        poll_ms = needs_polls(rounds) ? now_ms_of(watching) + POLL_MS / 2 + jitter_below(POLL_MS)
-                                      : UINT64_MAX;
+        poll_ms = needs_polls(rounds)
+                      ? watching_now_ms(watching) + POLL_MS / 2 + jitter_below(POLL_MS)
+                      : UINT64_MAX;
     }
 }
 
-/* Waits until no change has arrived for debounce_ms, but at most WAIT_FACTOR times that long. */
-static void debounce(struct watching *watching, uint64_t debounce_ms)
+/* Waits before a round is repeated. A new change ends the pause, and gets the whole time of --retry. */
+static void pause_longer(struct rounds *rounds)
 {
-    while (!watching_is_over(watching)) {
-        uint64_t quiet_ms = watching->last_ms + debounce_ms;
-        uint64_t limit_ms = watching->first_ms + WAIT_FACTOR * debounce_ms;
-        uint64_t until_ms = quiet_ms < limit_ms ? quiet_ms : limit_ms;
-        if (uv_now(&watching->ctl->loop) >= until_ms) {
-            return;
-        }
+    struct watching *watching = rounds->watching;
+    uint64_t now_ms = watching_now_ms(watching);
+
+    rounds->pause_ms = MIN(MAX(2 * rounds->pause_ms, READ_AGAIN_MS), PAUSE_MS_MAX);
+    uint64_t until_ms = now_ms + rounds->pause_ms;
+    if (rounds->retry_until_ms > now_ms) {
+        until_ms = MIN(until_ms, rounds->retry_until_ms);
+    }
+    while (!watching->pending && !watching_is_over(watching) &&
+           uv_now(&watching->ctl->loop) < until_ms) {
         ctl_wait(watching->ctl, until_ms);
     }
-}
-
-static void pause_for(struct watching *watching, uint64_t pause_ms)
-{
-    uint64_t until_ms = now_ms_of(watching) + pause_ms;
-
-    while (!watching_is_over(watching) && uv_now(&watching->ctl->loop) < until_ms) {
-        ctl_wait(watching->ctl, until_ms);
+    if (watching->pending) {
+        rounds->pause_ms = 0;
+        rounds->retry_until_ms = 0;
     }
 }
 
@@ -596,8 +740,8 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
 
     for (;;) {
         wait_for_change(rounds);
-        debounce(watching, options->debounce_ms);
-        pause_for(watching, splays ? jitter_below(options->splay_ms + 1) : 0);
+        watching_debounce(watching, options->debounce_ms);
+        watching_pause(watching, splays ? jitter_below(options->splay_ms + 1) : 0);
         if (watching_is_over(watching)) {
             return CTL_OK;
         }
@@ -605,10 +749,18 @@ static enum ctl_exit run_rounds(struct rounds *rounds)
         struct state state = {0};
         enum round round = run_round(rounds, &state);
         state_done(&state);
-        splays = round != ROUND_FAILED;
-        if (round == ROUND_FAILED && !watching_is_over(watching)) {
-            pause_for(watching, READ_AGAIN_MS);
-            note_change(watching, watching->changed_zxid);
+        bool repeats = round == ROUND_FAILED || round == ROUND_WAITS;
+        splays = !repeats;
+        if (round == ROUND_WAITS) {
+            pause_longer(rounds);
+        } else if (round == ROUND_FAILED) {
+            watching_pause(watching, READ_AGAIN_MS);
+        } else {
+            rounds->pause_ms = 0;
+            rounds->retry_until_ms = 0;
+        }
+        if (repeats && !watching_is_over(watching)) {
+            watching_note_change(watching, watching->changed_zxid);
         } else if (watching->once) {
             return round == ROUND_RAN ? (enum ctl_exit)rounds->status : CTL_FAILED;
         }
@@ -619,19 +771,23 @@ enum ctl_exit reload_run(struct watching *watching, const struct reload_options 
 {
     struct ctl *ctl = watching->ctl;
     struct rounds rounds = {.ctl = ctl,
-                            .path = (const char *)ctl->path.data,
+                            .path = (const char *)watching->name.data,
                             .watching = watching,
                             .options = options,
-                            .shell = {.loop = &ctl->loop},
+                            .shell = {.ctl = ctl,
+                                      .timeout_ms = options->timeout_ms,
+                                      .runs_long = on_long_command,
+                                      .arg = &rounds},
                             .reporter = {.ctl = ctl, .host = options->host}};
 
     CHECK(setenv("QUORUMFS_HOST", options->host, /* overwrite */ 1) == 0);
     client_watch_more(watching->watch);
     if (!watching->once) {
-        note_change(watching, 0);
+        watching_note_change(watching, 0);
     }
     enum ctl_exit code = run_rounds(&rounds);
     state_done(&rounds.running);
+    buffer_done(&rounds.tried_path);
     reporter_done(&rounds.reporter);
     shell_done(&rounds.shell);
     return code;

@@ -11,6 +11,7 @@
 
 #include <string.h>
 
+#include "common/check.h"
 #include "fs/client/jitter.h"
 
 #define REFRESH_MS     (24u * 3600u * 1000u)
@@ -39,7 +40,7 @@ static void note_failure(struct reporter *reporter, enum err err)
 {
     if (reporter->retry_ms == 0) {
         (void)fprintf(stderr, "quorumctl: watch %s: cannot report: %s (%s); the watch continues\n",
-                      ESCAPED(reporter->ctl->path), err_text(err), err_name(err));
+                      ESCAPED(reporter->path), err_text(err), err_name(err));
     }
     reporter->retry_ms = reporter->retry_ms == 0 ? RETRY_FIRST_MS : 2 * reporter->retry_ms;
     reporter->retry_ms = reporter->retry_ms < REFRESH_MS ? reporter->retry_ms : REFRESH_MS;
@@ -81,7 +82,7 @@ static void send_if_due(struct reporter *reporter)
     /* The undo service succeeds for bad states too. Without a running state it has no say in how far an undo goes. */
     uint64_t running_zxid = report->undoes ? 0 : report->running_zxid;
     Wire__ReportOp *op = WIRE(
-        ReportOp, report_op, .at = AT_TARGET(reporter->ctl),
+        ReportOp, report_op, .at = AT_PATH(reporter->path.data, reporter->path.len),
         .host = wire_bytes(reporter->host, strlen(reporter->host)), .zxid = report->zxid,
         .refused = report->refused, .running_zxid = running_zxid,
         .exit_status = report->exit_status, .pinned = report->pinned, .shallow = report->shallow,
@@ -119,6 +120,8 @@ void reporter_send(struct reporter *reporter, const struct report *report)
         (void)uv_timer_init(&reporter->ctl->loop, &reporter->timer);
         reporter->timer.data = reporter;
     }
+    buffer_clear(&reporter->path);
+    CHECK(buffer_printf(&reporter->path, "%s", (const char *)reporter->ctl->path.data) == ERR_OK);
     reporter->report = *report;
     reporter->is_due = true;
     send_if_due(reporter);
@@ -156,4 +159,5 @@ void reporter_done(struct reporter *reporter)
     do {
         (void)uv_run(loop, UV_RUN_ONCE);
     } while (reporter->client != NULL);
+    buffer_done(&reporter->path);
 }

@@ -22,10 +22,11 @@ struct report {
 
 /* The caller sets the first two fields and zeroes the rest. The struct must not move. */
 struct reporter {
-    struct ctl *ctl; /* ctl->path is the watched path */
+    struct ctl *ctl;
     const char *host;
     struct client *client; /* NULL before the first report */
     uv_timer_t timer;
+    struct buffer path;   /* ctl->path at the time of `report` */
     struct report report; /* the newest report */
     bool is_due;          /* `report` must be sent, or sent again */
     bool is_sending;

@@ -7,6 +7,9 @@
 #include "fs/ctl/core/ctl.h"
 
 #define SHELL_TAIL_BYTES 4096u
+#define SHELL_LONG_MS    10000u /* a command that runs longer is worth a report */
+#define SHELL_NOT_RUN    (-1)   /* the host could not start the shell */
+#define SHELL_TIMED_OUT  124    /* as for timeout(1) */
 
 /* Relays one output stream of the commands to the same stream of quorumctl. */
 struct shell_relay {
@@ -17,14 +20,19 @@ struct shell_relay {
     uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output */
 };
 
-/* The caller sets `loop` and zeroes the rest. The struct must not move. */
+/* The caller sets the fields up to `arg` and zeroes the rest. The struct must not move. */
 struct shell {
-    uv_loop_t *loop;
+    struct ctl *ctl;
+    uint64_t timeout_ms;          /* 0: none */
+    void (*runs_long)(void *arg); /* called once for a command, after SHELL_LONG_MS */
+    void *arg;
+    bool has_timed_out; /* the last command was ended because of timeout_ms */
     struct shell_relay relays[2];
 };
 
-/* Runs a command to completion, even if a signal asks quorumctl to stop meanwhile. Returns the exit status as a shell
- * does. If `captures` is set, the command's output is relayed through pipes. Otherwise the command inherits the output
+/* Runs a command, and returns the exit status as a shell does, SHELL_TIMED_OUT or SHELL_NOT_RUN. Ends the command with its
+ * descendants after the timeout, or a few seconds after a signal has asked quorumctl to stop.
+ * If `captures` is set, the command's output is relayed through pipes. Otherwise the command inherits the output
  * streams of quorumctl. */
 int shell_run(struct shell *shell, const char *command, bool captures);
 

@@ -146,6 +146,7 @@ static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid)
         err = ERR_BAD_VERSION;
     }
     if (err != ERR_OK) {
+        state->local_errno = state->copy.local_errno;
         checkout_done(&state->copy);
     }
     return err;
@@ -179,11 +180,14 @@ bool state_is_intact(const struct state *state)
 /* ---- the private file ---- */
 
 /* Writes the data to a new private file in $TMPDIR. On failure, prints an error, leaves no file and returns false. */
-static bool make_file(const struct buffer *data, struct buffer *out_name)
+static bool make_file(struct state *state)
 {
+    const struct buffer *data = &state->data;
+    struct buffer *out_name = &state->file;
     bool done = false;
 
     if (buffer_printf(out_name, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp")) != ERR_OK) {
+        state->local_errno = ENOMEM;
         return false;
     }
     char *name = (char *)out_name->data;
@@ -193,6 +197,7 @@ static bool make_file(const struct buffer *data, struct buffer *out_name)
         done = close(file) == 0 && done;
     }
     if (!done) {
+        state->local_errno = errno;
         (void)fprintf(stderr, "quorumctl: watch: %s: %s\n", ctl_quote(name), strerror(errno));
         if (file >= 0) {
             (void)unlink(name);
@@ -218,12 +223,12 @@ static void set_number(const char *name, uint64_t value)
     set_text(name, text);
 }
 
-bool state_export(const struct ctl *ctl, struct state *state)
+bool state_export(const char *path, struct state *state)
 {
-    if (has_data(state) && !make_file(&state->data, &state->file)) {
+    if (has_data(state) && !make_file(state)) {
         return false;
     }
-    set_text("QUORUMFS_PATH", ctl->path.data);
+    set_text("QUORUMFS_PATH", path);
     set_number("QUORUMFS_ZXID", state->zxid);
     set_number("QUORUMFS_VERSION", state->attr.version);
     set_text("QUORUMFS_FILE", has_data(state) ? state->file.data : NULL);

@@ -19,6 +19,7 @@ struct state {
     uint64_t content;
     /* A hash like `content`, except that it also changes when the same content is written again. */
     uint64_t version;
+    int local_errno; /* why state_copy or state_export could not write a local file, or 0 */
 };
 
 /* Reads the node at ctl->path as it was after the log entry `zxid`, or as it is now if zxid is 0. The caller must zero
@@ -33,8 +34,9 @@ enum err state_copy(struct ctl *ctl, struct state *state, bool is_past);
 /* True if the state is complete enough for the commands, and its private copy is unchanged. */
 bool state_is_intact(const struct state *state);
 
-/* Writes the private file and sets the environment variables. On failure, prints an error and returns false. */
-bool state_export(const struct ctl *ctl, struct state *state);
+/* Writes the private file and sets the environment variables. `path` is for QUORUMFS_PATH. On failure, prints an
+ * error and returns false. */
+bool state_export(const char *path, struct state *state);
 
 /* Removes the private file that state_export has written. */
 void state_unexport(struct state *state);

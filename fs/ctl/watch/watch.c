@@ -19,7 +19,8 @@
 
 #define DEBOUNCE_MS_DEFAULT 100u
 #define DEBOUNCE_MS_MAX     3600000u
-#define SPLAY_MS_MAX        86400000u
+#define OPTION_MS_MAX       86400000u /* for --splay, --command-timeout and --retry */
+#define TURN_POLL_MS        100u /* how often a link that may have been switched is looked at again */
 #define WRITE_BYTES         4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
 #define WRITE_POLL_MS       50    /* how often the connection is serviced while stdout blocks */
 
@@ -28,6 +29,8 @@ enum {
     SPLAY,
     NAME,
     NO_COPY,
+    COMMAND_TIMEOUT,
+    RETRY,
 };
 
 /* ---- the loop ---- */
@@ -35,19 +38,6 @@ enum {
 bool watching_is_over(const struct watching *watching)
 {
     return watching->ctl->interrupted || watching->err != ERR_OK;
-}
-
-static void on_progress(void *arg, uint64_t zxid)
-{
-    struct watching *watching = arg;
-    (void)zxid;
-    watching->started = true;
-}
-
-static void on_failed(void *arg, enum err err)
-{
-    struct watching *watching = arg;
-    watching->err = err;
 }
 
 /* ---- printing ---- */
@@ -76,7 +66,9 @@ static void print_changes(void *arg, Wire__Change *const *changes, size_t count)
 {
     struct watching *watching = arg;
 
-    for (size_t i = 0; watching->err == ERR_OK && i < (watching->once ? 1 : count); i++) {
+    for (size_t i = 0;
+         watching->err == ERR_OK && i < count && !(watching->once && watching->lines.len != 0);
+         i++) {
         watching->err = watching->ctl->json ? append_json(&watching->lines, change_json(changes[i]))
                                             : watch_text_change(changes[i], "/", &watching->lines);
     }
@@ -130,6 +122,23 @@ static enum ctl_exit write_lines(struct watching *watching)
     return CTL_OK;
 }
 
+/* Follows the links after a change that might have switched one. The former target's earlier changes come first. */
+static void follow_turn(struct watching *watching)
+{
+    struct ctl *ctl = watching->ctl;
+    uint64_t zxid = watching->turned_zxid;
+
+    if (zxid == 0 || client_watch_zxid(watching->watch) < zxid - 1) {
+        return;
+    }
+    enum err err = watching_follow(watching, zxid);
+    if (err != ERR_OK && err == ctl->link_err) {
+        (void)ctl_fail(ctl, (const char *)watching->name.data, err);
+    } else if (err != ERR_OK) {
+        watching->turned_zxid = zxid; /* No replica has answered, so try again. */
+    }
+}
+
 static enum ctl_exit print_run(struct watching *watching)
 {
     enum ctl_exit code = CTL_OK;
@@ -137,7 +146,10 @@ static enum ctl_exit print_run(struct watching *watching)
     while (code == CTL_OK && !watching_is_over(watching)) {
         if (watching->lines.len == 0) {
             client_watch_more(watching->watch);
-            ctl_wait(watching->ctl, UINT64_MAX);
+            ctl_wait(watching->ctl, watching->turned_zxid != 0
+                                        ? uv_now(&watching->ctl->loop) + TURN_POLL_MS
+                                        : UINT64_MAX);
+            follow_turn(watching);
             continue;
         }
         code = write_lines(watching);
@@ -164,41 +176,43 @@ static void wait_for_start(struct watching *watching)
     }
 }
 
+/* Starts all streams. A printing watch needs no target, so it outlasts a link that leads nowhere. */
+static void start(struct watching *watching, uint64_t since_zxid)
+{
+    struct ctl *ctl = watching->ctl;
+
+    watching->err = watching_begin(watching, since_zxid);
+    wait_for_start(watching);
+    if (watching_is_over(watching)) {
+        return;
+    }
+    enum err err = watching_follow(watching, client_watch_zxid(watching->watch));
+    if (err != ERR_OK && err == ctl->link_err && !watching->reloads) {
+        (void)ctl_fail(ctl, (const char *)watching->name.data, err);
+    } else if (err != ERR_OK && !ctl->interrupted) {
+        watching->err = err;
+    }
+}
+
 static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
                                 const struct reload_options *reload)
 {
     struct ctl *ctl = watching->ctl;
-    bool reloads = reload->exec != NULL;
-    struct client_watch_options options = {
-        .path = (const char *)ctl->path.data,
-        .path_len = ctl->path.len,
-        .recursive = ctl->given['r'],
-        .rollouts = reloads,
-        .has_since = ctl->given['s'],
-        .since_zxid = since_zxid,
-        .changes = reloads ? reload_changes : print_changes,
-        .gap = reloads ? reload_gap : print_gap,
-        .progress = on_progress,
-        .failed = on_failed,
-        .arg = watching,
-    };
     enum ctl_exit code = CTL_OK;
 
-    watching->err = client_watch(ctl->client, &options, &watching->watch);
-    if (watching->err != ERR_OK) {
-        return ctl_fail(ctl, options.path, watching->err);
-    }
+    watching->reloads = reload->exec != NULL;
+    watching->changes = watching->reloads ? reload_changes : print_changes;
+    watching->gap = watching->reloads ? reload_gap : print_gap;
     ctl_catch_signal(ctl, SIGTERM);
     ctl_catch_signal(ctl, SIGINT);
-    wait_for_start(watching);
+    start(watching, since_zxid);
     if (!watching_is_over(watching)) {
-        code = reloads ? reload_run(watching, reload) : print_run(watching);
+        code = watching->reloads ? reload_run(watching, reload) : print_run(watching);
     }
     if (watching->err != ERR_OK) {
-        code = ctl_fail(ctl, options.path, watching->err);
+        code = ctl_fail(ctl, (const char *)ctl->path.data, watching->err);
     }
-    client_watch_end(watching->watch);
-    buffer_done(&watching->lines);
+    watching_end(watching);
     return code;
 }
 
@@ -238,7 +252,10 @@ static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_op
                                    .may_undo = ctl->given[NO_COPY],
                                    .goes_back = ctl->given[BACK]};
     if (!ctl_duration(ctl, ctl->value['d'], 1, 0, DEBOUNCE_MS_MAX, &out->debounce_ms) ||
-        !ctl_duration(ctl, ctl->value[SPLAY], SECOND_MS, 0, SPLAY_MS_MAX, &out->splay_ms)) {
+        !ctl_duration(ctl, ctl->value[SPLAY], SECOND_MS, 0, OPTION_MS_MAX, &out->splay_ms) ||
+        !ctl_duration(ctl, ctl->value[COMMAND_TIMEOUT], SECOND_MS, 1, OPTION_MS_MAX,
+                      &out->timeout_ms) ||
+        !ctl_duration(ctl, ctl->value[RETRY], SECOND_MS, 0, OPTION_MS_MAX, &out->retry_ms)) {
         return CTL_USAGE;
     }
     if (!take_host(ctl, out->host)) {
@@ -252,6 +269,9 @@ static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_op
     if (out->exec == NULL &&
         (out->goes_back || ctl->given[SPLAY] || ctl->given[NAME] || ctl->given[NO_COPY])) {
         return ctl_usage(ctl, "--back, --splay, --name and --no-copy require --exec");
+    }
+    if (out->exec == NULL && (ctl->given[COMMAND_TIMEOUT] || ctl->given[RETRY])) {
+        return ctl_usage(ctl, "--command-timeout and --retry require --exec");
     }
     return CTL_OK;
 }
@@ -282,7 +302,8 @@ const struct command command_watch = {
             "EVENT is created, data, attr, removed, renamed or exchanged. A line\n"
             "  ZXID gap FROM-TO\n"
             "says that some changes in this zxid range are lost. Blanks and unprintable\n"
-            "bytes in names are shown as \\xNN.\n"
+            "bytes in names are shown as \\xNN. Symbolic links in PATH are followed, also\n"
+            "when they are switched.\n"
             "\n"
             "  -r, --recursive        include everything below PATH\n"
             "  -s, --since ZXID       start after this entry instead of now\n"
@@ -297,6 +318,11 @@ const struct command command_watch = {
             "                         version of the data is skipped\n"
             "      --back             if the command fails, run it again with the last state\n"
             "                         that worked\n"
+            "      --retry TIME       repeat a failed command for this long, with growing\n"
+            "                         pauses, before it counts as failed\n"
+            "      --command-timeout TIME\n"
+            "                         end a check or command that runs longer; it then\n"
+            "                         fails with status 124\n"
             "      --splay TIME       after a change, wait a random time of up to TIME\n"
             "      --name NAME        report under this name (default: the host name)\n"
             "      --no-copy          with -r, make no copy for QUORUMFS_DIR\n"
@@ -318,7 +344,9 @@ const struct command command_watch = {
                 {BACK, "back", false},
                 {SPLAY, "splay", true},
                 {NAME, "name", true},
-                {NO_COPY, "no-copy", false}},
+                {NO_COPY, "no-copy", false},
+                {COMMAND_TIMEOUT, "command-timeout", true},
+                {RETRY, "retry", true}},
     .arguments_min = 1,
     .arguments_max = 1,
     .run = run,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declarations shared by watch.c (the command and its output) and reload.c (--exec).
+ * Declarations shared by the files of `quorumctl watch`. watch.c has the command and its output.
  */
 #pragma once
 
@@ -9,8 +9,21 @@
 
 /* The state of one run of `quorumctl watch`. */
 struct watching {
-    struct ctl *ctl; /* ctl->path is the watched path */
+    struct ctl *ctl;    /* ctl->path is the watched path, without links */
+    struct buffer name; /* the watched path as the user gave it; a C string */
+    bool reloads;       /* --exec */
+    /* The callbacks for the changes and gaps of all streams. Their argument is this struct. */
+    void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
+    void (*gap)(void *arg, uint64_t from, uint64_t to);
+
+    struct buffer target; /* the path of `watch` */
     struct client_watch *watch;
+    struct buffer turns; /* see resolve_options.out_turns */
+    struct client_watch *turn_watches[CTL_LINKS_MAX + 1];
+    size_t turn_count;
+    uint64_t
+        turned_zxid; /* the first change since watching_follow that might lead the path elsewhere, or 0 */
+
     bool once;
     bool started; /* a replica has reported the zxid at which the stream begins */
     enum err err; /* if not ERR_OK, the watch has ended with this error */
@@ -27,6 +40,38 @@ struct watching {
 /* True if a signal or an error has ended the watch. */
 bool watching_is_over(const struct watching *watching);
 
+/* ---- watch_streams.c ---- */
+
+/* Starts the stream of ctl->path: after `since_zxid` with --since, or else now. Set the fields up to `gap` first. */
+enum err watching_begin(struct watching *watching, uint64_t since_zxid);
+
+/* Resolves the path into ctl->path, and moves the streams there. New streams begin after `since_zxid`, which the client
+ * must have seen. Fails with the errors of resolve_path. A link that it refuses is still watched. */
+enum err watching_follow(struct watching *watching, uint64_t since_zxid);
+
+/* Returns the path in watching->turns after `turn`, or the first one for NULL. Returns NULL at the end. */
+const char *watching_next_turn(const struct watching *watching, const char *turn);
+
+void watching_end(struct watching *watching);
+
+/* ---- reload_wait.c ---- */
+
+/* Returns the loop's time, brought up to date. */
+uint64_t watching_now_ms(struct watching *watching);
+
+/* Makes a round pending, for the change `zxid`. */
+void watching_note_change(struct watching *watching, uint64_t zxid);
+
+/* The client_watch callbacks for --exec. */
+void reload_changes(void *arg, Wire__Change *const *changes, size_t count);
+void reload_gap(void *arg, uint64_t from, uint64_t to);
+
+/* Waits until no change has arrived for debounce_ms, but at most ten times that long. */
+void watching_debounce(struct watching *watching, uint64_t debounce_ms);
+
+/* Waits this long, or until the watch is over. */
+void watching_pause(struct watching *watching, uint64_t pause_ms);
+
 /* ---- reload.c ---- */
 
 struct reload_options {
@@ -34,15 +79,13 @@ struct reload_options {
     const char *check; /* NULL: none */
     uint64_t debounce_ms;
     uint64_t splay_ms;
-    bool copies;    /* the commands get a copy of a directory */
-    bool may_undo;  /* --no-copy: the command might be the undo service (reload_undoer.h) */
-    bool goes_back; /* --back */
+    uint64_t timeout_ms; /* --command-timeout; 0: none */
+    uint64_t retry_ms;   /* --retry; 0: none */
+    bool copies;         /* the commands get a copy of a directory */
+    bool may_undo;       /* --no-copy: the command might be the undo service (reload_undoer.h) */
+    bool goes_back;      /* --back */
     char host[HOST_NAME_BYTES_MAX + 1];
 };
-
-/* The client_watch callbacks for --exec. */
-void reload_changes(void *arg, Wire__Change *const *changes, size_t count);
-void reload_gap(void *arg, uint64_t from, uint64_t to);
 
 /* Runs until the watch is over, or for one round with --once. */
 enum ctl_exit reload_run(struct watching *watching, const struct reload_options *options);

@@ -492,7 +492,9 @@ enum err tree_report(struct apply *apply, const void *message)
     struct report_batch batch = {.count = 0};
     struct sweep sweep = sweep_load(tree);
     take_place(tree, &report, &sweep, &batch);
-    if (has_later_format(tree) && is_dropped(tree, &report) && is_outdated(tree, &report)) {
+    bool may_quote = report.refused || tree->feature_level < FEATURE_WAIT_REASONS;
+    if (has_later_format(tree) && may_quote && is_dropped(tree, &report) &&
+        is_outdated(tree, &report)) {
         report.output.len = 0; /* The report might have been under way during a `--forget`. */
     }
     report_store(tree, &report);

@@ -417,7 +417,7 @@ static bool is_forgotten(const struct group *group, const struct report *report)
 static void list_report(struct page *page, struct group *group, const struct report *report,
                         struct standing standing)
 {
-    bool has_output = report->output.len != 0 && !is_forgotten(group, report);
+    bool has_output = report->output.len != 0 && !(report->refused && is_forgotten(group, report));
     bool has_tried = report->zxid >= group->rollout.zxid;
     Wire__HostReport *listed = obstack_alloc(&page->memory, sizeof *listed);
 
@@ -436,7 +436,7 @@ static void list_report(struct page *page, struct group *group, const struct rep
     listed->refused_earlier = has_tried ? report->refused_earlier : report->refused;
     listed->exit_status = report->exit_status;
     listed->time_ns = report->time_ns;
-    listed->output_hidden = has_output && !shows_output(page, group, report);
+    listed->output_hidden = has_output && report->refused && !shows_output(page, group, report);
     if (has_output && !listed->output_hidden) {
         listed->output = to_wire(copy_name(page, report->output));
     }
@@ -470,6 +470,8 @@ static void count_report(struct page *page, const struct report *report)
     const struct standing standing = standing_of(page, group, report);
     Wire__HostState state = standing.state;
     bool is_stuck = standing.stuck != WIRE__STUCK__STUCK_NO;
+    bool says_why = standing.state == WIRE__HOST_STATE__HOST_WAITING && !report->refused &&
+                    report->output.len != 0;
     if (group->has_moved && state != WIRE__HOST_STATE__HOST_WAITING) {
         return;
     }
@@ -479,8 +481,8 @@ static void count_report(struct page *page, const struct report *report)
     group->rollout.undoers += state == WIRE__HOST_STATE__HOST_APPLIED && report->undoes;
     group->rollout.missed +=
         state == WIRE__HOST_STATE__HOST_AWAY && report->zxid < group->rollout.zxid;
-    if (group->is_readable &&
-        (page->read->all_reports || is_stuck || state == WIRE__HOST_STATE__HOST_REFUSED)) {
+    if (group->is_readable && (page->read->all_reports || is_stuck || says_why ||
+                               state == WIRE__HOST_STATE__HOST_REFUSED)) {
         list_report(page, group, report, standing);
     }
 }

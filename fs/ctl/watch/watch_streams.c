@@ -1,0 +1,205 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The streams of changes that one watch reads. A replica follows no symbolic links. So the watch has a stream for the
+ * node to which its path leads, and one for each "turn": a link on the way, or the first name that is missing.
+ *
+ * Invariant: a new stream begins no later than the state from which its path was resolved, so no switch is missed.
+ */
+#include <string.h>
+
+#include "fs/ctl/core/resolve.h"
+#include "fs/ctl/watch/watch.h"
+
+static void on_progress(void *arg, uint64_t zxid)
+{
+    struct watching *watching = arg;
+    (void)zxid;
+    watching->started = true;
+}
+
+static void on_failed(void *arg, enum err err)
+{
+    struct watching *watching = arg;
+    watching->err = err;
+}
+
+static void note_turned(struct watching *watching, uint64_t zxid)
+{
+    watching->turned_zxid = watching->turned_zxid != 0 ? watching->turned_zxid : zxid;
+}
+
+static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
+{
+    struct watching *watching = arg;
+
+    for (size_t i = 0; i < count; i++) {
+        const Wire__Change *change = changes[i];
+        /* Only these changes can put a link on the path, or take a directory from it. */
+        if (change->node_kind == WIRE__KIND__KIND_SYMLINK ||
+            change->kind == WIRE__EVENT_KIND__EVENT_RENAMED ||
+            (change->kind == WIRE__EVENT_KIND__EVENT_REMOVED &&
+             change->path.len <= watching->target.len)) {
+            note_turned(watching, change->zxid);
+        }
+    }
+    watching->changes(watching, changes, count);
+}
+
+static void on_gap(void *arg, uint64_t from, uint64_t to)
+{
+    struct watching *watching = arg;
+
+    note_turned(watching, from);
+    watching->gap(watching, from, to);
+}
+
+static void ask_turns(struct watching *watching)
+{
+    for (size_t i = 0; i < watching->turn_count; i++) {
+        client_watch_more(watching->turn_watches[i]);
+    }
+}
+
+static void on_turn_changes(void *arg, Wire__Change *const *changes, size_t count)
+{
+    struct watching *watching = arg;
+
+    note_turned(watching, changes[0]->zxid);
+    for (size_t i = 0; i < count; i++) {
+        if (watching->reloads || changes[i]->node_kind == WIRE__KIND__KIND_SYMLINK) {
+            watching->changes(watching, &changes[i], 1);
+        }
+    }
+    ask_turns(watching);
+}
+
+static void on_turn_gap(void *arg, uint64_t from, uint64_t to)
+{
+    struct watching *watching = arg;
+
+    note_turned(watching, from);
+    if (watching->reloads) {
+        watching->gap(watching, from, to); /* A printing watch gets this gap from its target too. */
+    }
+    ask_turns(watching);
+}
+
+static struct client_watch_options options_for(struct watching *watching, const char *path,
+                                               uint64_t since_zxid)
+{
+    return (struct client_watch_options){.path = path,
+                                         .path_len = strlen(path),
+                                         .rollouts = watching->reloads,
+                                         .has_since = true,
+                                         .since_zxid = since_zxid,
+                                         .changes = on_turn_changes,
+                                         .gap = on_turn_gap,
+                                         .failed = on_failed,
+                                         .arg = watching};
+}
+
+static void end_turns(struct watching *watching)
+{
+    while (watching->turn_count > 0) {
+        client_watch_end(watching->turn_watches[--watching->turn_count]);
+    }
+}
+
+static enum err watch_turns(struct watching *watching, uint64_t since_zxid)
+{
+    enum err err = ERR_OK;
+
+    end_turns(watching);
+    for (const char *turn = NULL;
+         err == ERR_OK && (turn = watching_next_turn(watching, turn)) != NULL;) {
+        const struct client_watch_options options = options_for(watching, turn, since_zxid);
+        err = client_watch(watching->ctl->client, &options,
+                           &watching->turn_watches[watching->turn_count]);
+        watching->turn_count += err == ERR_OK ? 1 : 0;
+    }
+    ask_turns(watching);
+    return err;
+}
+
+static enum err watch_target(struct watching *watching, uint64_t since_zxid)
+{
+    const struct ctl *ctl = watching->ctl;
+    struct client_watch_options options =
+        options_for(watching, (const char *)ctl->path.data, since_zxid);
+    struct client_watch *watch = NULL;
+
+    options.recursive = ctl->given['r'];
+    options.has_since = watching->watch != NULL || ctl->given['s'];
+    options.changes = on_changes;
+    options.gap = on_gap;
+    options.progress = on_progress;
+    buffer_clear(&watching->target);
+    enum err err = buffer_printf(&watching->target, "%s", options.path);
+    if (err == ERR_OK) {
+        err = client_watch(ctl->client, &options, &watch);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (watching->watch != NULL) {
+        client_watch_end(watching->watch);
+        client_watch_more(watch);
+    }
+    watching->watch = watch;
+    return ERR_OK;
+}
+
+static bool is_equal(const struct buffer *a, const struct buffer *b)
+{
+    return ctl_is_equal(wire_bytes(a->data, a->len), wire_bytes(b->data, b->len));
+}
+
+enum err watching_begin(struct watching *watching, uint64_t since_zxid)
+{
+    struct ctl *ctl = watching->ctl;
+    enum err err =
+        resolve_path(ctl, &(struct resolve_options){.follow = FOLLOW_NONE}, &watching->name);
+
+    return err == ERR_OK ? watch_target(watching, since_zxid) : err;
+}
+
+enum err watching_follow(struct watching *watching, uint64_t since_zxid)
+{
+    struct ctl *ctl = watching->ctl;
+    struct buffer turns = {0};
+
+    watching->turned_zxid = 0;
+    enum err err = resolve_path(
+        ctl, &(struct resolve_options){.follow = FOLLOW_ALL, .out_turns = &turns}, &ctl->path);
+    if ((err == ERR_OK || err == ctl->link_err) && !is_equal(&turns, &watching->turns)) {
+        buffer_done(&watching->turns);
+        watching->turns = turns;
+        turns = (struct buffer){0};
+        watching->err = watching->err != ERR_OK ? watching->err : watch_turns(watching, since_zxid);
+    }
+    if (err == ERR_OK && watching->err == ERR_OK && !is_equal(&ctl->path, &watching->target)) {
+        watching->err = watch_target(watching, since_zxid);
+    }
+    buffer_done(&turns);
+    return err;
+}
+
+const char *watching_next_turn(const struct watching *watching, const char *turn)
+{
+    const char *turns = (const char *)watching->turns.data;
+    size_t at = turn != NULL ? (size_t)(turn - turns) + strlen(turn) + 1 : 0;
+
+    return at < watching->turns.len ? turns + at : NULL;
+}
+
+void watching_end(struct watching *watching)
+{
+    end_turns(watching);
+    if (watching->watch != NULL) {
+        client_watch_end(watching->watch);
+    }
+    buffer_done(&watching->name);
+    buffer_done(&watching->target);
+    buffer_done(&watching->turns);
+    buffer_done(&watching->lines);
+}
