@@ -85,7 +85,7 @@ calls = [lambda: write(name(), f'text {i}'), lambda: write(name(), 'more', 'a'),
          lambda: os.rename(name(), name()), lambda: os.chmod(name(), random.choice([0o600, 0o644]))]
 try:
     for i in range(2 * int(ARGS[0])):
-        may_fail((ENOENT, EEXIST, ESTALE), random.choice(calls))
+        may_fail((ENOENT, EEXIST), random.choice(calls))
 finally:
     tell('done')
 join(*users)
