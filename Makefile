@@ -159,6 +159,7 @@ WIRE := $(BUILD)/gen/common/wire.pb-c
 LIB_common := $(BUILD)/libcommon.a
 LIB_net := $(BUILD)/libnet.a
 LIB_server := $(BUILD)/libserver.a
+LIB_tree := $(BUILD)/libtree.a
 LIB_fsclient := $(BUILD)/libfsclient.a
 LIB_mount := $(BUILD)/libmount.a
 LIB_ctl := $(BUILD)/libctl.a
@@ -381,8 +382,8 @@ $(OBJECTS_quorumd): private WARNINGS := -w
 endif
 ifeq ($(BUILD),build/pgo)
 # Only quorumd is optimised at link time; the other programs link the ordinary code of the same objects. Left out are the
-# files that embed others, and those that interpose functions of the C library.
-not_at_link_time := $(addprefix server/,http/page.c store/disk_quota.c store/ingest_guard.c store/no_wait.c)
+# files that embed others, and the one that interposes functions of the C library.
+not_at_link_time := $(addprefix server/,http/page.c store/no_wait.c)
 $(filter-out $(call objects,$(not_at_link_time)),$(OBJECTS_quorumd)): private C_FLAGS += -flto -ffat-lto-objects
 $(BUILD)/bin/quorumd: private LD_FLAGS := $(filter-out -fno-lto,$(LD_FLAGS)) -O3 -flto=auto -g -w
 $(OBJECTS_quorumd): $(BUILD)/profile
@@ -396,6 +397,7 @@ endif
 $(LIB_common): $(call objects,$(SOURCES_common)) $(WIRE).o
 $(LIB_net): $(call objects,$(SOURCES_net))
 $(LIB_server): $(call objects,$(SOURCES_server))
+$(LIB_tree): $(call objects,$(filter server/tree/% server/host/backup_read.c,$(SOURCES_server)))
 $(LIB_fsclient): $(call objects,$(SOURCES_fsclient))
 $(LIB_mount): $(call objects,$(SOURCES_mount))
 $(LIB_ctl): $(call objects,$(SOURCES_ctl))
@@ -429,8 +431,8 @@ $(BUILD)/bin/quorumd: $(BUILD)/obj/server/host/main.o $(BUILD)/version.o $(LIB_s
 $(BUILD)/bin/quorumfs: $(BUILD)/obj/fs/mount/main.o $(BUILD)/version.o $(LIB_mount) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_fuse) $(LIBS_fs) $(LIBS_common))
 
-# quorumctl links only the server code that reads a tree, and no RocksDB.
-$(BUILD)/bin/quorumctl: $(BUILD)/obj/fs/ctl/main.o $(BUILD)/version.o $(LIB_ctl) $(LIB_server) $(LIB_fsclient) $(LIB_net) $(LIB_common)
+# quorumctl links only the server code that reads a tree. The store would replace functions of the C library.
+$(BUILD)/bin/quorumctl: $(BUILD)/obj/fs/ctl/main.o $(BUILD)/version.o $(LIB_ctl) $(LIB_tree) $(LIB_fsclient) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_ctl) $(LIBS_fs) $(LIBS_common))
 
 LIBS_test := -lcmocka $(LIBS_ctl) $(LIBS_server) $(LIBS_fuse) $(LIBS_common) -lm

@@ -63,5 +63,6 @@ extern const char version_text[];
 /* A leader asks a majority before it expires a session. So a new leader can renew leases before its first commit. */
 #define FEATURE_EARLY_LEASES 15u
 #define FEATURE_WAIT_REASONS 15u /* a host can report why it is waiting */
+#define FEATURE_REBUILDS     15u /* a replica asks for a snapshot; backups are streamed */
 #define FEATURE_FLEETS       15u /* higher limits for sessions, keys and reports */
 #define FEATURE_LEVEL_MAX    FEATURE_FLEETS

@@ -57,6 +57,7 @@ static const struct row rows[] = {
     {&wire__keys_read__descriptor, 1, 1, FEATURE_KEYS, NEEDED},
     {&wire__hosts_read__descriptor, 1, 2, FEATURE_HOSTS, NEEDED},
     {&wire__save__descriptor, 1, 4, FEATURE_POSIX, NEEDED},
+    {&wire__save__descriptor, 5, 7, FEATURE_REBUILDS, HINT},
     {&wire__locks_read__descriptor, 1, 1, FEATURE_CLIENTS, NEEDED},
     {&wire__history_read__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
     {&wire__log_read__descriptor, 1, 4, FEATURE_HISTORY, NEEDED},

@@ -33,8 +33,10 @@
 #include "server/ensemble/member_changes.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reap.h"
+#include "server/ensemble/rebuild.h"
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/retention.h"
 #include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
@@ -89,8 +91,22 @@ void replica_log_saved(struct replica *replica, const struct log_saved *saved)
 
 void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index)
 {
+    retention_snapshot_ended(replica, id, index);
+    if (index == 0) {
+        space_snapshot_failed(replica);
+    }
     replica_signal(replica,
                    (struct raft_event){.type = RAFT_EV_SNAPSHOT_ENDED, .peer = id, .index = index});
+}
+
+bool replica_snapshot_offered(struct replica *replica, uint64_t index, uint64_t bytes)
+{
+    return rebuild_take_offer(replica, index, bytes);
+}
+
+void replica_snapshot_received(struct replica *replica)
+{
+    rebuild_received(replica);
 }
 
 bool replica_is_serving(const struct replica *replica)
@@ -108,6 +124,16 @@ void replica_transfer_leader(struct replica *replica)
     if (replica->role == RAFT_LEADER) {
         handover(replica, members_now(replica));
     }
+}
+
+void replica_leave(struct replica *replica)
+{
+    leadership_leave(replica);
+}
+
+bool replica_may_stop(const struct replica *replica)
+{
+    return leadership_may_stop(replica);
 }
 
 void replica_stopping(struct replica *replica)
@@ -204,6 +230,18 @@ static size_t apply_from_log(struct replica *replica, uint64_t last)
     return applied;
 }
 
+/* The growth of the log makes the store flush. A flush that does not fit is put off until all committed entries are
+ * applied, because these may remove its rows again. */
+static void poll_store(struct replica *replica)
+{
+    struct replica_loop *loop = replica->loop;
+
+    if (replica->applied_index >= loop->apply_index || space_allows_flush(replica)) {
+        loop->polled_log_bytes = loop->log_bytes;
+    }
+    replica->env.store_poll(replica->env.context, replica->now_ms, loop->polled_log_bytes);
+}
+
 /* Applies committed entries while the store has room. */
 static void apply_committed(struct replica *replica)
 {
@@ -217,8 +255,7 @@ static void apply_committed(struct replica *replica)
             break;
         }
         if (replica->env.store_is_full(replica->env.context)) {
-            replica->env.store_poll(replica->env.context, replica->now_ms,
-                                    replica->loop->log_bytes);
+            poll_store(replica);
             if (replica->env.store_is_full(replica->env.context)) {
                 break; /* The store wakes the loop when it has room again. */
             }
@@ -369,7 +406,7 @@ static void effects_round(struct replica *replica)
     }
     for (size_t i = 0; i < effects->snapshot_count; i++) {
         log_info("replica", "snapshot_needed", "peer=%" PRIu64, effects->snapshots[i]);
-        replica->env.snapshot_wanted(replica->env.context, effects->snapshots[i]);
+        retention_send_snapshot(replica, effects->snapshots[i]);
     }
     CHECK_OP(effects->apply_index, >=, replica->loop->apply_index);
     replica->loop->apply_index = effects->apply_index;
@@ -580,6 +617,7 @@ static uint64_t run_steps(struct replica *replica)
     deadline = least(deadline, shares_turn(replica));
     deadline = least(deadline, host_records_turn(replica));
     upkeep_turn(replica);
+    rebuild_turn(replica);
     leadership_turn(replica);
     agreement_turn(replica);
     reconfig_turn(replica);
@@ -594,8 +632,19 @@ static uint64_t run_steps(struct replica *replica)
     more = more || proposals_any_new(replica->proposals) ||
            (replica->applied_index < replica->loop->apply_index &&
             !replica->env.store_is_full(replica->env.context));
-    replica->env.store_poll(replica->env.context, replica->now_ms, replica->loop->log_bytes);
+    poll_store(replica);
     return more ? replica->now_ms : least(deadline, raft_effects(replica->raft)->deadline_ms);
+}
+
+/* The turn of a replica that has dropped its store. It knows only the founders, and learns of the members when they
+ * connect. */
+static void await_snapshot(struct replica *replica)
+{
+    if (replica->members.peers_changed) {
+        members_follow(replica, /* before the first entry */ 0);
+    }
+    replica->env.disk_use(replica->env.context, &replica->space.use);
+    rebuild_turn(replica);
 }
 
 uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
@@ -605,6 +654,8 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
     take_clock(replica, time_ns);
     if (replica->raft != NULL) {
         deadline = run_steps(replica);
+    } else if (replica->options.lacks_store) {
+        await_snapshot(replica);
     } else {
         forming_turn(replica);
     }

@@ -38,6 +38,13 @@ void replica_log_saved(struct replica *replica, const struct log_saved *saved);
 /* Reports that the peer has installed a snapshot as of entry `index`. `index` is 0 if the transfer failed. */
 void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index);
 
+/* Returns true if an offered snapshot of entry `index` fits on the disk. Can call env.drop_store to make room for the
+ * next offer. */
+bool replica_snapshot_offered(struct replica *replica, uint64_t index, uint64_t bytes);
+
+/* Reports that a snapshot has arrived. The environment then starts this replica anew. */
+void replica_snapshot_received(struct replica *replica);
+
 /* Returns the index and term of the last applied entry. */
 uint64_t replica_applied(const struct replica *replica, uint64_t *out_term);
 
@@ -94,8 +101,12 @@ bool replica_is_serving(const struct replica *replica);
 /* True if this replica is not serving and knows no leader, at least `ms` after its start. */
 bool replica_is_alone_for(const struct replica *replica, uint64_t ms);
 
-/* Hands leadership over if this is the leader (before a planned stop). */
+/* Hands leadership over if this is the leader. */
 void replica_transfer_leader(struct replica *replica);
+
+/* Call before a planned stop, and then run turns until replica_may_stop is true. A leader hands over meanwhile. */
+void replica_leave(struct replica *replica);
+bool replica_may_stop(const struct replica *replica);
 
 /* Sends the last messages to clients. Call after the last turn before a planned stop. */
 void replica_stopping(struct replica *replica);

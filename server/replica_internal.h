@@ -22,11 +22,12 @@ struct notifier {
 
 /* The state that only the files in this folder use. */
 struct replica_loop {
-    uint64_t deadline_ms; /* returned by the last turn */
-    int64_t clock_ns;     /* the wall clock of this machine */
-    uint64_t apply_index; /* the index to apply up to, as soon as the store has room */
-    size_t work_left;     /* remaining work budget of this turn (TURN_WORK_MAX) */
-    uint64_t log_bytes;   /* total size of all entries applied so far */
+    uint64_t deadline_ms;      /* returned by the last turn */
+    int64_t clock_ns;          /* the wall clock of this machine */
+    uint64_t apply_index;      /* the index to apply up to, as soon as the store has room */
+    size_t work_left;          /* remaining work budget of this turn (TURN_WORK_MAX) */
+    uint64_t log_bytes;        /* total size of all entries applied so far */
+    uint64_t polled_log_bytes; /* log_bytes as the store knows it */
     /* when the read index was requested, or 0 if it was not requested yet */
     uint64_t serving_asked_ms;
     /* serving starts once this index is applied; UINT64_MAX if unknown */

@@ -190,6 +190,7 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
         .id = replica->identity.id,
         .incarnation = replica->identity.incarnation,
         .seed = replica->options.seed,
+        .tail_bytes_max = replica->options.tail_bytes_max,
         .heartbeat_ms = replica->options.heartbeat_ms,
         .election_min_ms = replica->options.election_min_ms,
         .election_max_ms = replica->options.election_max_ms,

@@ -20,6 +20,7 @@
 #include "server/ensemble/members.h"
 #include "server/ensemble/pasts.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/space.h"
 #include "server/replica.h"
 #include "server/replica_internal.h"
 
@@ -213,6 +214,9 @@ enum err replica_peer_raft(struct replica *replica, const struct raft_message *m
     }
     if (peer_contradicts(peer)) {
         return ERR_OK; /* The core would mix the two pasts. */
+    }
+    if (message->entry_count != 0 && space_stands_aside(replica)) {
+        return ERR_OK; /* The leader sends the entries again. */
     }
     peer->empty = false;
     if (message->clock_ns > 0 && members_is_member(replica, peer)) {

@@ -99,9 +99,11 @@ struct replica_host {
 
 #define SAVE_PATH_BYTES 600u
 
-/* The progress of a Save request, which writes a snapshot to a file. */
+/* The progress of a Save request: the fields of Saved in wire.proto. */
 struct save_state {
     bool is_ready;
+    bool streams;
+    ProtobufCBinaryData data; /* valid until the next request */
     uint64_t bytes;
     char path[SAVE_PATH_BYTES];
 };
@@ -142,8 +144,8 @@ struct replica_env {
     enum err (*log_read)(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                          struct raft_entry **out, size_t *out_count);
     enum err (*log_term)(void *context, uint64_t index, uint64_t *out_term);
-    /* These correspond to log_index_of_bytes and log_thread_compact. Compaction keeps the entries that a running
-     * snapshot transfer needs. */
+    /* These correspond to log_index_of_bytes and log_thread_compact. Compaction keeps the entries that follow an
+     * incoming snapshot. */
     uint64_t (*log_index_of_bytes)(void *context, uint64_t bytes);
     void (*log_compact)(void *context, uint64_t index);
     /* These correspond to store_is_full, store_poll, store_disk_use and store_reclaim. `reclaim` is never called if
@@ -152,6 +154,12 @@ struct replica_env {
     void (*store_poll)(void *context, uint64_t now_ms, uint64_t log_bytes);
     void (*disk_use)(void *context, struct disk_use *out);
     bool (*reclaim)(void *context, const struct reclaim_request *request);
+    /* Asks the environment to close the store, and to start this replica anew. It may put that off; the replica asks in
+     * each turn. */
+    void (*reopen_store)(void *context);
+    /* Like reopen_store, but the store is deleted. Each start then sets options.lacks_store, until a snapshot has
+     * arrived. */
+    void (*drop_store)(void *context);
     /* Returns the validity of the certificates for ZooKeeper clients. May be NULL. */
     struct validity (*certificates)(void *context);
     /* Called when the ensemble has formed. The environment must take three steps in order. First it durably appends log
@@ -165,7 +173,7 @@ struct replica_env {
     void (*snapshot_wanted)(void *context, uint64_t replica);
     /* Fills the zeroed *out with the facts that the four-letter words report. */
     void (*host)(void *context, struct replica_host *out);
-    /* Saves a snapshot to a file for an admin. Returns ERR_BUSY if another save is running, or the error that ended
+    /* Makes a backup for an admin. Returns ERR_BUSY if another save is running, or the error that ended
      * this save. This callback is NULL if saving is not supported. */
     enum err (*save)(void *context, const Wire__Save *wanted, struct save_state *out);
     /* Writes `count` random bytes. */
@@ -218,6 +226,7 @@ struct replica_options {
     uint32_t election_max_ms;
     uint32_t priority;       /* the healthy voter with the highest priority leads */
     uint64_t log_keep_bytes; /* how much log is retained for members that fall behind */
+    size_t tail_bytes_max;   /* how much of it stays in memory; 0: RAFT_TAIL_BYTES_MAX */
     uint32_t feature_level;  /* the highest level that this replica advertises */
     /* Maximum size of a file that a client of this replica writes. 0 means FILE_BYTES_MAX. */
     uint64_t file_bytes_max;
@@ -225,6 +234,7 @@ struct replica_options {
     uint32_t reap_ms;
     bool lacks_peer_port; /* no other replica can connect to this one */
     bool join;            /* wait to join an ensemble; do not create one */
+    bool lacks_store;     /* the store was dropped: do not call replica_start */
     bool hides_tree;      /* the HTTP port shows no names and no data of nodes */
     /* The advertised host:port for clients; "": no TCP. */
     char clients_at[ADDRESS_BYTES_MAX + 1];

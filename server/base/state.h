@@ -33,9 +33,11 @@ struct leadership {
         uint64_t appended_ms;
         uint64_t committed_ms; /* 0: not yet */
     } newest, timed;
-    uint64_t yield_due_ms;  /* earliest time for a handover to a higher priority */
-    uint64_t check_due_ms;  /* time of the next search for a voter with a higher priority */
-    uint64_t checked_index; /* the commit index at the last search */
+    uint64_t yield_due_ms;   /* earliest time for a handover to a higher priority */
+    uint64_t check_due_ms;   /* time of the next search for a voter with a higher priority */
+    uint64_t checked_index;  /* the commit index at the last search */
+    uint64_t leave_ms;       /* the process ends at this time at the latest; 0: it is not leaving */
+    uint64_t leave_again_ms; /* time of the next handover while it lingers; 0: it does not linger */
 };
 
 /* server/ensemble/member_changes.c */
@@ -61,6 +63,15 @@ struct reaper {
     uint64_t age_seen_ms;   /* when this replica first saw the current value of age_ms, or 0 */
 };
 
+/* server/ensemble/rebuild.c; reports.c reads `source` */
+struct rebuild {
+    uint64_t blocked_bytes; /* the largest size of the tree since the store is blocked */
+    uint64_t
+        stuck_ms; /* since when a lack of space keeps this replica from applying; 0: it does not */
+    uint64_t source;     /* the peer that is asked for a snapshot; 0: none */
+    uint64_t ask_due_ms; /* no peer is asked before this time */
+};
+
 /* server/ensemble/reconfig.c */
 struct reconfig {
     uint64_t due_ms;
@@ -71,7 +82,8 @@ struct reconfig {
 struct space_report {
     uint64_t capacity; /* 0: unknown */
     bool is_own_disk;
-    bool wants_pause;
+    bool is_short;
+    bool wants_pause; /* set at first while is_short is */
 };
 
 /* server/ensemble/space.c; reports.c reads `report` */
@@ -81,9 +93,13 @@ struct space {
     uint64_t live;          /* estimated bytes of the rows in the store, without garbage */
     uint64_t removed_bytes; /* the part of `live` that is kept for readers of removed files */
     uint64_t short_ms;      /* since when this replica is short of free space; 0: it is not */
-    uint64_t capacity;      /* of the ensemble; 0 before the first turn */
+    uint64_t idle_ms;       /* for how much of that time the store has had nothing to do */
+    uint64_t measured_ms;
+    uint64_t capacity; /* of the ensemble; 0 before the first turn */
     bool must_wait;
+    bool has_ready_majority; /* a majority of the voters keeps up, and is not short */
     bool was_full;
+    bool must_shrink;         /* a snapshot has failed since the last reclaim */
     uint64_t reclaim_ms;      /* start of the newest reclaim */
     uint64_t reclaimed_index; /* applied index at that time */
     uint64_t reclaimed_bytes; /* expected bytes at that time */
@@ -138,6 +154,7 @@ struct replica {
     struct members members;
     struct peers *peers;
     struct reaper reaper;
+    struct rebuild rebuild;
     struct reconfig reconfig;
     struct reports *reports;
     struct space space;

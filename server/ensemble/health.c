@@ -424,6 +424,9 @@ static void say_refusal(const struct replica *replica, struct health *health)
     if (members_has_left(replica)) {
         SAY(text, "this replica was removed from the ensemble: stop it; it can join again with an "
                   "empty data folder and a new id");
+    } else if (replica->options.lacks_store) {
+        SAY(text, "this replica has dropped its tree for lack of disk space, and waits for a "
+                  "snapshot from another member");
     } else if (replica->leader == 0 && is_locked_out(replica, health)) {
         SAY(text, "this replica and other members have different keys: key_file needs the same "
                   "content on all hosts");

@@ -40,6 +40,18 @@ struct peer_past {
     struct entry_name last;
 };
 
+/* The log entries that are kept for a peer that gets a snapshot (retention.c). */
+struct peer_retention {
+    enum {
+        RETENTION_NONE,
+        RETENTION_SENDING,
+        RETENTION_CATCHING_UP,
+    } state;
+    uint64_t index;      /* the entries after this one are kept */
+    uint64_t moved_ms;   /* when `index` was last raised */
+    uint64_t goal_index; /* the peer has caught up if it has this entry at the next check */
+};
+
 /* Another replica, with each module's state about it. */
 struct peer {
     /* From the peer's hello. */
@@ -72,8 +84,11 @@ struct peer {
     uint64_t applied_index; /* 0 while the peer is disconnected */
     bool is_behind;         /* it serves no clients, because it has not caught up */
     bool is_slow;           /* its disk was slow within the last minute */
+    bool leads;
     uint32_t priority;
     struct goal goal;
+    /* retention.c */
+    struct peer_retention retention;
     /* pasts.c */
     struct peer_past past;
     /* agreement.c */

@@ -15,6 +15,7 @@
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/leadership.h"
 #include "server/ensemble/pasts.h"
+#include "server/ensemble/retention.h"
 #include "server/ensemble/upkeep.h"
 
 #define ROUND_MS 1000u
@@ -156,6 +157,8 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     report.capacity = replica->space.report.capacity;
     report.own_disk = replica->space.report.is_own_disk;
     report.wants_pause = replica->space.report.wants_pause;
+    report.is_short = replica->space.report.is_short;
+    report.snapshot_from = replica->rebuild.source;
     if (replica->role == RAFT_LEADER) {
         report.refuses = upkeep_refuses_growth(replica);
         report.commits_hang = reports_commits_hang(replica);
@@ -231,13 +234,17 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     }
     from->report_ms = replica->now_ms;
     from->low_space = report->low;
-    from->space = (struct space_report){report->capacity, report->own_disk, report->wants_pause};
+    from->space = (struct space_report){.capacity = report->capacity,
+                                        .is_own_disk = report->own_disk,
+                                        .is_short = report->is_short,
+                                        .wants_pause = report->wants_pause};
     from->refuses_growth = report->refuses;
     text_plain(from->version, sizeof from->version, report->version.data, report->version.len);
     from->lacks_entries = report->lacks_entries;
     from->applied_index = entry_name_of(report->applied).index;
     from->is_behind = report->is_behind;
     from->is_slow = report->is_slow;
+    from->leads = report->n_progress != 0;
     from->priority = report->priority;
     pasts_take_report(replica, from, report);
     from->disk_bytes = report->disk_bytes;
@@ -249,6 +256,9 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     }
     if (from->id == replica->leader) {
         take_progress(replica, report);
+    }
+    if (report->snapshot_from == replica->identity.id && replica->raft != NULL) {
+        retention_send_snapshot(replica, from->id);
     }
     return ERR_OK;
 }

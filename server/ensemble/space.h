@@ -25,6 +25,9 @@ struct space_parts {
  * the store still keeps for their readers. Returns the time of the next call, or UINT64_MAX. */
 uint64_t space_turn(struct replica *replica, uint64_t removed_bytes);
 
+/* Returns the size that capacities are compared with. It is the same on all replicas, as far as they have applied. */
+uint64_t space_tree_bytes(const struct replica *replica);
+
 /* Returns how many bytes clients may still add to the tree, or SPACE_UNLIMITED if the disks are not known. */
 uint64_t space_room(const struct replica *replica);
 
@@ -39,6 +42,18 @@ bool space_must_wait(const struct replica *replica);
 
 /* True if this replica needs all the space that it can free now. */
 bool space_is_short(const struct replica *replica);
+
+/* True if this replica's disk is full or nearly so, and no more space is being freed. */
+bool space_is_exhausted(const struct replica *replica);
+
+/* True while this replica is short, and the others go on without it. It must then neither lead nor take entries. */
+bool space_stands_aside(const struct replica *replica);
+
+/* True if the disk has room for all rows that are still in memory. */
+bool space_allows_flush(const struct replica *replica);
+
+/* Has the garbage reclaimed soon, because the receiver of a snapshot may have had no room for it. */
+void space_snapshot_failed(struct replica *replica);
 
 /* Returns the index of the oldest log entry that the disk has room for. */
 uint64_t space_log_start(const struct replica *replica);

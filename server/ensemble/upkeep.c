@@ -13,6 +13,7 @@
 #include "common/plant.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/retention.h"
 #include "server/ensemble/space.h"
 
 #define COMPACT_MS 1000u /* interval of the compaction check */
@@ -129,6 +130,7 @@ void upkeep_turn(struct replica *replica)
         return;
     }
     replica->upkeep.compact_due_ms = replica->now_ms + COMPACT_MS;
+    retention_check(replica);
     compact(replica);
     react_to_low_disk(replica);
 }

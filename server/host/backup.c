@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Writes a backup file (backup.h). Runs outside the event loop thread.
+ * Writes a backup (backup.h). Runs outside the event loop thread.
  */
 #include "server/host/backup.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 #include <zlib.h>
@@ -28,8 +29,8 @@
 struct writing {
     const struct backup_work *work;
     gzFile file;
-    int fd;           /* a second descriptor of the file */
-    size_t unchecked; /* row bytes written since the last free space check */
+    uint64_t free_bytes_min; /* the backup gives up if the disk has less */
+    size_t unchecked;        /* row bytes written since the last free space check */
     uint64_t count;
     enum err err;
 };
@@ -39,7 +40,7 @@ static enum err gzip_error(gzFile file)
     int code = Z_OK;
 
     (void)gzerror(file, &code);
-    return code == Z_ERRNO && errno == ENOSPC ? ERR_NO_SPACE : ERR_IO;
+    return code == Z_ERRNO && err_from_errno(errno) == ERR_NO_SPACE ? ERR_NO_SPACE : ERR_IO;
 }
 
 static void write_bytes(struct writing *writing, const void *bytes, size_t len)
@@ -50,18 +51,26 @@ static void write_bytes(struct writing *writing, const void *bytes, size_t len)
     }
 }
 
-/* True while the disk has ample room. A backup must give up long before the disk is full. The log is on the same disk,
- * and low space makes the ensemble refuse changes. */
+/* A backup can take space from the log: its file may be on the same disk, and its checkpoint keeps garbage. So it gives
+ * up long before the disk is full. On a disk that is nearly full already, it may take only a little. */
+static uint64_t free_bytes_min(const char *folder)
+{
+    struct statvfs disk;
+
+    if (statvfs(folder, &disk) != 0) {
+        return 0;
+    }
+    uint64_t low =
+        MIN((uint64_t)disk.f_blocks * disk.f_frsize / LOG_SPACE_PART, LOG_LOW_SPACE_BYTES);
+    return MIN(2 * low, (uint64_t)disk.f_bavail * disk.f_frsize / 4 * 3);
+}
+
 static bool has_room(const struct writing *writing)
 {
     struct statvfs disk;
 
-    if (fstatvfs(writing->fd, &disk) != 0) {
-        return true;
-    }
-    uint64_t low = (uint64_t)disk.f_blocks * disk.f_frsize / LOG_SPACE_PART;
-    low = low < LOG_LOW_SPACE_BYTES ? low : LOG_LOW_SPACE_BYTES;
-    return (uint64_t)disk.f_bavail * disk.f_frsize > 2 * low;
+    return statvfs(writing->work->store, &disk) != 0 ||
+           (uint64_t)disk.f_bavail * disk.f_frsize >= writing->free_bytes_min;
 }
 
 static bool write_row(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
@@ -82,7 +91,7 @@ static bool write_row(void *arg, const uint8_t *key, size_t key_len, const uint8
     writing->unchecked += key_len + value_len;
     if (writing->unchecked >= MIB) {
         writing->unchecked = 0;
-        if (writing->err == ERR_OK && disk_flow(writing->fd) != 0) {
+        if (writing->err == ERR_OK && disk_flow(writing->work->fd) != 0) {
             writing->err = err_from_errno(errno);
         }
         writing->err = writing->err == ERR_OK && !has_room(writing) ? ERR_NO_SPACE : writing->err;
@@ -133,39 +142,27 @@ static enum err write_rows(struct writing *writing)
         write_bytes(writing, end, sizeof(end));
         err = writing->err;
     }
-    store_close(store);
+    (void)store_close(store);
     buffer_done(&error);
     return err;
 }
 
 enum err backup_write(const struct backup_work *work)
 {
-    int fd = open(work->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    enum err err = ERR_MEMORY;
+    int fd = fcntl(work->fd, F_DUPFD_CLOEXEC, 0); /* gzclose closes it */
+    struct writing writing = {.work = work,
+                              .free_bytes_min = free_bytes_min(work->store),
+                              .file = fd >= 0 ? gzdopen(fd, "wb1") : NULL};
 
-    if (fd < 0) {
-        return errno == EEXIST ? ERR_EXISTS : err_from_errno(errno);
-    }
-    int synced = dup(fd); /* gzclose closes `fd` */
-    struct writing writing = {
-        .work = work, .fd = synced, .file = synced >= 0 ? gzdopen(fd, "wb1") : NULL};
     if (writing.file == NULL) {
-        (void)close(fd);
-    } else {
-        (void)gzbuffer(writing.file, GZIP_BYTES);
-        err = write_rows(&writing);
-        if (gzclose(writing.file) != Z_OK && err == ERR_OK) {
-            err = errno == ENOSPC ? ERR_NO_SPACE : ERR_IO;
-        }
+        (void)disk_close(fd, 0);
+        return ERR_MEMORY;
     }
-    if (err == ERR_OK && fsync(synced) != 0) {
+    (void)gzbuffer(writing.file, GZIP_BYTES);
+    enum err err = write_rows(&writing);
+    if (gzclose(writing.file) != Z_OK && err == ERR_OK) {
         err = err_from_errno(errno);
     }
-    if (synced >= 0) {
-        (void)close(synced);
-    }
-    if (err != ERR_OK) {
-        (void)unlink(work->path);
-    }
-    return err;
+    /* EINVAL means a pipe. */
+    return err == ERR_OK && fsync(work->fd) != 0 && errno != EINVAL ? err_from_errno(errno) : err;
 }

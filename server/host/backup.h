@@ -23,13 +23,13 @@
 
 struct backup_work {
     const char *store; /* folder of a checkpoint */
-    const char *path;  /* the output file, which must not exist; mode 0600 */
+    int fd;            /* an empty file or a pipe; stays open */
     bool with_keys;    /* include the keys of hosts, with their secrets */
     atomic_bool *stop; /* any thread can set this flag; the backup then fails with ERR_CANCELED */
 };
 
-/* Writes the file and syncs it. Fails with ERR_NO_SPACE, ERR_IO, ERR_EXISTS or ERR_CANCELED, and then removes any file
- * that it has created. May be called on any thread. */
+/* Writes the backup. Fails with ERR_IO, ERR_MEMORY or ERR_CANCELED. Fails with ERR_NO_SPACE if the disk of the checkpoint
+ * is filling up meanwhile. May be called on any thread. */
 enum err backup_write(const struct backup_work *work);
 
 /* Loads all rows of the file into an empty store, in key order. Calls `each_mib` after each MiB. Fails with

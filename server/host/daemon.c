@@ -38,7 +38,17 @@
 
 #define READY_ALONE_MS 5000u /* time without a leader after which the start counts as complete */
 #define SWEEP_MS       1000u
-#define TRANSFER_MS    1000u /* on shutdown, a leader waits this long for its successor */
+/* A reopening disconnects the clients. So the pause before it doubles, until a store has worked for REOPEN_CALM_MS. */
+#define REOPEN_MS_MIN  1000u
+#define REOPEN_MS_MAX  16000u
+#define REOPEN_CALM_MS 60000u
+
+enum restart { /* why the replica starts anew within this process */
+    RESTART_NONE,
+    RESTART_INSTALL, /* a snapshot was received */
+    RESTART_REOPEN,  /* the store is blocked */
+    RESTART_DROP,    /* the store must make room for a snapshot */
+};
 
 struct daemon {
     const char *path; /* path of the configuration; NULL: none */
@@ -72,9 +82,12 @@ struct daemon {
     size_t free_heap_bytes; /* for memory_give_back */
     uint64_t watchdog_ms;   /* interval of systemd watchdog notifications; 0: none */
     uint64_t watchdog_due_ms;
-    uint64_t stop_ms; /* shutdown deadline, set by SIGTERM */
     bool is_stopping;
-    bool must_restart; /* a snapshot was received: restart to install it */
+    bool is_hurried; /* a second signal has come */
+    enum restart restart;
+    bool has_restarted;
+    uint64_t started_ms;
+    uint64_t reopen_pause_ms; /* the store is not reopened this soon after the start */
 };
 
 /* ---- struct replica_env ---- */
@@ -211,6 +224,50 @@ static bool env_reclaim(void *context, const struct reclaim_request *request)
     return store_reclaim(((struct daemon *)context)->data.store, request);
 }
 
+/* Clients look for another replica during an election, and must not choose this one. */
+static void leave(struct daemon *daemon)
+{
+    ports_close_kind(&daemon->ports, PORT_CLIENTS);
+    replica_leave(daemon->replica);
+}
+
+/* Ends the loop soon. The first reason counts. */
+static void restart(struct daemon *daemon, enum restart why)
+{
+    static const char *const reasons[] = {
+        [RESTART_INSTALL] = "installing a snapshot",
+        [RESTART_REOPEN] = "reopening the store",
+        [RESTART_DROP] = "dropping the store",
+    };
+
+    if (daemon->restart == RESTART_NONE) {
+        log_info("daemon", "begins_anew", "reason=\"%s\"", reasons[why]);
+        daemon->restart = why;
+        uv_async_send(&daemon->woken);
+    }
+}
+
+static void env_reopen_store(void *context)
+{
+    struct daemon *daemon = context;
+
+    if (daemon->restart == RESTART_NONE &&
+        clock_monotonic_ms() >= daemon->started_ms + daemon->reopen_pause_ms) {
+        restart(daemon, RESTART_REOPEN);
+        leave(daemon);
+    }
+}
+
+static void snapshot_complete(void *arg)
+{
+    restart(arg, RESTART_INSTALL);
+}
+
+static void env_drop_store(void *context)
+{
+    restart(context, RESTART_DROP);
+}
+
 /* Exits at once after a fatal error. Any further message from this replica might be wrong. */
 _Noreturn static void env_fail(void *context, enum err err, const char *what)
 {
@@ -268,19 +325,6 @@ static void env_formed(void *context, const struct replica_identity *identity)
     uv_async_send(&daemon->woken);
 }
 
-/* ---- snapshots ---- */
-
-/* Called when all files of a snapshot are in the data folder. Restarts the replica. The files are installed during that
- * restart. */
-static void snapshot_complete(void *arg)
-{
-    struct daemon *daemon = arg;
-
-    log_info("daemon", "begins_anew", "reason=\"installing a snapshot\"");
-    daemon->must_restart = true;
-    uv_async_send(&daemon->woken);
-}
-
 /* ---- turns ---- */
 
 static void wake(void *arg)
@@ -317,7 +361,7 @@ static void start_consensus(struct daemon *daemon)
     if (err != ERR_OK) {
         env_fail(daemon, err, "starting consensus");
     }
-    snapshots_start(daemon->snapshots);
+    snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1);
 }
 
 /* The start is complete when the replica serves, so that a rolling restart waits for that. A replica that finds no
@@ -364,15 +408,10 @@ static void stop(struct daemon *daemon)
     (void)signal(SIGHUP, note_hup);
 }
 
-/* True if the loop can end now. On shutdown, a leader waits until a new leader takes over or the deadline passes. */
-static bool may_stop(const struct daemon *daemon, uint64_t now_ms)
+static bool may_stop(const struct daemon *daemon)
 {
-    struct raft_status status;
-
-    replica_raft_status(daemon->replica, &status);
-    return daemon->must_restart ||
-           (daemon->is_stopping &&
-            (now_ms >= daemon->stop_ms || status.role != RAFT_LEADER || status.peer_count == 0));
+    return daemon->is_hurried || ((daemon->is_stopping || daemon->restart != RESTART_NONE) &&
+                                  replica_may_stop(daemon->replica));
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -421,7 +460,7 @@ static void turn(uv_prepare_t *prepare)
         uv_idle_stop(&daemon->idle);
     }
     now_ms = clock_monotonic_ms();
-    if (may_stop(daemon, now_ms)) {
+    if (may_stop(daemon)) {
         stop(daemon);
         return;
     }
@@ -435,13 +474,12 @@ static void on_signal(uv_signal_t *signal, int number)
 
     log_info("daemon", "leaving", "signal=%d", number);
     if (daemon->is_stopping) {
-        daemon->stop_ms = 0; /* a second signal: stop at once */
+        daemon->is_hurried = true;
         return;
     }
     daemon->is_stopping = true;
-    daemon->stop_ms = clock_monotonic_ms() + TRANSFER_MS;
     replica_time(daemon->replica, clock_monotonic_ms());
-    replica_transfer_leader(daemon->replica);
+    leave(daemon);
 }
 
 /* ---- the configuration ---- */
@@ -511,6 +549,9 @@ static enum err open_peers(struct daemon *daemon)
         return ERR_MEMORY;
     }
     peer_conns_set_members(daemon->peers, &daemon->dialed);
+    if (daemon->data.lacks_store) {
+        snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1);
+    }
     return snapshots_open(daemon->snapshots, &daemon->loop, daemon->replica, daemon->data.store,
                           daemon->peers);
 }
@@ -543,6 +584,8 @@ static enum err open_replica(struct daemon *daemon)
         .store_poll = env_store_poll,
         .disk_use = env_disk_use,
         .reclaim = env_reclaim,
+        .reopen_store = env_reopen_store,
+        .drop_store = env_drop_store,
         .certificates = env_certificates,
         .formed = env_formed,
         .host = env_host,
@@ -563,6 +606,7 @@ static enum err open_replica(struct daemon *daemon)
         .log_keep_bytes = config->log_keep_bytes,
         .lacks_peer_port = config->peer_listen.host[0] == '\0',
         .join = config->join,
+        .lacks_store = daemon->data.lacks_store,
         .hides_tree = !config->http_tree,
         .feature_level = config->feature_level,
         .file_bytes_max = config->file_bytes_max,
@@ -580,7 +624,7 @@ static enum err open_replica(struct daemon *daemon)
     set_peer_keys(daemon);
     daemon->clients = client_conns_new(&daemon->hub, daemon->replica, config->plain_everywhere,
                                        daemon->certificates);
-    daemon->must_start = daemon->data.identity.formed;
+    daemon->must_start = daemon->data.identity.formed && !daemon->data.lacks_store;
     return daemon->clients != NULL ? open_peers(daemon) : ERR_MEMORY;
 }
 
@@ -632,7 +676,8 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
         err = ports_open(&daemon->ports, &daemon->loop, config, daemon->lock_fd, error);
     }
     if (err == ERR_OK) {
-        err = data_open(&daemon->data, config, random_u64(), wake, daemon, error);
+        err = (daemon->has_restarted ? data_reopen : data_open)(&daemon->data, config, random_u64(),
+                                                                wake, daemon, error);
     }
     if (err == ERR_OK && config->tls_cert[0] != '\0') {
         err = tls_certificates_read(config->tls_cert, config->tls_key, config->tls_ca,
@@ -681,6 +726,9 @@ static void close_all(struct daemon *daemon)
         log_thread_stop(daemon->log_thread);
     }
     data_close(&daemon->data);
+    if (daemon->restart == RESTART_DROP) {
+        data_drop_store(&daemon->data);
+    }
     uv_close((uv_handle_t *)&daemon->woken, NULL); /* safe now: no thread can signal it */
     (void)uv_run(&daemon->loop, UV_RUN_DEFAULT);
     client_conns_free(daemon->clients);
@@ -719,6 +767,15 @@ static void run(struct daemon *daemon)
     log_info("daemon", "left", "");
 }
 
+static uint64_t next_reopen_pause_ms(const struct daemon *daemon)
+{
+    bool was_calm = clock_monotonic_ms() - daemon->started_ms >= REOPEN_CALM_MS;
+
+    return daemon->restart != RESTART_REOPEN || was_calm
+               ? REOPEN_MS_MIN
+               : MIN(2 * daemon->reopen_pause_ms, REOPEN_MS_MAX);
+}
+
 enum err daemon_run(const char *path, struct config *config, struct buffer *error)
 {
     /* If the start fails, the exit of the process cleans up threads and files. Nothing is left half written. */
@@ -726,13 +783,18 @@ enum err daemon_run(const char *path, struct config *config, struct buffer *erro
 
     prepare_process();
     do {
-        daemon = (struct daemon){.path = path, .config = config, .lock_fd = -1};
+        daemon = (struct daemon){.path = path,
+                                 .config = config,
+                                 .lock_fd = -1,
+                                 .has_restarted = daemon.restart != RESTART_NONE,
+                                 .started_ms = clock_monotonic_ms(),
+                                 .reopen_pause_ms = next_reopen_pause_ms(&daemon)};
         enum err err = open_all(&daemon, error);
         if (err != ERR_OK) {
             return err;
         }
         run(&daemon);
         close_all(&daemon);
-    } while (daemon.must_restart && !daemon.is_stopping);
+    } while (daemon.restart != RESTART_NONE && !daemon.is_stopping);
     return ERR_OK;
 }

@@ -9,6 +9,7 @@
 #include "server/host/data.h"
 
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "common/logging.h"
 #include "server/base/newest_members.h"
@@ -54,7 +55,8 @@ enum err data_check_vote(const struct data *data, struct buffer *error)
     enum err err = tree != NULL ? data_find_members(data, tree, &newest) : ERR_MEMORY;
 
     tree_free(tree);
-    if (err == ERR_OK && !newest_members_is_alone(&newest, &data->log_state, &data->identity)) {
+    if (data->lacks_store ||
+        (err == ERR_OK && !newest_members_is_alone(&newest, &data->log_state, &data->identity))) {
         return EXPLAIN(
             error, ERR_CORRUPT,
             "%s/log/vote is missing or damaged: this replica has lost its vote; move the data "
@@ -126,6 +128,7 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
         err = snapshot_install(data->folder, &data->installing, error);
     }
     if (err == ERR_OK) {
+        data->lacks_store = snapshot_is_awaited(data->folder);
         err = data_open_log(config, /* flags */ 0, &data->log, &data->log_state, error);
     }
     if (err != ERR_OK) {
@@ -144,6 +147,23 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
         return err;
     }
     return data_check_vote(data, error);
+}
+
+enum err data_reopen(struct data *data, const struct config *config, uint64_t incarnation,
+                     void (*wake)(void *arg), void *arg, struct buffer *error)
+{
+    enum err err = data_open(data, config, incarnation, wake, arg, error);
+
+    if (err == ERR_NO_SPACE) {
+        log_error("daemon", "disk_full", "reason=\"%s\" action=retry", explanation(error, err));
+    }
+    while (err == ERR_NO_SPACE) {
+        buffer_clear(error);
+        data_close(data);
+        (void)sleep(1);
+        err = data_open(data, config, incarnation, wake, arg, error);
+    }
+    return err;
 }
 
 /* Resets the log so that it starts after a snapshot. This loses no committed entry, because each old entry either is
@@ -197,8 +217,20 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
 
 void data_close(struct data *data)
 {
-    store_close(data->store);
+    if (store_close(data->store) != ERR_OK) {
+        log_warn("store", "closed_on_full_disk",
+                 "action=\"the next start applies the missing entries from the log\"");
+    }
     log_close(data->log);
+}
+
+void data_drop_store(const struct data *data)
+{
+    enum err err = snapshot_drop_store(data->folder);
+
+    if (err != ERR_OK) {
+        log_warn("daemon", "store_not_dropped", "err=%s", err_name(err));
+    }
 }
 
 /* ---- members ---- */

@@ -19,7 +19,8 @@ struct data {
     struct log *log;
     struct log_state log_state;
     struct store *store;
-    bool installing; /* a snapshot was installed: the log must be adjusted to it */
+    bool installing;  /* a snapshot was installed: the log must be adjusted to it */
+    bool lacks_store; /* the store was dropped: `store` is empty until a snapshot replaces it */
 };
 
 /* Opens everything, and installs a pending snapshot. The caller holds the folder's lock. A new folder gets an identity
@@ -27,12 +28,18 @@ struct data {
  * the parts already opened stay open. */
 enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
                    void (*wake)(void *arg), void *arg, struct buffer *error);
+/* Like data_open, for a replica that starts anew within its process. Waits while the disk is full, because other files
+ * can take the space of the reserves. */
+enum err data_reopen(struct data *data, const struct config *config, uint64_t incarnation,
+                     void (*wake)(void *arg), void *arg, struct buffer *error);
 /* Adjusts the log to an installed snapshot. `index` and `term` are those of the tree's last applied entry. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error);
 /* Records that the ensemble has formed: writes its first entry to the log, then the identity. */
 enum err data_form(struct data *data, const struct replica_identity *identity,
                    struct buffer *error);
 void data_close(struct data *data);
+/* Gives up the store after data_close. A failure is logged, and leaves the store in use. */
+void data_drop_store(const struct data *data);
 
 /* ---- helpers for --check, --restore and --recover-alone ---- */
 

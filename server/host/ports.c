@@ -184,6 +184,16 @@ enum err ports_start(struct ports *ports, enum port_kind kind, void (*ready)(voi
     return err;
 }
 
+void ports_close_kind(struct ports *ports, enum port_kind kind)
+{
+    for (size_t i = 0; i < ports->count; i++) {
+        if (ports->port[i].kind == kind) {
+            listener_close(ports->port[i].listener);
+            ports->port[i].listener = NULL;
+        }
+    }
+}
+
 void ports_close(struct ports *ports)
 {
     for (size_t i = 0; i < ports->count; i++) {

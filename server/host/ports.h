@@ -38,4 +38,6 @@ enum err ports_open(struct ports *ports, uv_loop_t *loop, const struct config *c
  * (listener_start). */
 enum err ports_start(struct ports *ports, enum port_kind kind, void (*ready)(void *arg, int fd),
                      void *arg);
+/* Refuses new connections of this kind from now on. */
+void ports_close_kind(struct ports *ports, enum port_kind kind);
 void ports_close(struct ports *ports);

@@ -156,11 +156,11 @@ static enum err check_tree(const struct config *config, const struct data *data,
     return ERR_OK;
 }
 
-/* Checks the store, unless a pending snapshot will replace it. A start rebuilds a missing store from the log, which
+/* Checks the store, unless a snapshot will replace it. A start rebuilds a missing store from the log, which
  * must then begin with entry 1. */
 static enum err try_store(const struct config *config, struct data *data, struct buffer *error)
 {
-    if (data_has(data->folder, "incoming.complete")) {
+    if (data_has(data->folder, "incoming.complete") || data_has(data->folder, "store.dropped")) {
         return ERR_OK;
     }
     if (!data_has(data->folder, "store")) {

@@ -43,6 +43,12 @@ static enum err check_folder(const struct survivor *survivor, struct buffer *err
                        "installed the snapshot, and try again",
                        survivor->data.folder);
     }
+    if (data_has(survivor->data.folder, "store.dropped")) {
+        return EXPLAIN(error, ERR_INVALID,
+                       "%s has no tree, because it was waiting for a snapshot: recover another "
+                       "replica",
+                       survivor->data.folder);
+    }
     return ERR_OK;
 }
 

@@ -28,15 +28,34 @@ struct restored {
     int64_t time_ns;
 };
 
-/* Blocks while the store is full. This is needed because rows arrive faster than the disk can write them. */
+struct loading {
+    struct store *store;
+    struct kv rows;
+    bool is_blocked; /* the disk is full, so all further rows are skipped */
+};
+
+static void put_row(void *context, const void *key, size_t key_len, const void *value,
+                    size_t value_len)
+{
+    struct loading *loading = context;
+
+    if (!loading->is_blocked) {
+        loading->rows.put(loading->rows.context, key, key_len, value, value_len);
+    }
+}
+
+/* Waits while the store is full, because rows arrive faster than the disk can write them. */
 static void make_room(void *arg)
 {
-    struct store *store = arg;
+    struct loading *loading = arg;
+    struct disk_use use;
 
-    store_poll(store, clock_monotonic_ms(), 0);
-    while (store_is_full(store)) {
+    store_poll(loading->store, clock_monotonic_ms(), 0);
+    while (store_is_full(loading->store) && !loading->is_blocked) {
         (void)poll(NULL, 0, 1);
-        store_poll(store, clock_monotonic_ms(), 0);
+        store_poll(loading->store, clock_monotonic_ms(), 0);
+        store_disk_use(loading->store, &use);
+        loading->is_blocked = use.is_blocked;
     }
 }
 
@@ -49,9 +68,13 @@ static enum err restore_store(const struct config *config, const char *path, str
     if (err != ERR_OK) {
         return err;
     }
-    const struct kv kv = store_kv(store);
-    err = backup_read(path, &kv, make_room, store, error);
-    struct tree *tree = err == ERR_OK ? tree_new(&kv) : NULL;
+    struct loading loading = {.store = store, .rows = store_kv(store)};
+    err = backup_read(path, &(struct kv){.context = &loading, .put = put_row}, make_room, &loading,
+                      error);
+    if (err == ERR_OK && loading.is_blocked) {
+        err = ERR_NO_SPACE;
+    }
+    struct tree *tree = err == ERR_OK ? tree_new(&loading.rows) : NULL;
     if (tree != NULL) {
         *out = (struct restored){.index = tree_applied_index(tree),
                                  .term = tree_applied_term(tree),
@@ -60,8 +83,8 @@ static enum err restore_store(const struct config *config, const char *path, str
         err = ERR_MEMORY;
     }
     tree_free(tree);
-    store_close(store);
-    return err;
+    enum err closed = store_close(store);
+    return err != ERR_OK ? err : closed;
 }
 
 static enum err make_identity(const struct config *config, const struct restored *at,

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Saves a snapshot to a file for a client, which polls for the result.
+ * Makes a backup for a client, which polls for it. A thread writes the backup into a pipe, and each answer carries what
+ * the pipe holds. So the backup needs no space, and a slow client slows the thread down. A client that does not ask for
+ * such a stream gets the name of a file instead.
  *
  *     IDLE --begin--> CHECKPOINT --done--> WRITES --done--> READY --taken, or timeout--> IDLE
  *                         |                  |
@@ -11,14 +13,18 @@
  */
 #include "server/host/saver.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/check.h"
 #include "common/clock.h"
 #include "common/disk.h"
+#include "common/limits.h"
 #include "common/logging.h"
 #include "server/host/backup.h"
 #include "server/store/snapshot.h"
@@ -27,6 +33,9 @@
 /* If a client has not polled for this long, a different client is allowed to take over the save. Clients normally poll
  * ten times a second. */
 #define SILENT_MS 1000u
+/* A client that polls, but takes no data for this long, is abandoned too, because the checkpoint keeps garbage. */
+#define STALLED_MS 600000u
+#define PIPE_BYTES (1u * MIB) /* the largest pipe that any user may have */
 
 enum saver_state {
     SAVER_IDLE,
@@ -43,8 +52,14 @@ struct saver {
     uint64_t id;        /* id of the client's request */
     uint64_t now_ms;    /* time of the newest turn */
     uint64_t polled_ms; /* time of the client's last poll */
+    uint64_t read_ms;   /* time of the last poll that asked for data */
     enum err err;
     bool with_keys;
+    bool streams;
+    int write_fd;       /* the pipe or the file; belongs to the thread */
+    int read_fd;        /* the pipe; -1: none */
+    struct buffer sent; /* the data of the last answer */
+    uint64_t sent_offset;
     bool must_restart; /* another client has taken over; the running step is discarded */
     atomic_bool stop;
     uv_work_t work;
@@ -52,8 +67,19 @@ struct saver {
     char file[SAVE_PATH_BYTES];
 };
 
+/* Makes the writing thread end soon, even if it waits for the pipe. */
+static void interrupt(struct saver *saver)
+{
+    atomic_store(&saver->stop, true);
+    (void)disk_close(saver->read_fd, 0);
+    saver->read_fd = -1;
+}
+
 static void discard(struct saver *saver)
 {
+    interrupt(saver);
+    buffer_done(&saver->sent);
+    saver->sent_offset = 0;
     (void)unlink(saver->file);
     (void)disk_remove_folder(saver->checkpoint);
     saver->state = SAVER_IDLE;
@@ -74,6 +100,7 @@ struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data)
     if (saver != NULL) {
         saver->loop = loop;
         saver->store = store;
+        saver->read_fd = -1;
         saver->now_ms = clock_monotonic_ms();
         (void)snprintf(saver->checkpoint, sizeof(saver->checkpoint), "%s/saving", data);
         (void)snprintf(saver->file, sizeof(saver->file), "%s/saved", data);
@@ -106,15 +133,35 @@ static void restart(struct saver *saver)
     }
 }
 
-static void write_file(uv_work_t *work)
+/* Returns 0, or -1 with errno. */
+static int open_output(struct saver *saver)
+{
+    int ends[2];
+
+    if (!saver->streams) {
+        saver->write_fd = open(saver->file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+        return saver->write_fd >= 0 ? 0 : -1;
+    }
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return -1;
+    }
+    saver->read_fd = ends[0];
+    saver->write_fd = ends[1];
+    (void)fcntl(saver->read_fd, F_SETPIPE_SZ, PIPE_BYTES); /* A smaller pipe is only slower. */
+    CHECK(fcntl(saver->read_fd, F_SETFL, O_NONBLOCK) == 0);
+    return 0;
+}
+
+static void write_backup(uv_work_t *work)
 {
     struct saver *saver = work->data;
     const struct backup_work wanted = {.store = saver->checkpoint,
-                                       .path = saver->file,
+                                       .fd = saver->write_fd,
                                        .with_keys = saver->with_keys,
                                        .stop = &saver->stop};
 
     saver->err = backup_write(&wanted);
+    (void)close(saver->write_fd);
     /* Remove the checkpoint on this worker thread. The checkpoint may hold the last hard links to some files, and
      * deleting such files is slow. */
     (void)disk_remove_folder(saver->checkpoint);
@@ -129,12 +176,12 @@ static void on_written(uv_work_t *work, int status)
         restart(saver);
         return;
     }
-    if (saver->err != ERR_OK) {
-        fail(saver, saver->err);
+    if (saver->err != ERR_OK || atomic_load(&saver->stop)) {
+        fail(saver, atomic_load(&saver->stop) ? ERR_CANCELED : saver->err);
         return;
     }
     saver->state = SAVER_READY;
-    log_info("snapshot", "saved", "path=\"%s\"", saver->file);
+    log_info("snapshot", "saved", "path=\"%s\"", saver->streams ? "-" : saver->file);
 }
 
 bool saver_checkpointed(struct saver *saver, enum err err)
@@ -147,10 +194,11 @@ bool saver_checkpointed(struct saver *saver, enum err err)
         return true;
     }
     saver->work.data = saver;
-    if (err == ERR_OK && uv_queue_work(saver->loop, &saver->work, write_file, on_written) != 0) {
-        err = ERR_MEMORY;
+    if (err == ERR_OK) {
+        err = disk_err(open_output(saver));
     }
     if (err == ERR_OK) {
+        CHECK(uv_queue_work(saver->loop, &saver->work, write_backup, on_written) == 0);
         saver->state = SAVER_WRITES;
     } else {
         fail(saver, err);
@@ -172,7 +220,7 @@ static enum err begin(struct saver *saver, const Wire__Save *wanted)
         return ERR_BUSY;
     }
     if (is_running) {
-        atomic_store(&saver->stop, true);
+        interrupt(saver);
         saver->must_restart = true;
     } else {
         /* Deleting the old file is safe. A client that is still copying the file holds an open descriptor. */
@@ -182,14 +230,57 @@ static enum err begin(struct saver *saver, const Wire__Save *wanted)
     if (err == ERR_OK) {
         saver->id = wanted->id;
         saver->with_keys = wanted->with_keys;
+        saver->streams = wanted->streams;
+        saver->read_ms = saver->now_ms;
     }
     return err;
+}
+
+/* Replaces the data of the last answer with what the pipe holds. Sets *out_is_end if no more will follow. */
+static enum err read_pipe(struct saver *saver, bool *out_is_end)
+{
+    saver->sent_offset += saver->sent.len;
+    buffer_clear(&saver->sent);
+    uint8_t *room = buffer_reserve(&saver->sent, PIPE_BYTES);
+    if (room == NULL) {
+        return ERR_MEMORY;
+    }
+    ssize_t len = read(saver->read_fd, room, PIPE_BYTES);
+    saver->sent.len = len > 0 ? (size_t)len : 0;
+    /* The pipe also ends after a failure, so only the state tells that the backup is complete. */
+    *out_is_end = len == 0 && saver->state == SAVER_READY;
+    return len >= 0 || errno == EAGAIN ? ERR_OK : ERR_IO;
+}
+
+static enum err answer_with_data(struct saver *saver, uint64_t offset, struct save_state *out)
+{
+    enum err err = ERR_OK;
+
+    saver->read_ms = saver->now_ms;
+    if (saver->read_fd < 0) {
+        return ERR_OK; /* The thread has not begun, or is being stopped. */
+    }
+    if (offset == saver->sent_offset + saver->sent.len) {
+        err = read_pipe(saver, &out->is_ready);
+    } else if (offset != saver->sent_offset) {
+        err = ERR_INVALID;
+    }
+    out->data = wire_bytes(saver->sent.data, saver->sent.len);
+    return err;
+}
+
+static void answer_with_file(const struct saver *saver, struct save_state *out)
+{
+    struct stat file;
+
+    out->is_ready = saver->state == SAVER_READY;
+    (void)snprintf(out->path, sizeof(out->path), "%s", saver->file);
+    out->bytes = stat(saver->file, &file) == 0 ? (uint64_t)file.st_size : 0;
 }
 
 enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_state *out)
 {
     enum err err = wanted->begin ? begin(saver, wanted) : ERR_OK;
-    struct stat file;
 
     if (err != ERR_OK) {
         return err;
@@ -198,15 +289,19 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
         return wanted->taken ? ERR_OK : ERR_NO_NODE;
     }
     saver->polled_ms = saver->now_ms;
-    *out = (struct save_state){.is_ready = saver->state == SAVER_READY};
-    (void)snprintf(out->path, sizeof(out->path), "%s", saver->file);
-    out->bytes = stat(saver->file, &file) == 0 ? (uint64_t)file.st_size : 0;
+    *out = (struct save_state){.streams = saver->streams};
     if (saver->state == SAVER_FAILED) {
         saver->state = SAVER_IDLE;
         return saver->err;
     }
     if (wanted->taken && saver->state == SAVER_READY) {
         discard(saver);
+    } else if (wanted->taken) {
+        saver->polled_ms = 0; /* The client has given up. */
+    } else if (!saver->streams) {
+        answer_with_file(saver, out);
+    } else if (wanted->reads) {
+        return answer_with_data(saver, wanted->offset, out);
     }
     return ERR_OK;
 }
@@ -215,11 +310,13 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
 
 void saver_turn(struct saver *saver, uint64_t now_ms)
 {
-    bool is_abandoned = saver->state != SAVER_IDLE && now_ms > saver->polled_ms + ABANDONED_MS;
+    bool is_abandoned =
+        saver->state != SAVER_IDLE && (now_ms > saver->polled_ms + ABANDONED_MS ||
+                                       (saver->streams && now_ms > saver->read_ms + STALLED_MS));
 
     saver->now_ms = now_ms;
     if (is_abandoned && saver->state == SAVER_WRITES) {
-        atomic_store(&saver->stop, true);
+        interrupt(saver);
     } else if (is_abandoned && saver->state != SAVER_CHECKPOINT) {
         discard(saver);
     }
@@ -227,11 +324,15 @@ void saver_turn(struct saver *saver, uint64_t now_ms)
 
 void saver_stop(struct saver *saver)
 {
-    atomic_store(&saver->stop, true);
+    interrupt(saver);
     saver->must_restart = false;
 }
 
 void saver_free(struct saver *saver)
 {
+    if (saver != NULL) {
+        (void)disk_close(saver->read_fd, 0);
+        buffer_done(&saver->sent);
+    }
     free(saver);
 }

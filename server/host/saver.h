@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replica's side of `quorumctl snapshot save`: makes a checkpoint of the store and writes it to one file
- * (backup.h), which the client fetches. One save at a time. Event loop thread only; the file is written on libuv's
- * pool.
+ * The replica's side of `quorumctl snapshot save`: makes a checkpoint of the store, and sends its rows to the client as
+ * a backup (backup.h). One save at a time. Event loop thread only; the backup is written on libuv's pool. SIGPIPE must
+ * be ignored.
  */
 #pragma once
 

@@ -4,8 +4,8 @@
  * server/net/snapshot_send.c sends its files. On the peer, server/net/snapshot_receive.c collects them, and daemon.c restarts the
  * replica to install them.
  *
- * Invariant: while a snapshot is being transferred, the log keeps all entries after the snapshot's index, because the
- * receiver continues from there. The invariant holds for outgoing snapshots (`pinned`) and for incoming snapshots.
+ * Invariant: while a snapshot is being received, the log keeps all entries after the snapshot's index. This replica may
+ * have acknowledged them, and continues from there.
  */
 #include "server/host/snapshots.h"
 
@@ -28,8 +28,8 @@ struct snapshots {
     struct snapshot_sender *sender;
     struct snapshot_receiver *receiver;
     struct saver *saver;
-    uint64_t pinned; /* index of the snapshot being sent, or UINT64_MAX if there is none */
     bool started;
+    uint64_t compacted_index;
 };
 
 /* ---- struct snapshot_sender_env ---- */
@@ -41,11 +41,6 @@ static enum err checkpoint(void *context, const char *folder, uint64_t *out_inde
 
     *out_index = replica_applied(snapshots->replica, out_term);
     return store_checkpoint_start(snapshots->store, folder);
-}
-
-static void pin(void *context, uint64_t index)
-{
-    ((struct snapshots *)context)->pinned = index;
 }
 
 static void ended(void *context, uint64_t replica, uint64_t index)
@@ -61,6 +56,25 @@ static uint64_t random_id(void *context)
     (void)context;
     (void)RAND_bytes((unsigned char *)&id, sizeof(id));
     return id != 0 ? id : 1;
+}
+
+/* ---- struct snapshot_receiver_env ---- */
+
+static bool fits(void *context, uint64_t index, uint64_t bytes)
+{
+    struct snapshots *snapshots = context;
+
+    /* Without a store, the applied index does not keep out a snapshot that would leave a gap before the log. */
+    return index > snapshots->compacted_index &&
+           replica_snapshot_offered(snapshots->replica, index, bytes);
+}
+
+static void on_complete(void *context)
+{
+    struct snapshots *snapshots = context;
+
+    replica_snapshot_received(snapshots->replica);
+    snapshots->complete(snapshots->arg);
 }
 
 /* ---- struct bulk_events ---- */
@@ -129,7 +143,6 @@ struct snapshots *snapshots_new(const char *data, void (*complete)(void *arg), v
         snapshots->data = data;
         snapshots->complete = complete;
         snapshots->arg = arg;
-        snapshots->pinned = UINT64_MAX;
     }
     return snapshots;
 }
@@ -140,16 +153,16 @@ enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct rep
     const struct snapshot_sender_env env = {
         .context = snapshots,
         .checkpoint = checkpoint,
-        .pin = pin,
         .ended = ended,
         .random = random_id,
     };
+    const struct snapshot_receiver_env receiver_env = {
+        .context = snapshots, .fits = fits, .complete = on_complete};
 
     snapshots->replica = replica;
     snapshots->store = store;
     snapshots->sender = snapshot_sender_new(loop, peers, snapshots->data, BYTES_PER_S, &env);
-    snapshots->receiver =
-        snapshot_receiver_new(loop, peers, snapshots->data, snapshots->complete, snapshots->arg);
+    snapshots->receiver = snapshot_receiver_new(loop, peers, snapshots->data, &receiver_env);
     snapshots->saver = saver_new(loop, store, snapshots->data);
     return snapshots->sender != NULL && snapshots->receiver != NULL && snapshots->saver != NULL
                ? ERR_OK
@@ -169,14 +182,14 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica)
 
 uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index)
 {
-    uint64_t received = snapshot_receiver_index(snapshots->receiver);
-    uint64_t last = received < snapshots->pinned ? received : snapshots->pinned;
+    uint64_t last = snapshot_receiver_index(snapshots->receiver);
 
     return last < index ? last + 1 : index;
 }
 
-void snapshots_start(struct snapshots *snapshots)
+void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index)
 {
+    snapshots->compacted_index = compacted_index;
     snapshots->started = true;
 }
 

@@ -33,12 +33,13 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica);
 enum err snapshots_save(struct snapshots *snapshots, const Wire__Save *wanted,
                         struct save_state *out);
 
-/* Returns the index up to which the log can be compacted, at most `index`. While a snapshot is being transferred, the
+/* Returns the index up to which the log can be compacted, at most `index`. While a snapshot is being received, the
  * log must keep the entries after that snapshot. */
 uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index);
 
-/* Call when consensus has started. Offers are accepted from then on. */
-void snapshots_start(struct snapshots *snapshots);
+/* Call when consensus has started, or cannot start for lack of a store. Offers are accepted from
+ * then on. `compacted_index` is the last entry before the log; a snapshot must be newer. */
+void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index);
 
 /* Once per turn of the loop. */
 void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms);

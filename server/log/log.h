@@ -5,7 +5,7 @@
  * kill -9, power loss and torn writes.
  *
  * The segments are named `%020u.log`, by their first index. The folder has three more files. `vote` holds the
- * {term, vote} record in two 512-byte slots, each with a counter and a checksum. `end` is a second record of where the
+ * {term, vote} record in four 512-byte slots, each with a counter and a checksum. `end` is a second record of where the
  * log ends. `reserve` occupies space that is released when the disk is full.
  *
  * The functions on struct log block, and only one thread at a time may write: the log thread, or the simulator.
@@ -107,7 +107,7 @@ void log_close(struct log *log);
  * The caller is then allowed to repeat the call. No other write is allowed before that retry, except log_compact. After
  * any other error the caller must end the process and never retry (docs/internals/consensus.md, "The log on disk"). */
 
-/* Makes {term, vote} durable in both slots, so that one bad sector cannot destroy it. */
+/* Makes {term, vote} durable with one fdatasync, and in three slots, so that two bad sectors cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 
 /* Durably records that the log has lost the entry with this index and term. Call when another replica reports the loss.

@@ -35,8 +35,9 @@
 /* Between batches, the free space is checked after this time or this many bytes, whichever comes first. */
 #define SPACE_BUSY_MS    50
 #define SPACE_BUSY_BYTES (256u * KIB)
-#define END_SYNC_MS      1000 /* minimum interval between syncs of the file `end` */
-#define END_SYNC_PART    10   /* a slow disk spends at most about 1/10 of its time on these syncs */
+#define END_SYNC_MS      1000  /* minimum interval between syncs of the file `end` */
+#define END_SYNC_MS_MAX  60000 /* maximum interval */
+#define END_SYNC_PART    10 /* a slow disk spends at most about 1/10 of its time on these syncs */
 /* After a batch the thread looks this often whether the entries were committed, for at most COMMIT_WAIT_MS. If the loop
  * woke the thread for that, each write would cost one more switch of threads. Usually the next batch comes sooner,
  * and records the commit index at no cost. */
@@ -238,6 +239,14 @@ static void save_commit(struct log_thread *thread)
     }
 }
 
+/* Sets the next sync of the file `end`, after a sync that began at `begin_us`. */
+static void postpone_end(struct log_thread *thread, uint64_t begin_us)
+{
+    uint64_t took_us = MIN(now_us() - begin_us, END_SYNC_MS_MAX * 1000 / END_SYNC_PART);
+
+    thread->end_due_us = now_us() + MAX(END_SYNC_MS * 1000, took_us * END_SYNC_PART);
+}
+
 static void sync_end(struct log_thread *thread)
 {
     uint64_t begin_us = now_us();
@@ -256,7 +265,7 @@ static void sync_end(struct log_thread *thread)
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     end_busy_time(thread);
     CHECK(pthread_mutex_unlock(&thread->lock) == 0);
-    thread->end_due_us = now_us() + MAX(END_SYNC_MS * 1000, (now_us() - begin_us) * END_SYNC_PART);
+    postpone_end(thread, begin_us);
 }
 
 /* Removes old segments if the loop has asked for it. */
@@ -370,8 +379,13 @@ static void wait_for_work(struct log_thread *thread)
 static bool do_batch(struct log_thread *thread, struct batch *batch)
 {
     gather(thread, batch);
+    uint64_t begin_us = now_us();
     bool is_done = write_batch(thread, &batch->save);
 
+    if (batch->save.save_term) {
+        /* Leases run out during an election, so the file `end` must not delay the new leader's first entries. */
+        postpone_end(thread, begin_us);
+    }
     CHECK(pthread_mutex_lock(&thread->lock) == 0);
     end_busy_time(thread);
     struct job_queue *queue = is_done ? &thread->done : &thread->dropped;

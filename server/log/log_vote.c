@@ -1,30 +1,36 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The {term, vote} record: a file of two slots of one sector each.
+ * The {term, vote} record: a file of four slots of one sector each. A save writes three of them, with one fdatasync.
  *
+ *     | every record | even records | odd records | every record |
  *     slot: magic number, counter, term, vote, zeros, checksum (struct log_slot)
  *
  * Invariants:
- *   1. The intact slot with the higher counter is the record.
- *   2. A vote is sent to the candidate only after both slots have it, each with an fdatasync of its own
- *      (docs/internals/consensus.md, "Terms and votes"). So a crash leaves one intact slot, and one bad sector never
- *      loses a vote that was sent.
+ *   1. The intact slot with the highest counter is the record.
+ *   2. A vote is sent only after three slots have it, so two bad sectors never lose it. Damage to both ends of the file
+ *      that includes its middle leaves no intact slot, and so is detected. A crash that ruins all sectors of a save
+ *      leaves the previous record (docs/internals/consensus.md, "Terms and votes").
  *   3. At start the record is rewritten before it is trusted, because an earlier failed sync may have left it in the
  *      page cache only.
- *   4. If neither slot is intact, the file is left untouched until there is a new vote. Repairing it would hide the
- *      loss from the next start.
+ *   4. If no slot is intact, the file is left untouched until there is a new vote. Repairing it would hide the loss
+ *      from the next start.
+ *   5. The first slot always has the newest record, because releases up to feature level 14 read only two slots.
  */
 #include <fcntl.h>
 #include <string.h>
 
-#include "common/check.h"
 #include "common/plant.h"
 #include "server/log/log_internal.h"
 
 #define VOTE_NAME     "vote"
 #define VOTE_TMP_NAME "vote.tmp"
 #define VOTE_MAGIC    UINT64_C(0x51464c4f47564f54) /* "QFLOGVOT" */
-#define SLOTS         2u
+#define SLOTS         4u
+
+/* Sets of slots. */
+#define SLOT_BIT(slot) (1u << (slot))
+#define OUTER_SLOTS    (SLOT_BIT(0) | SLOT_BIT(SLOTS - 1))
+#define ALL_SLOTS      (SLOT_BIT(SLOTS) - 1)
 
 struct record {
     uint64_t counter;
@@ -32,14 +38,13 @@ struct record {
     uint64_t vote;
 };
 
-/* Encodes the record with `counter`. */
-static void encode(uint8_t sector[static LOG_SECTOR_BYTES], const struct record *record,
-                   uint64_t counter)
+static void encode(uint8_t sector[static LOG_SECTOR_BYTES], const struct record *record)
 {
-    log_slot_encode(sector, VOTE_MAGIC, (struct log_slot){{counter, record->term, record->vote}});
+    log_slot_encode(sector, VOTE_MAGIC,
+                    (struct log_slot){{record->counter, record->term, record->vote}});
 }
 
-/* Reads the newer intact slot. *out_whole is true if there is one. */
+/* Reads the newest intact slot. *out_whole is true if there is one. */
 static enum err read_record(struct log_file *file, struct record *out, bool *out_whole)
 {
     uint64_t size = 0;
@@ -60,39 +65,45 @@ static enum err read_record(struct log_file *file, struct record *out, bool *out
     return err;
 }
 
-/* Writes the record to both slots, the older slot first. While one slot is being written, the other is intact. So the
- * previous record survives until the new one is durable. */
-static enum err write_slots(struct log *log, const struct record *record)
+/* Writes the record to a set of slots, and syncs the file. */
+static enum err write_slots(struct log *log, const struct record *record, unsigned slots)
 {
+    uint8_t sector[LOG_SECTOR_BYTES];
     enum err err = ERR_OK;
-    size_t count = PLANT(VOTE_ONE_SLOT, 1, SLOTS);
 
-    for (size_t i = 0; i < count && err == ERR_OK; i++) {
-        uint64_t counter = record->counter + i;
-        uint8_t slot[LOG_SECTOR_BYTES];
-        encode(slot, record, counter);
-        err =
-            log_file_write(&log->vote_file, slot, sizeof(slot), counter % SLOTS * LOG_SECTOR_BYTES);
-        if (err == ERR_OK) {
-            err = log_file_sync(&log->vote_file);
+    encode(sector, record);
+    for (size_t i = 0; i < SLOTS && err == ERR_OK; i++) {
+        if ((slots & SLOT_BIT(i)) != 0) {
+            err = log_file_write(&log->vote_file, sector, sizeof(sector), i * LOG_SECTOR_BYTES);
         }
     }
     if (err == ERR_OK) {
-        log->vote_counter = record->counter + count - 1;
+        err = log_file_sync(&log->vote_file);
+    }
+    if (err == ERR_OK) {
+        log->vote_counter = record->counter;
     }
     return err;
 }
 
-/* Writes both slots to a new file and renames it durably. */
+static unsigned slots_of(const struct record *record)
+{
+    unsigned slots =
+        PLANT(VOTE_ALL_SLOTS, ALL_SLOTS, OUTER_SLOTS | SLOT_BIT(1 + record->counter % 2));
+
+    return PLANT(VOTE_ONE_SLOT, SLOT_BIT(0), slots);
+}
+
+/* Writes all slots to a new file and renames it durably. */
 static enum err rewrite_file(struct log *log, const struct record *record)
 {
     uint8_t slots[SLOTS][LOG_SECTOR_BYTES];
     enum err err =
         log_file_open(&log->disk, VOTE_TMP_NAME, O_RDWR | O_CREAT | O_TRUNC, &log->vote_file);
 
-    CHECK_OP(record->counter % SLOTS, ==, 0);
-    encode(slots[0], record, record->counter);
-    encode(slots[1], record, record->counter + 1);
+    for (size_t i = 0; i < SLOTS; i++) {
+        encode(slots[i], record);
+    }
     if (err == ERR_OK) {
         err = log_file_write(&log->vote_file, slots, sizeof(slots), 0);
     }
@@ -102,7 +113,18 @@ static enum err rewrite_file(struct log *log, const struct record *record)
     if (err != ERR_OK) {
         log_file_close(&log->vote_file);
     }
-    log->vote_counter = record->counter + 1;
+    log->vote_counter = record->counter;
+    return err;
+}
+
+/* Rewrites the slots in place. Each has its own sync, because it is unknown which of the others are durable. */
+static enum err rewrite_slots(struct log *log, const struct record *record)
+{
+    enum err err = log_file_open(&log->disk, VOTE_NAME, O_RDWR, &log->vote_file);
+
+    for (unsigned i = 0; i < SLOTS && err == ERR_OK; i++) {
+        err = write_slots(log, record, SLOT_BIT(i));
+    }
     return err;
 }
 
@@ -120,23 +142,16 @@ static void note_name(void *arg, const char *name)
     found->segment = found->segment || log_segment_parse_name(name, &first_index);
 }
 
-/* Rewrites the record with the same term and vote, but new counters. */
+/* Rewrites the record with the same term and vote, but a new counter. */
 static enum err renew(struct log *log, const struct record *record, bool has_file)
 {
-    struct record next = *record;
+    const struct record next = {record->counter + 1, record->term, record->vote};
     enum err err = ERR_OK;
 
-    next.counter += has_file ? SLOTS - record->counter % SLOTS : 0;
     do {
         err = rewrite_file(log, &next);
     } while (log_make_room(log, &err));
-    if (err != ERR_NO_SPACE || !has_file) {
-        return err;
-    }
-    /* There is no space for a new file: write in place. */
-    next.counter = record->counter + 1;
-    err = log_file_open(&log->disk, VOTE_NAME, O_RDWR, &log->vote_file);
-    return err == ERR_OK ? write_slots(log, &next) : err;
+    return err == ERR_NO_SPACE && has_file ? rewrite_slots(log, &next) : err;
 }
 
 enum err log_vote_open(struct log *log, struct log_state *state)
@@ -168,8 +183,8 @@ enum err log_save_term(struct log *log, uint64_t term, uint64_t vote)
         return ERR_IO;
     }
     do {
-        err = log->vote_file.disk != NULL ? write_slots(log, &record)
-                                          : rewrite_file(log, &(struct record){0, term, vote});
+        err = log->vote_file.disk != NULL ? write_slots(log, &record, slots_of(&record))
+                                          : rewrite_file(log, &record);
     } while (log_make_room(log, &err));
     log->failed = err != ERR_OK && err != ERR_NO_SPACE;
     return err;

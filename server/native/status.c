@@ -160,14 +160,20 @@ enum err admin_save(struct read *read)
 {
     const struct replica_env *env = &read->replica->env;
     struct save_state state = {.is_ready = false};
-    enum err err =
-        env->save != NULL ? env->save(env->context, read->request->save, &state) : ERR_UNSUPPORTED;
+    bool is_local = read->client->origin.trusted && read->client->origin.key == 0;
+    Wire__Save wanted = *read->request->save;
 
+    /* A backup has all data, whatever the modes and the limits of a key. So it goes only to callers that could read the
+     * data folder too. The others get the name of a file there. */
+    wanted.streams = wanted.streams && is_local;
+    wanted.reads = wanted.reads && is_local;
+    enum err err = env->save != NULL ? env->save(env->context, &wanted, &state) : ERR_UNSUPPORTED;
     if (err != ERR_OK) {
         return err;
     }
-    read->answer.saved = WIRE(Saved, saved, .ready = state.is_ready, .bytes = state.bytes,
-                              .path = wire_text(state.path));
+    read->answer.saved =
+        WIRE(Saved, saved, .ready = state.is_ready, .bytes = state.bytes,
+             .path = wire_text(state.path), .streams = state.streams, .data = state.data);
     return read_send(read, ERR_OK);
 }
 

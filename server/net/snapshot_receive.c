@@ -32,8 +32,7 @@ struct snapshot_receiver {
     uv_loop_t *loop;
     struct peer_conns *peers;
     const char *data;
-    void (*complete)(void *arg);
-    void *arg;
+    struct snapshot_receiver_env env;
     uint64_t from;            /* the sender; 0: no transfer in progress */
     struct snapshot snapshot; /* as offered */
     struct peer_conn *conn;
@@ -163,7 +162,7 @@ static void on_synced(uv_work_t *work, int status)
         send_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
         receiver->is_complete = true;
         close_conn(receiver);
-        receiver->complete(receiver->arg);
+        receiver->env.complete(receiver->env.context);
     }
 }
 
@@ -335,7 +334,15 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
         return err;
     }
     if (receiver->from != 0) {
-        reset(receiver);
+        /* The files of the older snapshot must go first. The sender repeats its offer. */
+        snapshot_done(&snapshot);
+        discard(receiver);
+        return ERR_OK;
+    }
+    if (!receiver->env.fits(receiver->env.context, snapshot.index, snapshot_bytes(&snapshot))) {
+        send_end(receiver, from, snapshot.id, false /* installed */);
+        snapshot_done(&snapshot);
+        return ERR_OK;
     }
     receiver->snapshot = snapshot;
     receiver->from = from;
@@ -380,14 +387,14 @@ uint64_t snapshot_receiver_index(const struct snapshot_receiver *receiver)
 /* ---- lifecycle ---- */
 
 struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_conns *peers,
-                                                const char *data, void (*complete)(void *arg),
-                                                void *arg)
+                                                const char *data,
+                                                const struct snapshot_receiver_env *env)
 {
     struct snapshot_receiver *receiver = calloc(1, sizeof(*receiver));
 
     if (receiver != NULL) {
         *receiver = (struct snapshot_receiver){
-            .loop = loop, .peers = peers, .data = data, .complete = complete, .arg = arg, .fd = -1};
+            .loop = loop, .peers = peers, .data = data, .env = *env, .fd = -1};
     }
     return receiver;
 }

@@ -18,10 +18,19 @@
 
 struct snapshot_receiver;
 
-/* `complete` is called once, when a snapshot is ready to install. Returns NULL if out of memory. */
+/* The callbacks that the receiver needs from its owner. */
+struct snapshot_receiver_env {
+    void *context;
+    /* True if the disk has room for an offered snapshot. Otherwise the offer is declined. */
+    bool (*fits)(void *context, uint64_t index, uint64_t bytes);
+    /* Called once, when a snapshot is ready to install. */
+    void (*complete)(void *context);
+};
+
+/* Returns NULL if out of memory. */
 struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_conns *peers,
-                                                const char *data, void (*complete)(void *arg),
-                                                void *arg);
+                                                const char *data,
+                                                const struct snapshot_receiver_env *env);
 
 /* Handles a snapshot offer. `applied` is this replica's applied index. If the snapshot is not newer than `applied`,
  * nothing is fetched. The sender is then told that this replica already has the content. Fails with ERR_MALFORMED if

@@ -3,8 +3,7 @@
  * The sending side of snapshots. The files come from a checkpoint of the store.
  *
  * Invariants:
- *   1. During a transfer, the checkpoint is kept and the log entries after it are not compacted. Otherwise the receiver
- *      would need another snapshot as soon as it has this one.
+ *   1. The checkpoint is kept while it has a receiver.
  *   2. Each connection has at most one read in progress, so a receiver cannot make us hold more than one chunk in
  *      addition to its stream's buffer.
  */
@@ -111,14 +110,12 @@ static void start_removing(struct snapshot_sender *sender)
     sender->removing = true;
 }
 
-/* Removes the checkpoint and unpins the log. */
 static void drop_snapshot(struct snapshot_sender *sender)
 {
     if (sender->snapshot.id != 0) {
         snapshot_done(&sender->snapshot);
         start_removing(sender);
     }
-    sender->env.pin(sender->env.context, UINT64_MAX);
 }
 
 static void end_receiver(struct snapshot_sender *sender, struct receiver *receiver, uint64_t index)
@@ -181,7 +178,6 @@ static void take_checkpoint(struct snapshot_sender *sender)
         return;
     }
     sender->checkpointing = true;
-    sender->env.pin(sender->env.context, sender->snapshot.index);
 }
 
 static void on_removed(uv_work_t *work, int status)

@@ -24,8 +24,6 @@ struct snapshot_sender_env {
      * calls snapshot_sender_checkpointed when it is done. */
     enum err (*checkpoint)(void *context, const char *folder, uint64_t *out_index,
                            uint64_t *out_term);
-    /* Pins the log entries above `index`, so that compaction keeps them. An index of UINT64_MAX removes the pin. */
-    void (*pin)(void *context, uint64_t index);
     /* Called when a receiver has installed the snapshot at `index`. `index` is 0 if the receiver has given up. */
     void (*ended)(void *context, uint64_t replica, uint64_t index);
     uint64_t (*random)(void *context);

@@ -30,6 +30,8 @@ struct raft *raft_new(const struct raft_config *config, const struct raft_start 
         return NULL;
     }
     raft->config = *config;
+    raft->config.tail_bytes_max =
+        config->tail_bytes_max != 0 ? config->tail_bytes_max : RAFT_TAIL_BYTES_MAX;
     raft->now_ms = start->now_ms;
     raft->random = config->seed ^ config->id * UINT64_C(0xD6E8FEB86659FD93);
     raft->saved_term = start->term;

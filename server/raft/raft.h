@@ -217,6 +217,7 @@ struct raft_config {
     uint32_t heartbeat_ms; /* 50 */
     uint32_t election_min_ms; /* 300 */
     uint32_t election_max_ms; /* 600 */
+    size_t tail_bytes_max;    /* of unapplied entries in memory; 0: RAFT_TAIL_BYTES_MAX */
 };
 
 /* The state on disk at start. */
@@ -263,8 +264,7 @@ enum err raft_step(struct raft *raft, const struct raft_event *event);
 const struct raft_effects *raft_effects(struct raft *raft);
 void raft_effects_done(struct raft *raft);
 
-/* Returns the entry without taking a reference. Returns NULL if the entry must be read from disk. Memory holds all
- * unapplied entries that arrived since the start, up to RAFT_TAIL_BYTES_MAX. */
+/* Returns the entry without taking a reference, or NULL if it must be read from disk (see tail_bytes_max). */
 struct raft_entry *raft_entry_at(const struct raft *raft, uint64_t index);
 
 struct raft_peer_status {

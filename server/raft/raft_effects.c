@@ -198,7 +198,7 @@ const struct raft_effects *raft_effects(struct raft *raft)
     struct raft_effects *effects = &raft->effects;
     struct raft_log *log = &raft->log;
 
-    raft_log_trim(log, done_index(raft));
+    raft_log_trim(log, done_index(raft), raft->config.tail_bytes_max);
     if (raft->role == RAFT_LEADER) {
         raft_leader_flush(raft);
     } else {

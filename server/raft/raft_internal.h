@@ -64,8 +64,8 @@ bool raft_log_has_loss(const struct raft_log *log);
 bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term);
 /* Drops the oldest entries from memory. Only durable and committed entries are dropped. The entries up to `done_index`
  * are dropped while memory holds more than RAFT_TAIL_BYTES_MIN. The entries after `done_index` might still be needed.
- * They are dropped only while memory holds more than RAFT_TAIL_BYTES_MAX. */
-void raft_log_trim(struct raft_log *log, uint64_t done_index);
+ * They are dropped only while memory holds more than `bytes_max`. */
+void raft_log_trim(struct raft_log *log, uint64_t done_index, size_t bytes_max);
 /* Searches backward from *index for the newest entry whose term is at most `term`. Stores its index in *index and its
  * term in *out_term. If the search reaches an entry whose term is unknown, it stops there and sets *out_term to 0. */
 void raft_log_find_term(const struct raft_log *log, uint64_t term, uint64_t *index,

@@ -272,10 +272,11 @@ bool raft_log_note_stored(struct raft_log *log, uint64_t index, uint64_t term)
     return true;
 }
 
-void raft_log_trim(struct raft_log *log, uint64_t done_index)
+void raft_log_trim(struct raft_log *log, uint64_t done_index, size_t bytes_max)
 {
-    while (log->tail_bytes >
-               (log->tail_first <= done_index ? RAFT_TAIL_BYTES_MIN : RAFT_TAIL_BYTES_MAX) &&
+    size_t bytes_min = MIN(RAFT_TAIL_BYTES_MIN, bytes_max);
+
+    while (log->tail_bytes > (log->tail_first <= done_index ? bytes_min : bytes_max) &&
            log->tail_first <= log->durable_index && log->tail_first <= log->commit_index) {
         struct raft_entry *entry = *slot(log, log->tail_first);
         log->tail_bytes -= raft_entry_bytes(entry);

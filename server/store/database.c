@@ -49,8 +49,9 @@ _Noreturn void store_die(const char *event, const char *error)
 
 enum err database_error(const char *text)
 {
-    /* There is no need to test for EDQUOT, because disk_quota.c maps it to ENOSPC. */
-    return strstr(text, strerror(ENOSPC)) != NULL ? ERR_NO_SPACE : ERR_IO;
+    bool is_full = strstr(text, strerror(ENOSPC)) != NULL || strstr(text, strerror(EDQUOT)) != NULL;
+
+    return is_full ? ERR_NO_SPACE : ERR_IO;
 }
 
 bool database_file_is(const char *name, const char *extension)
@@ -254,7 +255,6 @@ void database_close(struct database *database)
     rocksdb_readoptions_destroy(database->persisted_options);
     rocksdb_writeoptions_destroy(database->write_options);
     rocksdb_options_destroy(database->options);
-    free(database->incoming);
     free(database->folder);
     free(database);
 }

@@ -2,7 +2,7 @@
  *
  * The store's interface to RocksDB: point reads, scans, writes and checkpoints. A failed read, write or flush
  * ends the process, because a replica that cannot trust its disk must stop. Nothing is lost by that, since the log has
- * all changes that the store lacks. A full disk does not end the process: the store waits until there is space.
+ * all changes that the store lacks. A full disk does not end the process: the store must then be reopened.
  *
  * A row is "cached" if it can be read without waiting for the disk, else "cold".
  */
@@ -51,9 +51,15 @@ bool database_get_persisted(const struct database *database, const void *key, si
  * need not be durable before a flush, because the WAL is off. Any thread may call this, one at a time. After either of
  * these errors, no row has changed:
  *   ERR_BUSY      RocksDB is behind with its flushes or compactions.
- *   ERR_NO_SPACE  The disk is full. RocksDB checks for space every 5 s and resumes by itself. Earlier writes may still
- *                 be in its memtables, so they are lost only if the database is closed now. Do not close it. */
+ *   ERR_NO_SPACE  The disk is full, or a quota is used up. Reads still work, but write nothing more. */
 enum err database_write(struct database *database, const struct row_map *map);
+
+/* True if a flush or a compaction has met a full disk, so that RocksDB refuses writes. Call from the thread that
+ * writes. */
+bool database_is_blocked(struct database *database);
+
+/* True while RocksDB flushes or compacts. Any thread may call this. */
+bool database_is_working(const struct database *database);
 
 /* Returns the growth after which the store must be flushed: STORE_FLUSH_BYTES, or less on a small disk. */
 uint64_t database_flush_bytes(const struct database *database);

@@ -9,12 +9,8 @@
 
 #include "server/store/database.h"
 
-/* The file in the store's folder in which a table is written before RocksDB ingests it. */
-#define INCOMING_NAME "incoming"
-
 struct database {
     char *folder;                             /* owned */
-    char *incoming;                           /* owned; the path of INCOMING_NAME */
     rocksdb_options_t *options;               /* owned */
     rocksdb_t *db;                            /* owned */
     rocksdb_readoptions_t *read_options;      /* owned; for reads of single rows */
@@ -23,7 +19,6 @@ struct database {
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
     uint64_t flush_bytes;
     _Atomic uint64_t written_bytes;
-    bool was_full; /* a write or a flush has failed on a full disk */
 };
 
 /* Maps a RocksDB error text to ERR_NO_SPACE or ERR_IO. RocksDB's C API has no error codes. */
@@ -34,6 +29,3 @@ bool database_file_is(const char *name, const char *extension);
 
 /* Returns a numeric property of RocksDB, such as "rocksdb.is-write-stopped". */
 uint64_t database_property(const struct database *database, const char *name);
-
-/* Removes the file INCOMING_NAME if it exists. A failure ends the process. */
-void database_remove_incoming(const struct database *database);

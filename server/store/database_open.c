@@ -292,6 +292,17 @@ static bool take_space(const char *path, size_t bytes)
     return disk_err(disk_close(fd, result)) != ERR_NO_SPACE;
 }
 
+/* A release of feature level 14 can leave the file `incoming` after a crash. It is either a table that RocksDB has not
+ * ingested, or a second name of a table that it has. */
+static void remove_incoming(const char *folder)
+{
+    char path[PATH_MAX];
+
+    if (snprintf(path, sizeof(path), "%s/incoming", folder) < PATH_MAX) {
+        (void)unlink(path);
+    }
+}
+
 /* Opens RocksDB for writing. Deletes the reserve file first, so that RocksDB can use the space. Afterwards recreates
  * the reserve file for the next start, even if the open has failed. Stores RocksDB's error text in *out_text. */
 static enum err open_with_reserve(struct database *database, char **out_text, struct buffer *error)
@@ -313,7 +324,7 @@ static enum err open_with_reserve(struct database *database, char **out_text, st
                             database->folder, (unsigned)(RESERVE_BYTES / MIB));
     }
     if (database->db != NULL) {
-        database_remove_incoming(database); /* left by a crash */
+        remove_incoming(database->folder);
     }
     (void)take_space(path, RESERVE_BYTES);
     return err;
@@ -330,9 +341,7 @@ enum err database_open(const struct store_options *options, struct database **ou
         return err;
     }
     struct database *database = calloc(1, sizeof(*database));
-    if (database == NULL || (database->folder = strdup(options->folder)) == NULL ||
-        asprintf(&database->incoming, "%s/" INCOMING_NAME, options->folder) < 0) {
-        free(database != NULL ? database->folder : NULL);
+    if (database == NULL || (database->folder = strdup(options->folder)) == NULL) {
         free(database);
         (void)buffer_printf(error, "cannot open the store: %s", err_text(ERR_MEMORY));
         return ERR_MEMORY;

@@ -21,6 +21,12 @@ struct disk_use {
     uint64_t log;    /* all files of the log */
     uint64_t usable; /* free + store + log: the part of the disk that other files leave */
 
+    /* The store has met a full disk. It writes nothing until it is reopened, which is worthwhile once `needed` is
+     * free. */
+    bool is_blocked;
+    uint64_t needed;
+
+    bool is_writing; /* a flush or a compaction is running */
     bool is_reclaiming;
     /* The newest reclaim found `found_live` in the store when the replica expected `expected_live`. */
     uint64_t found_live;

@@ -6,6 +6,7 @@
  */
 #include "server/store/meter.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -17,6 +18,9 @@
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/disk.h"
+
+/* A reopened store needs this much beside its rows: its reserve, and the next entries of the log. */
+#define REOPEN_BYTES (3u * MIB)
 
 #define SCAN_MS 1000u
 #define SCAN_TIGHT_MS \
@@ -55,6 +59,15 @@ static uint64_t folder_bytes(const char *folder)
     return bytes;
 }
 
+/* True if a disk quota forbids a file of this size. statvfs does not show the quotas of users and groups. */
+static bool exceeds_quota(const char *folder, uint64_t bytes)
+{
+    int fd = open(folder, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    int result = fd >= 0 ? fallocate(fd, 0, 0, (off_t)bytes) : -1;
+
+    return disk_close(fd, result) != 0 && errno == EDQUOT;
+}
+
 void meter_renew(struct meter *meter, bool is_thorough)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -63,22 +76,30 @@ void meter_renew(struct meter *meter, bool is_thorough)
     CHECK_OP(pthread_mutex_lock(&meter->lock), ==, 0);
     uint64_t interval_ms = disk_is_tight(&meter->use) ? SCAN_TIGHT_MS : SCAN_MS;
     bool scans = is_thorough || now_ms >= meter->scanned_ms + interval_ms;
+    uint64_t needed = meter->use.needed;
     CHECK_OP(pthread_mutex_unlock(&meter->lock), ==, 0);
 
     /* A flush that ends between these steps is counted twice, which is the safe side. */
     uint64_t unflushed = database_bytes(meter->database, DATABASE_MEMTABLES);
     uint64_t tables = database_bytes(meter->database, DATABASE_TABLES);
     uint64_t blobs = database_bytes(meter->database, DATABASE_BLOBS);
+    bool is_writing = database_is_working(meter->database);
     uint64_t store = scans ? folder_bytes(meter->store_folder) : 0;
     uint64_t log = scans ? folder_bytes(meter->log_folder) : 0;
     if (statvfs(meter->store_folder, &disk) != 0) {
         return; /* the old measurement is better than none */
     }
+    uint64_t free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
+    if (needed != 0 && free_bytes >= needed && exceeds_quota(meter->store_folder, needed)) {
+        free_bytes = 0;
+    }
 
     CHECK_OP(pthread_mutex_lock(&meter->lock), ==, 0);
     struct disk_use *use = &meter->use;
     use->total = (uint64_t)disk.f_blocks * disk.f_frsize;
-    use->free = (uint64_t)disk.f_bavail * disk.f_frsize;
+    use->free = free_bytes;
+    use->is_blocked = needed != 0;
+    use->is_writing = is_writing;
     use->unflushed = unflushed;
     use->tables = tables;
     use->blobs = blobs;
@@ -93,6 +114,17 @@ void meter_renew(struct meter *meter, bool is_thorough)
         meter->scanned_ms = now_ms;
     }
     CHECK_OP(pthread_mutex_unlock(&meter->lock), ==, 0);
+}
+
+void meter_note_blocked(struct meter *meter, uint64_t waiting_bytes)
+{
+    uint64_t rows = database_bytes(meter->database, DATABASE_MEMTABLES) + waiting_bytes;
+
+    CHECK_OP(pthread_mutex_lock(&meter->lock), ==, 0);
+    /* One flush is enough, because the log can then be shortened by about as much. */
+    meter->use.needed = MIN(rows, database_flush_bytes(meter->database)) + REOPEN_BYTES;
+    CHECK_OP(pthread_mutex_unlock(&meter->lock), ==, 0);
+    meter_renew(meter, /* is_thorough */ true);
 }
 
 struct meter *meter_new(const struct store_options *options, struct database *database)

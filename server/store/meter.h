@@ -17,5 +17,8 @@ void meter_free(struct meter *meter);
 /* Measures again. Unless `is_thorough`, the folders are scanned only if their last scan is old. */
 void meter_renew(struct meter *meter, bool is_thorough);
 
+/* Records that the store has met a full disk, while a map of `waiting_bytes` was not yet in RocksDB. */
+void meter_note_blocked(struct meter *meter, uint64_t waiting_bytes);
+
 /* Returns the newest measurement. The fields about reclaiming are zero. */
 struct disk_use meter_get(struct meter *meter);

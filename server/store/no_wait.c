@@ -4,14 +4,17 @@
  * faster than handing the read to another thread. RocksDB can restrict a read to its own cache, but that would miss the
  * rows in the kernel's page cache. So this file makes pread() fail instead of waiting for the disk.
  *
- * The pread() below interposes that of the C library for the whole process (RocksDB's C API has no hook for file I/O).
+ * RocksDB's C API has no hook for file I/O. So open() and pread() below interpose those of the C library for the whole
+ * process. They change nothing outside of the non-blocking mode. The Makefile links this file only into quorumd.
  */
-/* With _FORTIFY_SOURCE, pread() is an inline function, so this file could not define it. */
+/* With _FORTIFY_SOURCE, these are inline functions, so this file could not define them. */
 #undef _FORTIFY_SOURCE
 
 #include "server/store/no_wait.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -24,16 +27,30 @@ void no_wait_begin(void)
     has_failed = false;
 }
 
-bool no_wait_refuses(void)
-{
-    has_failed = has_failed || is_on;
-    return is_on;
-}
-
 bool no_wait_end(void)
 {
     is_on = false;
     return has_failed;
+}
+
+/* Opening always may block. RocksDB would also get EAGAIN for the Bloom filter of the new table, and then keep using the
+ * table without its filter. */
+int open(const char *file, int oflag, ...)
+{
+    va_list arguments;
+    mode_t mode = 0;
+
+    if (is_on) {
+        has_failed = true;
+        errno = EAGAIN;
+        return -1;
+    }
+    if ((oflag & O_CREAT) != 0 || (oflag & O_TMPFILE) == O_TMPFILE) {
+        va_start(arguments, oflag);
+        mode = va_arg(arguments, mode_t);
+        va_end(arguments);
+    }
+    return open64(file, oflag, mode);
 }
 
 ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)

@@ -45,6 +45,18 @@ void snapshot_done(struct snapshot *snapshot)
     *snapshot = (struct snapshot){.id = 0};
 }
 
+uint64_t snapshot_bytes(const struct snapshot *snapshot)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < snapshot->file_count; i++) {
+        if (__builtin_add_overflow(bytes, snapshot->files[i].bytes, &bytes)) {
+            return UINT64_MAX;
+        }
+    }
+    return bytes;
+}
+
 bool snapshot_name_is_good(const char *name, size_t len)
 {
     /* Key names allow the same characters, and also '@'. So reuse their check and exclude '@'. */
@@ -84,6 +96,48 @@ enum err snapshot_list(const char *folder, struct snapshot *out)
     out->files = (void *)files.data;
     out->file_count = files.len / sizeof(*out->files);
     return err;
+}
+
+/* ---- dropping the store ---- */
+
+enum err snapshot_drop_store(const char *data)
+{
+    int result = rename(path_of(data, "store").text, path_of(data, "store.dropped").text);
+
+    return disk_err(result == 0 ? disk_sync(data) : result);
+}
+
+bool snapshot_is_awaited(const char *data)
+{
+    return exists(path_of(data, "store.dropped").text) &&
+           !exists(path_of(data, "incoming.complete").text);
+}
+
+static int remove_file(void *arg, int folder_fd, const char *name)
+{
+    (void)arg;
+    return unlinkat(folder_fd, name, 0);
+}
+
+/* Removes the files of a dropped store. Returns 0, or -1 with errno. */
+static int empty_dropped(const char *data)
+{
+    struct path dropped = path_of(data, "store.dropped");
+
+    if (!exists(dropped.text)) {
+        return 0;
+    }
+    /* The rename may not be durable yet. A power failure must not bring back a store that lacks files. */
+    return disk_sync(data) == 0 ? disk_for_each(dropped.text, remove_file, NULL) : -1;
+}
+
+/* Durably removes the mark of a dropped store. Returns 0, or -1 with errno. */
+static int remove_dropped(const char *data)
+{
+    if (rmdir(path_of(data, "store.dropped").text) != 0) {
+        return errno == ENOENT ? 0 : -1;
+    }
+    return disk_sync(data);
 }
 
 /* ---- receiving ---- */
@@ -162,6 +216,9 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
 {
     enum err err = disk_err(disk_remove_folder(path_of(data, "checkpoint").text));
 
+    if (err == ERR_OK) {
+        err = disk_err(empty_dropped(data));
+    }
     *out_installing = err == ERR_OK && exists(path_of(data, "incoming.complete").text);
     if (*out_installing) {
         err = disk_err(swap(data));
@@ -176,7 +233,7 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
 
 enum err snapshot_install_end(const char *data)
 {
-    if (disk_remove_folder(path_of(data, "store.old").text) != 0) {
+    if (disk_remove_folder(path_of(data, "store.old").text) != 0 || remove_dropped(data) != 0) {
         return err_from_errno(errno);
     }
     /* Remove incoming.complete last. As long as it exists, the next start repeats this step. */

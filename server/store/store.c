@@ -265,6 +265,11 @@ bool store_is_writing(const struct store *store)
     return store_thread_is_busy(store->thread);
 }
 
+bool store_is_flushing(const struct store *store)
+{
+    return database_is_working(store->database);
+}
+
 /* Freezes the active overlay if it has rows. */
 static void freeze(struct store *store)
 {
@@ -325,7 +330,7 @@ static bool take_back(struct store *store)
     }
     if (store->checkpoint == CHECKPOINT_RUNS) {
         store->checkpoint = CHECKPOINT_ENDED;
-        store->checkpoint_err = result.checkpoint_err;
+        store->checkpoint_err = result.err;
     }
     if (store->job_has_map && result.is_written) {
         store_thread_dispose(store->thread, overlay_take_frozen(&store->overlay));
@@ -403,6 +408,9 @@ bool store_get_persisted(const struct store *store, const void *key, size_t key_
 
 enum err store_checkpoint_start(struct store *store, const char *folder)
 {
+    if (meter_get(store->meter).is_blocked) {
+        return ERR_NO_SPACE;
+    }
     if (store->checkpoint != CHECKPOINT_NONE) {
         return ERR_BUSY;
     }
@@ -424,10 +432,12 @@ enum err store_checkpoint_start(struct store *store, const char *folder)
 bool store_checkpoint_poll(struct store *store, enum err *out_err)
 {
     advance(store);
-    if (store->checkpoint != CHECKPOINT_ENDED) {
+    if (store->checkpoint == CHECKPOINT_NONE ||
+        (store->checkpoint != CHECKPOINT_ENDED && !meter_get(store->meter).is_blocked)) {
         return false;
     }
-    *out_err = store->checkpoint_err;
+    /* A blocked thread keeps its job, but never looks at the folder again. */
+    *out_err = store->checkpoint == CHECKPOINT_ENDED ? store->checkpoint_err : ERR_NO_SPACE;
     store->checkpoint = CHECKPOINT_NONE;
     free(store->checkpoint_folder);
     store->checkpoint_folder = NULL;
@@ -441,6 +451,7 @@ void store_disk_use(const struct store *store, struct disk_use *out)
     *out = meter_get(store->meter);
     out->unflushed += overlay_bytes(&store->overlay);
     reclaim_report(store->reclaim, out);
+    out->is_writing = out->is_writing || store_is_writing(store);
     out->is_reclaiming = out->is_reclaiming || store->reclaim_waits;
 }
 
@@ -527,17 +538,13 @@ enum err store_open(const struct store_options *options, struct store **out, str
     return err;
 }
 
-void store_close(struct store *store)
+/* Makes all rows durable. Call after store_thread_begin_close, while there is no job. */
+static enum err write_rest(struct store *store)
 {
-    if (store == NULL) {
-        return;
-    }
-    store_warm_end(store->warm);
-    fetch_free(store->fetch);
-    store_thread_begin_close(store->thread);
-    store_thread_wait(store->thread);
-    bool is_written = take_back(store);
-    while (is_written && !store->read_only && !overlay_is_empty(&store->overlay)) {
+    struct store_result result;
+    bool is_written = true;
+
+    while (is_written && !overlay_is_empty(&store->overlay)) {
         if (store->overlay.frozen[0] == NULL) {
             freeze(store);
         }
@@ -545,10 +552,29 @@ void store_close(struct store *store)
         store_thread_wait(store->thread);
         is_written = take_back(store);
     }
-    if (!store->read_only && (!is_written || store_thread_flush(store->thread) != ERR_OK)) {
-        log_warn("store", "closed_on_full_disk",
-                 "action=\"the next start applies the missing entries from the log\"");
+    if (!is_written) {
+        return ERR_NO_SPACE;
+    }
+    store_thread_give(store->thread, &(struct store_job){.flush_waits = true});
+    store_thread_wait(store->thread);
+    CHECK(store_thread_take_back(store->thread, &result));
+    return result.err;
+}
+
+enum err store_close(struct store *store)
+{
+    if (store == NULL) {
+        return ERR_OK;
+    }
+    store_warm_end(store->warm);
+    fetch_free(store->fetch);
+    store_thread_begin_close(store->thread);
+    store_thread_wait(store->thread);
+    enum err err = take_back(store) ? ERR_OK : ERR_NO_SPACE;
+    if (err == ERR_OK && !store->read_only) {
+        err = write_rest(store);
     }
     store_thread_close(store->thread);
     store_free(store);
+    return err;
 }

@@ -38,10 +38,10 @@ struct store_options {
  * tree. Can fail with ERR_IO, ERR_CORRUPT, ERR_BUSY, ERR_NO_SPACE or ERR_MEMORY, and then `error` gets one sentence. */
 enum err store_open(const struct store_options *options, struct store **out, struct buffer *error);
 
-/* Freezes, writes and flushes all rows, stops the thread and closes the store. If the disk is full, rows that do not
- * fit are skipped; the log still has their entries. A running checkpoint may be left unfinished. `store` may be
- * NULL. */
-void store_close(struct store *store);
+/* Freezes, writes and flushes all rows, stops the thread and closes the store. Fails with ERR_NO_SPACE or ERR_BUSY if a
+ * full disk or a long stall keeps the newest rows from becoming durable. A running checkpoint may be left unfinished.
+ * `store` may be NULL. */
+enum err store_close(struct store *store);
 
 /* Returns the key-value interface through which the tree accesses its rows. It is valid while the store is open. A
  * failed RocksDB read logs an error and ends the process with status 1. */
@@ -59,9 +59,12 @@ void store_poll(struct store *store, uint64_t now_ms, uint64_t log_bytes);
 /* True from the start of a write until the store_poll that sees its end. */
 bool store_is_writing(const struct store *store);
 
+/* True while RocksDB flushes or compacts in the background. Can block. */
+bool store_is_flushing(const struct store *store);
+
 /* True if the active overlay is full and a frozen overlay is still being written. The caller must then stop applying
- * log entries until `wake` is called. On a full disk, the write is retried every 500 ms. The store stays full until the
- * write succeeds. Any other disk error is logged and ends the process with status 1. */
+ * log entries until `wake` is called. After a full disk the write never ends, and the caller must reopen the store
+ * (disk_use.is_blocked). Any other disk error is logged and ends the process with status 1. */
 bool store_is_full(const struct store *store);
 
 /* Reads a row as of the last flush. A crash would leave the row in this state. Appends the value to *out. Returns false
@@ -73,7 +76,8 @@ bool store_get_persisted(const struct store *store, const void *key, size_t key_
 /* Starts a checkpoint in `folder`. The checkpoint has all current rows, including the applied index. Call between two
  * log entries. The folder must not exist. Its parent must exist on the store's file system, because files are
  * hard-linked. The caller is allowed to apply log entries meanwhile. `wake` is called when the checkpoint ends. Fails
- * with ERR_BUSY if an earlier checkpoint is still running or has not been polled. Can also fail with ERR_MEMORY. */
+ * with ERR_BUSY if an earlier checkpoint is still running or has not been polled. Can also fail with ERR_NO_SPACE or
+ * ERR_MEMORY. */
 enum err store_checkpoint_start(struct store *store, const char *folder);
 
 /* Returns true once, when the checkpoint has ended, and stores the result in *out_err. Call between two entries. With

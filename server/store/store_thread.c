@@ -12,8 +12,9 @@
  * IDLE: the thread uses no map. GIVEN: the thread reads the map, which must not change. DONE: the map's rows are in
  * RocksDB, unless the thread gave up at close.
  *
- * On a full disk or a stall, the thread retries the same job until it succeeds, because later rows must not reach
- * RocksDB before earlier ones. Nothing is at risk meanwhile, because the log has all entries.
+ * After a stall, the thread retries the same job, because later rows must not reach RocksDB before earlier ones. A full
+ * disk blocks the store for good: the job stays GIVEN until the store closes. Nothing is at risk, because the log has
+ * all entries.
  *
  * Invariants:
  *   1. `lock` guards all fields below it; `busy` belongs to the loop.
@@ -23,14 +24,12 @@
 #include "server/store/store_thread.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <time.h>
 
 #include "common/check.h"
-#include "common/disk.h"
 #include "common/limits.h"
 #include "common/logging.h"
 
@@ -38,12 +37,6 @@
  * may be waiting for space. */
 #define MEASURE_MS       1000
 #define MEASURE_TIGHT_MS 50
-
-/* Retry interval on a full disk. RocksDB itself looks for space every 5 s. */
-#define RETRY_MS 500
-/* The process needs a restart after this many "disk full" errors from RocksDB on a disk that has space. */
-#define RETRIES_WITH_SPACE_MAX 120
-#define ENOUGH_SPACE_BYTES     (256u * MIB) /* more than a flush of all memtables needs */
 
 /* The pause before a stalled write is retried. RocksDB slows writes down to a rate, and charges a refused write to that
  * budget too. Early retries would therefore turn the slowdown into a stop. So the first pause is the time that the
@@ -65,12 +58,9 @@ struct store_thread {
     void (*wake)(void *arg);
     void *wake_arg;
     struct meter *meter; /* not owned */
-    int folder_fd;
     bool busy;
     pthread_t thread;
-    bool is_full; /* store thread only: the last attempt found no space */
-    /* Number of consecutive failures while the disk had free space. Only the store thread uses this field. */
-    unsigned retries_with_space;
+    bool is_blocked; /* store thread only */
 
     pthread_mutex_t lock;
     /* signaled when a field below changes; the loop and the store thread can both wait on it */
@@ -79,7 +69,7 @@ struct store_thread {
     struct store_job job;
     struct store_result result;
     struct row_map *garbage; /* owned; a map that the store thread should free */
-    bool closing;            /* do not call `wake` and do not wait for disk space */
+    bool closing;            /* do not call `wake` and give up a blocked job */
     bool ending;             /* the thread must end */
 };
 
@@ -111,66 +101,38 @@ static struct timespec time_after(long ms)
     return time;
 }
 
-/* Sleeps until there is work or the disk statistics are stale. The caller holds the lock. */
-static void wait_for_work(struct store_thread *thread)
+/* Sleeps until a field changes or the measurements of the disk are stale. The caller holds the lock. */
+static void wait_for_change(struct store_thread *thread)
 {
     const struct disk_use use = meter_get(thread->meter);
     struct timespec until = time_after(disk_is_tight(&use) ? MEASURE_TIGHT_MS : MEASURE_MS);
+    int code = pthread_cond_clockwait(&thread->changed, &thread->lock, CLOCK_MONOTONIC, &until);
 
-    if (thread->state == JOB_GIVEN || thread->garbage != NULL || thread->ending) {
+    CHECK(code == 0 || code == ETIMEDOUT);
+}
+
+/* Ends all writing. `map` is the map that RocksDB has refused, or NULL. */
+static void block(struct store_thread *thread, const struct row_map *map)
+{
+    if (thread->is_blocked) {
         return;
     }
-    int code = pthread_cond_clockwait(&thread->changed, &thread->lock, CLOCK_MONOTONIC, &until);
-    CHECK(code == 0 || code == ETIMEDOUT);
+    thread->is_blocked = true;
+    log_warn("store", "disk_full", "action=\"is reopened when there is space\"");
+    meter_note_blocked(thread->meter, map != NULL ? row_map_bytes(map) : 0);
 }
 
-/* True if ENOUGH_SPACE_BYTES can really be allocated. The test calls fallocate, because free blocks might be
- * unavailable under a disk quota. */
-static bool has_space(const struct store_thread *thread)
+/* Only measures the disk from now on. */
+static void wait_for_close(struct store_thread *thread)
 {
-    int fd = openat(thread->folder_fd, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-    bool is_full = fd >= 0 && fallocate(fd, 0, 0, ENOUGH_SPACE_BYTES) != 0 && errno != EOPNOTSUPP;
-
-    (void)disk_close(fd, 0);
-    return !is_full;
-}
-
-/* Decides whether to retry a step that ended with `err`. If the disk was full, waits RETRY_MS and returns true. Returns
- * false for any other outcome. Always returns false once the store is closing. */
-static bool try_again(struct store_thread *thread, enum err err)
-{
-    struct timespec until = time_after(RETRY_MS);
-    int code = 0;
-
-    if (err != ERR_NO_SPACE) {
-        if (thread->is_full) {
-            log_info("store", "disk_has_space", "action=\"resumes writing\"");
-        }
-        thread->is_full = false;
-        thread->retries_with_space = 0;
-        return false;
-    }
-    if (!thread->is_full) {
-        log_warn("store", "disk_full", "action=retry retry_ms=%d", RETRY_MS);
-    }
-    thread->is_full = true;
-    meter_renew(thread->meter, /* is_thorough */ false);
-    thread->retries_with_space =
-        meter_get(thread->meter).free < ENOUGH_SPACE_BYTES ? 0 : thread->retries_with_space + 1;
-    if (thread->retries_with_space > RETRIES_WITH_SPACE_MAX) {
-        if (has_space(thread)) {
-            store_die("write_failed", "RocksDB reports a full disk although there is free space");
-        }
-        thread->retries_with_space = 0;
-    }
     lock(thread);
-    while (!thread->closing && code == 0) {
-        code = pthread_cond_clockwait(&thread->changed, &thread->lock, CLOCK_MONOTONIC, &until);
+    while (!thread->closing) {
+        wait_for_change(thread);
+        unlock(thread);
+        meter_renew(thread->meter, /* is_thorough */ false);
+        lock(thread);
     }
-    CHECK(code == 0 || code == ETIMEDOUT);
-    bool retries = !thread->closing;
     unlock(thread);
-    return retries;
 }
 
 /* Sleeps for pause_ms, or until RocksDB accepts writes at full speed. Returns the time slept. */
@@ -243,27 +205,24 @@ static enum err flush(struct store_thread *thread, bool wait)
 /* Runs the job without holding the lock. That is safe because the map does not change while the state is JOB_GIVEN. */
 static struct store_result do_job(struct store_thread *thread, const struct store_job *job)
 {
-    /* Wait for the flush only if this is a checkpoint. Other flushes run in the background, while later overlays are
-     * written to the next memtable. */
-    bool wait = job->checkpoint != NULL;
-    struct store_result result = {.is_written = true};
-    enum err err = ERR_OK;
+    bool wait = job->flush_waits || job->checkpoint != NULL;
+    enum err err = thread->is_blocked ? ERR_NO_SPACE : ERR_OK;
 
-    if (job->map != NULL) {
-        do {
-            err = write_map(thread, job->map);
-        } while (try_again(thread, err));
-        result.is_written = err == ERR_OK;
+    if (err == ERR_OK && job->map != NULL) {
+        err = write_map(thread, job->map);
     }
+    struct store_result result = {.is_written = err == ERR_OK};
     if (err == ERR_OK && (job->flush || wait)) {
-        do {
-            err = flush(thread, wait);
-        } while (try_again(thread, err));
+        err = flush(thread, wait);
+    }
+    if (err == ERR_NO_SPACE) {
+        block(thread, result.is_written ? NULL : job->map);
+        wait_for_close(thread);
     }
     if (err == ERR_OK && job->checkpoint != NULL) {
         err = database_checkpoint(thread->database, job->checkpoint);
     }
-    result.checkpoint_err = err;
+    result.err = err;
     return result;
 }
 
@@ -288,11 +247,14 @@ static void *run(void *arg)
     (void)pthread_setname_np(pthread_self(), "store");
     for (bool continues = true; continues;) {
         lock(thread);
-        wait_for_work(thread);
+        if (thread->state != JOB_GIVEN && thread->garbage == NULL && !thread->ending) {
+            wait_for_change(thread);
+        }
         bool has_job = thread->state == JOB_GIVEN;
         struct store_job job = thread->job;
         struct row_map *garbage = thread->garbage;
         thread->garbage = NULL;
+        bool is_open = !thread->closing;
         continues = has_job || !thread->ending;
         unlock(thread);
 
@@ -300,6 +262,8 @@ static void *run(void *arg)
             struct store_result result = do_job(thread, &job);
             meter_renew(thread->meter, /* is_thorough */ false);
             end_job(thread, result);
+        } else if (is_open && !thread->is_blocked && database_is_blocked(thread->database)) {
+            block(thread, /* map */ NULL);
         } else {
             meter_renew(thread->meter, /* is_thorough */ false);
         }
@@ -312,7 +276,6 @@ static void thread_free(struct store_thread *thread)
 {
     (void)pthread_cond_destroy(&thread->changed);
     (void)pthread_mutex_destroy(&thread->lock);
-    (void)disk_close(thread->folder_fd, 0);
     row_map_free(thread->garbage);
     free(thread);
 }
@@ -331,14 +294,9 @@ enum err store_thread_open(const struct store_options *options, struct database 
         .meter = meter,
         .wake = options->wake,
         .wake_arg = options->wake_arg,
-        .folder_fd = open(options->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .changed = PTHREAD_COND_INITIALIZER,
     };
-    if (thread->folder_fd < 0) {
-        thread_free(thread);
-        return ERR_IO;
-    }
     if (pthread_create(&thread->thread, NULL, run, thread) != 0) {
         thread_free(thread);
         return ERR_MEMORY;
@@ -352,12 +310,6 @@ void store_thread_begin_close(struct store_thread *thread)
     lock(thread);
     thread->closing = true;
     signal_and_unlock(thread);
-}
-
-enum err store_thread_flush(struct store_thread *thread)
-{
-    CHECK(!thread->busy);
-    return flush(thread, /* wait */ true);
 }
 
 void store_thread_close(struct store_thread *thread)

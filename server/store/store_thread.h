@@ -19,27 +19,24 @@ struct store_thread;
 struct store_job {
     /* A map to write, or NULL. It must not change until store_thread_take_back returns the job. */
     const struct row_map *map;
-    bool flush; /* begin a flush */
+    bool flush;       /* begin a flush; later maps go to the next memtable meanwhile */
+    bool flush_waits; /* flush, and wait for the end of that */
     /* If not NULL, flush everything and create a checkpoint in this folder. */
     const char *checkpoint;
 };
 
 struct store_result {
     bool is_written; /* false if the store closed while a full disk or a stall blocked the write */
-    enum err checkpoint_err;
+    enum err err;    /* of the first step that has failed */
 };
 
 /* Starts the thread on an open database. The thread also keeps the meter current. Both must outlive the thread. Can
- * fail with ERR_MEMORY or ERR_IO. */
+ * fail with ERR_MEMORY. */
 enum err store_thread_open(const struct store_options *options, struct database *database,
                            struct meter *meter, struct store_thread **out);
 
-/* From now on the thread neither calls `wake` nor waits for disk space. */
+/* From now on the thread neither calls `wake` nor keeps a job that a full disk has blocked. */
 void store_thread_begin_close(struct store_thread *thread);
-
-/* Makes all written rows durable, in the calling thread. Call it after store_thread_begin_close, while there is no job.
- * Fails with ERR_NO_SPACE, or with ERR_BUSY after a long stall. */
-enum err store_thread_flush(struct store_thread *thread);
 
 /* Ends the thread after its current job. Call store_thread_begin_close first. */
 void store_thread_close(struct store_thread *thread);

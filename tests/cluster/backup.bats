@@ -107,7 +107,7 @@ tree_of()
     fails 1 '*No such file*' ctl 1 snapshot save "$T/no/such/folder"
 }
 
-@test "a snapshot saved on the replica's disk is not copied, and a killed save does not block the next one" {
+@test "a killed save does not block the next one" {
     start_ensemble 1
     mount_tree a 1
     head -c 8M /dev/urandom | split -b 1M - "$T/a/"
@@ -115,8 +115,7 @@ tree_of()
     wait_for 10 test -e "$T/1/data/saving"
     kill -9 "$!"
     echo "of another host" >"$T/snapshot.partial"
-    # The file size limit proves that quorumctl does not copy the snapshot.
-    (ulimit -f 1 && timeout 10 quorumctl --server "unix:$T/1/sock" snapshot save "$T/snapshot")
+    ctl 1 snapshot save "$T/snapshot"
     [ "$(stat -c '%a %u %h' "$T/snapshot")" = "600 0 1" ]
     ctl 1 snapshot show "$T/snapshot" | grep "^nodes 9"
     [ ! -e "$T/1/data/saved" ]
@@ -158,13 +157,31 @@ tree_of()
     grep -A 1 ^rename "$T/calls" | grep '^fsync(.*/backups>) *= 0'
 }
 
-@test "snapshot save on another host does not take the snapshot file of that host's own replica" {
+@test "a reader that pauses keeps its save, and a failed write is reported with its own cause" {
+    start_ensemble 1
+    mount_tree a 1
+    head -c 4M /dev/urandom | split -b 1M - "$T/a/"
+    # The other save retries for longer than the replica waits for a silent client.
+    ctl 1 snapshot save - | { head -c 1 && fails 1 '*BUSY*' ctl 1 snapshot save "$T/other" >&2 && cat; } >"$T/slow"
+    ctl 1 snapshot show "$T/slow" | grep "^nodes 5"
+    mkdir "$T/a/backups"
+    ctl 1 quota --bytes 1000 /backups
+    fails 1 '*Disk quota exceeded' ctl 1 snapshot save "$T/a/backups/snapshot"
+    not grep -wE 'open|pread|write|fsync' <(nm --defined-only --extern-only "$QUORUMFS_BIN/quorumctl")
+}
+
+@test "an admin key gets a snapshot only through the data folder, and not from that of another replica" {
     needs_root
     start_ensemble 1
+    ctl 1 key add --admin admin >"$T/admin.key"
+    chmod 600 "$T/admin.key"
+    local save=(quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/admin.key" snapshot save "$T/snapshot")
     mkdir "$T/other"
     echo "half of another one" >"$T/other/saved"
-    run -1 unshare --mount sh -c 'mount --bind "$1/other" "$1/1/data" &&
-        quorumctl --server "unix:$1/1/sock" snapshot save "$1/snapshot"' sh "$T"
+    run -1 unshare --mount sh -c 'mount --bind "$0/other" "$0/1/data" && "$@"' "$T" "${save[@]}"
     [[ $output == *"the file belongs to another replica"*"on the host of the replica that answers"* ]]
     [ ! -e "$T/snapshot" ]
+    "${save[@]}"
+    ctl 1 snapshot show "$T/snapshot"
+    [ ! -e "$T/1/data/saved" ]
 }

@@ -8,12 +8,12 @@ load ../lib/cluster
 
 SETTINGS=$SMALL_SEGMENTS
 
-# vote I: prints the term and vote of replica I. Fails if the two slots of its vote file differ.
+# vote I: prints the term and vote of replica I. Fails if the outer slots of its vote file differ.
 vote()
 {
     local first second
     first=$(od -An -j 16 -N 16 -t u8 --endian=big "$T/$1/data/log/vote")
-    second=$(od -An -j 528 -N 16 -t u8 --endian=big "$T/$1/data/log/vote")
+    second=$(od -An -j 1552 -N 16 -t u8 --endian=big "$T/$1/data/log/vote")
     matches "$second" "$first" && echo "$first"
 }
 
@@ -73,7 +73,7 @@ grow_to_three()
     end_replicas
     before=$(vote 2)
     file=$T/2/data/log/vote
-    for damage in 'flip_bit "$file" 100' 'flip_bit "$file" 612' 'truncate -s 512 "$file"'; do
+    for damage in 'flip_bit "$file" 100' 'flip_bit "$file" 1636' 'truncate -s 512 "$file"'; do
         eval "$damage"
         starts_and_ends 2
         prints "$before" vote 2

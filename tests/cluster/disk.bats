@@ -190,20 +190,89 @@ make_leader()
     check_load 1 x
 }
 
-@test "a snapshot that does not fit is refused and does not take the log's space" {
-    start_on_small_disks 2
-    head -c 900000 /dev/urandom >"$T/data"
-    for i in $(seq 12); do
-        ctl 1 create "/$i" - <"$T/data"
+# create_large I FIRST LAST: creates or rewrites nodes of 1 MiB that do not compress.
+create_large()
+{
+    local i
+    head -c 1M /dev/urandom >"$T/data"
+    for i in $(seq "$2" "$3"); do
+        ctl "$1" create "/$i" - <"$T/data" &>/dev/null || ctl "$1" set "/$i" - <"$T/data"
     done
-    ctl 2 sync
-    ctl 2 snapshot save "$T/snapshot"
-    leave_free 2 24
-    fails 1 '*NO_SPACE*' ctl 2 snapshot save "$T/second"
-    not has_logged 2 "event=disk_low "
-    [ ! -e "$T/disk2/data/saved" ]
-    rm "$T"/disk2/filler*
-    ctl 2 snapshot save "$T/second"
+}
+
+@test "a backup needs no space on the replica's disk, and gives up before it fills that disk" {
+    write_configs 1
+    on_small_disk 64 1
+    start_replicas
+    create_large 1 1 28
+    ctl 1 snapshot save "$T/snapshot"
+    ctl 1 snapshot show "$T/snapshot" | grep "^nodes 29"
+    fails 1 '*NO_SPACE*' ctl 1 snapshot save "$T/disk1/snapshot"
+    not has_logged 1 "event=disk_full "
+    [ -z "$(find "$T/disk1" -name 'snapshot*')" ]
+}
+
+@test "a store that has met a full disk is reopened when the tree is removed, although the other files stay" {
+    write_configs 1
+    on_small_disk 64 1
+    start_replicas
+    create_large 1 1 24
+    ctl 1 snapshot save /dev/null # flushes the store
+    ctl 1 create /unflushed - <"$T/data"
+    fill 1
+    fails 1 '*NO_SPACE*' ctl 1 snapshot save /dev/null
+    has_logged 1 "at=store event=disk_full "
+    ctl 1 rm /unflushed /{1..24}
+    logs 1 "reopening the store"
+    wait_for 30 ctl 1 create /after x
+    wait_for 30 has_writable "$T/disk1" 16
+}
+
+@test "a returning replica whose disk cannot hold two trees drops its store, and keeps its vote" {
+    SETTINGS=$SMALL_SEGMENTS write_configs 3
+    on_small_disk 64 2
+    start_replicas
+    create_large 1 1 28
+    catches_up 2 1
+    stop_replica 2
+    create_large 1 1 24
+    for i in 1 3; do
+        logs "$i" "event=log_compacted first_index=[0-9]{3}"
+        stop_replica "$i" # so that it keeps no entries in memory
+    done
+    start_replica 1
+    start_replica 3
+    start_replica 2
+    logs 2 "event=store_dropped " # once the leader has reclaimed its garbage
+    wait_for 30 takes_changes 2
+    ctl 2 get /24 | cmp - "$T/data"
+    [ ! -e "$T/disk2/data/store.dropped" ]
+    not grep event=member_wiped "$T"/?/log
+}
+
+@test "a replica that was killed after it had dropped its store is rebuilt, also without a leader" {
+    start_ensemble 3
+    ctl 1 create /a x
+    catches_up 2 1
+    catches_up 3 1
+    kill_replica 2
+    stop_replica 3
+    mv "$T/2/data/store" "$T/2/data/store.dropped"
+    daemon 2 --check
+    fails 1 '*has no tree*recover another replica*' daemon 2 --recover-alone --yes
+    start_replica 2
+    wait_for 30 takes_changes 2
+    prints x ctl 2 get /a
+}
+
+@test "a restore onto a disk that is too small fails, and leaves nothing" {
+    start_ensemble 1
+    create_large 1 1 12
+    ctl 1 snapshot save "$T/snapshot"
+    stop_replica 1
+    on_small_disk 12 1
+    fails 1 '*no space left*' daemon 1 --restore "$T/snapshot"
+    [ ! -e "$T/disk1/data/store" ]
 }
 
 writable_mib() { echo $(($(stat -f -c '%a * %S' "$1") / 1048576)); }
@@ -220,9 +289,8 @@ has_writable() { [ "$(writable_mib "$1")" -ge "$2" ]; }
     mkdir "$T/a/junk"
     promised=$(writable_mib "$T/a")
     [ "$promised" -ge 25 ]
-    # On a very busy machine a write may be refused because reclaiming takes too long, so these are tried again.
     for (( ; 2 * count < promised - 6; count++)); do
-        wait_for 30 cp "$T/data" "$T/a/junk/$count"
+        cp "$T/data" "$T/a/junk/$count"
     done
     while cp "$T/data" "$T/a/junk/$count" 2>"$T/error"; do
         count=$((count + 1))

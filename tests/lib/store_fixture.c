@@ -4,6 +4,7 @@
  */
 #include "tests/lib/store_fixture.h"
 
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -71,7 +72,7 @@ void store_fixture_open(struct store_fixture *fixture)
 
 void store_fixture_close(struct store_fixture *fixture)
 {
-    store_close(fixture->store);
+    (void)store_close(fixture->store);
     fixture->store = NULL;
 }
 
@@ -133,10 +134,18 @@ void store_fixture_freeze(struct store_fixture *fixture)
     store_poll(fixture->store, /* now_ms */ 0, STORE_FLUSH_BYTES);
 }
 
+void store_fixture_wait_for_flush(struct store_fixture *fixture)
+{
+    while (store_is_flushing(fixture->store)) {
+        (void)poll(NULL, 0, 1); /* RocksDB calls nothing at the end of a flush. */
+    }
+}
+
 void store_fixture_drain(struct store_fixture *fixture)
 {
     store_fixture_freeze(fixture);
     store_fixture_wait(fixture);
+    store_fixture_wait_for_flush(fixture);
     store_poll(fixture->store, /* now_ms */ 0, /* log_bytes */ 0);
 }
 

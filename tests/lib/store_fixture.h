@@ -53,7 +53,10 @@ void store_fixture_wait(struct store_fixture *fixture);
 /* Lets the log grow, so that the overlay is frozen and flushed. Its rows stay in memory until a later poll. */
 void store_fixture_freeze(struct store_fixture *fixture);
 
-/* Freezes the overlay and waits until RocksDB has its rows and the overlay has released them. */
+/* Waits until RocksDB has ended its flushes and compactions. */
+void store_fixture_wait_for_flush(struct store_fixture *fixture);
+
+/* Freezes the overlay and waits until RocksDB has flushed its rows and the overlay has released them. */
 void store_fixture_drain(struct store_fixture *fixture);
 
 void store_fixture_put(struct store_fixture *fixture, const char *key, const char *value);

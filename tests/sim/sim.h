@@ -7,13 +7,15 @@
  *     sim_world.c                           time, random numbers, faults
  *     sim_net.c                             connections between replicas
  *     sim_node.c, sim_save.c, sim_store.c   a replica, its log and its store
+ *     sim_space.c                           the space on its disk
  *     sim_serve.c                           connections between clients and replicas
  *     sim_client.c                          a client
  *     sim_load.c, sim_lock.c, sim_key.c,
- *     sim_history.c                         the requests of a client
+ *     sim_history.c, sim_rare.c             the requests of a client
  *     sim_model.c, sim_model_*.c            the model of the log
  *     sim_check.c                           invariants of the replicas
  *     sim_scene.c                           slow disks and links, with checks of progress
+ *     sim_scene_space.c                     scenes of small and full disks
  *     sim_restore.c                         restores of all data folders from older copies
  *     sim_damage.c                          a disk that returns other bytes than were written
  */
@@ -71,6 +73,10 @@ struct sim_rates {
     uint32_t session_ms;    /* the clients' session timeout */
     uint64_t copy_at_us;    /* all data folders are copied, to be put back later; 0: never */
     uint64_t damage_at_us;  /* when one disk is damaged or reverts to an old copy; 0: never */
+    uint64_t disk_bytes;    /* the size of each disk; 0: unknown, and never full */
+    uint64_t
+        ballast_bytes; /* until the faults end, each store and each snapshot is this much larger */
+    uint64_t snapshot_us; /* each snapshot takes this much longer */
 };
 
 /* The history of the ensemble, as the checks remember it. */
@@ -83,6 +89,19 @@ struct sim_known {
     uint64_t zxid_shown;  /* the newest state that any client has seen */
 };
 
+#define SIM_SECOND_US UINT64_C(1000000)
+
+struct sim_script {
+    const char *name;
+    void (*begin)(struct sim *sim);
+    void (*check)(struct sim *sim); /* runs ten times a second; may be NULL */
+    uint64_t duration_us;
+    uint64_t patience_us;
+    uint32_t session_ms;
+    void (*prepare)(
+        struct sim *sim); /* changes the rates and the nodes before they start; may be NULL */
+};
+
 /* The scene that a seed plays (sim_scene.c). */
 struct sim_scene {
     const struct sim_script *script; /* NULL: the seed mixes faults instead */
@@ -92,6 +111,11 @@ struct sim_scene {
     bool loses_entries;      /* no entry or command reaches another replica */
     struct sim_node *victim; /* the node that the scene is about, or NULL */
     uint64_t doomed_session; /* the session of client 0, if that client is not healthy */
+    unsigned step;           /* how far the script has come */
+    uint64_t step_us;        /* since when */
+    bool may_refuse;         /* writes may be refused for lack of space */
+    bool may_fill;           /* a disk may get full */
+    uint64_t refusals;
     struct sim_progress {
         uint64_t writes;
         uint64_t reads;
@@ -127,6 +151,7 @@ struct sim {
     uint64_t level_zxid; /* the entry that enabled FEATURE_ZOOKEEPER, or UINT64_MAX */
     uint64_t unready_us; /* when a leader was last seen that had not applied its first entry */
     struct sim_known known;
+    uint64_t operations; /* see sim_totals */
     struct sim_scene scene;
     struct sim_damage *damage; /* the disk fault in progress; NULL: none */
 };
@@ -145,6 +170,7 @@ struct sim_totals {
     uint64_t writes;
     uint64_t reads;
     uint64_t fingerprint;
+    uint64_t operations; /* the kinds that were applied, see sim_operations_in */
 };
 
 /* Runs one seed to its end with all checks. */
@@ -154,6 +180,13 @@ void sim_run(uint64_t seed, enum plant plant, bool trace, struct sim_totals *tot
 
 /* Decides whether this seed plays a scene. If so, sets the nodes, the rates and the end of the faults. */
 bool sim_scene_draw(struct sim *sim);
+/* Returns the lowest seed that plays scene number `at`, or 0 if there are fewer scenes. */
+uint64_t sim_scene_seed(size_t at);
+struct sim_node *sim_scene_leader(struct sim *sim); /* NULL: none */
+uint64_t sim_scene_played_us(const struct sim *sim);
+
+#define SIM_SPACE_SCRIPTS 8u
+extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */
 
 /* ---- older copies (sim_restore.c) ---- */
 

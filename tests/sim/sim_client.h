@@ -57,6 +57,8 @@ enum sim_write_kind {
     SIM_WRITE_OUTSIDE, /* tries to create a node outside the key's directory */
     SIM_WRITE_HISTORY, /* gives the root a history, or writes large data below it */
     SIM_WRITE_LARGE,   /* writes as much data as one entry takes */
+    SIM_WRITE_BULK,    /* creates, rewrites or removes a node with much data */
+    SIM_WRITE_RARE,    /* any of the remaining operations */
     SIM_WRITE_CLOSE,   /* closes the session */
 };
 
@@ -64,6 +66,8 @@ struct sim_write {
     uint64_t sequence; /* 0: this slot is free */
     enum sim_write_kind kind;
     uint64_t value;
+    uint64_t
+        partner; /* the sequence of the write that this one cancels, or that cancels it; 0: none */
     /* For lock operations, whose `value` is the end of the lock's range or a ticket. */
     Wire__LockSpace space;
     Wire__LockType type;
@@ -170,6 +174,7 @@ void sim_load_tick(struct sim_client *client);
 /* Starts the write under the next sequence number. Returns false if the window is full. */
 bool sim_load_begin(struct sim_client *client, const struct sim_write *write);
 void sim_load_send(struct sim_client *client, const struct sim_write *write, Wire__Op *op);
+size_t sim_load_room(const struct sim_client *client); /* free places in the window */
 void sim_load_resend(struct sim_client *client);
 void sim_load_answered(struct sim_client *client, const Wire__Answer *answer);
 void sim_load_event(struct sim_client *client, const Wire__Event *event);
@@ -187,10 +192,31 @@ void sim_key_use(struct sim_node *node, struct client_conn *conn, const Wire__To
 /* ---- the history of the root (sim_history.c) ---- */
 
 void sim_history_begin(struct sim_client *client);
+/* True if a pin cannot conflict with the limits of the history. */
+bool sim_history_allows_pins(const struct sim *sim);
 void sim_history_send(struct sim_client *client, const struct sim_write *write);
 /* Reads an earlier state from a replica that has applied entries. */
 void sim_history_check_step(struct sim_node *node);
 void sim_history_check_end(struct sim_node *node);
+
+/* ---- the remaining operations (sim_rare.c) ---- */
+
+#define SIM_BULK_BYTES (32u * KIB)
+
+enum sim_bulk_action {
+    SIM_BULK_CREATE,
+    SIM_BULK_REWRITE,
+    SIM_BULK_REMOVE,
+    SIM_BULK_ACTIONS,
+};
+
+/* Lets the first client that has room in its window change the bulk node with this number. */
+void sim_bulk_begin(struct sim *sim, enum sim_bulk_action action, uint64_t number);
+bool sim_bulk_exists(const struct sim *sim, uint64_t number);
+void sim_bulk_send(struct sim_client *client, const struct sim_write *write);
+
+void sim_rare_begin(struct sim_client *client);
+void sim_rare_send(struct sim_client *client, const struct sim_write *write);
 
 /* ---- their locks (sim_lock.c) ---- */
 

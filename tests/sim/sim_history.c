@@ -57,6 +57,11 @@ void sim_history_begin(struct sim_client *client)
     }
 }
 
+bool sim_history_allows_pins(const struct sim *sim)
+{
+    return limit_of(sim) == LIMIT_MINUTE;
+}
+
 void sim_history_send(struct sim_client *client, const struct sim_write *write)
 {
     enum limit limit = limit_of(client->sim);

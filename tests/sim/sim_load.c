@@ -288,6 +288,12 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
     case SIM_WRITE_LARGE:
         send_large(client, write);
         break;
+    case SIM_WRITE_BULK:
+        sim_bulk_send(client, write);
+        break;
+    case SIM_WRITE_RARE:
+        sim_rare_send(client, write);
+        break;
     case SIM_WRITE_CLOSE:
         send_close(client, write);
         break;
@@ -329,7 +335,7 @@ void sim_load_close(struct sim_client *client)
     }
 }
 
-static size_t free_writes(const struct sim_client *client)
+size_t sim_load_room(const struct sim_client *client)
 {
     size_t count = 0;
     for (size_t i = 0; i < SIM_WINDOW; i++) {
@@ -342,7 +348,7 @@ static size_t free_writes(const struct sim_client *client)
 static void begin_staged(struct sim_client *client)
 {
     uint64_t value = client->values + 1;
-    if (free_writes(client) <= parts_of(value)) {
+    if (sim_load_room(client) <= parts_of(value)) {
         return;
     }
     client->values = value;
@@ -410,6 +416,8 @@ static void begin_write(struct sim_client *client)
               ++client->values);
     } else if (dice < 84 && client->sim->level_zxid != UINT64_MAX) {
         sim_history_begin(client);
+    } else if (dice < 90 && client->sim->level_zxid != UINT64_MAX) {
+        sim_rare_begin(client);
     } else {
         begin(client, SIM_WRITE_CREATE, ++client->values);
     }
@@ -428,6 +436,18 @@ static void locked(struct sim_client *client)
         }
     }
     client->has_lock = true;
+}
+
+static void refused(struct sim_client *client)
+{
+    struct sim *sim = client->sim;
+    if (!sim->scene.may_refuse) {
+        sim_failed(sim, "a write is refused although the tree has room", client->id, 0);
+    }
+    sim->scene.refusals++;
+    client->writes_done += sim->healing ? 0 : 1;
+    client->cached[client->id].valid =
+        false; /* An earlier copy of the write may have been applied. */
 }
 
 static void write_answered(struct sim_client *client, struct sim_write *write,
@@ -450,7 +470,11 @@ static void write_answered(struct sim_client *client, struct sim_write *write,
     if (err == ERR_UNSUPPORTED && answer->zxid < client->sim->level_zxid) {
         return; /* Some replicas have not yet reported support for the feature level. */
     }
-    sim_model_check_write(client, done.sequence, answer);
+    if (err == ERR_DISK_LOW) {
+        refused(client);
+        return;
+    }
+    sim_model_check_write(client, &done, answer);
     client->writes_done++;
     if (done.kind == SIM_WRITE_SETUP) {
         client->setup = done.value + 1;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The program `sim`. `sim SEEDS [FIRST]` runs SEEDS seeds, repeats the last one, and writes TAP. `sim --seed N` replays
+ * The program `sim`. `sim SEEDS [FIRST]` runs SEEDS seeds and each scene, repeats the last seed, and writes TAP.
+ * `sim --seed N` replays
  * one seed with a trace. sim_teeth.c shows that the simulator finds bugs.
  */
 #include <inttypes.h>
@@ -13,6 +14,8 @@
 #include "common/logging.h"
 #include "common/parse.h"
 #include "tests/sim/sim.h"
+
+#define SEEDS_FOR_ALL 100u
 
 static char running[64]; /* the TAP line to print if a CHECK in the server fails */
 
@@ -42,7 +45,7 @@ static int test(uint64_t seeds, uint64_t first)
     struct sim_totals again = {0};
     char text[160];
     int failures = 0;
-    printf("1..2\n");
+    printf("1..4\n");
     for (uint64_t i = 0; i < seeds; i++) {
         run(first + i, false /* no trace */, &totals);
     }
@@ -54,6 +57,22 @@ static int test(uint64_t seeds, uint64_t first)
     run(first + seeds - 1, false /* no trace */, &again);
     failures +=
         report(2, again.fingerprint == totals.fingerprint, "a seed gives the same run twice");
+    for (size_t i = 0; sim_scene_seed(i) != 0; i++) {
+        if (sim_scene_seed(i) < first || sim_scene_seed(i) >= first + seeds) {
+            run(sim_scene_seed(i), false /* no trace */, &totals);
+        }
+    }
+    failures += report(3, true, "every scene is played to its end");
+    /* Some operations are rare, so a short run gets more seeds. */
+    for (uint64_t i = seeds; i < SEEDS_FOR_ALL && sim_operations_missing(totals.operations) != NULL;
+         i++) {
+        run(first + i, false /* no trace */, &totals);
+    }
+    const char *missing = sim_operations_missing(totals.operations);
+    failures += report(4, missing == NULL, "every operation of the log is applied");
+    if (missing != NULL) {
+        printf("# no client or replica has used `%s`: add it to tests/sim/sim_rare.c\n", missing);
+    }
     return failures == 0 ? 0 : 1;
 }
 

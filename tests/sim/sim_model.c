@@ -2,7 +2,7 @@
  *
  * The simplest possible model of the log: a map of paths, the sessions, and the expected answer of each command. The
  * first replica that applies an entry passes it to the model. All other replicas must apply the same bytes. The model
- * supports only the operations that simulated clients use.
+ * supports the operations only in the forms that simulated clients use.
  *
  * Checks (a violation calls sim_failed):
  *   1. An index holds the same entry on all replicas, before and after crashes.
@@ -50,15 +50,6 @@ struct model_session {
     uint64_t closed_us; /* UINT64_MAX: still open */
 };
 
-/* The header of a value in `nodes`. The node's data follows the header. */
-struct model_node {
-    uint64_t ino;
-    uint64_t owner;
-    uint64_t within; /* session of its ephemeral parent directory; 0: none */
-    uint64_t creates;
-    uint64_t xattr; /* value of the node's attribute; 0: none */
-};
-
 struct moment {
     uint64_t zxid;
     uint64_t value;
@@ -83,6 +74,7 @@ struct sim_model {
     struct moments registers[SIM_CLIENTS];
     struct sim_locks *locks;
     uint64_t last_ino;
+    bool has_history;
     uint64_t keys[SIM_CLIENTS]; /* the id of each client's key; 0: none */
 };
 
@@ -307,6 +299,7 @@ static enum err create(struct sim_model *model, uint64_t session, const Wire__Cr
     char path[NAME_MAX_SIM];
     uint64_t number = 0;
     uint64_t goes_with = 0;
+    const ProtobufCBinaryData none = {0};
     CHECK(op->at->path.len + 11 < sizeof path);
     (void)snprintf(path, sizeof path, "%.*s", (int)op->at->path.len,
                    (const char *)op->at->path.data);
@@ -325,7 +318,8 @@ static enum err create(struct sim_model *model, uint64_t session, const Wire__Cr
         .owner = op->ephemeral && goes_with == 0 ? session : 0,
         .within = goes_with,
     };
-    node_put(model, path, strlen(path), &node, &op->data);
+    node_put(model, path, strlen(path), &node,
+             op->kind == WIRE__KIND__KIND_DIR ? &none : &op->data);
     (void)snprintf(outcome->name, sizeof outcome->name, "%s", strrchr(path, '/') + 1);
     return ERR_OK;
 }
@@ -414,7 +408,9 @@ static enum err write_data(struct sim_model *model, uint64_t index, uint64_t ses
     struct buffer staged = {0};
     enum err err = ERR_STAGE_LOST;
     if (op->n_ranges != 0) {
-        return ERR_OK; /* a write to /q, whose data the model ignores */
+        /* a write to a directory, whose data the model ignores */
+        return omap_get(model->nodes, op->at->path.data, op->at->path.len) != NULL ? ERR_OK
+                                                                                   : ERR_NO_NODE;
     }
     if (op->stage == 0) {
         return write_register(model, index, op, &op->append);
@@ -475,6 +471,10 @@ static enum err multi(struct sim_model *model, uint64_t index, const Wire__Comma
                       struct outcome *outcome)
 {
     const Wire__MultiOp *op = command->op->multi;
+    if (op->parts[0]->body_case == WIRE__PART__BODY_CHUNK) {
+        model->last_ino++; /* The staged chunk of sim_rare.c takes an id. */
+        return ERR_OK;
+    }
     if (op->n_parts > 2) {
         return ERR_NO_NODE;
     }
@@ -483,6 +483,41 @@ static enum err multi(struct sim_model *model, uint64_t index, const Wire__Comma
 }
 
 /* ---- commands ---- */
+
+/* Returns the sequence and the index of the command that has this sequence's slot, or NULL. */
+static const uint8_t *answer_find(const struct sim_model *model, uint64_t session,
+                                  uint64_t sequence)
+{
+    uint8_t key[16];
+    put_be64(key, session);
+    put_be64(key + 8, sequence % SESSION_WINDOW);
+    const struct omap_entry *kept = omap_get(model->answers, key, sizeof key);
+    return kept != NULL ? kept->value : NULL;
+}
+
+static void answer_keep(struct sim_model *model, uint64_t session, uint64_t sequence,
+                        uint64_t index)
+{
+    uint8_t key[16];
+    uint8_t value[16];
+    put_be64(key, session);
+    put_be64(key + 8, sequence % SESSION_WINDOW);
+    put_be64(value, sequence);
+    put_be64(value + 8, index);
+    CHECK(omap_put(model->answers, key, sizeof key, value, sizeof value) == ERR_OK);
+}
+
+/* Clients cancel only commands that cannot be undone. */
+static enum err cancel(struct sim_model *model, uint64_t index, const Wire__Command *command)
+{
+    uint64_t sequence = command->op->cancel->sequence;
+    const uint8_t *kept = answer_find(model, command->session, sequence);
+    if (kept != NULL && get_be64(kept) == sequence) {
+        return model->outcomes[get_be64(kept + 8)].err;
+    }
+    answer_keep(model, command->session, sequence, index);
+    return ERR_CANCELED;
+}
 
 static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *command,
                          struct outcome *outcome)
@@ -523,12 +558,15 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_LOCK:
         return sim_locks_apply(model->locks, index, command->session, op->lock, &outcome->queued);
     case WIRE__OP__BODY_HISTORY:
+        model->has_history = true;
+        return ERR_OK;
+    case WIRE__OP__BODY_CANCEL:
+        return cancel(model, index, command);
     case WIRE__OP__BODY_EXPIRE:
     case WIRE__OP__BODY_CONFIG:
         return ERR_OK; /* These operations touch no node that simulated clients read. */
     case WIRE__OP__BODY_SETATTR:
     case WIRE__OP__BODY_RENAME:
-    case WIRE__OP__BODY_CANCEL:
     case WIRE__OP__BODY_REAP:
     case WIRE__OP__BODY_QUOTA:
     case WIRE__OP__BODY_ZXID:
@@ -536,6 +574,7 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_REPORT:
     case WIRE__OP__BODY_ROLLOUT:
     case WIRE__OP__BODY_REFUSED:
+        return sim_rare_apply(model->nodes, model->has_history, op);
     case WIRE__OP__BODY__NOT_SET:
     case _WIRE__OP__BODY__CASE_IS_INT_SIZE:
         break;
@@ -557,21 +596,15 @@ static enum err apply_once(struct sim *sim, uint64_t index, const Wire__Command 
     if (command->sequence < command->answered_below) {
         return ERR_ANSWER_LOST;
     }
-    uint8_t key[16];
-    uint8_t value[16];
-    put_be64(key, command->session);
-    put_be64(key + 8, command->sequence % SESSION_WINDOW);
-    const struct omap_entry *kept = omap_get(model->answers, key, sizeof key);
-    if (kept != NULL && get_be64(kept->value) > command->sequence) {
+    const uint8_t *kept = answer_find(model, command->session, command->sequence);
+    if (kept != NULL && get_be64(kept) > command->sequence) {
         return ERR_ANSWER_LOST;
     }
-    if (kept != NULL && get_be64(kept->value) == command->sequence) {
-        outcome->first = get_be64(kept->value + 8);
+    if (kept != NULL && get_be64(kept) == command->sequence) {
+        outcome->first = get_be64(kept + 8);
         return model->outcomes[outcome->first].err;
     }
-    put_be64(value, command->sequence);
-    put_be64(value + 8, index);
-    CHECK(omap_put(model->answers, key, sizeof key, value, sizeof value) == ERR_OK);
+    answer_keep(model, command->session, command->sequence, index);
     return apply_op(sim, index, command, outcome);
 }
 
@@ -589,6 +622,9 @@ static void apply(struct sim *sim, struct raft_entry *entry)
         outcome.sequence = command->sequence;
         outcome.err = command->sequence == 0 ? apply_op(sim, entry->index, command, &outcome)
                                              : apply_once(sim, entry->index, command, &outcome);
+        bool is_in_vain = outcome.err != ERR_OK && outcome.err != ERR_CANCELED &&
+                          command->op->body_case != WIRE__OP__BODY_REFUSED;
+        sim->operations |= is_in_vain ? 0 : sim_operations_in(command->op);
         wire_free(message);
     }
     model->outcomes =
@@ -647,15 +683,18 @@ uint64_t sim_model_missing(const struct sim *sim, const struct sim_durable *dura
 
 /* ---- answers ---- */
 
-void sim_model_check_write(struct sim_client *client, uint64_t sequence, const Wire__Answer *answer)
+void sim_model_check_write(struct sim_client *client, const struct sim_write *write,
+                           const Wire__Answer *answer)
 {
+    uint64_t sequence = write->sequence;
     struct sim *sim = client->sim;
     struct sim_model *model = sim->model;
     if (answer->zxid == 0 || answer->zxid > model->count) {
         sim_failed(sim, "an answer from the future", client->id, answer->zxid);
     }
     const struct outcome *outcome = &model->outcomes[answer->zxid];
-    if (outcome->session != client->session || outcome->sequence != sequence ||
+    if (outcome->session != client->session ||
+        (outcome->sequence != sequence && outcome->sequence != write->partner) ||
         outcome->err != err_from_number(answer->err) || outcome->first != answer->zxid) {
         sim_failed(sim, "a write was answered wrongly", answer->zxid, sequence);
     }
@@ -706,23 +745,9 @@ void sim_model_check_read(struct sim_client *client, const Wire__Answer *answer)
 
 /* ---- the whole tree ---- */
 
-static void take_xattr(void *arg, const uint8_t *name, size_t name_len, const uint8_t *value,
-                       size_t value_len)
+const struct omap *sim_model_nodes(const struct sim *sim)
 {
-    bool is_ours = name_len == 8 && memcmp(name, "user.sim", 8) == 0 && value_len == 8;
-    *(uint64_t *)arg = is_ours ? get_be64(value) : UINT64_MAX;
-}
-
-/* Returns the value of the node's extended attribute, or 0 if the node has none. */
-static uint64_t xattr_of(struct tree *tree, const struct tree_address *at)
-{
-    struct tree_identity trusted = {.trusted = true};
-    struct node_attr attr;
-    struct buffer holder = {0};
-    uint64_t value = 0;
-    CHECK(tree_xattrs(tree, at, &trusted, take_xattr, &value, &attr, &holder) == ERR_OK);
-    buffer_done(&holder);
-    return value;
+    return sim->model->nodes;
 }
 
 const struct sim_locks *sim_model_locks(const struct sim *sim)
@@ -749,32 +774,7 @@ void sim_model_check_tree(struct sim_node *node)
     struct sim *sim = node->sim;
     const struct sim_model *model = sim->model;
     struct tree *tree = node->replica->tree;
-    struct tree_identity trusted = {.trusted = true};
-    struct buffer data = {0};
-    const struct omap_entry *entry = omap_seek(model->nodes, NULL, 0);
-    for (; entry != NULL; entry = omap_next(model->nodes, entry)) {
-        struct tree_address at = {.path = entry->key, .path_len = entry->key_len};
-        struct node_attr attr;
-        struct model_node expected;
-        size_t len = entry->value_len - sizeof expected;
-        memcpy(&expected, entry->value, sizeof expected);
-        if (tree_lookup(tree, &at, &trusted, &attr, NULL) != ERR_OK ||
-            attr.owner != expected.owner || attr.within != expected.within ||
-            attr.ino != expected.ino) {
-            sim_failed(sim, "a node is missing or has another owner", node->id, entry->key_len);
-        }
-        if (xattr_of(tree, &at) != expected.xattr) {
-            sim_failed(sim, "a node has another attribute", node->id, entry->key_len);
-        }
-        buffer_clear(&data);
-        if (attr.kind != NODE_DIR &&
-            (tree_read(tree, &at, &trusted, 0, NAME_MAX_SIM, &attr, &data) != ERR_OK ||
-             data.len != len ||
-             (len > 0 && memcmp(data.data, entry->value + sizeof expected, len) != 0))) {
-            sim_failed(sim, "a node has other data", node->id, entry->key_len);
-        }
-    }
-    buffer_done(&data);
+    sim_nodes_check(node, model->nodes);
     sim_model_check_step(node);
     for (size_t i = 0; i < model->session_count; i++) {
         const struct model_session *session = &model->sessions[i];

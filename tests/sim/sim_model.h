@@ -18,6 +18,18 @@ struct sim_durable;
 struct sim_locks;
 struct sim_model;
 struct sim_node;
+struct sim_write;
+
+/* The header of a value in `nodes`. The node's data follows the header. */
+struct model_node {
+    uint64_t ino;
+    uint64_t owner;
+    uint64_t within; /* session of its ephemeral parent directory; 0: none */
+    uint64_t creates;
+    uint64_t xattr;   /* value of the node's attribute; 0: none */
+    uint32_t mode;    /* set by a SetattrOp; 0: none */
+    int64_t birth_ns; /* set by a StampOp; 0: none */
+};
 
 struct sim_model *sim_model_new(void);
 void sim_model_free(struct sim_model *model);
@@ -32,7 +44,7 @@ uint64_t sim_model_hash(const struct sim *sim, uint64_t index);
 uint64_t sim_model_missing(const struct sim *sim, const struct sim_durable *durable);
 uint64_t sim_entry_hash(const struct raft_entry *entry);
 /* Fails unless the answer equals the model's result for the command at its zxid. */
-void sim_model_check_write(struct sim_client *client, uint64_t sequence,
+void sim_model_check_write(struct sim_client *client, const struct sim_write *write,
                            const Wire__Answer *answer);
 /* Fails unless the answer shows the register as it is at its zxid. */
 void sim_model_check_read(struct sim_client *client, const Wire__Answer *answer);
@@ -42,11 +54,16 @@ uint64_t sim_model_register_zxid(const struct sim *sim, uint64_t of, uint64_t zx
 uint64_t sim_model_closed_us(const struct sim *sim, uint64_t session);
 /* Compares the tree of a replica that has applied everything with the model. */
 void sim_model_check_tree(struct sim_node *node);
+const struct omap *sim_model_nodes(const struct sim *sim);
 const struct sim_locks *sim_model_locks(const struct sim *sim);
 /* Makes the comparisons that are possible after each entry. The replica must have applied every entry of the model. */
 void sim_model_check_step(struct sim_node *node);
 /* Returns the next live session after `after`, or 0 if there is none. */
 uint64_t sim_model_session(const struct sim *sim, uint64_t after);
+
+/* ---- its nodes (sim_model_check.c) ---- */
+
+void sim_nodes_check(struct sim_node *node, const struct omap *nodes);
 
 /* ---- its registers with two names (sim_model_link.c) ---- */
 
@@ -55,6 +72,17 @@ size_t sim_register_of(const Wire__Address *at);
 void sim_links_follow(struct omap *nodes, const Wire__Address *changed);
 enum err sim_links_add(struct omap *nodes, const Wire__LinkOp *op, char *name, size_t name_bytes);
 size_t sim_links_count(const struct omap *nodes);
+
+/* ---- its remaining operations (sim_rare.c) ---- */
+
+enum err sim_rare_apply(struct omap *nodes, bool has_history, const Wire__Op *op);
+
+/* ---- the kinds of operations (sim_operations.c) ---- */
+
+/* Returns the set of the kinds in an operation and its parts. */
+uint64_t sim_operations_in(const Wire__Op *op);
+/* Returns the name of a kind that the protocol has and the set lacks, or NULL. */
+const char *sim_operations_missing(uint64_t set);
 
 /* ---- its locks (sim_model_lock.c) ---- */
 

@@ -121,12 +121,6 @@ static bool has_room(void *context, struct client_conn *conn, bool for_large)
     return true;
 }
 
-static void disk_use(void *context, struct disk_use *out)
-{
-    (void)context;
-    *out = (struct disk_use){.total = 0};
-}
-
 /* Called when the members change. Breaks the connections to nodes that are not members. New members need no action,
  * because the simulator always tries to connect all nodes. */
 static void members(void *context, const struct raft_members *members)
@@ -161,8 +155,11 @@ static void node_replica_new(struct sim_node *node)
         .members = members,
         .snapshot_wanted = sim_snapshot_wanted,
         .store_is_full = sim_store_is_full,
-        .store_poll = sim_store_poll,
-        .disk_use = disk_use,
+        .store_poll = sim_space_poll,
+        .disk_use = sim_space_use,
+        .reclaim = sim_space_reclaim,
+        .reopen_store = sim_space_reopen,
+        .drop_store = sim_space_drop,
         .formed = node_formed,
         .random = node_random,
         .diverged = node_diverged,
@@ -175,7 +172,9 @@ static void node_replica_new(struct sim_node *node)
         .election_min_ms = 300,
         .election_max_ms = 600,
         .log_keep_bytes = sim->rates.log_keep_bytes,
+        .tail_bytes_max = sim->rates.disk_bytes != 0 ? sim->rates.log_keep_bytes + 1 : 0,
         .feature_level = FEATURE_LEVEL_MAX,
+        .lacks_store = node->space.lacks_store,
         .reap_ms = 1000,
         .file_bytes_max = FILE_BYTES_LIMIT, /* large enough for writes that are staged in parts */
         .seed = sim_random(sim, 0),
@@ -215,14 +214,14 @@ static void soon_due(struct sim *sim, void *arg)
     }
 }
 
-/* Stops the node if its process has failed, and returns true in that case. */
+/* Stops the node if its process has failed or starts anew, and returns true in that case. */
 static bool ends(struct sim_node *node)
 {
     if (node->has_diverged) {
         sim_node_wipe(node); /* as the message tells the operator to do */
         return true;
     }
-    if (node->failed) {
+    if (node->failed || node->space.run.must_restart) {
         sim_node_stop(node);
         return true;
     }
@@ -260,8 +259,15 @@ void sim_node_turn(struct sim_node *node)
         }
         CHECK(err == ERR_OK);
     }
+    if (sim->rates.disk_bytes != 0) {
+        sim_node_time(node);
+        replica_log_saved(node->replica, &(struct log_saved){.low_space = sim_space_is_low(node)});
+    }
     uint64_t deadline_ms = replica_turn(
         node->replica, now_ms, (int64_t)sim->now_us * 1000 + node->skew_ns + node->wrong_ns);
+    if (node->space.run.must_restart && !node->failed) {
+        sim_check_node(node); /* The answers of this turn have been sent. */
+    }
     if (ends(node)) {
         return;
     }
@@ -310,9 +316,10 @@ void sim_node_start(struct sim_node *node)
     node->full_until_us = 0;
     node->soon_at_us = 0;
     node->led = false;
+    sim_space_start(node);
     node_replica_new(node);
     sim_save_fit(node);
-    node->start_due = node->identity.formed;
+    node->start_due = node->identity.formed && !node->space.lacks_store;
     sim_trace(sim, "node %" PRIu64 " starts, log to %" PRIu64 ", applied %" PRIu64, node->id,
               node->log_state.last_index, node->replica->applied_index);
     sim_net_open(node);
@@ -333,6 +340,7 @@ void sim_node_crash(struct sim_node *node)
     replica_free(node->replica);
     node->replica = NULL;
     sim_save_crash(node);
+    sim_space_crash(node);
     sim_store_crash(node);
 }
 

@@ -44,6 +44,33 @@ struct sim_durable {
     size_t capacity;
 };
 
+/* The files of a node's store, and what else is on its disk (sim_space.c). */
+struct sim_space {
+    uint64_t other_bytes;   /* files of other programs */
+    uint64_t files_bytes;   /* with garbage */
+    uint64_t reserve_bytes; /* of the log; 0 after it was released */
+    uint64_t work_us;       /* duration of a flush or a reclaim */
+    unsigned reopens;
+    unsigned snapshots;
+    bool lacks_store;
+    /* A start clears the rest. */
+    struct sim_space_run {
+        uint64_t active_bytes;   /* rows that no flush has taken yet */
+        uint64_t flushing_bytes; /* rows of the running flush */
+        struct omap *flushing;   /* owned; the rows at the start of that flush */
+        uint64_t flushed_log_bytes;
+        uint64_t unpolled_bytes;
+        uint64_t needed; /* not 0: the store is blocked */
+        struct reclaim_request reclaim;
+        bool is_reclaiming;
+        uint64_t found_live;
+        uint64_t expected_live;
+        uint64_t started_us;
+        bool must_restart;
+        bool must_drop;
+    } run;
+};
+
 struct sim_node {
     struct sim *sim;
     uint64_t id;
@@ -83,6 +110,7 @@ struct sim_node {
     /* A snapshot has replaced the rows, and the log must still be adjusted to it. */
     bool installing;
     struct sim_durable incoming; /* while installing: the entries that the snapshot covers */
+    struct sim_space space;
     uint64_t full_until_us;
     uint64_t sync_us_max;
     uint64_t slow_sync_us; /* if not 0, each sync takes this much longer until the faults end */
@@ -161,6 +189,8 @@ void sim_save_crash(struct sim_node *node);
 
 /* ---- the disk of a node that is down (sim_sectors.c) ---- */
 
+/* Checks, on a copy of the disk, that the previous vote survives a crash that ruins all sectors of a new one. */
+void sim_sectors_check_vote(struct sim_node *node);
 /* Corrupts one sector of a random file with zeros, random bytes or one flipped bit. */
 void sim_sectors_spoil_one(struct sim_node *node);
 /* The last written sectors of the log become zeros, or are cut off. */
@@ -173,7 +203,6 @@ void sim_sectors_check_last_group(struct sim_node *node);
 
 struct kv sim_store_kv(struct sim_node *node);
 bool sim_store_is_full(void *context);
-void sim_store_poll(void *context, uint64_t now_ms, uint64_t log_bytes);
 /* Makes *to a copy of `from`. */
 void sim_store_copy(struct omap **to, const struct omap *from);
 void sim_store_flush(struct sim_node *node);
@@ -181,6 +210,28 @@ void sim_store_flush(struct sim_node *node);
 uint64_t sim_store_tear(struct sim_node *node, struct omap *rows);
 void sim_store_crash(struct sim_node *node);
 void sim_store_wipe(struct sim_node *node);
+
+/* ---- space on the disk of a node (sim_space.c) ---- */
+
+/* The callbacks of struct replica_env. */
+void sim_space_poll(void *context, uint64_t now_ms, uint64_t log_bytes);
+void sim_space_use(void *context, struct disk_use *out);
+bool sim_space_reclaim(void *context, const struct reclaim_request *request);
+void sim_space_reopen(void *context);
+void sim_space_drop(void *context);
+
+void sim_space_start(struct sim_node *node);
+void sim_space_crash(struct sim_node *node);
+/* Call when the durable rows were replaced by other means than a flush. */
+void sim_space_replaced(struct sim_node *node);
+void sim_space_note_rows(struct sim_node *node, uint64_t bytes);
+bool sim_space_is_full(const struct sim_node *node);
+bool sim_space_is_low(const struct sim_node *node);
+/* True if the log can write this much. */
+bool sim_space_fits_log(struct sim_node *node, uint64_t bytes);
+uint64_t sim_space_free(const struct sim_node *node);
+/* Flushes at once, for a snapshot. Returns the size of its files, or 0 if the disk is full. */
+uint64_t sim_space_checkpoint(struct sim_node *node);
 
 /* ---- snapshots between nodes (sim_snapshot.c) ---- */
 

@@ -17,6 +17,7 @@
 #include "tests/sim/sim.h"
 
 #define TEAR_CALLS 8u
+#define RETRY_US   200000u /* on a full disk */
 
 static void save_free(struct sim_save *save)
 {
@@ -197,7 +198,7 @@ static struct sim_save *save_pop(struct sim_node *node)
 /* Does some saves and reports them at once, as log_thread_poll does. */
 static void saves_do(struct sim_node *node, const struct save_event *event)
 {
-    struct log_saved saved = {.sync_us_max = event->slow_us};
+    struct log_saved saved = {.sync_us_max = event->slow_us, .low_space = sim_space_is_low(node)};
     for (size_t i = 0; i < event->count; i++) {
         struct sim_save *save = save_pop(node);
         if (save_write(node, &save->work) != ERR_OK) {
@@ -219,15 +220,30 @@ static void saves_do(struct sim_node *node, const struct save_event *event)
     save_next(node);
 }
 
+static uint64_t bytes_of(const struct sim_save *save, size_t count)
+{
+    uint64_t bytes = 0;
+    for (; count > 0; count--, save = save->next) {
+        for (size_t i = 0; i < save->work.entry_count; i++) {
+            bytes += save->work.entries[i]->len;
+        }
+    }
+    return bytes;
+}
+
 static void save_done(struct sim *sim, void *arg)
 {
     struct save_event *event = arg;
     struct sim_node *node = event->node;
-    (void)sim;
     if (!sim_node_awake(node, save_done, arg)) {
         return;
     }
     if (node->up && node->life == event->life) {
+        if (!sim_space_fits_log(node, bytes_of(node->saves, event->count))) {
+            event->count = 1;
+            sim_at(sim, sim->now_us + RETRY_US, save_done, event);
+            return;
+        }
         sim_node_time(node);
         saves_do(node, event);
         sim_node_soon(node);
@@ -235,7 +251,7 @@ static void save_done(struct sim *sim, void *arg)
     free(event);
 }
 
-/* Returns the time that a slow disk needs for all waiting saves: two syncs for a vote, and one for all entries. */
+/* Returns the time that a slow disk needs for all waiting saves: one sync for a vote, and one for all entries. */
 static uint64_t slow_us_of(const struct sim_node *node)
 {
     bool has_vote = false;
@@ -244,7 +260,7 @@ static uint64_t slow_us_of(const struct sim_node *node)
         has_vote = has_vote || save->work.save_term;
         has_entries = has_entries || save->work.entry_count > 0;
     }
-    return node->slow_sync_us * (2u * has_vote + has_entries);
+    return node->slow_sync_us * ((uint64_t)has_vote + has_entries);
 }
 
 static void save_next(struct sim_node *node)
@@ -362,14 +378,15 @@ static void compact(struct sim *sim, void *arg)
         sim_node_time(node);
         if (log_compact(node->log, compaction->index) != ERR_OK) {
             node->failed = true;
+            sim_node_soon(node);
         } else if (log_index_of_bytes(node->log, UINT64_MAX) != first) {
-            struct log_saved saved = {.compacted = true};
+            struct log_saved saved = {.compacted = true, .low_space = sim_space_is_low(node)};
             saved.first_index = log_index_of_bytes(node->log, UINT64_MAX);
             sim_trace(node->sim, "node %" PRIu64 " compacts up to %" PRIu64, node->id,
                       saved.first_index);
             replica_log_saved(node->replica, &saved);
+            sim_node_soon(node);
         }
-        sim_node_soon(node);
     }
     free(compaction);
 }

@@ -16,30 +16,20 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define SECOND_US        UINT64_C(1000000)
 #define SCENE_EVERY      7u
-#define BEGIN_US         (4 * SECOND_US) /* the ensemble has formed, and all clients are attached */
+#define BEGIN_US         (4 * SIM_SECOND_US) /* the ensemble has formed, and all clients are attached */
 #define LOOK_US          100000u
 #define SESSION_MS       10000u
-#define LINK_BYTES_MS    250u             /* 2 Mbit/s */
-#define LARGE_WRITES_US  (15 * SECOND_US) /* large writes begin during this time */
-#define BEHIND_US        (7 * SECOND_US) /* a replica with a hanging disk serves at most this long */
+#define LINK_BYTES_MS    250u                 /* 2 Mbit/s */
+#define LARGE_WRITES_US  (15 * SIM_SECOND_US) /* large writes begin during this time */
+#define BEHIND_US        (7 * SIM_SECOND_US) /* a replica with a hanging disk serves at most this long */
 #define NAP_SESSION_MS   1000u
 #define NAP_US           1300000u /* the longest silence of a client with such a session */
-#define EXPIRY_LATE_US   (2 * SECOND_US)
-#define PRIORITY_TERM_US (5 * SECOND_US)
-#define BACKLOG_US       (12 * SECOND_US) /* longer than a session timeout */
+#define EXPIRY_LATE_US   (2 * SIM_SECOND_US)
+#define PRIORITY_TERM_US (5 * SIM_SECOND_US)
+#define BACKLOG_US       (12 * SIM_SECOND_US) /* longer than a session timeout */
 
-struct sim_script {
-    const char *name;
-    void (*begin)(struct sim *sim);
-    void (*check)(struct sim *sim); /* runs every LOOK_US; may be NULL */
-    uint64_t duration_us;
-    uint64_t patience_us;
-    uint32_t session_ms;
-};
-
-static struct sim_node *leader_of(struct sim *sim)
+struct sim_node *sim_scene_leader(struct sim *sim)
 {
     for (size_t i = 0; i < sim->node_count; i++) {
         if (sim->node[i].up && sim->node[i].led) {
@@ -49,7 +39,7 @@ static struct sim_node *leader_of(struct sim *sim)
     return NULL;
 }
 
-static uint64_t played_us(const struct sim *sim)
+uint64_t sim_scene_played_us(const struct sim *sim)
 {
     return sim->now_us - BEGIN_US;
 }
@@ -64,9 +54,10 @@ static void expect_expiry(struct sim *sim, uint64_t after_us)
 {
     uint64_t session = sim->scene.doomed_session;
 
-    if (played_us(sim) > after_us + EXPIRY_LATE_US &&
+    if (sim_scene_played_us(sim) > after_us + EXPIRY_LATE_US &&
         sim_model_closed_us(sim, session) == UINT64_MAX) {
-        sim_failed(sim, "a session keeps its locks for too long", session, played_us(sim));
+        sim_failed(sim, "a session keeps its locks for too long", session,
+                   sim_scene_played_us(sim));
     }
 }
 
@@ -88,7 +79,7 @@ static void draw_disks(struct sim *sim)
 
 static void kill_leader(struct sim *sim, void *arg)
 {
-    struct sim_node *leader = leader_of(sim);
+    struct sim_node *leader = sim_scene_leader(sim);
 
     (void)arg;
     if (leader != NULL) {
@@ -101,11 +92,36 @@ static void kill_leader(struct sim *sim, void *arg)
 static void begin_election(struct sim *sim)
 {
     /* If the leader dies at once, the slow disks have no backlog yet, and their replicas campaign too. */
-    uint64_t after_us = sim_chance(sim, 600000) ? 0 : sim_random(sim, 5 * SECOND_US);
+    uint64_t after_us = sim_chance(sim, 600000) ? 0 : sim_random(sim, 5 * SIM_SECOND_US);
 
     draw_disks(sim);
     sim->scene.leases_may_end = true; /* An election on the slowest disks outlasts a lease. */
     sim_at(sim, sim->now_us + after_us, kill_leader, NULL);
+}
+
+static void begin_restart(struct sim *sim)
+{
+    for (size_t i = 0; i < sim->node_count; i++) {
+        sim->node[i].slow_sync_us = 2 * SIM_SECOND_US;
+    }
+    sim->scene.leaders_max = 1;
+    sim->scene.step_us = sim->now_us + 5 * SIM_SECOND_US + sim_random(sim, 2 * SIM_SECOND_US);
+}
+
+/* Stops the leader as SIGTERM does. */
+static void check_restart(struct sim *sim)
+{
+    struct sim_scene *scene = &sim->scene;
+
+    if (scene->victim == NULL && sim->now_us >= scene->step_us) {
+        scene->victim = sim_scene_leader(sim);
+        sim_node_time(scene->victim);
+        replica_leave(scene->victim->replica);
+        sim_node_soon(scene->victim);
+    } else if (scene->victim != NULL && scene->victim->up &&
+               replica_may_stop(scene->victim->replica)) {
+        sim_node_crash(scene->victim);
+    }
 }
 
 /* ---- a hanging disk ---- */
@@ -125,11 +141,13 @@ static void check_hang(struct sim *sim)
 {
     const struct sim_node *victim = sim->scene.victim;
 
-    if (played_us(sim) > BEHIND_US && replica_is_serving(victim->replica)) {
-        sim_failed(sim, "a replica serves although its disk hangs", victim->id, played_us(sim));
+    if (sim_scene_played_us(sim) > BEHIND_US && replica_is_serving(victim->replica)) {
+        sim_failed(sim, "a replica serves although its disk hangs", victim->id,
+                   sim_scene_played_us(sim));
     }
-    if (played_us(sim) > 2 * SECOND_US && victim->led) {
-        sim_failed(sim, "a replica leads although its disk hangs", victim->id, played_us(sim));
+    if (sim_scene_played_us(sim) > 2 * SIM_SECOND_US && victim->led) {
+        sim_failed(sim, "a replica leads although its disk hangs", victim->id,
+                   sim_scene_played_us(sim));
     }
     expect_expiry(sim, BEHIND_US + SESSION_MS * 1000u);
 }
@@ -152,7 +170,7 @@ static void check_links(struct sim *sim)
     for (size_t i = 0; i < SIM_WINDOW; i++) {
         is_writing |= client->write[i].sequence != 0 && client->write[i].kind == SIM_WRITE_LARGE;
     }
-    if (!is_writing && client->attached && played_us(sim) < LARGE_WRITES_US) {
+    if (!is_writing && client->attached && sim_scene_played_us(sim) < LARGE_WRITES_US) {
         (void)sim_load_begin(client, &(struct sim_write){.kind = SIM_WRITE_LARGE});
     }
 }
@@ -189,7 +207,7 @@ static void return_leader(struct sim *sim, void *arg)
 
 static void isolate_leader(struct sim *sim, void *arg)
 {
-    struct sim_node *leader = leader_of(sim);
+    struct sim_node *leader = sim_scene_leader(sim);
 
     (void)arg;
     sim->scene.victim = leader;
@@ -200,7 +218,7 @@ static void isolate_leader(struct sim *sim, void *arg)
             sim_net_break(sim, leader, &sim->node[i]);
         }
     }
-    sim_at(sim, sim->now_us + SECOND_US + sim_random(sim, SECOND_US), return_leader, NULL);
+    sim_at(sim, sim->now_us + SIM_SECOND_US + sim_random(sim, SIM_SECOND_US), return_leader, NULL);
 }
 
 /* The clients are silent just before the leader is cut off. So their sessions time out there before it steps down,
@@ -228,7 +246,7 @@ static void transfer(struct sim_node *leader)
 
 static void hand_over(struct sim *sim, void *arg)
 {
-    struct sim_node *leader = leader_of(sim);
+    struct sim_node *leader = sim_scene_leader(sim);
 
     (void)arg;
     if (sim->healing) {
@@ -237,7 +255,7 @@ static void hand_over(struct sim *sim, void *arg)
     if (leader != NULL) {
         transfer(leader);
     }
-    sim_at(sim, sim->now_us + SECOND_US + sim_random(sim, 5 * SECOND_US), hand_over, NULL);
+    sim_at(sim, sim->now_us + SIM_SECOND_US + sim_random(sim, 5 * SIM_SECOND_US), hand_over, NULL);
 }
 
 static void begin_handovers(struct sim *sim)
@@ -260,7 +278,7 @@ static void check_handovers(struct sim *sim)
 
 static void unseat(struct sim *sim, void *arg)
 {
-    struct sim_node *leader = leader_of(sim);
+    struct sim_node *leader = sim_scene_leader(sim);
     uint64_t dice = sim_random(sim, 4);
 
     (void)arg;
@@ -329,10 +347,11 @@ static void begin_priorities(struct sim *sim)
 
 static void check_priorities(struct sim *sim)
 {
-    if (new_leaders(sim) > 2 && played_us(sim) < 2 * PRIORITY_TERM_US) {
+    if (new_leaders(sim) > 2 && sim_scene_played_us(sim) < 2 * PRIORITY_TERM_US) {
         sim_failed(sim, "a priority takes over too early", sim->scene.victim->id, sim->now_us);
     }
-    if (played_us(sim) > 2 * PRIORITY_TERM_US + 2 * SECOND_US && !sim->scene.victim->led) {
+    if (sim_scene_played_us(sim) > 2 * PRIORITY_TERM_US + 2 * SIM_SECOND_US &&
+        !sim->scene.victim->led) {
         sim_failed(sim, "the highest priority does not lead", sim->scene.victim->id, sim->now_us);
     }
 }
@@ -350,17 +369,33 @@ static void begin_survivor(struct sim *sim)
 /* ---- all scenes ---- */
 
 static const struct sim_script scripts[] = {
-    {"naps", begin_naps, send_to_sleep, 30 * SECOND_US, UINT64_MAX, NAP_SESSION_MS},
-    {"slow disks", draw_disks, NULL, 25 * SECOND_US, 10 * SECOND_US, SESSION_MS},
-    {"an election on slow disks", begin_election, NULL, 30 * SECOND_US, 22 * SECOND_US, SESSION_MS},
-    {"a hanging disk", begin_hang, check_hang, 20 * SECOND_US, 8 * SECOND_US, SESSION_MS},
-    {"slow links", begin_links, check_links, 30 * SECOND_US, 18 * SECOND_US, SESSION_MS},
-    {"handovers", begin_handovers, check_handovers, 15 * SECOND_US, 3 * SECOND_US, SESSION_MS},
-    {"priorities", begin_priorities, check_priorities, 13 * SECOND_US, 3 * SECOND_US, SESSION_MS},
-    {"a restored majority", begin_survivor, NULL, 20 * SECOND_US, 20 * SECOND_US, SESSION_MS},
-    {"a backlog", begin_backlog, NULL, 16 * SECOND_US, 15 * SECOND_US, SESSION_MS},
-    {"a leader returns", begin_return, NULL, 6 * SECOND_US, UINT64_MAX, NAP_SESSION_MS},
+    {"naps", begin_naps, send_to_sleep, 30 * SIM_SECOND_US, UINT64_MAX, NAP_SESSION_MS, NULL},
+    {"slow disks", draw_disks, NULL, 25 * SIM_SECOND_US, 10 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"an election on slow disks", begin_election, NULL, 30 * SIM_SECOND_US, 22 * SIM_SECOND_US,
+     SESSION_MS, NULL},
+    {"a hanging disk", begin_hang, check_hang, 20 * SIM_SECOND_US, 8 * SIM_SECOND_US, SESSION_MS,
+     NULL},
+    {"slow links", begin_links, check_links, 30 * SIM_SECOND_US, 18 * SIM_SECOND_US, SESSION_MS,
+     NULL},
+    {"handovers", begin_handovers, check_handovers, 15 * SIM_SECOND_US, 3 * SIM_SECOND_US,
+     SESSION_MS, NULL},
+    {"priorities", begin_priorities, check_priorities, 13 * SIM_SECOND_US, 3 * SIM_SECOND_US,
+     SESSION_MS, NULL},
+    {"a restored majority", begin_survivor, NULL, 20 * SIM_SECOND_US, 20 * SIM_SECOND_US,
+     SESSION_MS, NULL},
+    {"a backlog", begin_backlog, NULL, 16 * SIM_SECOND_US, 15 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"a leader returns", begin_return, NULL, 6 * SIM_SECOND_US, UINT64_MAX, NAP_SESSION_MS, NULL},
+    {"a restart of the leader on slow disks", begin_restart, check_restart, 25 * SIM_SECOND_US,
+     22 * SIM_SECOND_US, SESSION_MS, NULL},
 };
+
+#define OWN_SCRIPTS (sizeof scripts / sizeof scripts[0])
+#define SCRIPTS     (OWN_SCRIPTS + SIM_SPACE_SCRIPTS)
+
+uint64_t sim_scene_seed(size_t at)
+{
+    return at < SCRIPTS ? (at + 1) * SCENE_EVERY : 0;
+}
 
 static void check_client(struct sim *sim, struct sim_client *client)
 {
@@ -409,7 +444,8 @@ bool sim_scene_draw(struct sim *sim)
     if (sim->seed % SCENE_EVERY != 0) {
         return false;
     }
-    sim->scene.script = &scripts[sim->seed / SCENE_EVERY % (sizeof scripts / sizeof scripts[0])];
+    size_t at = sim->seed / SCENE_EVERY % SCRIPTS;
+    sim->scene.script = at < OWN_SCRIPTS ? &scripts[at] : &sim_space_scripts[at - OWN_SCRIPTS];
     sim->faults_until_us = BEGIN_US + sim->scene.script->duration_us;
     sim->founders = sim_chance(sim, 700000) ? 3 : 5;
     sim->node_count = sim->founders;
@@ -418,11 +454,14 @@ bool sim_scene_draw(struct sim *sim)
         .delay_us_max = 200 + sim_random(sim, 10000),
         .sync_us_max = 100 + sim_random(sim, 3000),
         .restart_us_max = 5000,
-        .flush_every_us = SECOND_US,
+        .flush_every_us = SIM_SECOND_US,
         .log_keep_bytes = UINT32_MAX,
         .segment_bytes = 64 * KIB,
         .session_ms = sim->scene.script->session_ms,
     };
+    if (sim->scene.script->prepare != NULL) {
+        sim->scene.script->prepare(sim);
+    }
     sim_at(sim, BEGIN_US, begin, NULL);
     return true;
 }

@@ -138,3 +138,34 @@ void sim_sectors_check_last_group(struct sim_node *node)
     }
     sim_disk_free(disk);
 }
+
+void sim_sectors_check_vote(struct sim_node *node)
+{
+    static const char path[] = SIM_LOG_FOLDER "/vote";
+    struct sim_disk *disk = sim_disk_copy(node->disk);
+    struct log_options options = {.folder = SIM_LOG_FOLDER,
+                                  .io = sim_disk_io(disk),
+                                  .segment_bytes = node->sim->rates.segment_bytes};
+    struct log_state old;
+    struct log_state state;
+    struct log *log = NULL;
+    struct buffer before = {0};
+    uint64_t len = 0;
+    CHECK(log_open(&options, &log, &old, NULL) == ERR_OK);
+    const uint8_t *bytes = sim_disk_bytes(disk, path, &len);
+    CHECK(buffer_append(&before, bytes, len) == ERR_OK);
+    CHECK(log_save_term(log, old.term + 1, node->id) == ERR_OK);
+    log_close(log);
+    for (uint64_t at = 0; at < len; at += SECTOR_BYTES) {
+        if (memcmp(before.data + at, sim_disk_bytes(disk, path, &len) + at, SECTOR_BYTES) != 0) {
+            flip_in(node->sim, disk, path, at / SECTOR_BYTES);
+        }
+    }
+    CHECK(log_open(&options, &log, &state, NULL) == ERR_OK);
+    if (state.vote_is_lost || state.term != old.term || state.vote != old.vote) {
+        sim_failed(node->sim, "a torn vote took the previous one", node->id, old.term);
+    }
+    log_close(log);
+    buffer_done(&before);
+    sim_disk_free(disk);
+}

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/check.h"
 #include "server/base/state.h"
@@ -20,6 +21,7 @@ struct giving {
     uint64_t from_life;
     uint64_t to_life;
     uint64_t index;
+    uint64_t bytes; /* 0: the checkpoint has failed */
     struct omap *rows;
     struct sim_durable log; /* hashes of the entries that the snapshot covers */
 };
@@ -42,6 +44,9 @@ static void install(struct giving *giving)
     to->flushed = giving->rows;
     giving->rows = NULL;
     sim_store_crash(to);
+    to->space.lacks_store = false;
+    to->space.snapshots++;
+    sim_space_replaced(to);
     free(to->incoming.hash);
     to->incoming = giving->log;
     giving->log = (struct sim_durable){0};
@@ -49,28 +54,63 @@ static void install(struct giving *giving)
     sim_node_start(to);
 }
 
-static void give(struct sim *sim, void *arg)
+/* True if both nodes are still there, and the receiver still lacks the snapshot. */
+static bool is_wanted(const struct giving *giving)
 {
-    struct giving *giving = arg;
-    struct sim_node *from = giving->from;
-    struct sim_node *to = giving->to;
+    const struct sim_node *from = giving->from;
+    const struct sim_node *to = giving->to;
     uint64_t term = 0;
-    if (!sim_node_awake(to, give, arg)) {
-        return;
-    }
-    bool given = !sim->ended && to->up && to->life == giving->to_life && to->identity.formed &&
-                 from->up && from->life == giving->from_life && to->replica->raft != NULL &&
-                 replica_applied(to->replica, &term) < giving->index && !sim_chance(sim, 100000);
-    if (given) {
-        install(giving);
-    }
+    return !to->sim->ended && giving->bytes != 0 && from->up && from->life == giving->from_life &&
+           to->up && to->life == giving->to_life &&
+           (to->replica->raft != NULL || to->space.lacks_store) &&
+           MAX(replica_applied(to->replica, &term), to->log_state.first_index - 1) < giving->index;
+}
+
+static void end(struct giving *giving, bool is_given)
+{
+    struct sim_node *from = giving->from;
     if (from->up && from->life == giving->from_life) {
-        from->giving[to->id] = false;
+        from->giving[giving->to->id] = false;
         sim_node_time(from);
-        replica_snapshot_ended(from->replica, to->id, given ? giving->index : 0);
+        replica_snapshot_ended(from->replica, giving->to->id, is_given ? giving->index : 0);
         sim_node_soon(from);
     }
     giving_free(giving);
+}
+
+static void give(struct sim *sim, void *arg)
+{
+    struct giving *giving = arg;
+    if (!sim_node_awake(giving->to, give, arg)) {
+        return;
+    }
+    bool is_given = is_wanted(giving) && (sim->scene.script != NULL || !sim_chance(sim, 100000));
+    if (is_given) {
+        install(giving);
+    }
+    end(giving, is_given);
+}
+
+static void offer(struct sim *sim, void *arg)
+{
+    struct giving *giving = arg;
+    struct sim_node *to = giving->to;
+    uint64_t take_us = sim->rates.snapshot_us + sim_random(sim, TAKE_US_MAX / 2);
+    if (!sim_node_awake(to, offer, arg)) {
+        return;
+    }
+    if (!is_wanted(giving)) {
+        end(giving, false);
+        return;
+    }
+    sim_node_time(to);
+    if (replica_snapshot_offered(to->replica, giving->index, giving->bytes)) {
+        sim_at(sim, MIN(sim->now_us + take_us, MAX(sim->faults_until_us, sim->now_us + 1000)), give,
+               giving);
+    } else {
+        sim_node_soon(to);
+        end(giving, false);
+    }
 }
 
 void sim_snapshot_wanted(void *context, uint64_t to)
@@ -91,7 +131,8 @@ void sim_snapshot_wanted(void *context, uint64_t to)
                               .to_life = sim->node[to - 1].life,
                               .index = replica_applied(from->replica, &term)};
     sim_store_copy(&giving->rows, from->rows);
+    giving->bytes = sim_space_checkpoint(from);
     giving->index -= sim_store_tear(from, giving->rows);
     giving->log = sim_durable_copy(&from->durable, giving->index);
-    sim_at(sim, sim->now_us + 1000 + sim_random(sim, TAKE_US_MAX), give, giving);
+    sim_at(sim, sim->now_us + 1000 + sim_random(sim, TAKE_US_MAX / 2), offer, giving);
 }

@@ -86,6 +86,7 @@ static void put(void *context, const void *key, size_t key_len, const void *valu
     if (key_len == sizeof state_key && memcmp(key, state_key, key_len) == 0) {
         state_changes(node, value);
     }
+    sim_space_note_rows(node, key_len + value_len);
     node->kv.put(node->kv.context, key, key_len, value, value_len);
 }
 
@@ -97,7 +98,8 @@ static void remove_row(void *context, const void *key, size_t key_len)
 
 static void take(void *context, struct omap *rows)
 {
-    const struct sim_node *node = context;
+    struct sim_node *node = context;
+    sim_space_note_rows(node, omap_bytes(rows));
     node->kv.take(node->kv.context, rows);
 }
 
@@ -138,14 +140,7 @@ struct kv sim_store_kv(struct sim_node *node)
 bool sim_store_is_full(void *context)
 {
     const struct sim_node *node = context;
-    return node->sim->now_us < node->full_until_us;
-}
-
-void sim_store_poll(void *context, uint64_t now_ms, uint64_t log_bytes)
-{
-    (void)context;
-    (void)now_ms;
-    (void)log_bytes;
+    return node->sim->now_us < node->full_until_us || sim_space_is_full(node);
 }
 
 void sim_store_copy(struct omap **to, const struct omap *from)
@@ -179,5 +174,7 @@ void sim_store_wipe(struct sim_node *node)
     omap_free(node->flushed);
     node->flushed = omap_new();
     CHECK(node->flushed != NULL);
+    node->space.lacks_store = false;
+    sim_space_replaced(node);
     sim_store_copy(&node->rows, node->flushed);
 }

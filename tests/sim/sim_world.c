@@ -400,6 +400,7 @@ static void wipe_one(struct sim *sim, void *arg)
         sim_node_crash(node);
     }
     sim_sectors_check_last_group(node);
+    sim_sectors_check_vote(node);
     sim_node_wipe(node);
 }
 
@@ -410,7 +411,7 @@ static void flush_some(struct sim *sim, void *arg)
         return;
     }
     struct sim_node *node = some_node(sim);
-    if (node->up) {
+    if (node->up && sim->rates.disk_bytes == 0) {
         sim_store_flush(node);
     }
     sim_at(sim, next_fault(sim, sim->rates.flush_every_us), flush_some, NULL);
@@ -550,6 +551,18 @@ static void draw_damage(struct sim *sim)
     }
 }
 
+/* Decides whether the stores take more than half of their disks. A replica that needs a snapshot then drops its store.
+ * That is a second lost copy if a disk fails too, so such runs have none of that. */
+static void draw_space(struct sim *sim)
+{
+    struct sim_rates *rates = &sim->rates;
+    if (rates->wipe_at_us == 0 && rates->damage_at_us == 0 && rates->copy_at_us == 0 &&
+        rates->log_keep_bytes != UINT32_MAX && sim_chance(sim, 600000)) {
+        rates->disk_bytes = 256 * MIB;
+        rates->ballast_bytes = 140 * MIB;
+    }
+}
+
 static void draw_faults(struct sim *sim)
 {
     sim->faults_until_us = FAULTS_UNTIL_US;
@@ -562,6 +575,7 @@ static void draw_faults(struct sim *sim)
     }
     draw_copy(sim);
     draw_damage(sim);
+    draw_space(sim);
     sim->rates.slow_every_us = draw(sim, 150000, 200000, 1000000);
 }
 
@@ -689,5 +703,6 @@ void sim_run(uint64_t seed, enum plant plant, bool trace, struct sim_totals *tot
         totals->reads += sim->client[i].reads_done;
     }
     totals->fingerprint = sim->fingerprint;
+    totals->operations |= sim->operations;
     sim_done(sim);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl snapshot: saves the whole tree in a file. The replica writes the file into its data folder
- * (server/host/saver.h). quorumctl must run on the same host, because it links or copies the file from there.
+ * quorumctl snapshot: saves the whole tree in a file. The replica sends the snapshot in its answers
+ * (server/host/saver.h). An older replica, or one that is not reached by its socket, writes a file into its data folder
+ * instead, which quorumctl copies.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -13,6 +14,7 @@
 #include <unistd.h>
 #include <zlib.h>
 
+#include "common/check.h"
 #include "common/disk.h"
 #include "common/limits.h"
 #include "fs/ctl/core/ctl.h"
@@ -23,6 +25,8 @@
 /* Maximum number of retries while another client is saving, with one ctl_pause before each. This is long enough for the
  * replica to abandon the save of a client that was killed. */
 #define BUSY_TRIES 30u
+#define EMPTY_MS   5u   /* the pause after an answer without data */
+#define ALIVE_MS   100u /* interval of the signs of life while a write blocks */
 
 static enum ctl_exit complain(const char *what, const char *path, const char *why)
 {
@@ -30,51 +34,15 @@ static enum ctl_exit complain(const char *what, const char *path, const char *wh
     return CTL_FAILED;
 }
 
-/* ---- saving ---- */
+/* ---- the output ---- */
 
-static void show_progress(uint64_t bytes)
-{
-    if (isatty(STDERR_FILENO)) {
-        (void)fprintf(stderr, "\r%" PRIu64 " KiB", bytes / KIB);
-    }
-}
-
-/* Copies a file. Returns false with errno set if the copy fails, or if a signal has set ctl->interrupted. */
-static bool copy(struct ctl *ctl, int from, int to)
-{
-    static uint8_t bytes[COPY_BYTES];
-    ssize_t len = 0;
-
-    while ((len = read(from, bytes, sizeof bytes)) > 0) {
-        if (disk_write_all(to, bytes, (size_t)len) != 0 || disk_flow(to) != 0) {
-            return false;
-        }
-        (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
-        if (ctl->interrupted) {
-            errno = EINTR;
-            return false;
-        }
-    }
-    return len == 0;
-}
-
-/* Hard-links the file. This needs no extra space, but works only within one filesystem. The link is made from the
- * descriptor, because the old name might refer to another client's snapshot by now. */
-static bool link_file(int from, const char *name)
-{
-    char source[64];
-
-    (void)snprintf(source, sizeof source, "/proc/self/fd/%d", from);
-    (void)unlink(name);
-    if (linkat(AT_FDCWD, source, AT_FDCWD, name, AT_SYMLINK_FOLLOW) != 0) {
-        return false;
-    }
-    if (chown(name, geteuid(), getegid()) != 0) {
-        (void)unlink(name);
-        return false;
-    }
-    return true;
-}
+struct output {
+    const char *path; /* as the user has named it */
+    char *target;     /* owned; the file to replace at the end; NULL: `fd` is the target */
+    char *partial;    /* owned; the name of `fd` until then */
+    int fd;
+    uint64_t bytes;
+};
 
 /* Renames the open `file` durably. A directory without read permission cannot be opened for fsync. In that case the
  * whole filesystem is synced instead. On failure, returns false with errno set. */
@@ -98,37 +66,6 @@ static bool rename_durably(int file, const char *name, const char *path)
     return is_durable;
 }
 
-/* Stores the snapshot under a temporary name, then renames the complete file to `path`. The temporary name contains
- * `id`, because other hosts might save to the same path on a shared disk. */
-static enum ctl_exit store_in_file(struct ctl *ctl, uint64_t id, int from, const char *path)
-{
-    char *name = NULL;
-    enum ctl_exit code = CTL_OK;
-    int to = from;
-
-    if (asprintf(&name, "%s.%016" PRIx64 ".partial", path, id) < 0) {
-        return complain("write", path, err_text(ERR_MEMORY));
-    }
-    bool is_linked = link_file(from, name);
-    if (!is_linked) {
-        /* Catch signals, so that we can remove the partial file before we exit. */
-        ctl_catch_signals(ctl);
-        to = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    }
-    if (to < 0) {
-        code = complain("write", name, strerror(errno));
-    } else if ((!is_linked && (!copy(ctl, from, to) || fsync(to) != 0)) ||
-               !rename_durably(to, name, path)) {
-        code = complain("write", path, strerror(errno));
-        (void)unlink(name);
-    }
-    if (!is_linked && to >= 0) {
-        (void)close(to);
-    }
-    free(name);
-    return code;
-}
-
 /* True for a device or a pipe. The snapshot is written into such a file and does not replace it. Replacing /dev/null,
  * for example, would break other programs. */
 static bool is_special(const char *path)
@@ -138,17 +75,67 @@ static bool is_special(const char *path)
     return stat(path, &attr) == 0 && !S_ISREG(attr.st_mode) && !S_ISDIR(attr.st_mode);
 }
 
-static enum ctl_exit store_in_special(struct ctl *ctl, int from, const char *path)
+/* A regular file is written under a temporary name. That name contains `id`, because other hosts might save to the same
+ * path on a shared disk. On failure, returns false with errno set. */
+static bool output_open(struct ctl *ctl, uint64_t id, struct output *output)
 {
-    int to = open(path, O_WRONLY | O_CLOEXEC);
-    bool is_written = to >= 0 && copy(ctl, from, to);
-    enum ctl_exit code = is_written ? CTL_OK : complain("write", path, strerror(errno));
-
-    if (to >= 0) {
-        (void)close(to);
+    if (strcmp(output->path, "-") == 0) {
+        output->fd = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0);
+        return output->fd >= 0;
     }
+    if (is_special(output->path)) {
+        output->fd = open(output->path, O_WRONLY | O_CLOEXEC);
+        return output->fd >= 0;
+    }
+    /* Follow symlinks. Otherwise saving to /dev/stdout would replace that link with a regular file. */
+    output->target = realpath(output->path, NULL);
+    output->target = output->target != NULL ? output->target : strdup(output->path);
+    if (output->target == NULL ||
+        asprintf(&output->partial, "%s.%016" PRIx64 ".partial", output->target, id) < 0) {
+        output->partial = NULL;
+        return false;
+    }
+    /* Catch signals, so that we can remove the partial file before we exit. */
+    ctl_catch_signals(ctl);
+    output->fd = open(output->partial, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return output->fd >= 0;
+}
+
+/* Returns 0 or an errno. */
+static int output_write(struct output *output, const void *bytes, size_t len)
+{
+    output->bytes += len;
+    return disk_write_all(output->fd, bytes, len) == 0 && disk_flow(output->fd) == 0 ? 0 : errno;
+}
+
+/* Empties the output for another attempt. Returns false if bytes have been passed on. */
+static bool output_rewind(struct output *output)
+{
+    if (output->bytes != 0 && (output->partial == NULL || ftruncate(output->fd, 0) != 0 ||
+                               lseek(output->fd, 0, SEEK_SET) != 0)) {
+        return false;
+    }
+    output->bytes = 0;
+    return true;
+}
+
+/* Puts the file in place if `code` is CTL_OK, and removes it otherwise. */
+static enum ctl_exit output_close(struct output *output, enum ctl_exit code)
+{
+    if (output->partial != NULL && code == CTL_OK &&
+        (fsync(output->fd) != 0 || !rename_durably(output->fd, output->partial, output->target))) {
+        code = complain("write", output->path, strerror(errno));
+    }
+    if (output->partial != NULL && output->fd >= 0 && code != CTL_OK) {
+        (void)unlink(output->partial);
+    }
+    (void)disk_close(output->fd, 0);
+    free(output->partial);
+    free(output->target);
     return code;
 }
+
+/* ---- a snapshot in a file of the replica ---- */
 
 /* True if the file has the size that the replica reported. A different size probably means that a second replica on
  * this host has written to the same path. */
@@ -159,10 +146,43 @@ static bool has_saved_size(int file, const Wire__Saved *saved)
     return fstat(file, &attr) == 0 && (uint64_t)attr.st_size == saved->bytes;
 }
 
-static enum ctl_exit store(struct ctl *ctl, uint64_t id, const Wire__Saved *saved, const char *path)
+/* Gives the file the name of the empty output. This needs no extra space, but works only within one filesystem. The
+ * link is made from the descriptor, because the old name might refer to another client's snapshot by now. */
+static bool link_file(int from, const struct output *output)
+{
+    char source[64];
+    char name[PATH_MAX];
+
+    (void)snprintf(source, sizeof source, "/proc/self/fd/%d", from);
+    if (output->partial == NULL ||
+        snprintf(name, sizeof name, "%s2", output->partial) >= PATH_MAX ||
+        linkat(AT_FDCWD, source, AT_FDCWD, name, AT_SYMLINK_FOLLOW) != 0) {
+        return false;
+    }
+    if (chown(name, geteuid(), getegid()) != 0 || rename(name, output->partial) != 0) {
+        (void)unlink(name);
+        return false;
+    }
+    return true;
+}
+
+/* Returns 0 or an errno. */
+static int copy_file(struct ctl *ctl, int from, struct output *output)
+{
+    static uint8_t bytes[COPY_BYTES];
+    ssize_t len = 0;
+    int error = 0;
+
+    while (error == 0 && (len = read(from, bytes, sizeof bytes)) > 0) {
+        (void)uv_run(&ctl->loop, UV_RUN_NOWAIT);
+        error = ctl->interrupted ? EINTR : output_write(output, bytes, (size_t)len);
+    }
+    return len < 0 ? errno : error;
+}
+
+static enum ctl_exit take_file(struct ctl *ctl, const Wire__Saved *saved, struct output *output)
 {
     char source[PATH_BYTES_MAX];
-    enum ctl_exit code = CTL_OK;
 
     (void)snprintf(source, sizeof source, "%.*s", (int)saved->path.len,
                    (const char *)saved->path.data);
@@ -171,68 +191,129 @@ static enum ctl_exit store(struct ctl *ctl, uint64_t id, const Wire__Saved *save
         (void)complain("read", source,
                        from < 0 ? strerror(errno) : "the file belongs to another replica");
         (void)fputs("Run this as root on the host of the replica that answers.\n", stderr);
-        if (from >= 0) {
-            (void)close(from);
-        }
+        (void)disk_close(from, 0);
         return CTL_FAILED;
     }
-    if (strcmp(path, "-") == 0) {
-        code = copy(ctl, from, STDOUT_FILENO) ? CTL_OK : complain("write", path, strerror(errno));
-    } else {
-        /* Follow symlinks. Otherwise saving to /dev/stdout would replace that link with a regular file. */
-        char *real = realpath(path, NULL);
-        const char *to = real != NULL ? real : path;
-        code = is_special(to) ? store_in_special(ctl, from, to) : store_in_file(ctl, id, from, to);
-        free(real);
-    }
+    int error = link_file(from, output) ? 0 : copy_file(ctl, from, output);
     (void)close(from);
-    return code;
+    return error == 0 ? CTL_OK : complain("write", output->path, strerror(error));
 }
 
-/* Starts the save and polls until its file is ready. *out is the last answer, which the caller frees with ctl_free. */
-static enum err await_file(struct ctl *ctl, uint64_t id, Wire__Answer **out)
-{
-    bool begin = true;
+/* ---- a snapshot in the answers ---- */
 
-    for (unsigned tries = 0;; ctl_pause(ctl)) {
-        ctl_free(*out);
-        enum err err =
-            ctl_ask(ctl, REQUEST_SAVE(id, .begin = begin, .with_keys = ctl->given['k']), out);
-        if (err == ERR_NO_NODE && !begin) {
-            /* The replica no longer knows this save, so start the save again. Either the replica has restarted, or this
-             * client was silent for too long and another client has started a save. */
-            begin = true;
-            continue;
+struct writing {
+    struct output *output;
+    ProtobufCBinaryData data;
+    int error;
+    bool is_done;
+};
+
+static void write_data(uv_work_t *work)
+{
+    struct writing *writing = work->data;
+
+    writing->error = output_write(writing->output, writing->data.data, writing->data.len);
+}
+
+static void on_written(uv_work_t *work, int status)
+{
+    (void)status;
+    ((struct writing *)work->data)->is_done = true;
+}
+
+/* Writes on another thread. A slow pipe can block the write, and the replica gives up on a silent client. */
+static enum ctl_exit take_data(struct ctl *ctl, uint64_t id, ProtobufCBinaryData data,
+                               struct output *output, enum err *out_err)
+{
+    struct writing writing = {.output = output, .data = data};
+    uv_work_t work = {.data = &writing};
+
+    CHECK(uv_queue_work(&ctl->loop, &work, write_data, on_written) == 0);
+    for (uint64_t due_ms = uv_now(&ctl->loop) + ALIVE_MS; !writing.is_done;) {
+        ctl_wait(ctl, due_ms);
+        if (!writing.is_done && uv_now(&ctl->loop) >= due_ms) {
+            *out_err = *out_err == ERR_OK ? ctl_ask(ctl, REQUEST_SAVE(id), NULL) : *out_err;
+            due_ms = uv_now(&ctl->loop) + ALIVE_MS;
         }
-        if (err == ERR_BUSY && begin && tries++ < BUSY_TRIES) {
-            continue; /* Another client is saving. */
-        }
-        if (err != ERR_OK) {
+    }
+    return writing.error == 0 ? CTL_OK : complain("write", output->path, strerror(writing.error));
+}
+
+/* ---- saving ---- */
+
+static void show_progress(uint64_t bytes)
+{
+    if (isatty(STDERR_FILENO)) {
+        (void)fprintf(stderr, "\r%" PRIu64 " KiB", bytes / KIB);
+    }
+}
+
+/* Starts the save. Waits a little if another client is saving. */
+static enum err begin(struct ctl *ctl, uint64_t id)
+{
+    for (unsigned tries = 0;; tries++) {
+        enum err err = ctl_ask(
+            ctl, REQUEST_SAVE(id, .begin = true, .streams = true, .with_keys = ctl->given['k']),
+            NULL);
+        if (err != ERR_BUSY || tries == BUSY_TRIES) {
             return err;
         }
-        const Wire__Saved *saved = (*out)->saved;
-        show_progress(saved != NULL ? saved->bytes : 0);
-        if (saved == NULL || saved->ready) {
-            return saved != NULL ? ERR_OK : ERR_UNSUPPORTED;
-        }
-        begin = false;
+        ctl_pause(ctl);
     }
+}
+
+/* Polls until the whole snapshot is in the output. An error of the replica is not printed, but stored in *out_err. */
+static enum ctl_exit fetch(struct ctl *ctl, uint64_t id, struct output *output, enum err *out_err)
+{
+    enum ctl_exit code = CTL_OK;
+
+    for (bool is_ready = false; !is_ready && code == CTL_OK && *out_err == ERR_OK;) {
+        Wire__Answer *answer = NULL;
+        *out_err = ctl_ask(ctl, REQUEST_SAVE(id, .reads = true, .offset = output->bytes), &answer);
+        const Wire__Saved *saved = answer != NULL ? answer->saved : NULL;
+        if (saved == NULL) {
+            *out_err = *out_err != ERR_OK ? *out_err : ERR_UNSUPPORTED;
+        } else if (saved->data.len != 0) {
+            code = take_data(ctl, id, saved->data, output, out_err);
+        } else if (saved->ready) {
+            is_ready = true;
+            code = saved->streams ? CTL_OK : take_file(ctl, saved, output);
+        } else if (saved->streams) {
+            ctl_wait(ctl, uv_now(&ctl->loop) + EMPTY_MS);
+        } else {
+            ctl_pause(ctl);
+        }
+        show_progress(saved != NULL && !saved->streams ? saved->bytes : output->bytes);
+        ctl_free(answer);
+        *out_err = ctl->interrupted ? ERR_CANCELED : *out_err;
+    }
+    return code;
 }
 
 static enum ctl_exit save(struct ctl *ctl, const char *path)
 {
-    Wire__Answer *answer = NULL;
+    struct output output = {.path = path, .fd = -1};
+    enum ctl_exit code = CTL_OK;
+    enum err err = ERR_OK;
     uint64_t id = 0;
-    enum err err =
-        getrandom(&id, sizeof id, 0) == (ssize_t)sizeof id ? await_file(ctl, id, &answer) : ERR_IO;
-    enum ctl_exit code =
-        err == ERR_OK ? store(ctl, id, answer->saved, path) : ctl_fail(ctl, NULL, err);
 
-    ctl_free(answer);
+    if (getrandom(&id, sizeof id, 0) != (ssize_t)sizeof id || !output_open(ctl, id, &output)) {
+        return output_close(&output, complain("write", path, strerror(errno)));
+    }
+    /* NO_NODE means that the replica no longer knows this save. Either it has restarted, or this client was silent for
+     * too long. */
+    do {
+        err = begin(ctl, id);
+        code = fetch(ctl, id, &output, &err);
+    } while (code == CTL_OK && err == ERR_NO_NODE && output_rewind(&output));
     if (err == ERR_OK) {
         (void)ctl_ask(ctl, REQUEST_SAVE(id, .taken = true), NULL);
+    } else if (err == ERR_NO_NODE) {
+        code = complain("finish", path, "the replica has restarted or has given up; save again");
+    } else {
+        code = ctl_fail(ctl, NULL, err);
     }
-    return code;
+    return output_close(&output, code);
 }
 
 /* ---- showing ---- */

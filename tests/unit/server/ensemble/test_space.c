@@ -207,3 +207,20 @@ TEST_F(writes_are_refused_when_the_space_does_not_come_back)
     set_disk(2 * MIB, 0);
     assert_ok(create(conn, "/c", 1));
 }
+
+TEST_F(writes_are_not_refused_while_a_slow_store_is_at_work)
+{
+    struct client_conn *conn = with_two_files();
+
+    set_disk(15 * MIB, 0);
+    fixture->disk.is_reclaiming = true;
+    send_create(conn, "/c", 1);
+    for (size_t i = 0; i < 10; i++) {
+        replica_fixture_pass_time(fixture, 1000);
+        conn_send_ping(conn, i + 1);
+    }
+    assert_true(space_must_wait(fixture->replica) && space_room(fixture->replica) != 0);
+    set_disk(2 * MIB, 0);
+    replica_fixture_run_until_idle(fixture);
+    assert_ok(conn_result(conn));
+}

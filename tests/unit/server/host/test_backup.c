@@ -49,7 +49,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Saves a snapshot while sync_file_range fails once with this errno. A file must exist exactly if that succeeds. */
+/* Saves a snapshot while sync_file_range fails once with this errno. */
 static enum err save(const struct store_fixture *fixture, int errno_value)
 {
     atomic_bool stop = false;
@@ -57,10 +57,11 @@ static enum err save(const struct store_fixture *fixture, int errno_value)
 
     next_errno = errno_value;
     calls = 0;
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     enum err err =
-        backup_write(&(struct backup_work){.store = fixture->folder, .path = path, .stop = &stop});
+        backup_write(&(struct backup_work){.store = fixture->folder, .fd = fd, .stop = &stop});
     assert_true(calls > 0);
-    assert_int_equal(unlink(path) == 0, err == ERR_OK);
+    assert_int_equal(close(fd), 0);
     return err;
 }
 

@@ -4,6 +4,7 @@
  */
 #include "server/host/saver.h"
 
+#include <signal.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -50,6 +51,7 @@ static int setup(UNUSED void **state)
     static uv_work_t work;
 
     assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
+    (void)signal(SIGPIPE, SIG_IGN);
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_int_equal(uv_sem_init(&unblock, 0), 0);
     store_fixture_init(&local);
@@ -110,4 +112,44 @@ TEST_F(a_replica_that_stops_begins_no_other_snapshot)
     saver_stop(saver);
     unblock_and_run();
     assert_int_equal(ASK(2), ERR_CANCELED);
+}
+
+/* Client 2 takes over, and asks for a stream. Returns when the whole backup is in the pipe. */
+static void begin_stream(void)
+{
+    saver_turn(saver, clock_monotonic_ms() + SILENT_MS);
+    assert_ok(ASK(2, .begin = true, .streams = true));
+    unblock_and_run();
+    finish_checkpoint();
+    (void)uv_run(&loop, UV_RUN_DEFAULT);
+}
+
+TEST_F(a_stream_needs_no_file_and_repeats_a_lost_answer)
+{
+    begin_stream();
+    assert_int_not_equal(access(formatted("%s/saved", local.folder), F_OK), 0);
+    assert_ok(ASK(2));
+    assert_true(answer.streams && !answer.is_ready && answer.data.len == 0);
+    assert_ok(ASK(2, .reads = true));
+    size_t len = answer.data.len;
+    assert_ok(ASK(2, .reads = true));
+    assert_int_equal(answer.data.len, len);
+    assert_memory_equal(answer.data.data, "\x1f\x8b", 2); /* gzip */
+    assert_false(answer.is_ready);
+    assert_int_equal(ASK(2, .reads = true, .offset = len + 1), ERR_INVALID);
+    assert_ok(ASK(2, .reads = true, .offset = len));
+    assert_true(answer.is_ready && answer.data.len == 0);
+}
+
+TEST_F(a_client_that_polls_but_never_reads_loses_its_stream)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    enum err err = ERR_OK;
+
+    begin_stream();
+    for (uint64_t ms = SILENT_MS; ms < LONG_MS && err == ERR_OK; ms += SILENT_MS) {
+        saver_turn(saver, now_ms + ms);
+        err = ASK(2);
+    }
+    assert_int_equal(err, ERR_NO_NODE);
 }

@@ -17,6 +17,7 @@ static struct store_fixture local;
 static struct snapshots *snapshots;
 static struct bulk_events events;
 static uint64_t applied;
+static uint64_t room_bytes;
 static const char *reported; /* the end of the snapshot, as reported to the sender */
 static bool is_complete;
 static unsigned reads;
@@ -69,6 +70,15 @@ void replica_snapshot_ended(UNUSED struct replica *replica, UNUSED uint64_t id,
 {
 }
 
+bool replica_snapshot_offered(UNUSED struct replica *replica, UNUSED uint64_t index, uint64_t bytes)
+{
+    return bytes <= room_bytes;
+}
+
+void replica_snapshot_received(UNUSED struct replica *replica)
+{
+}
+
 /* ---- the receiving replica ---- */
 
 static void complete(UNUSED void *arg)
@@ -79,6 +89,7 @@ static void complete(UNUSED void *arg)
 static int setup(UNUSED void **state)
 {
     applied = 5;
+    room_bytes = 4;
     reported = "nothing";
     is_complete = false;
     reads = 0;
@@ -87,7 +98,7 @@ static int setup(UNUSED void **state)
     store_fixture_open(&local);
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_ok(snapshots_open(snapshots, &loop, /* replica */ NULL, local.store, /* peers */ NULL));
-    snapshots_start(snapshots);
+    snapshots_start(snapshots, /* compacted_index */ 0);
     events = snapshots_events(snapshots);
     return 0;
 }
@@ -170,6 +181,17 @@ TEST_F(a_snapshot_that_is_not_needed_is_reported_as_installed)
     offer("LOG");
     assert_string_equal(reported, "installed");
     assert_int_equal(snapshots_compactable(snapshots, 100), 100);
+}
+
+TEST_F(a_snapshot_that_does_not_fit_the_disk_or_the_log_is_declined)
+{
+    room_bytes = 3;
+    offer("LOG");
+    assert_string_equal(reported, "failed");
+    room_bytes = 4;
+    snapshots_start(snapshots, /* compacted_index */ INDEX + 1);
+    offer("LOG");
+    assert_false(temp_exists("incoming"));
 }
 
 TEST_F(a_failed_snapshot_leaves_nothing_to_install)

@@ -12,6 +12,8 @@
 #define GROUP_HEADER_BYTES 48u
 #define HEADERS_BYTES      (GROUP_HEADER_BYTES + 32u) /* of a group and its first entry */
 #define VOTE               LOG_FOLDER "/vote"
+#define VOTE_SLOTS         4u
+#define VOTE_BYTES         (VOTE_SLOTS * SECTOR)
 
 static int setup(UNUSED void **state)
 {
@@ -289,7 +291,7 @@ TEST_F(an_entry_or_vote_that_a_start_shows_after_a_failed_sync_survives_power_lo
 
         new_log(seed, SEGMENT_BYTES);
         assert_ok(log_save_term(tested.log, 4, 1));
-        sim_disk_fail_at(tested.disk, 2, EIO);
+        sim_disk_fail_at(tested.disk, 4, EIO); /* after three slots */
         assert_int_equal(log_save_term(tested.log, 4, 2), ERR_IO);
         restart();
         assert_vote(4, 2);
@@ -300,7 +302,7 @@ TEST_F(an_entry_or_vote_that_a_start_shows_after_a_failed_sync_survives_power_lo
 
 TEST_F(a_vote_record_that_is_torn_at_any_byte_is_the_old_or_the_new_one)
 {
-    uint8_t files[2][2 * SECTOR];
+    uint8_t files[2][VOTE_BYTES];
 
     for (size_t i = 0; i < 2; i++) {
         assert_ok(log_save_term(tested.log, 7 + i, 1 + i));
@@ -308,10 +310,10 @@ TEST_F(a_vote_record_that_is_torn_at_any_byte_is_the_old_or_the_new_one)
         memcpy(files[i], bytes_of(VOTE), sizeof(files[i]));
     }
     save_disk();
-    for (size_t cut = 0; cut <= 2 * SECTOR; cut++) {
+    for (size_t cut = 0; cut <= VOTE_BYTES; cut++) {
         for (size_t front = 0; front < 2; front++) {
             restore_disk();
-            overwrite(VOTE, 0, files[1 - front], 2 * SECTOR);
+            overwrite(VOTE, 0, files[1 - front], VOTE_BYTES);
             overwrite(VOTE, 0, files[front], cut);
             open_log();
             assert_in_range(tested.state.term, 7, 8);
@@ -320,15 +322,38 @@ TEST_F(a_vote_record_that_is_torn_at_any_byte_is_the_old_or_the_new_one)
     }
 }
 
+TEST_F(a_vote_takes_one_sync_and_the_previous_one_survives_if_a_crash_ruins_all_its_sectors)
+{
+    uint8_t before[VOTE_BYTES];
+
+    for (uint64_t saves = 1; saves <= 3; saves++) {
+        for (uint64_t i = 0; i < saves; i++) {
+            assert_ok(log_save_term(tested.log, 10 * saves + i, 1));
+        }
+        uint64_t syncs = sim_disk_sync_count(tested.disk);
+        memcpy(before, bytes_of(VOTE), sizeof(before));
+        assert_ok(log_save_term(tested.log, 10 * saves + 9, 2));
+        assert_int_equal(sim_disk_sync_count(tested.disk), syncs + 1);
+        for (size_t at = 0; at < VOTE_BYTES; at += SECTOR) {
+            if (memcmp(before + at, bytes_of(VOTE) + at, SECTOR) != 0) {
+                sim_disk_zero(tested.disk, VOTE, at, SECTOR);
+            }
+        }
+        lose_power();
+        assert_vote(11 * saves - 1, 1);
+    }
+}
+
 /* ---- disks that lose durable data ---- */
 
-TEST_F(the_vote_survives_a_bad_sector_and_the_loss_of_its_second_slot)
+TEST_F(the_vote_survives_two_bad_sectors_and_the_loss_of_all_but_its_first_slot)
 {
     for (uint64_t term = 7; term < 10; term++) {
         assert_ok(log_save_term(tested.log, term, term % 3));
         save_disk();
-        for (uint64_t at = 0; at < 2 * SECTOR; at += 5) {
+        for (uint64_t at = 0; at < VOTE_BYTES; at += 11) {
             restore_and_flip(VOTE, at);
+            sim_disk_zero(tested.disk, VOTE, at % VOTE_SLOTS * SECTOR, SECTOR);
             open_log();
             assert_vote(term, term % 3);
         }
@@ -351,11 +376,12 @@ TEST_F(a_lost_vote_stays_lost_until_there_is_a_new_one)
 {
     assert_ok(log_save_term(tested.log, 7, 1));
     close_log();
-    sim_disk_flip(tested.disk, VOTE, 20, 1);
-    sim_disk_flip(tested.disk, VOTE, SECTOR + 20, 1);
+    for (uint64_t slot = 0; slot < VOTE_SLOTS; slot++) {
+        sim_disk_flip(tested.disk, VOTE, slot * SECTOR + 20, 1);
+    }
     expect_lost_vote();
     expect_lost_vote();
-    sim_disk_zero(tested.disk, VOTE, 0, 2 * SECTOR);
+    sim_disk_zero(tested.disk, VOTE, 0, VOTE_BYTES);
     expect_lost_vote();
     sim_disk_cut(tested.disk, VOTE, 0);
     expect_lost_vote();

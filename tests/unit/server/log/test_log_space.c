@@ -8,7 +8,7 @@
 #define SEGMENT_BYTES (16 * (uint64_t)KIB)
 #define RESERVE_BYTES (SEGMENT_BYTES / 4)
 #define RESERVE       LOG_FOLDER "/reserve"
-#define VOTE_BYTES    (2 * SECTOR)
+#define VOTE_BYTES    (4 * SECTOR)
 #define UNLIMITED     0
 
 static int setup(UNUSED void **state)

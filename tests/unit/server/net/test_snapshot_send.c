@@ -17,7 +17,6 @@ static uint64_t offered_id;
 static uint64_t offered_bytes;
 static const char *chunk; /* the last chunk that was sent */
 static bool has_checkpoint;
-static uint64_t pinned;
 static struct peer_conn *const bulk = (struct peer_conn *)(void *)&loop; /* never dereferenced */
 
 /* ---- stand-ins for the connections and the replica ---- */
@@ -58,11 +57,6 @@ static enum err checkpoint(UNUSED void *context, const char *folder, uint64_t *o
     *out_index = 7;
     *out_term = 1;
     return ERR_OK;
-}
-
-static void pin(UNUSED void *context, uint64_t index)
-{
-    pinned = index;
 }
 
 static void ended(UNUSED void *context, UNUSED uint64_t replica, UNUSED uint64_t index)
@@ -108,7 +102,7 @@ static void end_snapshot(bool installed)
 static int setup(UNUSED void **state)
 {
     static const struct snapshot_sender_env env = {
-        .checkpoint = checkpoint, .pin = pin, .ended = ended, .random = draw};
+        .checkpoint = checkpoint, .ended = ended, .random = draw};
 
     assert_int_equal(setenv("UV_THREADPOOL_SIZE", "1", 1), 0);
     assert_int_equal(uv_loop_init(&loop), 0);
@@ -171,14 +165,6 @@ TEST_F(a_checkpoint_is_removed_in_the_thread_pool_and_the_next_one_waits_for_tha
     uv_sem_post(&may_end);
     wait_until_checkpoint_begins();
     finish_checkpoint();
-}
-
-TEST_F(a_checkpoint_that_fails_after_its_last_receiver_has_ended_unpins_the_log)
-{
-    end_snapshot(/* installed */ true);
-    assert_int_equal(pinned, 7);
-    snapshot_sender_checkpointed(sender, ERR_NO_SPACE);
-    assert_int_equal(pinned, UINT64_MAX);
 }
 
 TEST_F(a_connection_that_closes_during_the_next_checkpoint_causes_no_empty_offer)

@@ -29,7 +29,7 @@ static int setup(UNUSED void **state)
 
 static int teardown(UNUSED void **state)
 {
-    temp_folder_remove_with("store store.old incoming checkpoint incoming.complete");
+    temp_folder_remove_with("store store.old store.dropped incoming checkpoint incoming.complete");
     return 0;
 }
 
@@ -91,6 +91,26 @@ TEST_F(a_store_left_by_an_earlier_install_is_replaced)
     temp_write("store.old/CURRENT", "older");
     assert_ok(receive(5));
     install("new", "old");
+}
+
+TEST_F(a_dropped_store_is_emptied_at_each_start_and_missed_until_a_snapshot_is_complete)
+{
+    assert_false(snapshot_is_awaited(temp_folder));
+    assert_ok(snapshot_drop_store(temp_folder));
+    install("", "");
+    assert_false(temp_exists("store.dropped/CURRENT"));
+    temp_mkdir("store"); /* as the start makes it */
+    assert_ok(snapshot_receive_begin(temp_folder));
+    install("", "");
+    assert_true(snapshot_is_awaited(temp_folder));
+    assert_ok(receive(5));
+    for (int crashes = 0; crashes < 2; crashes++) {
+        install("new", "");
+        assert_false(snapshot_is_awaited(temp_folder));
+    }
+    assert_ok(snapshot_install_end(temp_folder));
+    install("new", "");
+    assert_false(snapshot_is_awaited(temp_folder));
 }
 
 TEST_F(a_file_of_another_size_is_not_complete)

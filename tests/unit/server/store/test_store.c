@@ -222,6 +222,7 @@ static uint64_t next_flush_mib(uint64_t mib)
         store_poll(local.store, 0, ++mib * MIB);
     } while (!store_is_writing(local.store));
     store_fixture_wait(&local);
+    store_fixture_wait_for_flush(&local);
     assert_true(is_persisted(key));
     return mib;
 }
@@ -281,6 +282,7 @@ TEST_F(small_rows_are_flushed_when_they_fill_the_overlay)
     }
     assert_in_range(count * KIB, STORE_FLUSH_BYTES * 3 / 4, STORE_FLUSH_BYTES);
     store_fixture_wait(&local);
+    store_fixture_wait_for_flush(&local);
     count--;
     assert_true(store_get_persisted(local.store, &count, sizeof(count), &local.value));
 }

@@ -1,35 +1,28 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A crash or a full disk hits each write and each sync with which a map becomes a table. Afterwards the store has all
- * rows of that map or none. Children do the work, because RocksDB's threads do not survive a fork.
- *
- * disk_quota.c finds the functions that it wraps by dlsym, which this test replaces.
- * link: -Wl,--wrap=dlsym
+ * A crash or a full disk hits each write and each sync of a flush. Afterwards the store has all rows of the flushed map or
+ * none, and can be reopened. Children do the work, because RocksDB's threads do not survive a fork.
  */
 #include <errno.h>
 #include <glob.h>
-#include <poll.h>
 #include <stdatomic.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "server/store/database_internal.h"
+#include "server/store/database.h"
 #include "tests/lib/temp_folder.h"
 
 #define ROWS      100u
-#define STEPS_MIN 6   /* a table and a MANIFEST are written and synced */
+#define STEPS_MIN 4   /* a table and a MANIFEST are written and synced */
 #define NOT_HIT   100 /* exit status of a child whose write had fewer steps */
 #define WAS_HIT   101
 #define OLD       10 /* versions of the rows; they differ from the exit status of a failure */
 #define NEW       11
 
-void *__real_dlsym(void *library, const char *name);
-void *__wrap_dlsym(void *library, const char *name);
-
 static enum fault {
     CRASH,       /* the process ends in the middle of the step */
     STAYS_FULL,  /* this step and all later ones fail, and then the process ends */
-    BRIEFLY_FULL /* only this step fails */
+    BRIEFLY_FULL /* only this step fails, by a quota */
 } fault;
 static int faulty_step;       /* counted from 1 */
 static atomic_int steps = -1; /* the steps so far; -1: there is no fault */
@@ -46,37 +39,28 @@ static ssize_t strike(void)
     if (fault == CRASH) {
         _exit(WAS_HIT);
     }
-    errno = ENOSPC;
+    errno = fault == BRIEFLY_FULL ? EDQUOT : ENOSPC;
     return -1;
 }
 
-/* A write that fails leaves half of its bytes. */
-static ssize_t faulty_write(int fd, const void *bytes, size_t len)
+/* RocksDB calls these in place of the C library's. A write that fails leaves half of its bytes. */
+ssize_t write(int fd, const void *buf, size_t n)
 {
     bool fails = fd > STDERR_FILENO && step_fails();
-    ssize_t written = syscall(SYS_write, fd, bytes, fails ? len / 2 : len);
+    ssize_t written = syscall(SYS_write, fd, buf, fails ? n / 2 : n);
 
     return fails ? strike() : written;
 }
 
 /* No test cuts the power, so a sync has nothing to do. */
-static int faulty_sync(UNUSED int fd)
+int fsync(UNUSED int fd)
 {
     return step_fails() ? (int)strike() : 0;
 }
 
-void *__wrap_dlsym(void *library, const char *name)
+int fdatasync(int fildes)
 {
-    void *found = __real_dlsym(library, name);
-    ssize_t (*write_stand_in)(int fd, const void *bytes, size_t len) = faulty_write;
-    int (*sync_stand_in)(int fd) = faulty_sync;
-
-    if (strcmp(name, "write") == 0) {
-        memcpy(&found, &write_stand_in, sizeof(found));
-    } else if (strcmp(name, "fsync") == 0 || strcmp(name, "fdatasync") == 0) {
-        memcpy(&found, &sync_stand_in, sizeof(found));
-    }
-    return found;
+    return fsync(fildes);
 }
 
 /* ---- in a child ---- */
@@ -90,7 +74,7 @@ static struct database *open_database(void)
     if (database_open(&options, &database, &error) != ERR_OK) {
         store_die("test", (const char *)error.data);
     }
-    CHECK(!temp_exists(INCOMING_NAME));
+    CHECK(!temp_exists("incoming"));
     return database;
 }
 
@@ -120,7 +104,7 @@ static enum err write_version(struct database *database, uint8_t version)
     }
     enum err err = database_write(database, map);
     row_map_free(map);
-    return err;
+    return err == ERR_OK ? database_flush(database, /* wait */ true) : err;
 }
 
 /* Writes the old version, and the new one with the fault. */
@@ -133,11 +117,10 @@ static int write_with_fault(void)
     enum err err = write_version(database, NEW);
     bool was_hit = steps >= faulty_step;
     CHECK(err == ERR_OK || (was_hit && err == ERR_NO_SPACE));
-    CHECK(version_in(database) == (err == ERR_OK ? NEW : OLD) && !temp_exists(INCOMING_NAME));
-    while (fault == BRIEFLY_FULL &&
-           (err != ERR_OK || database_flush(database, /* wait */ true) != ERR_OK)) {
-        (void)poll(NULL, 0, 1); /* RocksDB resumes by itself, and calls nothing then. */
-        err = write_version(database, NEW);
+    CHECK(version_in(database) == NEW);
+    if (fault == BRIEFLY_FULL && err != ERR_OK) {
+        database_close(database);
+        CHECK(write_version(open_database(), NEW) == ERR_OK);
     }
     return was_hit ? WAS_HIT : NOT_HIT;
 }
@@ -147,17 +130,15 @@ static int read_version(void)
     return version_in(open_database());
 }
 
-/* A crash right after an ingestion leaves this second name. */
-static int write_beside_second_name(void)
+/* A release of feature level 14 leaves this second name if it crashes right after it has ingested a table. */
+static int leave_second_name(void)
 {
     struct database *database = open_database();
     glob_t tables;
 
     CHECK(write_version(database, OLD) == ERR_OK);
     CHECK(glob(temp_path("*.sst"), 0, NULL, &tables) == 0 && tables.gl_pathc == 1);
-    CHECK(link(tables.gl_pathv[0], temp_path(INCOMING_NAME)) == 0);
-    struct row_map *map = row_map_new();
-    CHECK(row_map_put(map, "other", 5, "", 0) == ERR_OK && database_write(database, map) == ERR_OK);
+    CHECK(link(tables.gl_pathv[0], temp_path("incoming")) == 0);
     return 0;
 }
 
@@ -203,15 +184,15 @@ TEST(a_crash_after_the_disk_filled_up_at_any_step_leaves_a_whole_map)
     hit_each_step(STAYS_FULL);
 }
 
-TEST(a_write_that_found_the_disk_full_at_any_step_succeeds_later)
+TEST(a_write_that_found_the_disk_full_at_any_step_succeeds_after_reopening)
 {
     hit_each_step(BRIEFLY_FULL);
 }
 
-TEST(a_new_table_does_not_overwrite_a_live_one)
+TEST(a_table_survives_the_removal_of_its_second_name)
 {
     temp_folder_make();
-    assert_int_equal(in_child(write_beside_second_name), 0);
+    assert_int_equal(in_child(leave_second_name), 0);
     assert_int_equal(in_child(read_version), OLD);
     test_folder_remove(temp_folder);
 }
