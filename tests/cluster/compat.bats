@@ -32,7 +32,7 @@ start_on_level()
     python3 "$old/dump.py" "$T/a" "${@:2}" >"$T/found"
     [ ! -d "$T/a/past" ] || dump_past >>"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
-    wait_for 20 has_level 1 14
+    wait_for 20 has_level 1 15
 }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
@@ -84,6 +84,13 @@ serves_all()
 
 @test "a data folder of feature level 13 is served with every state that its history has kept" {
     serves_all 13
+}
+
+@test "a data folder of feature level 14 is served, also if the crash came while RocksDB ingested a table" {
+    mkdir -p "$T/1/data/store"
+    tar -xOf "$BATS_TEST_DIRNAME/compat/level14.tar.xz" data/store/000008.sst >"$T/1/data/store/incoming"
+    serves_all 14
+    [ ! -e "$T/1/data/store/incoming" ]
 }
 
 @test "a check outside of a transaction is answered, as by earlier releases" {

@@ -61,6 +61,8 @@ replace()
     replace 1 new stop
     replace 2 new kill
     before=$(level 3)
+    ctl 3 snapshot save "$T/from_old"
+    ctl 3 snapshot show "$T/from_old"
     replace 1 old kill
     replace 1 new stop
     [ "$(level 3)" = "$before" ]
@@ -69,6 +71,8 @@ replace()
         wait_for 20 has_newest_level "$i"
     done
     all_write
+    old ctl 1 snapshot save "$T/by_old"
+    ctl 1 snapshot show "$T/by_old"
     touch "$T/enough"
     wait "$counter"
     end_load x
