@@ -225,10 +225,11 @@ static void begin_full(struct sim *sim)
     sim->scene.leaders_max = UINT64_MAX;
 }
 
+/* Lets the other files grow or shrink until so much is free. */
 static void fill(struct sim_node *node, uint64_t left_bytes)
 {
-    node->space.other_bytes += sim_space_free(node) - left_bytes;
-    next_step(node->sim);
+    node->space.other_bytes = 0;
+    node->space.other_bytes = sim_space_free(node) - left_bytes;
 }
 
 /* The only replica cannot write its newest rows. Its tree is removed, but the other files stay. */
@@ -243,11 +244,15 @@ static void check_emptied(struct sim *sim)
     }
     if (sim->scene.step == 0 && node->up && space->run.active_bytes > DISK_BYTES / 16) {
         node->space.work_us = 0;
-        fill(node, DISK_BYTES / 64);
+        node->space.reserve_bytes = 0;
+        next_step(sim);
     } else if (sim->scene.step == 1   ? space->run.needed != 0 && step_lasts_us(sim) > 5 * SECOND_US
                : sim->scene.step == 2 ? remove_bulks(sim)
                                       : sim->scene.step == 3 && write_bulks(sim, 0, 4)) {
         next_step(sim);
+    }
+    if ((sim->scene.step == 1 || sim->scene.step == 2) && node->up) {
+        fill(node, DISK_BYTES / 48); /* enough for the log, but less than a flush */
     }
     if (sim->scene.step == 1 && space->reopens > 1) {
         sim_failed(sim, "a store is reopened without hope", node->id, space->reopens);
@@ -264,6 +269,7 @@ static void check_peak(struct sim *sim)
 
     if (step == 0 && write_bulks(sim, 0, 32) && victim->up) {
         fill(victim, 0);
+        next_step(sim);
     } else if (step == 1 ? write_bulks(sim, 0, 72) : step == 2 && remove_bulks(sim)) {
         next_step(sim);
     } else if (step == 3 && victim->up && replica_is_serving(victim->replica)) {
