@@ -138,7 +138,7 @@ SCRIPT
     roll_out
     diff -r "$T/good" "$T/web1/etc/nginx"
     nginx_site bad 'include tls.conf;' >"$site"
-    is_undone '"/config/nginx/tls.conf" failed (2: No such file' 2
+    is_undone '/etc/nginx/tls.conf" failed (2: No such file' 2
 
     # The host returns with its old files, and installs the change that it has missed.
     start_host 3 v1
