@@ -75,7 +75,7 @@ is_unpinned() { gives '[.paths[].pin] == [null]' q --json rollout status /config
 newest() { q --json log -n 1 /config/app | jq '.changes[-1].zxid'; }
 
 # Ends the session of the last deploy, as its timeout would.
-expire() { q session kill "$(q --json session ls | jq '[.[] | select(.host | startswith("web") | not)][0].id')"; }
+expire() { q session kill "$(q --json session ls | jq '[.[] | select(.host | test("^(web|undo)") | not)][0].id')"; }
 
 @test "a folder goes to the canary and then to all, and the log says who deployed it and why" {
     two_hosts

@@ -454,9 +454,9 @@ const struct command command_deploy = {
     .arguments = "FOLDER PATH",
     .summary = "bring a local folder to all hosts, canaries first, or undo it",
     .help = "Make PATH equal to the local FOLDER in one transaction, and wait until the hosts\n"
-            "that run 'quorumctl watch -r --exec' on PATH or below it have applied it. If they\n"
-            "do not, or after Ctrl-C, restore the former state and wait for that. PATH needs\n"
-            "a history. Deploys of one path take turns. The folders of version control\n"
+            "that run 'quorumctl watch -r --exec' on PATH or below it have applied it. If\n"
+            "they do not, or after Ctrl-C, restore the former state and wait for that. PATH\n"
+            "needs a history. Deploys of one path take turns. The folders of version control\n"
             "systems, such as .git, are left out, and owners are not copied.\n"
             "\n"
             "      --canary HOSTS     try it on these hosts first; HOSTS are names or\n"
