@@ -131,6 +131,18 @@ assert os.getcwd() == f'{B}/taken/job/sub'
 PYTHON
 }
 
+@test "two directories that another host has exchanged can be renamed over each other" {
+    mkdir -p "$A/p/d" "$A/q/d"
+    sync "$B"
+    python <<'PYTHON'
+held = [os.open(f'{B}/{name}/d', O_RDONLY) for name in 'pq']
+exchange(f'{A}/p/d', f'{A}/q/d')
+sync(B)
+os.rename(f'{B}/p/d', f'{B}/q/d')  # The rename itself holds the lock that the kernel needs for their dentries.
+assert os.path.samestat(os.stat(f'{B}/q/d'), os.fstat(held[1]))
+PYTHON
+}
+
 @test "a former parent that another host has moved below the working directory is found" {
     mkdir -p "$A/outer/inner"
     sync "$B"

@@ -106,7 +106,8 @@ static void reply_moved(struct task *task)
     bool is_elsewhere = ops_moved_is_elsewhere(task->mount, dir, named->parent_nodeid);
     bool is_last_try = walk != NULL && walk->attempt != ATTEMPT_FIRST;
     bool needs_alias = is_elsewhere && (is_last_try || is_above(task->mount, dir, named->parent));
-    if (walk != NULL) {
+    /* The offer stays while the second try passes other directories, because a rename walks two paths. */
+    if (walk != NULL && (is_elsewhere || walk->offered == nodeid)) {
         walk->offered = is_elsewhere && !needs_alias ? nodeid : 0;
         walk->offered_parent = named->parent_nodeid;
         walk->aliases = task->mount->aliases;

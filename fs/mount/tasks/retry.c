@@ -80,12 +80,17 @@ static pid_t tid_of(const struct task *task)
 
 /* ---- lookups ---- */
 
-/* True if the lookup of `ino` in `dir` can belong to the same path as the walk's last lookup. The kernel looks up a name
- * twice if its dentry was out of date. */
+/* True if the lookup of `ino` in `dir` can belong to the same system call as the walk's last lookup. The kernel looks up
+ * a name twice if its dentry was out of date. For a rename it walks to both directories before it looks into them. */
 static bool continues(const struct walk *walk, const struct inode *dir, uint64_t ino)
 {
+    for (size_t i = 0; i < walk->count; i++) {
+        if (walk->steps[i].ino == dir->ino) {
+            return true;
+        }
+    }
     const struct walk_step *last = walk->count > 0 ? &walk->steps[walk->count - 1] : NULL;
-    return last == NULL || last->is_symlink || last->ino == dir->ino || last->ino == ino;
+    return last == NULL || last->is_symlink || last->ino == ino;
 }
 
 /* Appends a step, in place of an earlier one for the same node or else of the oldest. */
