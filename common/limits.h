@@ -271,7 +271,7 @@
 /* Data up to this size is sent with a lookup or an event. That costs about as much as the request that it saves. */
 #define SMALL_DATA_BYTES_MAX (4u * KIB)
 #define REFILLS_MAX          1024u /* changed names that a mount fetches again unasked (refill.h) */
-#define REFILL_BYTES_MAX     (1u * MIB) /* a larger file is fetched again only when it is read */
+#define REFILL_BYTES_MAX     (1u * MIB) /* a larger file is fetched again only while it is open */
 /* Reading ahead (fs/mount/nodes/prefetch.h). Each node costs a replica a promise, for each host that guesses wrong. */
 #define PREFETCH_NODES_MAX      4000u       /* nodes that no program has asked for */
 #define PREFETCH_BYTES_MAX      (8u * MIB)  /* data that no program has read */

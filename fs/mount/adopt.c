@@ -107,11 +107,11 @@ struct recovery {
     struct inode *inode;
 };
 
-static void recover_from_content(struct mount *mount, struct inode *inode)
+static void use_content(struct mount *mount, struct inode *inode)
 {
     versions_recover(mount, inode);
-    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        mapped_tell_length(mount, inode, kinode); /* The file may have grown. */
+    if (inode->mapped == NULL) {
+        mapped_tell_lengths(mount, inode); /* The file may have grown. */
     }
 }
 
@@ -119,26 +119,35 @@ static void content_fetched(struct fetch_waiter *waiter, enum err err)
 {
     struct recovery *recovery = (void *)waiter;
     if (err == ERR_OK) {
-        recover_from_content(recovery->mount, recovery->inode);
+        use_content(recovery->mount, recovery->inode);
     }
     free(recovery);
 }
 
 /* Fetches the file's content at once, so that its readers can keep it at the next replacement. The content also shows
  * which inherited versions can still be served. If the fetch fails, the next read tries again. */
-static void recover_versions(struct mount *mount, struct inode *inode)
+static void recover_content(struct mount *mount, struct inode *inode)
 {
-    if (mirror_give_content(mount, inode)) {
-        recover_from_content(mount, inode);
+    if (content_current(inode) != NULL || mirror_give_content(mount, inode)) {
+        use_content(mount, inode);
         return;
     }
-    struct recovery *recovery = inode->fetch == NULL ? calloc(1, sizeof *recovery) : NULL;
+    struct recovery *recovery = calloc(1, sizeof *recovery);
     if (recovery == NULL) {
         return;
     }
     *recovery = (struct recovery){.waiter.done = content_fetched, .mount = mount, .inode = inode};
     if (content_fetch(mount, inode, &recovery->waiter) != ERR_OK) {
         free(recovery);
+    }
+}
+
+static void resume_readers(struct mount *mount, struct inode *inode)
+{
+    versions_resume(mount, inode);
+    /* Writers come first in the list, and its head links back to the last open file. */
+    if (!handle_may_change(inode->handles->previous->flags)) {
+        recover_content(mount, inode);
     }
 }
 
@@ -157,9 +166,6 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
         return NULL;
     }
     reader_adopt(mount, handle, kinode);
-    if (handle->is_reader) {
-        recover_versions(mount, inode);
-    }
     handle->direct = (record->open_flags & FOPEN_DIRECT_IO) != 0;
     handle->flushes = (record->open_flags & FOPEN_NOFLUSH) == 0;
     if (record->locked != 0 && !mount->options->nolock) {
@@ -199,8 +205,12 @@ void adopt_files(struct mount *mount)
             mount->publishes->lost_closes++;
         }
         inode->dentry.parent = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
+        if (inode->handles != NULL) {
+            resume_readers(mount, inode);
+        }
         stale_inode(mount, inode, false /* attr_only */);
     }
+    handover_drop_saved(handover);
     retries_adopt(mount);
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);
 }

@@ -111,7 +111,6 @@ static void data_changed(struct mount *mount, const Wire__Event *event)
         inode->last_byte = event->last_byte.data[0];
         inode->last_byte_mzxid = attr.mzxid;
     }
-    inode->data_event_ms = uv_now(mount->loop);
     const struct growth growth = publish_growth(inode, old_bytes);
     stale_data(mount, inode, &growth);
 }
@@ -321,7 +320,6 @@ static void on_reclaimed(void *arg, enum err err)
 static void forget_zxids(struct mount *mount, struct inode *inode)
 {
     versions_keep_committed(mount, inode); /* A restore may have replaced the content. */
-    versions_forget_zxids(inode);
     content_drop(mount, inode);
     inode->last_byte_mzxid = 0;
     inode->xattrs_azxid = 0;

@@ -11,6 +11,7 @@
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
+#include "fs/mount/nodes/version.h"
 #include "fs/mount/replay/replay.h"
 
 #define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */
@@ -54,7 +55,9 @@ bool reload_tick(struct reload *reload, const struct mount *mount)
         return true;
     }
     if (now_ms < reload->passed_until_ms) {
+        versions_save(mount);
         holder_restart();
+        handover_drop_saved(mount->handover);
         return false;
     }
     reload->is_on_trial = holder_trial_begin();

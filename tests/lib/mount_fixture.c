@@ -45,10 +45,8 @@ int mount_setup_empty(void **state)
     mount->client = (struct client *)(void *)&env;
     mount->device = (struct device *)(void *)&env;
     mount->inval = (struct inval *)(void *)&env;
-    int memory = handover_create();
-    mount->handover = handover_open(memory);
+    mount->handover = handover_open(handover_create());
     assert_non_null(mount->handover);
-    (void)close(memory);
     assert_int_equal(modules_new(mount), ERR_OK);
     return 0;
 }
@@ -74,6 +72,7 @@ int mount_teardown(void **state)
     modules_end(mount);
     assert_int_equal(mount->publishes->patch_bytes, 0);
     modules_free(mount);
+    (void)close(mount->handover->fd);
     handover_close(mount->handover);
     assert_int_equal(uv_run(&env.loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&env.loop), 0);

@@ -107,3 +107,17 @@ CONFIG
     done
     rotates "$T"/out-{a,b}
 }
+
+@test "other hosts get the lines of a logger that truncates its log and keeps it open" {
+    python <<'PYTHON'
+write(f'{A}/log', b'old\n')
+log = os.open(f'{A}/log', O_WRONLY | O_APPEND | O_TRUNC)
+for length, expected in (None, b'line\n'), (0, b'line\n'), (7, b'line\nhaline\n'), (2, b'liline\n'):
+    if length is not None:
+        os.write(log, b'half')
+        os.ftruncate(log, length)
+    os.write(log, b'line\n')
+    wait_until(lambda: os.stat(f'{B}/log').st_mtime_ns == os.fstat(log).st_mtime_ns)
+    assert read(f'{B}/log') == expected
+PYTHON
+}

@@ -185,6 +185,15 @@ hold_and_write()
     done
 }
 
+@test "one program can fill many large files at once" {
+    python "$LARGEST" <<'PYTHON'
+size, block = int(ARGS[0]), bytes(1 << 20)
+files = [os.open(A, O_WRONLY | O_TMPFILE) for _ in range(256 // size + 1)]
+for fd in files * size:
+    assert os.write(fd, block) == len(block)
+PYTHON
+}
+
 @test "stages of a mount that died are removed, and memory stays bounded" {
     random 20 "$T/f"
     cp "$T/f" "$A/f"
@@ -222,23 +231,4 @@ os.close(fd)
 PYTHON
     sync "$A"
     prints '3000000 1000 2000' stat -c '%s %X %Y' "$A/log"
-}
-
-@test "the changes of a partly failed fallocate are published when the file is closed" {
-    python "$LARGEST" <<'PYTHON'
-from ctypes import c_long
-size, KEEP_SIZE, ZERO_RANGE = int(ARGS[0]) << 20, 1, 16
-with open(f'{A}/f', 'wb') as file:
-    file.truncate(size)
-# These files nearly reach the mount's limit of 256 MiB of unpublished bytes.
-others = [open(f'{A}/{i}', 'wb', buffering=0) for i in range((256 << 20) // size)]
-for file in others:
-    file.write(bytes(size))
-with open(f'{A}/f', 'r+b') as file:
-    fails(ENOMEM, libc, 'fallocate', file.fileno(), KEEP_SIZE | ZERO_RANGE, c_long(0), c_long(size))
-for file in others:
-    file.truncate(0)
-    file.close()
-PYTHON
-    wait_for 5 is_figure "$A" unpublished 0
 }

@@ -274,3 +274,38 @@ PYTHON
     exec 5<&- 6<&- 7<&- 9<&-
     [ "$(cat "$A/kept" "$A/second" | uniq)" = other ]
 }
+
+@test "readers keep their content if it is replaced or removed while the mount loads another program" {
+    cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
+    PROGRAM=$T/quorumfs mount_with c "$(servers)"
+    printf 'one\ntwo\n' | tee "$B/rewritten" "$B/renamed" >"$B/removed"
+    sync "$T/c"
+    exec 5<"$T/c/rewritten" 6<"$T/c/renamed" 7<"$T/c/removed"
+    rm "$T/c/removed"
+    # The wrapper replaces the files once the old program has ended, and so not in the trial run.
+    cat >"$T/wrapper" <<SCRIPT
+#!/bin/sh
+kill -0 $(server_of c) || { echo another text | tee $B/rewritten >$B/new; mv $B/new $B/renamed; }
+exec $QUORUMFS_BIN/quorumfs "\$@"
+SCRIPT
+    chmod +x "$T/wrapper"
+    mv "$T/wrapper" "$T/quorumfs"
+    kill -HUP "${HOLDERS[c]}"
+    wait_for 30 grep -qx 'another text' "$T/c/renamed"
+    [ "$(cat <&5; cat <&6; cat <&7)" = "$(printf 'one\ntwo\n%.0s' 1 2 3)" ]
+    has "$T/c/rewritten" 'another text'
+    exec 5<&- 6<&- 7<&-
+}
+
+@test "a reader gets EIO, and no mixture, if its file is replaced while the killed program is away" {
+    echo one >"$B/f"
+    sync "$A"
+    exec 5<"$A/f"
+    kill -STOP "${HOLDERS[a]}"
+    kill_server a
+    echo another text >"$B/f"
+    kill -CONT "${HOLDERS[a]}"
+    wait_for 30 grep -qx 'another text' "$A/f"
+    fails_with "Input/output error" cat <&5
+    exec 5<&-
+}

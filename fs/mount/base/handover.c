@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Three tables of records in a sparse memfd. Each table has its maximum size from the start and never grows or moves.
- * So a kill cannot interrupt a resize.
+ * Tables of records in a sparse memfd. Each table has its maximum size from the start and never grows or moves.
+ * So a kill cannot interrupt a resize. The messages of handover_save follow the tables, and are not mapped.
  */
 #include "fs/mount/base/handover.h"
 
@@ -9,6 +9,8 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
+
+#include "common/disk.h"
 
 #define HEAD_BYTES 4096u
 #define NODES_MAX  (16ull << 20)
@@ -20,7 +22,11 @@ _Static_assert(sizeof(struct handover_head) <= HEAD_BYTES, "the head has a page 
 #define FILES_BYTES    (FILES_MAX * sizeof(struct handover_file))
 #define VERSIONS_BYTES (NODES_MAX * sizeof(struct handover_version))
 #define STATE_BYTES    (HEAD_BYTES + NODES_BYTES + FILES_BYTES + VERSIONS_BYTES)
-#define ALL_BYTES      (STATE_BYTES + sizeof(struct handover_access))
+#define CONTENTS_AT    (STATE_BYTES + (uint64_t)MIB)
+#define ALL_BYTES      (CONTENTS_AT + NODES_MAX * sizeof(struct handover_content))
+
+_Static_assert(sizeof(struct handover_access) <= CONTENTS_AT - STATE_BYTES,
+               "it comes between them");
 
 int handover_create(void)
 {
@@ -31,6 +37,7 @@ void handover_clear(struct handover *handover)
 {
     /* Frees the pages; they read as zero afterwards. */
     (void)madvise(handover->head, STATE_BYTES, MADV_REMOVE);
+    handover_drop_saved(handover);
     handover->head->layout = HANDOVER_LAYOUT;
     handover->free_node = 0;
     handover->free_file = 0;
@@ -66,7 +73,8 @@ struct handover *handover_open(int fd)
     struct handover *handover = calloc(1, sizeof *handover);
     /* Set the size first. The holder process created the memory, and an older holder might have allowed for fewer
      * tables. */
-    void *memory = handover != NULL && ftruncate(fd, ALL_BYTES) == 0
+    bool is_large = lseek(fd, 0, SEEK_END) >= (off_t)ALL_BYTES || ftruncate(fd, ALL_BYTES) == 0;
+    void *memory = handover != NULL && is_large
                        ? mmap(NULL, ALL_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0)
                        : MAP_FAILED;
     if (memory == MAP_FAILED) {
@@ -78,6 +86,8 @@ struct handover *handover_open(int fd)
     handover->files = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES);
     handover->versions = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES + FILES_BYTES);
     handover->access = (void *)((char *)memory + STATE_BYTES);
+    handover->contents = (void *)((char *)memory + CONTENTS_AT);
+    handover->fd = fd;
     if (handover->head->layout == 3) {
         convert_layout_3(handover);
     }
@@ -125,6 +135,12 @@ struct handover_version *handover_version_of(const struct handover *handover,
     return &handover->versions[node - handover->nodes];
 }
 
+struct handover_content *handover_content_of(const struct handover *handover,
+                                             const struct handover_node *node)
+{
+    return &handover->contents[node - handover->nodes];
+}
+
 struct handover_file *handover_file_new(struct handover *handover, uint64_t nodeid)
 {
     struct handover_head *head = handover->head;
@@ -145,4 +161,36 @@ void handover_file_free(struct handover *handover, struct handover_file *file)
 {
     *file = (struct handover_file){.handle_address = handover->free_file};
     handover->free_file = (uint64_t)(file - handover->files) + 1;
+}
+
+void handover_save(struct handover *handover, struct handover_content *record,
+                   const Wire__Answer *answer)
+{
+    size_t len = wire__answer__get_packed_size(answer);
+    uint8_t *bytes = malloc(len);
+    off_t at = lseek(handover->fd, 0, SEEK_END);
+    if (bytes != NULL && at > 0) {
+        wire_pack_to(&answer->base, bytes, len);
+        record->saved_bytes = len;
+        record->saved_at = disk_write_all(handover->fd, bytes, len) == 0 ? (uint64_t)at : 0;
+    }
+    free(bytes);
+}
+
+Wire__Answer *handover_load(const struct handover *handover, const struct handover_content *record)
+{
+    ProtobufCMessage *message = NULL;
+    size_t len = record->saved_bytes;
+    uint8_t *bytes = record->saved_at != 0 ? malloc(len) : NULL;
+    bool is_loaded = bytes != NULL &&
+                     pread(handover->fd, bytes, len, (off_t)record->saved_at) == (ssize_t)len &&
+                     wire_unpack(&wire__answer__descriptor, bytes, len, &message) == ERR_OK;
+    free(bytes);
+    return is_loaded ? (Wire__Answer *)message : NULL;
+}
+
+void handover_drop_saved(struct handover *handover)
+{
+    int ignored = ftruncate(handover->fd, ALL_BYTES); /* A failure only wastes memory. */
+    (void)ignored;
 }

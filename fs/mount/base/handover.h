@@ -50,6 +50,15 @@ struct handover_version {
     uint64_t hash; /* hash of the content; 0 if there is no version */
 };
 
+/* The committed content that the open files of a node show. This record has the same index as the handover_node. An
+ * older program cuts the table off the memory, so it never leaves an outdated record. */
+struct handover_content {
+    uint64_t mzxid; /* 0 if unknown */
+    uint64_t bytes;
+    uint64_t saved_at; /* position of the message that handover_save has stored, or 0 */
+    uint64_t saved_bytes;
+};
+
 /* An open file. Its FUSE file handle is the record's index + 1. */
 struct handover_file {
     uint64_t nodeid;         /* the nodeid that was opened; 0 if the record is free */
@@ -106,6 +115,8 @@ struct handover {
     struct handover_file *files;
     struct handover_version *versions;
     struct handover_access *access;
+    struct handover_content *contents;
+    int fd;
     /* The heads of the two free lists: the index of the first free record + 1, or 0 if the list is empty. A free record
      * links to the next one in the same way, through nlookup[0] or handle_address. */
     uint64_t free_node;
@@ -128,5 +139,15 @@ struct handover_node *handover_node_new(struct handover *handover, uint64_t ino)
 void handover_node_free(struct handover *handover, struct handover_node *node);
 struct handover_version *handover_version_of(const struct handover *handover,
                                              const struct handover_node *node);
+struct handover_content *handover_content_of(const struct handover *handover,
+                                             const struct handover_node *node);
 struct handover_file *handover_file_new(struct handover *handover, uint64_t nodeid);
 void handover_file_free(struct handover *handover, struct handover_file *file);
+
+/* handover_save stores a node's attributes and data for the next program; it does nothing if memory runs out.
+ * handover_load returns them, or NULL. The caller frees the result with wire_free. handover_drop_saved frees the memory
+ * of all stored messages. */
+void handover_save(struct handover *handover, struct handover_content *record,
+                   const Wire__Answer *answer);
+Wire__Answer *handover_load(const struct handover *handover, const struct handover_content *record);
+void handover_drop_saved(struct handover *handover);

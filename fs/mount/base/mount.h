@@ -77,8 +77,11 @@ struct mount {
     uint64_t grant_seen; /* newest grant number received on this connection */
 
     /* content.c */
-    struct inode *cached;  /* inodes with cached content, the least recently loaded first */
-    uint64_t cached_bytes; /* total size of the contents in `cached` */
+    uint64_t cached_bytes; /* total size of the contents of all inodes */
+    struct idle_contents {
+        struct inode *first; /* the least recently used first */
+        uint64_t bytes;
+    } idle_small, idle_large; /* those that can be evicted, up to one chunk and above */
 
     /* version.c */
     uint64_t old_versions; /* old contents that readers keep */

@@ -9,6 +9,8 @@
 
 #include <utlist.h>
 
+#include "common/logging.h"
+#include "common/text.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
@@ -46,6 +48,7 @@ struct handle *handle_open(struct mount *mount, struct inode *inode, int flags, 
     }
     DL_APPEND2(mount->handles, handle, all_previous, all_next);
     inode_ref(inode);
+    content_note_use(mount, inode);
     return handle;
 }
 
@@ -92,6 +95,20 @@ pid_t handle_opener(struct handle *handle)
         handle->opener.tgid = process_other_tgid(handle->opener_tid);
     }
     return handle->opener.tgid;
+}
+
+void handle_warn(struct mount *mount, struct handle *handle, const char *event, const char *action)
+{
+    struct buffer path = {0};
+    struct buffer word = {0};
+    if (inode_path(mount, handle->inode, &path) == ERR_OK &&
+        text_escape(&word, path.data, path.len, true /* blanks_too */) == ERR_OK) {
+        log_warn(handle_may_change(handle->flags) ? "writer" : "reader", event,
+                 "path=%.*s pid=%d action=\"%s\"", (int)word.len, (const char *)word.data,
+                 (int)handle_opener(handle), action);
+    }
+    buffer_done(&path);
+    buffer_done(&word);
 }
 
 static bool is_young(const struct mount *mount, const struct handle *handle)

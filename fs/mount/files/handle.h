@@ -15,6 +15,9 @@
  * RELEASE. */
 #define HANDLE_WRITERS_MAX 16u
 
+/* After this time, the user of an old version or of an unpublished new content probably does not know that it has one. */
+#define HANDLE_LATE_MS 60000u
+
 /* Whether the path of an open(2) still led to the file that it got (locks/opened_path.h). */
 enum opened_path {
     PATH_CONFIRMED,
@@ -59,6 +62,7 @@ struct handle {
     uint64_t write_end;   /* offset at which the last write(2) has ended, or 0 */
     bool truncated;       /* this handle's O_TRUNC is not yet published */
     bool has_rights;      /* this handle's owner or mode is not yet published (rights.h) */
+    bool is_warned;       /* its new content was logged as unpublished */
     bool sent;            /* this handle's changes are being published */
     /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error.
      * Further writes would end up in the old content. So they fail with the same error until the program starts over
@@ -93,6 +97,9 @@ void handle_kill(struct handle *handle);
 
 /* Returns the process that opened the file, or 0 if it is unknown. */
 pid_t handle_opener(struct handle *handle);
+
+/* Logs a warning with the file's path, its opener and the remedy. */
+void handle_warn(struct mount *mount, struct handle *handle, const char *event, const char *action);
 
 /* True if the kinode will probably be unused soon, because all its users opened the file only a moment ago. False if it
  * has no users, or if thread `tid` is one of them. */

@@ -98,15 +98,20 @@ void mapped_note_published(struct inode *inode)
 
 void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode)
 {
-    uint64_t length = publish_length(inode, NULL);
-    kinode->told_bytes = MIN(kinode->told_bytes, length);
-    /* Telling a length stores the last byte, which a writable mapping may be changing. */
-    if (kinode->told_bytes < length && kinode->opens > 0 && kinode_is_current(kinode) &&
-        inode->mapped == NULL) {
+    kinode->told_bytes = MIN(kinode->told_bytes, publish_length(inode, NULL));
+    if (kinode->told_bytes < publish_settled_length(inode) && kinode->opens > kinode->writers &&
+        kinode_is_current(kinode)) {
         const struct growth growth = publish_growth(inode, kinode->told_bytes);
         if (growth.bytes > growth.from) {
             kinode_invalidate_pages(mount, inode, kinode, &growth);
         }
+    }
+}
+
+void mapped_tell_lengths(struct mount *mount, struct inode *inode)
+{
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        mapped_tell_length(mount, inode, kinode);
     }
 }
 

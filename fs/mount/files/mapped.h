@@ -27,9 +27,12 @@ enum err mapped_write(struct mount *mount, struct inode *inode, uint64_t offset,
 bool mapped_is_written(const struct inode *inode);
 void mapped_note_published(struct inode *inode);
 
-/* Queues an invalidation that tells the kernel the length of the file, if the file has grown since the last one. A
- * mapping cannot reach beyond the length that the kernel knows. */
+/* Queues an invalidation that tells the kernel the settled length of the file, if the kinode has readers and the kernel
+ * may have a shorter one. Mappings and sendfile(2) do not ask for the length. The invalidation stores the last byte, so
+ * it can undo a change of that byte through a writable mapping. */
 void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode);
+/* Does so for all kinodes. */
+void mapped_tell_lengths(struct mount *mount, struct inode *inode);
 
 /* These functions queue an invalidation, which makes the kernel write back and drop its cached pages (order.h):
  * - mapped_forget does so for this file.

@@ -129,6 +129,22 @@ void publish_note_write(struct publish *publish)
     publish->pending.mtime_ns = publish->pending.ctime_ns;
 }
 
+/* True if the pending patch truncates the file or fills an empty one. */
+static bool is_new_content(const struct publish *publish)
+{
+    return publish->pending.patch.truncate || publish_base_length(publish->inode) == 0;
+}
+
+/* Starts the clock for the warning that other hosts do not see a file that stays open. */
+static void note_new_content(struct publish *publish)
+{
+    struct change *pending = &publish->pending;
+    if (pending->new_since_ms == 0 && is_new_content(publish) && !publish->inode->gone) {
+        pending->new_since_ms = uv_now(publish->mount->loop);
+        timer_start(publish->mount->publishes->late_timer, HANDLE_LATE_MS / 12);
+    }
+}
+
 /* Shows a change of the pending patch to the programs on this host. `length` is the file's length before the change. */
 static void show_change(struct publish *publish, uint64_t length)
 {
@@ -153,7 +169,9 @@ static enum err end_change(struct publish *publish, uint64_t length, enum err er
     }
     count_pending_bytes(publish);
     if (err == ERR_OK) {
+        publish->hides_appends = false;
         publish_note_write(publish);
+        note_new_content(publish);
         show_change(publish, length);
     }
     if (patch_is_empty(&publish->pending.patch)) {
@@ -174,7 +192,12 @@ static struct patch_place place_in_file(const struct mount *mount, const struct 
 
 static bool is_full(const struct mount *mount, size_t len)
 {
-    return mount->publishes->patch_bytes + len > PATCHES_BYTES_MAX;
+    return mount->publishes->patch_bytes + len > mount->publishes->patch_bytes_max;
+}
+
+bool publish_will_have_room(const struct mount *mount, size_t len)
+{
+    return is_full(mount, len) && mount->publishes->sent_bytes > 0;
 }
 
 enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t bytes)
@@ -249,8 +272,6 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
     if (err == ERR_OK) {
         refused_note_write(&publish->pending.refused, length, len);
         inode->appended_ms = uv_now(mount->loop);
-    }
-    if (err == ERR_OK && patch_is_append_only(&publish->pending.patch)) {
         publish_soon(publish);
     }
     upload_ahead(publish, length, length + len);
@@ -303,12 +324,6 @@ void publish_set_atime(struct inode *inode, int64_t atime_ns)
 }
 
 /* ---- refused changes ---- */
-
-/* True if the pending patch truncates the file or fills an empty one. */
-static bool is_new_content(const struct publish *publish)
-{
-    return publish->pending.patch.truncate || publish_base_length(publish->inode) == 0;
-}
 
 /* True if all pending changes came through this handle. */
 static bool is_only_writer(const struct handle *handle)

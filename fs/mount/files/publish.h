@@ -47,6 +47,9 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
 enum err publish_append(struct mount *mount, struct inode *inode, const void *bytes, size_t len);
 enum err publish_touch(struct mount *mount, struct inode *inode); /* changes only the mtime */
 
+/* True if the mount has no memory for `len` more bytes now, but a publish in flight will free some. */
+bool publish_will_have_room(const struct mount *mount, size_t len);
+
 /* These functions set whether the next publish clears suid and sgid. Call publish_keep_suid_sgid after a chmod.
  * Otherwise the publish of earlier writes would clear the bits that the chmod has set. Members of the file's group
  * leave sgid, unless the group may execute the file. */
@@ -126,11 +129,17 @@ bool publish_needs_base(const struct inode *inode, const struct handle *viewer);
 /* True if the mount has all data that `viewer` sees. */
 bool publish_is_readable(struct inode *inode, const struct handle *viewer);
 
-/* Describes the end of the file, which had `from` bytes before. The result is zeroed if the mount lacks the last byte. */
+/* Describes the end of the file at publish_settled_length. The file had `from` bytes before. The result is zeroed if the
+ * mount lacks the last byte. */
 struct growth publish_growth(struct inode *inode, uint64_t from);
 
 /* True if programs see appended bytes that are not committed. Their offset can still change. */
 bool publish_has_appends(const struct inode *inode);
+/* Returns the length without those bytes. Only bytes before it may enter the kernel's pages. */
+uint64_t publish_settled_length(const struct inode *inode);
+/* Hides those bytes from all programs, until a publish has ended or the file is changed again. */
+void publish_hide_appends(struct inode *inode);
+bool publish_hides_appends(const struct inode *inode);
 /* Returns the loop time of the last append. Returns 0 if all changes are committed. */
 uint64_t publish_appended_ms(const struct inode *inode);
 
@@ -183,14 +192,16 @@ void publish_drop_pending(struct inode *inode);
 
 /* mount->publishes. */
 struct publishes {
-    struct publish *first;  /* inodes with unpublished changes */
-    struct publish *queued; /* started, but still waiting to be sent (publish_run.c) */
-    uint64_t sent_bytes;    /* size of the patches sent and not answered */
-    uint64_t staged_bytes;  /* size of the patches that are being sent in parts */
-    uint64_t progress_ms;   /* loop time of the last progress of any publish */
-    struct timer *timer;    /* for publish_soon */
-    uint64_t patch_bytes;   /* size of all patches */
-    uint64_t lost_closes;   /* number of failed publishes not reported to any program */
+    struct publish *first;    /* inodes with unpublished changes */
+    struct publish *queued;   /* started, but still waiting to be sent (publish_run.c) */
+    uint64_t sent_bytes;      /* size of the patches sent and not answered */
+    uint64_t staged_bytes;    /* size of the patches that are being sent in parts */
+    uint64_t progress_ms;     /* loop time of the last progress of any publish */
+    struct timer *timer;      /* for publish_soon */
+    struct timer *late_timer; /* runs while a new content is pending */
+    uint64_t patch_bytes;     /* size of all patches */
+    uint64_t patch_bytes_max; /* writes that would exceed it are refused */
+    uint64_t lost_closes;     /* number of failed publishes not reported to any program */
     struct uploads uploads;
     /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */
     void (*refused)(struct mount *mount, const struct inode *inode, uint64_t fence);

@@ -10,8 +10,8 @@
 #include "fs/mount/files/rights.h"
 #include "fs/mount/files/unnamed.h"
 
-/* Limit on the total size of the patches of all inodes. Writes that would exceed it are refused. */
-#define PATCHES_BYTES_MAX (256u * MIB)
+/* No chunk is sent ahead of its publish while the patches of all inodes are larger than this. */
+#define AHEAD_BYTES_MAX ((uint64_t)256 * MIB)
 
 /* The data version that a conditional change requires. */
 struct precondition {
@@ -29,9 +29,10 @@ struct change {
     /* The time (CLOCK_MONOTONIC) at which this change emptied a non-empty file. 0 if the change emptied no such
      * file. */
     uint64_t replaces_ns;
-    uint64_t refills_ns; /* the time of the first write after that, or 0 */
-    int64_t mtime_ns;    /* time of the last write, by mount_time_ns */
-    int64_t ctime_ns;    /* time of the last change of any kind */
+    uint64_t refills_ns;   /* the time of the first write after that, or 0 */
+    uint64_t new_since_ms; /* loop time at which this change began a new content, or 0 */
+    int64_t mtime_ns;      /* time of the last write, by mount_time_ns */
+    int64_t ctime_ns;      /* time of the last change of any kind */
     /* True if a program may have seen these times, or earlier ones of this change. The file then gets these times,
      * because the time of the log entry can be earlier. */
     bool are_times_seen;
@@ -61,6 +62,7 @@ struct publish {
     struct change pending;
     bool wanted; /* publish `pending` as soon as possible */
     bool in_flight;
+    bool hides_appends;  /* publish_hide_appends */
     struct change sent;  /* in flight */
     uint32_t timeout_ms; /* timeout of each call that sends `sent`, or 0 for none */
 
@@ -83,7 +85,7 @@ static inline bool change_is_empty(const struct change *change)
 /* Returns NULL if memory runs out. The caller must add a change, or call publish_free_if_done. */
 struct publish *publish_get_or_new(struct mount *mount, struct inode *inode);
 
-/* Publishes the pending change after a short delay, unless it then has writes other than appends. */
+/* Publishes the pending change after a short delay, unless it then might be half written. */
 void publish_soon(struct publish *publish);
 
 /* These functions return the length and the data that the pending patch applies to. They assume that the patch in

@@ -4,6 +4,7 @@
  */
 #include "fs/mount/files/publish_internal.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -15,6 +16,7 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"
+#include "fs/mount/files/mapped.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
 
@@ -23,7 +25,7 @@
 #define SENT_BYTES_MAX (16u * MIB)
 /* Maximum size of all patches that are being sent in parts. The rest of the session's limit is for the chunks that are
  * sent ahead, and for the headers of parts and ranges. */
-#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - PATCHES_BYTES_MAX / STAGED_CHUNK_DIVISOR - 2u * MIB)
+#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - AHEAD_BYTES_MAX / STAGED_CHUNK_DIVISOR - 2u * MIB)
 
 static void publish_start(struct publish *publish);
 
@@ -111,6 +113,11 @@ static void apply_success(struct publish *publish, const Wire__Answer *answer)
         content_set(mount, inode, content);
     } else {
         content_unref(content);
+    }
+    const struct buffer *append = &publish->sent.patch.append;
+    if (append->len > 0 && attr.mzxid == answer->zxid) {
+        inode->last_byte = append->data[append->len - 1];
+        inode->last_byte_mzxid = attr.mzxid;
     }
     kinodes_invalidate_written(mount, inode);
     mount->publishes->published(mount, inode);
@@ -245,9 +252,14 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
         apply_failure(publish, err);
         later_waiters = drop_later_writes(publish, err);
     }
+    bool has_appended = patch_is_append_only(&publish->sent.patch);
     publish->in_flight = false;
+    publish->hides_appends = false;
     change_done(publish->mount, &publish->sent);
     publish_view_drop(publish);
+    if (has_appended) {
+        mapped_tell_lengths(publish->mount, publish->inode);
+    }
     if (publish->pending.replaces_ns == 0) {
         versions_catch_up(publish->mount, publish->inode);
     }
@@ -469,7 +481,30 @@ void publish_drop_pending(struct inode *inode)
     }
 }
 
-/* ---- appended lines and rights of files that stay open ---- */
+/* ---- files that stay open ---- */
+
+/* True if the pending change may be published although its file is open. That is so for rights, and for the changes of a
+ * logger, even if it has truncated its file. Any other content might be half written. */
+static bool is_whole(const struct publish *publish)
+{
+    const struct change *pending = &publish->pending;
+    if (patch_is_append_only(&pending->patch) || patch_is_empty(&pending->patch)) {
+        return true;
+    }
+    if (pending->precondition.is_set || pending->refused.err != ERR_OK) {
+        return false;
+    }
+    if (pending->patch.range_count == 0) {
+        return pending->patch.append.len > 0;
+    }
+    FOR_EACH_CHANGER(publish->inode, handle)
+    {
+        if (handle_has_changes(handle) && (handle->flags & O_APPEND) == 0) {
+            return false;
+        }
+    }
+    return true;
+}
 
 static void on_timer(void *arg)
 {
@@ -479,14 +514,9 @@ static void on_timer(void *arg)
     bool is_any_left = false;
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
     {
-        if (publish->due_ms == 0) {
-            continue;
-        }
-        const struct patch *patch = &publish->pending.patch;
-        if (!patch_is_append_only(patch) && !patch_is_empty(patch)) {
+        if (publish->due_ms == 0 || !is_whole(publish)) {
             publish->due_ms = 0;
         } else if (publish->due_ms <= uv_now(mount->loop)) {
-            /* An append-only patch is never half written, so it may be published. */
             publish->pending.precondition.is_complete = true;
             (void)publish_now(publish->inode, NULL);
         } else {
@@ -498,6 +528,43 @@ static void on_timer(void *arg)
     }
 }
 
+static void warn_of_open_writer(struct publish *publish)
+{
+    FOR_EACH_CHANGER(publish->inode, handle)
+    {
+        if (handle->written && !handle->is_warned) {
+            handle->is_warned = true;
+            handle_warn(publish->mount, handle, "replacement_open",
+                        "other hosts see the file only when it is closed; use >> for a log");
+        }
+    }
+}
+
+static void on_late_timer(void *arg)
+{
+    struct mount *mount = arg;
+    bool is_any_left = false;
+    for (struct publish *publish = mount->publishes->first; publish != NULL;
+         publish = publish->next) {
+        uint64_t since_ms = publish->pending.new_since_ms;
+        if (since_ms != 0 && uv_now(mount->loop) - since_ms >= HANDLE_LATE_MS) {
+            warn_of_open_writer(publish);
+        }
+        is_any_left = is_any_left || since_ms != 0;
+    }
+    if (!is_any_left) {
+        timer_stop(mount->publishes->late_timer);
+    }
+}
+
+/* Files that are still open cannot be published, so they need memory in proportion to the programs that write them. */
+static uint64_t patch_bytes_max(void)
+{
+    uint64_t total = uv_get_total_memory();
+    uint64_t allowed = uv_get_constrained_memory(); /* 0 if unknown */
+    return MAX((allowed != 0 ? MIN(allowed, total) : total) / 2, AHEAD_BYTES_MAX);
+}
+
 enum err publishes_new(struct mount *mount)
 {
     mount->publishes = calloc(1, sizeof *mount->publishes);
@@ -505,12 +572,18 @@ enum err publishes_new(struct mount *mount)
         return ERR_MEMORY;
     }
     uploads_init(&mount->publishes->uploads);
-    return timer_new(mount->loop, on_timer, mount, &mount->publishes->timer);
+    mount->publishes->patch_bytes_max = patch_bytes_max();
+    enum err err = timer_new(mount->loop, on_timer, mount, &mount->publishes->timer);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return timer_new(mount->loop, on_late_timer, mount, &mount->publishes->late_timer);
 }
 
 void publishes_free(struct publishes *publishes)
 {
     timer_free(publishes->timer);
+    timer_free(publishes->late_timer);
     free(publishes);
 }
 

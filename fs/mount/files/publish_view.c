@@ -17,11 +17,6 @@
 /* A program that replaces the content of a file is assumed to finish within this time. */
 #define REPLACING_NS 500000000u
 
-/* Two hosts contend for the end of a file if one appends within this time of a change by the other. */
-#define CONTENDED_MS 1000u
-
-#define PAGE_BYTES_MIN 4096u
-
 static const struct patch empty_patch;
 
 /* The patches that one viewer sees on top of the committed data. */
@@ -37,13 +32,24 @@ static const struct patch *visible_patch(const struct change *change, const stru
     return !change->precondition.is_set || is_writer ? &change->patch : &empty_patch;
 }
 
+/* Leaves out the appends at the end. Their offset is certain only when they are committed. */
+static struct layers settled(struct layers layers)
+{
+    if (patch_is_append_only(layers.pending) || patch_is_empty(layers.pending)) {
+        layers.pending = &empty_patch;
+        layers.in_flight = patch_is_append_only(layers.in_flight) ? &empty_patch : layers.in_flight;
+    }
+    return layers;
+}
+
 static struct layers layers_of(const struct inode *inode, const struct handle *viewer)
 {
     if (inode->publish == NULL) {
         return (struct layers){.in_flight = &empty_patch, .pending = &empty_patch};
     }
-    return (struct layers){.in_flight = visible_patch(&inode->publish->sent, viewer),
-                           .pending = visible_patch(&inode->publish->pending, viewer)};
+    const struct layers layers = {.in_flight = visible_patch(&inode->publish->sent, viewer),
+                                  .pending = visible_patch(&inode->publish->pending, viewer)};
+    return inode->publish->hides_appends ? settled(layers) : layers;
 }
 
 static uint64_t length_of(struct layers layers, uint64_t base_bytes)
@@ -159,25 +165,12 @@ bool publish_is_readable(struct inode *inode, const struct handle *viewer)
     return !publish_needs_base(inode, viewer) || content_current(inode) != NULL;
 }
 
-static bool is_contended(const struct inode *inode)
-{
-    uint64_t earlier_ms = MIN(inode->appended_ms, inode->data_event_ms);
-    return earlier_ms > 0 &&
-           MAX(inode->appended_ms, inode->data_event_ms) - earlier_ms < CONTENDED_MS;
-}
-
 struct growth publish_growth(struct inode *inode, uint64_t from)
 {
-    struct layers layers = layers_of(inode, NULL);
+    struct layers layers = settled(layers_of(inode, NULL));
     uint64_t committed = inode->attr.data_bytes;
     uint64_t sent = patch_length(layers.in_flight, committed);
     struct growth growth = {.from = from, .bytes = length_of(layers, committed)};
-    /* While two hosts append, a stored last byte can land in the other host's line, and a reader that waits for its page
-     * can get the padding. Only a mapping cannot ask for the length, and it needs none until a new page begins. */
-    if (is_contended(inode) && from > 0 &&
-        (from - 1) / PAGE_BYTES_MIN == (growth.bytes - 1) / PAGE_BYTES_MIN) {
-        growth.from = growth.bytes;
-    }
     if (growth.bytes == 0 || patch_last_byte(layers.pending, sent, &growth.last_byte) ||
         (growth.bytes == sent && patch_last_byte(layers.in_flight, committed, &growth.last_byte))) {
         return growth;
@@ -194,8 +187,28 @@ struct growth publish_growth(struct inode *inode, uint64_t from)
 bool publish_has_appends(const struct inode *inode)
 {
     struct layers layers = layers_of(inode, NULL);
-    return patch_is_append_only(layers.pending) ||
-           (patch_is_append_only(layers.in_flight) && patch_is_empty(layers.pending));
+    return length_of(layers, inode->attr.data_bytes) > publish_settled_length(inode);
+}
+
+uint64_t publish_settled_length(const struct inode *inode)
+{
+    return length_of(settled(layers_of(inode, NULL)), inode->attr.data_bytes);
+}
+
+void publish_hide_appends(struct inode *inode)
+{
+    if (inode->publish != NULL) {
+        inode->publish->hides_appends = true;
+        publish_view_drop(inode->publish);
+    }
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        kinode->told_bytes = 0; /* The next reply shortens the file. */
+    }
+}
+
+bool publish_hides_appends(const struct inode *inode)
+{
+    return inode->publish != NULL && inode->publish->hides_appends;
 }
 
 struct content *publish_base_content(const struct publish *publish)

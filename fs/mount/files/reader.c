@@ -12,15 +12,10 @@
 
 #include <fcntl.h>
 
-#include "common/logging.h"
-#include "common/text.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/recognized.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/content.h"
-
-/* A program that reads a version after this time probably does not know that the file was replaced. */
-#define LATE_MS 60000u
 
 bool reader_may_keep(struct mount *mount, const struct inode *inode)
 {
@@ -62,6 +57,19 @@ static void join(struct mount *mount, struct handle *handle, struct kinode *kino
     kinode->reserved_until_ms = 0;
 }
 
+/* Gives the only reader of a kinode a content that the kernel has not seen there. */
+static void give_version(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                         const struct version *version)
+{
+    size_t len = version->content->len;
+    const struct growth growth = {.bytes = len,
+                                  .last_byte = len > 0 ? version->content->data[len - 1] : 0};
+    kinode_outdate(kinode);
+    kinode->has_cached_attr = false;
+    version_keep(mount, inode, kinode, version);
+    kinode_invalidate_pages(mount, inode, kinode, &growth);
+}
+
 /* Gives the only reader of a kinode the content from before this host's change. */
 static enum err keep_replaced(struct mount *mount, const struct handle *handle,
                               struct kinode *kinode)
@@ -73,15 +81,9 @@ static enum err keep_replaced(struct mount *mount, const struct handle *handle,
     if (replaced.content == NULL) {
         return ERR_MEMORY;
     }
-    size_t len = replaced.content->len;
-    const struct growth growth = {.bytes = len,
-                                  .last_byte = len > 0 ? replaced.content->data[len - 1] : 0};
-    kinode_outdate(kinode);
-    kinode->has_cached_attr = false;
-    version_keep(mount, inode, kinode, &replaced);
+    give_version(mount, inode, kinode, &replaced);
     kinode->version.is_unread = publish_is_only_emptied(inode);
     kinode->version.unread_by = handle->opener_tid;
-    kinode_invalidate_pages(mount, inode, kinode, &growth);
     content_unref(replaced.content);
     return ERR_OK;
 }
@@ -108,6 +110,23 @@ enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *
         readers_move_on(mount, inode, kinode);
     }
     return ERR_OK;
+}
+
+bool reader_may_open_late(struct mount *mount, const struct inode *inode,
+                          const struct kinode *kinode, const struct version *replaced)
+{
+    return replaced->content != NULL && reader_may_keep(mount, inode) &&
+           !kinode_is_temporary(kinode->nodeid) &&
+           (kinode->opens == 0 || kinode->version.content == replaced->content);
+}
+
+void reader_open_late(struct mount *mount, struct handle *handle, struct kinode *kinode,
+                      const struct version *replaced)
+{
+    join(mount, handle, kinode);
+    if (kinode->opens == 1) {
+        give_version(mount, handle->inode, kinode, replaced);
+    }
 }
 
 void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode)
@@ -238,18 +257,10 @@ void reader_note_old_read(struct mount *mount, struct handle *handle, struct kin
     struct version *version = &kinode->version;
     version->is_unread = false;
     if (version->is_logged || kinode->programs > 0 ||
-        uv_now(mount->loop) - version->since_ms < LATE_MS) {
+        uv_now(mount->loop) - version->since_ms < HANDLE_LATE_MS) {
         return;
     }
-    struct buffer path = {0};
-    struct buffer word = {0};
     version->is_logged = true;
-    if (inode_path(mount, handle->inode, &path) == ERR_OK &&
-        text_escape(&word, path.data, path.len, true /* blanks_too */) == ERR_OK) {
-        log_warn("reader", "old_version_read",
-                 "path=%.*s pid=%d action=\"open the file again, or mount with versions=off\"",
-                 (int)word.len, (const char *)word.data, (int)handle_opener(handle));
-    }
-    buffer_done(&path);
-    buffer_done(&word);
+    handle_warn(mount, handle, "old_version_read",
+                "open the file again, or mount with versions=off");
 }

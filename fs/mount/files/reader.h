@@ -26,6 +26,14 @@ bool reader_must_wait(const struct inode *inode, pid_t tid);
  * gets the old content. The committed content must be loaded for that. Fails with ERR_MEMORY. */
 enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
                      uint64_t began_ns);
+
+/* True if a reader can be given the version that was replaced while its open fetched it (nodes/fetch.h). */
+bool reader_may_open_late(struct mount *mount, const struct inode *inode,
+                          const struct kinode *kinode, const struct version *replaced);
+/* Like reader_open, for such a reader. */
+void reader_open_late(struct mount *mount, struct handle *handle, struct kinode *kinode,
+                      const struct version *replaced);
+
 /* Like reader_open, for an open file inherited from the previous mount process. */
 void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
 void reader_close(struct mount *mount, struct handle *handle);

@@ -183,7 +183,9 @@ static bool send_chunk(struct upload *upload)
     const struct buffer *content = patch_new_content(&change_of(upload)->patch, 0 /* base_bytes */);
     size_t count = howmany(content->len, DATA_CHUNK_BYTES);
     size_t number = upload->stage.parts + 1;
-    if (upload->done == NULL ? number >= content->len / DATA_CHUNK_BYTES : number > count) {
+    bool may_go_ahead = number < content->len / DATA_CHUNK_BYTES &&
+                        upload->mount->publishes->patch_bytes <= AHEAD_BYTES_MAX;
+    if (upload->done == NULL ? !may_go_ahead : number > count) {
         return false;
     }
     number %= count;

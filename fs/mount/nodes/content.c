@@ -2,8 +2,8 @@
  *
  * Holds file contents, and derives each version from the one before it.
  *
- * Invariant 1: mount->cached_bytes is the sum of the lengths of all inode->content. The contents that can be evicted
- * total at most options->cache_bytes. Contents of removed files and of files in use cannot be evicted.
+ * Invariant 1: mount->cached_bytes is the sum of the lengths of all inode->content. The idle contents, which are in
+ * mount->idle_small and mount->idle_large, total at most options->cache_bytes. Every evictable content is idle.
  * Invariant 2: contents that share a block are complete, and each is a prefix of the first block->used bytes.
  */
 #include "fs/mount/nodes/content.h"
@@ -236,6 +236,27 @@ struct content *content_after_event(struct content *old, const Wire__Event *even
 
 /* ---- the content of an inode ---- */
 
+static struct idle_contents *idle_list_of(struct mount *mount, const struct inode *inode)
+{
+    return inode->content->len > DATA_CHUNK_BYTES ? &mount->idle_large : &mount->idle_small;
+}
+
+static void set_idle(struct mount *mount, struct inode *inode, bool is_idle)
+{
+    if (inode->content == NULL || inode->is_content_idle == is_idle) {
+        return;
+    }
+    struct idle_contents *list = idle_list_of(mount, inode);
+    inode->is_content_idle = is_idle;
+    if (is_idle) {
+        list->bytes += inode->content->len;
+        DL_APPEND2(list->first, inode, content_previous, content_next);
+    } else {
+        list->bytes -= inode->content->len;
+        DL_DELETE2(list->first, inode, content_previous, content_next);
+    }
+}
+
 struct content *content_take(struct mount *mount, struct inode *inode)
 {
     struct content *content = inode->content;
@@ -244,7 +265,7 @@ struct content *content_take(struct mount *mount, struct inode *inode)
     }
     CHECK_OP(mount->cached_bytes, >=, content->len);
     mount->cached_bytes -= content->len;
-    DL_DELETE2(mount->cached, inode, content_previous, content_next);
+    set_idle(mount, inode, false);
     inode->content = NULL;
     inode->content_number++;
     return content;
@@ -260,17 +281,18 @@ bool content_is_evictable(const struct inode *inode)
     return inode->refs == inode->refills + inode->prefetches && !inode->gone;
 }
 
-void content_evict(struct mount *mount)
+void content_note_use(struct mount *mount, struct inode *inode)
 {
-    struct inode *inode = NULL;
-    struct inode *next = NULL;
-    DL_FOREACH_SAFE2(mount->cached, inode, next, content_next)
-    {
-        if (mount->cached_bytes <= mount->options->cache_bytes) {
-            return;
-        }
-        if (content_is_evictable(inode)) {
-            content_drop(mount, inode);
+    struct idle_contents *small = &mount->idle_small;
+    struct idle_contents *large = &mount->idle_large;
+    set_idle(mount, inode, content_is_evictable(inode));
+    /* The kind that takes more room gives way. So one pass over large files does not evict all configuration. */
+    while (small->bytes + large->bytes > mount->options->cache_bytes) {
+        struct inode *oldest = (large->bytes >= small->bytes ? large : small)->first;
+        if (content_is_evictable(oldest)) {
+            content_drop(mount, oldest);
+        } else {
+            set_idle(mount, oldest, false);
         }
     }
 }
@@ -281,8 +303,7 @@ void content_set(struct mount *mount, struct inode *inode, struct content *conte
     inode->content_number++;
     inode->content = content;
     mount->cached_bytes += content->len;
-    DL_APPEND2(mount->cached, inode, content_previous, content_next);
-    content_evict(mount);
+    content_note_use(mount, inode);
 }
 
 struct content *content_begun(const struct inode *inode)

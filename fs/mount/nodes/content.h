@@ -3,8 +3,8 @@
  * The cache of file contents. A struct content holds the data of one version of a file and is shared by its readers.
  * The bytes of a shared content never change. But a content can lack chunks, which fetch.h fills in.
  *
- * Each inode holds the newest committed content of its file. The option cache= limits the total size of these
- * contents. Readers keep an older content when the file is replaced (version.h).
+ * Each inode holds the newest committed content of its file. The option cache= limits the total size of those
+ * that are not in use. Readers keep an older content when the file is replaced (version.h).
  */
 #pragma once
 
@@ -12,9 +12,8 @@
 
 struct content {
     uint32_t refs;
-    uint64_t
-        mzxid; /* zxid of the change that wrote this data; 0 if not committed, or if it cannot be fetched */
-    uint64_t hash; /* hash of all data; 0 until it is calculated */
+    uint64_t mzxid; /* zxid of the change that wrote this data; 0 if not committed */
+    uint64_t hash;  /* hash of all data; 0 until it is calculated */
     size_t len;
     uint8_t *data;
     struct block *block; /* the memory of `data` */
@@ -80,5 +79,6 @@ struct content *content_take(struct mount *mount, struct inode *inode);
  * because its content cannot be fetched again. */
 bool content_is_evictable(const struct inode *inode);
 
-/* Evicts contents until the cache is within its limit. Call after releasing an inode whose content was in use. */
-void content_evict(struct mount *mount);
+/* Call when an inode has been opened or released. Only evictable contents count toward the option cache=. Evicts
+ * contents, perhaps this one, until the cache is within that limit. */
+void content_note_use(struct mount *mount, struct inode *inode);

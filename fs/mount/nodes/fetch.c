@@ -2,13 +2,10 @@
  *
  * Requests the missing chunks of a file, several at a time.
  *
- * A reader keeps its version when the file is replaced. It may therefore read before all chunks are here only if the
- * replica keeps replaced data for a while (Answer.keeps_data), and if the fetch then goes on until the content is
- * complete or the reader has closed the file.
- *
  * Invariant 1: an answer fills only a content that has the answer's mzxid. Events arrive in order with the answers, so a
  * content follows the changes in place while it is fetched.
  * Invariant 2: a fetch exists exactly while it has a request in flight.
+ * Invariant 3: kinode->late_opens counts the waiters that open the kinode and have a replaced version.
  */
 #include "fs/mount/nodes/fetch.h"
 
@@ -25,7 +22,7 @@
  * link, more requests would time out, and would hold up all other answers. */
 #define PROMPT_MS 500u
 
-/* A fetch gives up if the file changes this often. Otherwise constant changes could keep it running forever. */
+/* A waiter gives up if the file changes this often. Otherwise constant changes could keep it waiting forever. */
 #define CHANGES_MAX 200u
 
 /* In a request, this mzxid stands for the newest content. */
@@ -33,7 +30,7 @@
 
 struct request {
     struct fetch *fetch; /* NULL if the request is not in flight */
-    uint64_t mzxid;      /* of an old version, or NEWEST */
+    uint64_t mzxid;      /* of a replaced version, or NEWEST */
     uint64_t offset;
     uint64_t sent_ms;
     struct caller *caller; /* one reference, or NULL */
@@ -46,46 +43,46 @@ struct fetch {
     struct request requests[FETCH_REQUESTS_MAX];
     unsigned in_flight;
     unsigned window;     /* limit on in_flight */
-    unsigned read_chunk; /* the last chunk that a reader has waited for */
+    unsigned last_chunk; /* of the last request */
     uint64_t mzxid;      /* of the last answer with the newest content */
-    unsigned changes;    /* how often that mzxid has changed */
-    bool has_failed;     /* only waiters cause further requests */
+    bool is_kept;        /* Answer.keeps_data of that answer */
 };
 
-/* ---- what readers need ---- */
+/* ---- waiters ---- */
 
-/* Returns the old version that this kernel inode shows, or NULL if it shows the newest content. */
-static struct content *version_of(struct inode *inode, uint64_t nodeid)
+/* Returns the content that the waiter waits for, or NULL if its first chunk has not arrived. */
+static struct content *content_for(const struct fetch_waiter *waiter)
 {
-    const struct kinode *kinode = kinode_find(inode, nodeid);
-    return kinode != NULL ? kinode->version.content : NULL;
+    return waiter->replaced.content != NULL ? waiter->replaced.content
+                                            : waiter->fetch->inode->content;
 }
 
-static struct content *version_of_waiter(const struct fetch_waiter *waiter)
+/* Returns the chunks of `content` that the waiter still needs. */
+static uint64_t needed_chunks(const struct fetch_waiter *waiter, const struct content *content)
 {
-    return waiter->has_range ? version_of(waiter->fetch->inode, waiter->range.nodeid) : NULL;
+    uint64_t wanted = waiter->goal.chunks != 0 ? waiter->goal.chunks : UINT64_MAX;
+    return content->missing & wanted & ~waiter->arrived;
 }
 
-bool fetch_can_complete(const struct inode *inode)
+static void forget_replaced(struct fetch_waiter *waiter)
 {
-    const struct content *content = inode->content;
-    return content != NULL && content->missing != 0 && content->len > DATA_CHUNK_BYTES &&
-           inode->is_data_kept;
-}
-
-bool fetch_is_streaming(const struct inode *inode)
-{
-    return fetch_can_complete(inode) && content_begun(inode) != NULL && inode->fetch != NULL &&
-           !inode->fetch->has_failed;
-}
-
-bool fetch_may_read(struct inode *inode, struct fetch_range range)
-{
-    const struct content *content = version_of(inode, range.nodeid);
-    if (content == NULL) {
-        content = fetch_is_streaming(inode) ? inode->content : content_current(inode);
+    if (waiter->replaced.content != NULL) {
+        waiter->goal.opens->late_opens--;
+        content_unref(waiter->replaced.content);
+        waiter->replaced.content = NULL;
     }
-    return content != NULL && content_missing(content, range.offset, range.size) == 0;
+}
+
+static void end_wait(struct fetch_waiter *waiter, enum err err)
+{
+    struct content *replaced = waiter->replaced.content;
+    LL_DELETE(waiter->fetch->waiters, waiter);
+    waiter->fetch = NULL;
+    if (replaced != NULL) {
+        waiter->goal.opens->late_opens--;
+    }
+    waiter->done(waiter, err); /* This may free the waiter. */
+    content_unref(replaced);
 }
 
 /* ---- requests ---- */
@@ -130,68 +127,35 @@ static uint64_t requested_chunks(const struct fetch *fetch, uint64_t mzxid)
     return chunks;
 }
 
-/* Requests as many of these missing chunks as the window allows, onward from where the readers are. */
-static enum err request_chunks(struct fetch *fetch, const struct content *content, uint64_t mzxid,
-                               uint64_t chunks)
+/* Requests as many chunks for the waiter as the window allows. The chunks take turns, so that one which changes all the
+ * time does not hold up the others. */
+static enum err request_for(struct fetch *fetch, const struct fetch_waiter *waiter)
 {
+    const struct content *content = content_for(waiter);
+    uint64_t mzxid = waiter->replaced.content != NULL ? content->mzxid : NEWEST;
+    uint64_t requested = requested_chunks(fetch, mzxid);
+    uint64_t chunks = content != NULL ? needed_chunks(waiter, content) : 0;
+    if (chunks == 0) { /* The answer for the first chunk tells the version. */
+        bool may_ask = fetch->in_flight < fetch->window && requested == 0;
+        return may_ask ? send_request(fetch, mzxid, 0) : ERR_OK;
+    }
     enum err err = ERR_OK;
-    chunks &= ~requested_chunks(fetch, mzxid);
+    chunks &= ~requested;
     while (chunks != 0 && fetch->in_flight < fetch->window && err == ERR_OK) {
-        uint64_t ahead = chunks & (UINT64_MAX << fetch->read_chunk);
-        unsigned chunk = (unsigned)__builtin_ctzll(ahead != 0 ? ahead : chunks);
-        chunks &= ~(UINT64_C(1) << chunk);
-        err = send_request(fetch, mzxid, content_gap(content, chunk));
+        uint64_t later = chunks & (UINT64_MAX << fetch->last_chunk << 1);
+        fetch->last_chunk = (unsigned)__builtin_ctzll(later != 0 ? later : chunks);
+        chunks &= ~(UINT64_C(1) << fetch->last_chunk);
+        err = send_request(fetch, mzxid, content_gap(content, fetch->last_chunk));
     }
     return err;
 }
 
-/* Requests the chunks of the newest content that lie in this range. If none is known to be missing, and `must_ask` is
- * set, requests the first chunk, whose answer tells the version. */
-static enum err request_newest(struct fetch *fetch, struct fetch_range range, bool must_ask)
-{
-    const struct content *content = fetch->inode->content;
-    if (content != NULL && content->missing != 0) {
-        return request_chunks(fetch, content, NEWEST,
-                              content_missing(content, range.offset, range.size));
-    }
-    bool may_ask = fetch->in_flight < fetch->window && requested_chunks(fetch, NEWEST) == 0;
-    return must_ask && may_ask ? send_request(fetch, NEWEST, 0) : ERR_OK;
-}
-
-static enum err request_version(struct fetch *fetch, const struct content *version,
-                                struct fetch_range range)
-{
-    return version->mzxid == 0 ? ERR_OK
-                               : request_chunks(fetch, version, version->mzxid,
-                                                content_missing(version, range.offset, range.size));
-}
-
-/* Fills the window: first with the chunks that readers wait for, then with those of old versions, which the replica
- * keeps only for a while, and then with the rest. */
 static enum err request_more(struct fetch *fetch)
 {
-    static const struct fetch_range all = {.size = FILE_BYTES_LIMIT};
-    struct inode *inode = fetch->inode;
-    bool is_awaited = false; /* a waiter needs the newest content */
     enum err err = ERR_OK;
-    for (struct fetch_waiter *waiter = fetch->waiters; waiter != NULL && err == ERR_OK;
+    for (const struct fetch_waiter *waiter = fetch->waiters; waiter != NULL && err == ERR_OK;
          waiter = waiter->next) {
-        const struct content *version = version_of_waiter(waiter);
-        is_awaited = is_awaited || version == NULL;
-        if (version != NULL) {
-            err = request_version(fetch, version, waiter->range);
-        } else if (waiter->has_range) {
-            err = request_newest(fetch, waiter->range, true /* must_ask */);
-        }
-    }
-    const struct kinode *kinode = &inode->kinode;
-    do {
-        if (err == ERR_OK && kinode->version.content != NULL && !fetch->has_failed) {
-            err = request_version(fetch, kinode->version.content, all);
-        }
-    } while ((kinode = kinode->next) != NULL);
-    if (err == ERR_OK && (is_awaited || (kinodes_have_readers(inode) && !fetch->has_failed))) {
-        err = request_newest(fetch, all, is_awaited);
+        err = request_for(fetch, waiter);
     }
     return err;
 }
@@ -222,12 +186,15 @@ static enum err take_newest(struct fetch *fetch, const Wire__Answer *answer)
     struct inode *inode = fetch->inode;
     const Wire__Attr *attr = answer->attr;
     (void)inode_take(fetch->mount, attr, answer->grant, false /* make */);
-    inode->is_data_kept = answer->keeps_data;
-    fetch->changes += attr->mzxid != fetch->mzxid ? 1 : 0;
-    fetch->mzxid = attr->mzxid;
     if (!is_of(inode->content, attr) && content_current(inode) == NULL) {
         content_drop(fetch->mount, inode);
     }
+    for (struct fetch_waiter *waiter = fetch->waiters; waiter != NULL; waiter = waiter->next) {
+        waiter->changes += attr->mzxid != fetch->mzxid ? 1 : 0;
+        waiter->arrived = inode->content != NULL ? waiter->arrived : 0;
+    }
+    fetch->mzxid = attr->mzxid;
+    fetch->is_kept = answer->keeps_data;
     bool is_wanted = fetch->waiters != NULL || answer->data.len == attr->data_bytes;
     if (inode->content == NULL && is_wanted) {
         struct content *content = content_new(NULL, (size_t)attr->data_bytes, attr->mzxid);
@@ -237,7 +204,7 @@ static enum err take_newest(struct fetch *fetch, const Wire__Answer *answer)
         content_lack(content, UINT64_MAX, 0);
         content_set(fetch->mount, inode, content);
     }
-    return fetch->changes < CHANGES_MAX ? ERR_OK : ERR_BUSY;
+    return ERR_OK;
 }
 
 static enum err take_answer(const struct request *request, const Wire__Answer *answer)
@@ -255,48 +222,38 @@ static enum err take_answer(const struct request *request, const Wire__Answer *a
     if (is_of(inode->content, answer->attr)) {
         content_fill(inode->content, request->offset, answer->data);
     }
-    for (const struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (is_of(kinode->version.content, answer->attr)) {
-            content_fill(kinode->version.content, request->offset, answer->data);
+    for (struct fetch_waiter *waiter = request->fetch->waiters; waiter != NULL;
+         waiter = waiter->next) {
+        if (is_of(waiter->replaced.content, answer->attr)) {
+            content_fill(waiter->replaced.content, request->offset, answer->data);
+        } else if (waiter->goal.opens != NULL && is_of(content_for(waiter), answer->attr)) {
+            waiter->arrived |= ~inode->content->missing & chunks_of(0, inode->content->len);
         }
     }
     return ERR_OK;
 }
 
-/* Records that the missing chunks of an old version cannot be had. */
-static void lose_version(struct inode *inode, uint64_t mzxid)
-{
-    for (const struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        struct content *version = kinode->version.content;
-        if (version != NULL && version->mzxid == mzxid && version->missing != 0) {
-            version->mzxid = 0;
-            log_warn("content", "version_lost", "ino=%llu action=\"open the file again\"",
-                     (unsigned long long)inode->ino);
-        }
-    }
-}
-
 /* Returns the result of a wait after `request` has ended with `err`. Returns ERR_NOT_READY if the wait goes on. */
-static enum err outcome_for(const struct fetch_waiter *waiter, const struct request *request,
+static enum err outcome_for(struct fetch_waiter *waiter, const struct request *request,
                             enum err err)
 {
-    struct inode *inode = waiter->fetch->inode;
-    const struct content *version = version_of_waiter(waiter);
-    if (waiter->has_range && fetch_may_read(inode, waiter->range)) {
-        return ERR_OK;
-    }
-    if (version != NULL && version->mzxid == 0) {
-        return ERR_IO;
+    const struct content *replaced = waiter->replaced.content;
+    if (request->mzxid != NEWEST && err == ERR_STALE) {
+        if (replaced != NULL && replaced->mzxid == request->mzxid) {
+            forget_replaced(waiter); /* The replica has dropped it, so wait for the newest. */
+        }
+        return ERR_NOT_READY;
     }
     if (err != ERR_OK) {
-        bool is_for_others = (err == ERR_ACCESS && waiter->caller != request->caller) ||
-                             (err == ERR_STALE && (version != NULL || request->mzxid != NEWEST));
-        return is_for_others ? ERR_NOT_READY : err;
+        return err == ERR_ACCESS && waiter->caller != request->caller ? ERR_NOT_READY : err;
     }
     /* The content need not be current: an answer is good for those who waited for it, even without a promise. */
-    bool is_complete = version == NULL && request->mzxid == NEWEST && inode->content != NULL &&
-                       inode->content->missing == 0;
-    return is_complete ? ERR_OK : ERR_NOT_READY;
+    const struct content *content = content_for(waiter);
+    if (content != NULL && needed_chunks(waiter, content) == 0 &&
+        (replaced != NULL || request->mzxid == NEWEST)) {
+        return ERR_OK;
+    }
+    return replaced != NULL || waiter->changes < CHANGES_MAX ? ERR_NOT_READY : ERR_BUSY;
 }
 
 static void end_waits(struct fetch *fetch, const struct request *request, enum err err)
@@ -312,8 +269,7 @@ static void end_waits(struct fetch *fetch, const struct request *request, enum e
             waiter = waiter->next;
             continue;
         }
-        content_fetch_cancel(waiter);
-        waiter->done(waiter, outcome);
+        end_wait(waiter, outcome);
         waiter = fetch->waiters; /* `done` may cancel other waiters. */
     }
 }
@@ -325,13 +281,10 @@ static void fetch_end(struct fetch *fetch, enum err err)
     /* Detach the fetch first, because a `done` callback may begin a new fetch of the same inode. */
     inode->fetch = NULL;
     while (fetch->waiters != NULL) {
-        struct fetch_waiter *waiter = fetch->waiters;
-        content_fetch_cancel(waiter);
-        waiter->done(waiter, err);
+        end_wait(fetch->waiters, err);
     }
     free(fetch);
     inode_unref(mount, inode);
-    content_evict(mount);
 }
 
 static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
@@ -350,11 +303,6 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     if (err == ERR_OK) {
         err = take_answer(&request, answer);
     }
-    if (request.mzxid != NEWEST && err == ERR_STALE) {
-        lose_version(fetch->inode, request.mzxid);
-    } else if (err != ERR_OK && err != ERR_TIMEOUT) {
-        fetch->has_failed = true;
-    }
     if (request.mzxid == NEWEST &&
         (err == ERR_STALE || (answer != NULL && answer->removed_ino != 0))) {
         removed_note(mount, fetch->inode);
@@ -367,10 +315,9 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* ---- beginning a fetch ---- */
+/* ---- public ---- */
 
-/* Joins the inode's fetch, or begins one. `waiter` may be NULL. */
-static enum err join(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter)
+enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter)
 {
     bool is_first = inode->fetch == NULL;
     struct fetch *fetch = is_first ? malloc(sizeof *fetch) : inode->fetch;
@@ -380,27 +327,17 @@ static enum err join(struct mount *mount, struct inode *inode, struct fetch_wait
     if (is_first) {
         *fetch = (struct fetch){.mount = mount, .inode = inode, .window = 1};
     }
-    if (fetch->waiters == NULL) {
-        /* Changes and errors that only the background has met do not count against a new reader. */
-        fetch->changes = 0;
-        fetch->has_failed = false;
-    }
-    if (waiter != NULL) {
-        waiter->fetch = fetch;
-        waiter->is_new = true;
-        LL_APPEND(fetch->waiters, waiter);
-    }
-    if (waiter != NULL && waiter->has_range) {
-        fetch->read_chunk =
-            (unsigned)(MIN(waiter->range.offset, FILE_BYTES_LIMIT - 1) / DATA_CHUNK_BYTES);
-    }
+    *waiter = (struct fetch_waiter){.done = waiter->done,
+                                    .caller = waiter->caller,
+                                    .goal = waiter->goal,
+                                    .fetch = fetch,
+                                    .is_new = true};
+    LL_APPEND(fetch->waiters, waiter);
     enum err err = request_more(fetch);
-    if (is_first && fetch->in_flight == 0) {
-        if (waiter != NULL) {
-            waiter->fetch = NULL;
-        }
+    if (is_first && err != ERR_OK) {
+        waiter->fetch = NULL;
         free(fetch);
-        return err != ERR_OK ? err : ERR_IO; /* The waiter's version is lost. */
+        return err;
     }
     if (is_first) {
         inode->fetch = fetch;
@@ -409,20 +346,29 @@ static enum err join(struct mount *mount, struct inode *inode, struct fetch_wait
     return ERR_OK;
 }
 
-enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter)
-{
-    return join(mount, inode, waiter);
-}
-
-void fetch_versions(struct mount *mount, struct inode *inode)
-{
-    (void)join(mount, inode, NULL);
-}
-
 void content_fetch_cancel(struct fetch_waiter *waiter)
 {
     if (waiter->fetch != NULL) {
+        forget_replaced(waiter);
         LL_DELETE(waiter->fetch->waiters, waiter);
         waiter->fetch = NULL;
+    }
+}
+
+void fetch_note_replaced(struct inode *inode)
+{
+    const struct fetch *fetch = inode->fetch;
+    if (fetch == NULL || !fetch->is_kept || !is_of(inode->content, &inode->attr)) {
+        return;
+    }
+    for (struct fetch_waiter *waiter = fetch->waiters; waiter != NULL; waiter = waiter->next) {
+        struct kinode *kinode = waiter->goal.opens;
+        if (kinode != NULL && kinode->opens == 0 && waiter->replaced.content == NULL) {
+            waiter->replaced = (struct version){.content = content_ref(inode->content),
+                                                .mtime_ns = inode->attr.mtime_ns,
+                                                .ctime_ns = inode->attr.ctime_ns};
+            waiter->arrived = 0;
+            kinode->late_opens++;
+        }
     }
 }

@@ -1,49 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fetches the data of files from the replica, in chunks. One fetch serves all readers of an inode: it fills in the
- * inode's content, and the contents of its old versions (version.h).
+ * Fetches the data of files from the replica, in chunks. One fetch serves all who wait for an inode's content.
  */
 #pragma once
 
 #include "fs/mount/base/caller.h"
 #include "fs/mount/nodes/content.h"
 
-/* The part of a file that a reader needs now. */
-struct fetch_range {
-    uint64_t nodeid; /* the reader's kernel inode, or 0 for the newest content */
-    uint64_t offset;
-    uint64_t size;
+/* What a waiter needs. A zeroed struct stands for a complete inode->content. */
+struct fetch_goal {
+    uint64_t chunks; /* if not 0, only these chunks (common/chunks.h) */
+    /* The kinode that a reader is opening, or NULL. The reader needs the whole file, but not all later changes, or it
+     * would never open a file that changes faster than it arrives:
+     * - A chunk that has arrived counts, even if a change in place has made it missing again.
+     * - If the file is replaced while nobody has the kinode open, the reader gets fetch_waiter.replaced. */
+    struct kinode *opens;
 };
 
-/* The caller embeds the waiter. It must stay alive until `done` or content_fetch_cancel is called. */
+/* The caller embeds the waiter and sets the first three fields. It must stay alive until `done` or content_fetch_cancel
+ * is called. */
 struct fetch_waiter {
-    struct fetch_waiter *next;
-    struct fetch *fetch;   /* NULL if not waiting */
-    bool is_new;           /* set by fetch.c */
-    struct caller *caller; /* the reader, or NULL if the mount itself reads */
-    /* If set, the wait ends as soon as fetch_may_read is true for `range`. Otherwise it ends when inode->content is
-     * complete. */
-    bool has_range;
-    struct fetch_range range;
     void (*done)(struct fetch_waiter *waiter, enum err err);
+    struct caller *caller; /* the reader, or NULL if the mount itself reads */
+    struct fetch_goal goal;
+    struct fetch_waiter *next;
+    struct fetch *fetch; /* NULL if not waiting */
+    bool is_new;
+    uint64_t arrived; /* the chunks that count for goal.opens */
+    unsigned changes; /* how often the file has changed during the wait */
+    /* The version that was replaced during the wait; its content is NULL if there is none. If `done` gets ERR_OK, the
+     * content is complete. It is valid until `done` returns. */
+    struct version replaced;
 };
 
-/* Starts to wait for data. `done` is called from the event loop, never from within content_fetch. It gets ERR_IO if the
- * replica no longer has the old version that the waiter needs. If content_fetch returns an error, `done` is not
- * called. */
+/* Starts to wait for data. `done` is called from the event loop, never from within content_fetch. If content_fetch
+ * returns an error, `done` is not called. */
 enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_waiter *waiter);
 
 /* Ends the wait without a call of `done`. Canceling twice is harmless. */
 void content_fetch_cancel(struct fetch_waiter *waiter);
 
-/* Fetches what the old versions of the file lack. If that fails, the next read of a missing chunk tries again. */
-void fetch_versions(struct mount *mount, struct inode *inode);
-
-/* True if inode->content is incomplete, and the replicas will keep the rest for a while if the file is replaced. */
-bool fetch_can_complete(const struct inode *inode);
-
-/* Like fetch_can_complete, and the rest is being fetched. */
-bool fetch_is_streaming(const struct inode *inode);
-
-/* True if a read of the range can be answered now, and its reader can still keep the whole version. */
-bool fetch_may_read(struct inode *inode, struct fetch_range range);
+/* Call when another host has replaced the file, while the inode still has the former attributes and content. */
+void fetch_note_replaced(struct inode *inode);

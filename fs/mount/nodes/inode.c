@@ -132,6 +132,8 @@ static void free_if_unused(struct mount *mount, struct inode *inode)
 {
     if (inode->refs == 0 && !inode_has_lookups(inode)) {
         inode_free(mount, inode);
+    } else if (!inode->is_content_idle) {
+        content_note_use(mount, inode);
     }
 }
 
@@ -165,6 +167,9 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
     inode->attr = *attr;
     if (is_linked && inode->name != NULL) {
         inode->attr.parent = parent; /* Keep the directory of the recorded name. */
+    }
+    if (inode->handles != NULL) {
+        versions_record(mount, inode);
     }
     if (missed) {
         stale_all(mount, inode);

@@ -66,12 +66,11 @@ struct inode {
 
     struct content *content; /* newest committed data known, or NULL; can lack chunks (content.h) */
     uint32_t content_number; /* counts changes of `content` */
-    bool is_data_kept;       /* Answer.keeps_data of the last read of the data (fetch.c) */
+    bool is_content_idle;    /* the content counts toward the option cache= (content.c) */
     /* The last byte of the data that has this mzxid. It is known even if the content is not (inval_extend). */
     uint8_t last_byte;
     uint64_t last_byte_mzxid;
-    uint64_t appended_ms;   /* loop time of this host's last append (publish.c) */
-    uint64_t data_event_ms; /* loop time of the last news that another host changed the data */
+    uint64_t appended_ms; /* loop time of this host's last append (publish.c) */
     struct inode *content_previous;
     struct inode *content_next;
     struct fetch *fetch;       /* the fetch of the data in progress, or NULL (fetch.c) */

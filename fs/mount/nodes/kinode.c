@@ -162,7 +162,8 @@ static bool suits(const struct mount *mount, const struct kinode *kinode, enum p
     case FOR_ANYTHING:
         break;
     case FOR_READING:
-        return is_free && kinode_is_current(kinode) && kinode->writers == 0;
+        return is_free && kinode_is_current(kinode) && kinode->writers == 0 &&
+               kinode->late_opens == 0;
     case FOR_REPLACING:
         return is_free && kinode->readers == 0;
     }

@@ -36,7 +36,7 @@ enum purpose {
 /* The content that an old kinode shows (version.h). All fields are zero while the kinode is current. */
 struct version {
     bool is_old;
-    /* One reference, or NULL if the content was lost with the previous mount process. */
+    /* One reference to a complete content, or NULL if it was lost with the previous mount process. */
     struct content *content;
     uint64_t bytes;
     int64_t mtime_ns;
@@ -64,6 +64,8 @@ struct kinode {
     int programs;    /* the readers that execute the file */
     int writers;
     int replacers; /* the writers that opened with O_TRUNC */
+    /* The opens that still fetch a replaced content (fetch.h). They will make the kinode old. */
+    int late_opens;
     struct version version;
     /* Between the LOOKUP and the OPEN of one open(2), the kinode is reserved for the purpose of that open. Until
      * `reserved_until_ms`, it is not chosen for an open with another purpose. */
@@ -72,7 +74,7 @@ struct kinode {
     bool has_cached_attr; /* the kernel may have cached the attributes */
     bool is_outdated;     /* the kernel may have the length or pages of an earlier content */
     bool may_be_short;    /* the kernel may have any shorter length, such as that of a version */
-    uint64_t told_bytes;  /* the last length that an invalidation has told the kernel */
+    uint64_t told_bytes;  /* the kernel's length after the last append or invalidation */
     uint64_t changes;     /* counts the changes of the content that the kinode shows */
 };
 

@@ -174,7 +174,8 @@ static void on_looked_up(void *arg, enum err err, const Wire__Answer *answer)
     }
     keep_file(refill, inode);
     content_take_small(mount, inode, answer);
-    if (content_current(inode) == NULL && inode->attr.data_bytes <= REFILL_BYTES_MAX &&
+    bool is_read = kinodes_have_readers(inode) || inode->mappable_handles > 0;
+    if (content_current(inode) == NULL && (is_read || inode->attr.data_bytes <= REFILL_BYTES_MAX) &&
         inode_face(&inode->attr) == FACE_FILE) {
         refill->waiter.done = on_fetched;
         (void)content_fetch(mount, inode, &refill->waiter);

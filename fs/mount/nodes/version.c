@@ -3,8 +3,8 @@
  * Decides at each change of a file which kernel inodes (kinodes) keep the old content.
  *
  * A current kinode holds no content of its own, so all its readers share the inode's. The version is taken from the
- * inode when a replacement begins, and chunks that it lacks are fetched then. If the replica does not keep those, there
- * is nothing to keep. The readers then see the replacement, as on a local disk.
+ * inode when a replacement begins. If a change in place has just left that content incomplete, there is nothing to keep.
+ * The readers then see the replacement, as on a local disk.
  *
  * Invariant 1: an old kinode has readers and no followers.
  * Invariant 2: the handover memory holds the length and hash of each version. So the next mount process does not serve
@@ -16,7 +16,7 @@
 #include "common/check.h"
 #include "fs/mount/nodes/fetch.h"
 
-/* The hash of a version that lacks chunks. content_hash never returns it, because its results are odd. */
+/* The hash of a version whose bytes are unknown. content_hash never returns it, because its results are odd. */
 #define HASH_OF_NO_CONTENT 2u
 
 static void version_set(struct mount *mount, struct kinode *kinode, struct version version)
@@ -47,11 +47,7 @@ void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinod
                                  .ctime_ns = like->ctime_ns,
                                  .since_ms = uv_now(mount->loop)});
     *handover_version_of(mount->handover, kinode->record) = (struct handover_version){
-        .bytes = content->len,
-        .hash = content->missing == 0 ? content_hash(content, content->len) : HASH_OF_NO_CONTENT};
-    if (content->missing != 0) {
-        fetch_versions(mount, inode);
-    }
+        .bytes = content->len, .hash = content_hash(content, content->len)};
     kinode_invalidate_attr(mount, inode, kinode);
 }
 
@@ -89,11 +85,11 @@ void versions_keep(struct mount *mount, struct inode *inode, const struct versio
     }
 }
 
-/* The content is NULL if the mount neither has it nor can complete it. */
+/* The content is NULL if the mount does not have all of it. */
 static struct version committed_version(const struct inode *inode)
 {
     bool is_loaded = inode->content != NULL && inode->content->mzxid == inode->attr.mzxid &&
-                     (inode->content->missing == 0 || fetch_can_complete(inode));
+                     inode->content->missing == 0;
     return (struct version){.content = is_loaded ? inode->content : NULL,
                             .mtime_ns = inode->attr.mtime_ns,
                             .ctime_ns = inode->attr.ctime_ns};
@@ -110,8 +106,7 @@ static void protect_programs(struct mount *mount, struct inode *inode)
 {
     const struct version committed = committed_version(inode);
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->programs > 0 && committed.content != NULL && committed.content->missing == 0 &&
-            may_keep(kinode)) {
+        if (kinode->programs > 0 && committed.content != NULL && may_keep(kinode)) {
             version_keep(mount, inode, kinode, &committed);
         }
     }
@@ -145,6 +140,7 @@ void versions_note_commit(struct mount *mount, struct inode *inode, const Wire__
         versions_move_on(mount, inode);
     } else {
         versions_keep_committed(mount, inode);
+        fetch_note_replaced(inode);
     }
 }
 
@@ -155,16 +151,74 @@ void versions_catch_up(struct mount *mount, struct inode *inode)
     }
 }
 
-void versions_forget_zxids(struct inode *inode)
+/* ---- a restart of the mount process ---- */
+
+void versions_record(struct mount *mount, const struct inode *inode)
 {
-    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->version.content != NULL && kinode->version.content->missing != 0) {
-            kinode->version.content->mzxid = 0;
+    *handover_content_of(mount->handover, inode->record) =
+        (struct handover_content){.mzxid = inode->attr.mzxid, .bytes = inode->attr.data_bytes};
+}
+
+void versions_save(const struct mount *mount)
+{
+    for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
+        const struct content *content = inode->handles != NULL ? content_current(inode) : NULL;
+        if (content != NULL) {
+            handover_save(mount->handover, handover_content_of(mount->handover, inode->record),
+                          WIRE(Answer, answer, .attr = &inode->attr,
+                               .data = wire_bytes(content->data, content->len)));
         }
     }
 }
 
-/* ---- after a restart of the mount process ---- */
+/* Makes the kinode old, although the mount does not have its content. */
+static void version_lose(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                         uint64_t bytes)
+{
+    *handover_version_of(mount->handover, kinode->record) =
+        (struct handover_version){.bytes = bytes, .hash = HASH_OF_NO_CONTENT};
+    version_adopt(mount, inode, kinode);
+    kinode->has_cached_attr = true;
+    kinode_invalidate_attr(mount, inode, kinode);
+}
+
+/* Makes up for the change of the data that no mount process has seen. `former` has no content after a crash. */
+static void keep_former(struct mount *mount, struct inode *inode, const struct version *former)
+{
+    bool is_replaced = !is_in_place(&inode->attr) && former->bytes > 0;
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (!may_keep(kinode) || (!is_replaced && kinode->programs == 0)) {
+            continue;
+        }
+        if (former->content == NULL) {
+            version_lose(mount, inode, kinode, former->bytes);
+        } else {
+            version_keep(mount, inode, kinode, former);
+            kinode_invalidate_pages(mount, inode, kinode, NULL);
+        }
+    }
+}
+
+void versions_resume(struct mount *mount, struct inode *inode)
+{
+    const struct handover_content *record = handover_content_of(mount->handover, inode->record);
+    Wire__Answer *saved = handover_load(mount->handover, record);
+    struct version former = {.bytes = record->bytes};
+    if (saved != NULL) {
+        former.content = content_new(saved->data.data, saved->data.len, saved->attr->mzxid);
+        former.mtime_ns = saved->attr->mtime_ns;
+        former.ctime_ns = saved->attr->ctime_ns;
+        inode->attr = inode->gone ? *saved->attr : inode->attr;
+    }
+    if (record->mzxid != 0 && record->mzxid != inode->attr.mzxid && !inode->gone) {
+        keep_former(mount, inode, &former);
+    } else if (former.content != NULL) {
+        content_set(mount, inode, content_ref(former.content));
+    }
+    content_unref(former.content);
+    wire_free(saved != NULL ? &saved->base : NULL);
+    versions_record(mount, inode);
+}
 
 void version_adopt(struct mount *mount, struct inode *inode, struct kinode *kinode)
 {

@@ -42,8 +42,13 @@ void versions_note_commit(struct mount *mount, struct inode *inode, const Wire__
  * has skipped meanwhile. */
 void versions_catch_up(struct mount *mount, struct inode *inode);
 
-/* Call after a restore, which reuses zxids. Keeps incomplete versions from being completed with other data. */
-void versions_forget_zxids(struct inode *inode);
+/* Tells the next mount process which content the open files show. Call at an open, and after each change. */
+void versions_record(struct mount *mount, const struct inode *inode);
+/* Passes the contents of all open files on to the next mount process. Call just before this one exits. */
+void versions_save(const struct mount *mount);
+/* Call when all open files of the inode are adopted. Takes over their content. If the file has been replaced meanwhile,
+ * its readers keep that content as their version; after a crash, that version is lost. */
+void versions_resume(struct mount *mount, struct inode *inode);
 
 /* Makes the kinode old if it was old in the previous mount process. Its version then has no content. */
 void version_adopt(struct mount *mount, struct inode *inode, struct kinode *kinode);

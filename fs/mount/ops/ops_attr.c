@@ -101,7 +101,7 @@ static void getattr_reply_filled(struct task *task)
  * could then map a length that the kernel does not know. So a length from a write on this host is told first. */
 static void tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode)
 {
-    if (inode->publish != NULL && kinode->opens > kinode->writers) {
+    if (inode->publish != NULL && inode->mapped == NULL) {
         mapped_tell_length(mount, inode, kinode);
     }
 }

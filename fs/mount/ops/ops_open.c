@@ -8,7 +8,7 @@
  *    has changed, the kernel is made to retry the open (retry.h). If the retry also finds a removed file, that file was
  *    removed during the open(2). The program then gets the file's last content (removed.h).
  * 2. A reader waits briefly if the content is being written.
- * 3. The content is fetched. A reader of a large file waits only for the first chunk (nodes/fetch.h).
+ * 3. The whole content is fetched, so that no outage can take it from the open file.
  * 4. Programs share the file's current kernel inode (kinode). There are three exceptions, in which the kernel is made to
  *    retry and gets another kinode: the kinode is old, O_TRUNC would hit readers, or a reader would see a file that
  *    was just emptied. If the path ends in a bind mount, the retry reaches the same kinode. The open then waits briefly
@@ -75,7 +75,9 @@ static enum err empty_file(struct task *task, struct handle *handle)
     return ERR_OK;
 }
 
-static enum err open_file(struct task *task, struct kinode *kinode, bool created, uint64_t began_ns)
+/* `replaced` is the version that a reader has fetched while the file was replaced, or NULL. */
+static enum err open_file(struct task *task, struct kinode *kinode, bool created, uint64_t began_ns,
+                          const struct version *replaced)
 {
     struct mount *mount = task->mount;
     struct inode *inode = task->inode;
@@ -85,7 +87,12 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
         return ERR_MEMORY;
     }
     handle->caller = caller_ref(task->caller);
-    enum err err = reader_open(mount, handle, kinode, began_ns);
+    enum err err = ERR_OK;
+    if (replaced != NULL) {
+        reader_open_late(mount, handle, kinode, replaced);
+    } else {
+        err = reader_open(mount, handle, kinode, began_ns);
+    }
     if (err == ERR_OK && (flags & O_TRUNC) != 0 && !created) {
         err = empty_file(task, handle);
     }
@@ -93,6 +100,7 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
         handle_close(mount, handle);
         return err;
     }
+    versions_record(mount, inode);
     task->fi.fh = (uint64_t)(uintptr_t)handle;
     /* Cached pages can be kept, because every change invalidates them. */
     task->fi.keep_cache = inode->promised;
@@ -118,7 +126,7 @@ enum purpose ops_open_purpose(const struct task *task)
 enum err ops_file_open(struct task *task, bool created)
 {
     struct kinode *kinode = kinode_choose(task->mount, task->inode, ops_open_purpose(task));
-    return open_file(task, kinode, created, clock_monotonic_ns());
+    return open_file(task, kinode, created, clock_monotonic_ns(), NULL);
 }
 
 /* Dirty pages must be written back before O_TRUNC takes effect: a later writeback would extend the file again. */
@@ -138,26 +146,14 @@ static bool needs_content(const struct inode *inode, int flags)
     if ((flags & O_TRUNC) != 0 || appends) {
         /* Readers need a complete content to keep it across a replacement by this host, and to see the appends after a
          * removal. */
-        return fetch_can_complete(inode) && kinodes_have_readers(inode);
+        return content_begun(inode) != NULL && kinodes_have_readers(inode);
     }
     return publish_needs_base(inode, NULL);
 }
 
-/* True if the open need not wait for the whole content. A running program must keep its content across changes in
- * place too, and the replica keeps no data for those. Changes by this host are built on the whole content. And the kernel
- * learns a new length only together with the last byte (inval_extend). */
-static bool may_stream(const struct inode *inode, int flags)
-{
-    return !handle_may_change(flags) && !handle_executes(flags) && inode->publish == NULL &&
-           !handle_has_changers(inode) &&
-           (inode->last_byte_mzxid == inode->attr.mzxid || !kinodes_are_outdated(inode));
-}
-
 static bool has_content(const struct task *task)
 {
-    const struct inode *inode = task->inode;
-    return !needs_content(inode, task->fi.flags) || content_current(inode) != NULL ||
-           (may_stream(inode, task->fi.flags) && fetch_is_streaming(inode));
+    return !needs_content(task->inode, task->fi.flags) || content_current(task->inode) != NULL;
 }
 
 static void fetch_content(struct task *task)
@@ -266,6 +262,21 @@ static bool is_half_written(const struct open_task *open)
            reader_must_wait(task->inode, ops_tid(task));
 }
 
+static void open_finish(struct open_task *open, struct kinode *kinode,
+                        const struct version *replaced)
+{
+    struct task *task = &open->task;
+    bool wants_newest = replaced == NULL && !kinode_is_current(kinode) && retry_is_impossible(task);
+    enum err err = open_file(task, kinode, false /* created */, open->began_ns, replaced);
+    if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+        return;
+    }
+    task_handle(&task->fi)->wants_newest = wants_newest;
+    opened_path_begin(task->mount, task_handle(&task->fi), task->path);
+    task_reply(task, open_reply);
+}
+
 static void open_fetched(struct task *task, enum err err)
 {
     struct open_task *open = (void *)task;
@@ -281,24 +292,27 @@ static void open_fetched(struct task *task, enum err err)
     if (!kinode_is_temporary(open->nodeid) && !suits(open, kinode) && avoid_kinode(open, kinode)) {
         return;
     }
-    bool wants_newest = !kinode_is_current(kinode) && retry_is_impossible(task);
-    err = open_file(task, kinode, false /* created */, open->began_ns);
-    if (err != ERR_OK) {
-        task_fail_in_order(task, err);
-        return;
-    }
-    task_handle(&task->fi)->wants_newest = wants_newest;
-    opened_path_begin(task->mount, task_handle(&task->fi), task->path);
-    task_reply(task, open_reply);
+    open_finish(open, kinode, NULL);
 }
 
-static void stream_begun(struct task *task, enum err err)
+/* True if the open can do without the changes that are made while it fetches the file (fetch_goal.opens). A running
+ * program must keep a complete content at the next change, and changes by this host are built on the newest one. */
+static bool may_lag(const struct task *task)
 {
-    /* The file may have changed during the wait. */
-    if (err == ERR_OK && fetch_is_streaming(task->inode)) {
-        ops_open_fetch(task, open_fetched);
-    } else {
+    return !handle_may_change(task->fi.flags) && !handle_executes(task->fi.flags) &&
+           task->inode->publish == NULL && !handle_has_changers(task->inode);
+}
+
+static void lagging_fetched(struct task *task, enum err err)
+{
+    const struct version *replaced = &task->fetch.replaced;
+    struct kinode *kinode = task->fetch.goal.opens;
+    if (err != ERR_OK || (replaced->content == NULL && may_lag(task))) {
         open_fetched(task, err);
+    } else if (reader_may_open_late(task->mount, task->inode, kinode, replaced)) {
+        open_finish((void *)task, kinode, replaced);
+    } else {
+        ops_open_fetch(task, open_fetched);
     }
 }
 
@@ -340,8 +354,9 @@ static void open_start(struct task *task)
     }
     if (must_wait(open)) {
         task_pause(task, open_start);
-    } else if (may_stream(task->inode, task->fi.flags) && !has_content(task)) {
-        task_fetch_range(task, &(struct fetch_range){0}, stream_begun);
+    } else if (may_lag(task) && !has_content(task)) {
+        const struct fetch_goal goal = {.opens = kinode_find(task->inode, open->nodeid)};
+        task_fetch_for(task, goal, lagging_fetched);
     } else {
         ops_open_fetch(task, open_fetched);
     }

@@ -6,13 +6,17 @@
  * Unpublished appends are the exception. Another host's append might be committed first and take their offset. A
  * program that follows the file would then see some lines twice and miss others. So a read of such bytes publishes them
  * first, and new appends wait until the read is answered. A follower that reads each line at once would thus limit the
- * writer to one line per commit. So its next read is delayed while appends keep coming.
+ * writer to one line per commit. So its next read is delayed while appends keep coming. In an outage the appends are
+ * hidden instead, so that the rest of the file stays readable.
+ *
+ * The open has fetched the whole file. A read needs a replica only for what other hosts have changed since.
  */
 #include "fs/mount/ops/ops.h"
 
 #include <errno.h>
 #include <sys/param.h>
 
+#include "common/chunks.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 
@@ -71,8 +75,7 @@ static void reply(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offs
     struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
     if (kinode_is_current(kinode)) {
         read_newest(req, fi, offset, size);
-    } else if (version_is_lost(&kinode->version) ||
-               content_missing(kinode->version.content, offset, size) != 0) {
+    } else if (version_is_lost(&kinode->version)) {
         (void)fuse_reply_err(req, EIO);
     } else {
         const struct buffer bytes = slice(kinode->version.content, offset, size);
@@ -81,28 +84,32 @@ static void reply(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offs
     }
 }
 
-static struct fetch_range range_of(const struct handle *handle, uint64_t offset, size_t size)
-{
-    return (struct fetch_range){.nodeid = handle->nodeid, .offset = offset, .size = size};
-}
-
 static bool needs_fetch(struct handle *handle, uint64_t offset, size_t size)
 {
     const struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-    if (kinode_is_current(kinode) && !publish_needs_base(handle->inode, handle)) {
-        return false;
+    const struct content *content = content_begun(handle->inode);
+    if (!kinode_is_current(kinode)) {
+        return version_is_lost(&kinode->version);
     }
-    return version_is_lost(&kinode->version) ||
-           !fetch_may_read(handle->inode, range_of(handle, offset, size));
+    return publish_needs_base(handle->inode, handle) &&
+           (content == NULL || content_missing(content, offset, size) != 0);
 }
 
-/* True if the read includes unpublished appends. Without a leader it gets them as they are, because no other host can
- * append either. */
-static bool needs_publish(const struct mount *mount, struct handle *handle, uint64_t end)
+/* True if the read includes appends whose offset is not certain yet. */
+static bool needs_publish(struct handle *handle, uint64_t end)
 {
     struct inode *inode = handle->inode;
-    return publish_has_appends(inode) && end > inode->attr.data_bytes && !inode->gone &&
-           kinode_is_current(kinode_find(inode, handle->nodeid)) && mount_is_up_to_date(mount);
+    return publish_has_appends(inode) && end > publish_settled_length(inode) && !inode->gone &&
+           kinode_is_current(kinode_find(inode, handle->nodeid));
+}
+
+static void read_start(struct task *task);
+
+/* True if a read that has timed out waits for a replica to return. An error would kill a program that maps the file.
+ * But an invalidation may be waiting for the pages of this read, and the replies to all other programs for that. */
+static bool may_wait_longer(const struct task *task)
+{
+    return task->outlasts_outage && !order_inode_waits(task->mount, task->handle->nodeid);
 }
 
 static void read_fetched(struct task *task, enum err err)
@@ -112,33 +119,59 @@ static void read_fetched(struct task *task, enum err err)
         version_is_lost(&kinode_find(task->inode, task->handle->nodeid)->version)) {
         versions_recover(task->mount, task->inode);
     }
-    if (err == ERR_OK || !needs_fetch(task->handle, read->offset, read->size)) {
+    if (needs_publish(task->handle, read->offset + read->size)) {
+        read_start(task); /* A program has appended during the fetch. */
+    } else if (err == ERR_OK || !needs_fetch(task->handle, read->offset, read->size)) {
         reply(task->req, &task->fi, read->offset, read->size);
         task_end(task);
     } else if (err == ERR_STALE && read->offset >= task->inode->attr.data_bytes) {
         (void)fuse_reply_buf(task->req, NULL, 0); /* the reader was at end of file already */
         task_end(task);
+    } else if (err == ERR_TIMEOUT && may_wait_longer(task)) {
+        read_start(task);
     } else {
         task_fail(task, err);
     }
 }
 
-static void read_start(struct task *task)
+static void appends_awaited(struct task *task)
 {
-    const struct read_task *read = (void *)task;
-    uint64_t now_ms = uv_now(task->mount->loop);
-    if (needs_publish(task->mount, task->handle, read->offset + read->size) &&
-        now_ms - read->began_ms < task->mount->options->timeo_ms) {
+    if (publish_hides_appends(task->inode) && is_for_pages(&task->fi)) {
+        /* The kernel may ignore the end of file in a late reply, and pad it with zeros. An error makes it ask again. */
+        task_fail(task, ERR_TIMEOUT);
+    } else {
+        read_start(task);
+    }
+}
+
+/* Polls instead of waiting for the result of the publish, which has no timeout. */
+static void wait_for_appends(struct read_task *read)
+{
+    struct task *task = &read->task;
+    struct mount *mount = task->mount;
+    uint64_t now_ms = uv_now(mount->loop);
+    (void)publish_now(task->inode, NULL);
+    if (mount_is_without_leader(mount) || now_ms - read->began_ms >= mount->options->timeo_ms) {
+        publish_hide_appends(task->inode);
+    } else {
         task->handle->waited_ms = now_ms - read->began_ms + 1;
         task->handle->waited_until_ms = now_ms;
-        /* Poll instead of waiting for the result, because the read must not wait during an outage. */
-        (void)publish_now(task->inode, NULL);
-        task_pause(task, read_start);
+    }
+    bool is_prompt = now_ms == read->began_ms && publish_hides_appends(task->inode);
+    task_pause(task, is_prompt ? read_start : appends_awaited);
+}
+
+static void read_start(struct task *task)
+{
+    struct read_task *read = (void *)task;
+    uint64_t end = MIN(read->offset + read->size, FILE_BYTES_LIMIT);
+    if (needs_publish(task->handle, read->offset + read->size)) {
+        wait_for_appends(read);
     } else if (version_is_lost(&kinode_find(task->inode, task->handle->nodeid)->version)) {
         task_fetch(task, read_fetched);
     } else if (needs_fetch(task->handle, read->offset, read->size)) {
-        const struct fetch_range range = range_of(task->handle, read->offset, read->size);
-        task_fetch_range(task, &range, read_fetched);
+        const struct fetch_goal goal = {.chunks = chunks_of(read->offset, end)};
+        task_fetch_for(task, goal, read_fetched);
     } else {
         read_fetched(task, ERR_OK);
     }
@@ -165,7 +198,7 @@ void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
         return;
     }
     if (!needs_fetch(handle, (uint64_t)offset, size) &&
-        !needs_publish(task_mount(req), handle, (uint64_t)offset + size)) {
+        !needs_publish(handle, (uint64_t)offset + size)) {
         reply(req, fi, (uint64_t)offset, size);
         return;
     }
@@ -175,6 +208,7 @@ void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
         read->size = size;
         read->began_ms = uv_now(read->task.mount->loop);
         read->task.ended = read_ended;
+        read->task.outlasts_outage = !read->task.mount->is_offline;
         read->task.inode->waiting_reads++;
         read_start(&read->task);
     }

@@ -121,9 +121,9 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
     if (err == ERR_OK) {
         task_handle(fi)->write_end = offset + size;
     }
-    if (err == ERR_OK && is_append(fi) && offset + size < publish_length(inode, NULL)) {
-        /* The kernel chose the offset before it knew of another host's append, so its length would stay too short. */
-        mapped_tell_length(mount, inode, kinode_find(inode, task_handle(fi)->nodeid));
+    if (err == ERR_OK && is_append(fi)) {
+        /* This length is too short if another host's append comes first. The publish then corrects it. */
+        kinode_find(inode, task_handle(fi)->nodeid)->told_bytes = offset + size;
     }
     if (err == ERR_OK && !task_handle(fi)->direct) {
         mapped_note_write(inode, offset, bytes, size);
@@ -222,11 +222,17 @@ static bool yields_to_read(const struct mount *mount, const struct fuse_file_inf
            mount_is_up_to_date(mount);
 }
 
+static bool must_pause(const struct mount *mount, const struct fuse_file_info *fi, size_t size)
+{
+    return yields_to_read(mount, fi) ||
+           (publish_will_have_room(mount, size) && mount_is_up_to_date(mount));
+}
+
 /* Continues after the kernel has dropped its pages of the file. */
 static void write_check_quota(struct task *task)
 {
     const struct write_task *io = (void *)task;
-    if (yields_to_read(task->mount, &task->fi)) {
+    if (must_pause(task->mount, &task->fi, io->size)) {
         task_pause(task, write_check_quota);
     } else if (may_exceed_quota(task->mount, task->inode, io->size, io->offset, &task->fi)) {
         quota_ask(task, write_within_quota);
@@ -284,6 +290,7 @@ static void write_later(fuse_req_t req, const struct fuse_file_info *fi, const c
 
 static void wait_for_pages(struct task *task)
 {
+    task->holds_pages = task->fi.writepage;
     task_reply(task, write_check_quota);
 }
 
@@ -307,7 +314,7 @@ void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size
         return;
     }
     enum err err = mount_is_without_leader(mount) ? ERR_NO_LEADER : handle->lost;
-    if (err == ERR_OK && (forget_pages(mount, fi) || yields_to_read(mount, fi))) {
+    if (err == ERR_OK && (forget_pages(mount, fi) || must_pause(mount, fi, size))) {
         write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_pages);
         return;
     }

@@ -423,26 +423,20 @@ static void fetch_done(struct fetch_waiter *waiter, enum err err)
 
 void task_fetch(struct task *task, void (*done)(struct task *task, enum err err))
 {
-    task_fetch_range(task, NULL, done);
+    task_fetch_for(task, (struct fetch_goal){0}, done);
 }
 
-void task_fetch_range(struct task *task, const struct fetch_range *range,
-                      void (*done)(struct task *task, enum err err))
+void task_fetch_for(struct task *task, struct fetch_goal goal,
+                    void (*done)(struct task *task, enum err err))
 {
     task->done = done;
-    task->fetch = (struct fetch_waiter){.done = fetch_done, .caller = task->caller};
-    if (range != NULL) {
-        task->fetch.has_range = true;
-        task->fetch.range = *range;
-    }
-    if (mirror_give_content(task->mount, task->inode) &&
-        (range == NULL || range->nodeid == 0 ||
-         kinode_is_current(kinode_find(task->inode, range->nodeid)))) {
+    task->fetch = (struct fetch_waiter){.done = fetch_done, .caller = task->caller, .goal = goal};
+    if (mirror_give_content(task->mount, task->inode)) {
         fetch_done(&task->fetch, ERR_OK);
         return;
     }
     task->has_asked = true;
-    enum err err = mount_is_without_replica(task->mount)
+    enum err err = mount_is_without_replica(task->mount) && !task->outlasts_outage
                        ? ERR_TIMEOUT
                        : content_fetch(task->mount, task->inode, &task->fetch);
     if (err != ERR_OK) {
@@ -503,8 +497,9 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
  * receive the answer. A wait for a lock is always interruptible. */
 static bool defers_signal(const struct task *task, uint64_t now_ms)
 {
-    return task->hooks.give_up == NULL && mount_status(task->mount).leader != 0 &&
-           now_ms - task->signalled_ms < task->mount->options->timeo_ms &&
+    bool is_expected = mount_status(task->mount).leader != 0 &&
+                       now_ms - task->signalled_ms < task->mount->options->timeo_ms;
+    return task->hooks.give_up == NULL && (is_expected || task->outlasts_outage) &&
            process_will_continue(fuse_req_ctx(task->req)->pid);
 }
 

@@ -75,8 +75,10 @@ struct task {
     bool has_asked;          /* the task has waited for a replica */
     bool uninterruptible;
     bool has_no_deadline; /* the task's calls have no deadline */
-    uint32_t call_ms;     /* timeout of the task's calls; 0 for the mount's default */
-    bool gave_up; /* the task was interrupted or lost while it waited for a call or a lock */
+    /* A fetch is tried even in a known outage, and only a signal that ends the program ends the wait. */
+    bool outlasts_outage;
+    uint32_t call_ms; /* timeout of the task's calls; 0 for the mount's default */
+    bool gave_up;     /* the task was interrupted or lost while it waited for a call or a lock */
 
     /* The following fields are used when the task ends. */
     enum err err;
@@ -186,9 +188,9 @@ void task_pause(struct task *task, void (*then)(struct task *task));
 void task_fetch(struct task *task, void (*done)(struct task *task, enum err err));
 void task_publish(struct task *task, void (*done)(struct task *task, enum err err));
 
-/* Like task_fetch, but waits only until the range can be read (fetch_may_read). NULL stands for all data. */
-void task_fetch_range(struct task *task, const struct fetch_range *range,
-                      void (*done)(struct task *task, enum err err));
+/* Like task_fetch, but waits only for `goal`. */
+void task_fetch_for(struct task *task, struct fetch_goal goal,
+                    void (*done)(struct task *task, enum err err));
 
 /* Waits for the publish that is in flight now. */
 void task_await_publish(struct task *task, void (*done)(struct task *task, enum err err));

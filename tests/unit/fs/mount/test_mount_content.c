@@ -6,9 +6,7 @@
 
 #include <fcntl.h>
 
-#include "common/clock.h"
 #include "fs/mount/changes.h"
-#include "fs/mount/files/reader.h"
 #include "tests/lib/mount_fixture.h"
 
 FIXTURE(void, mount_setup_file, mount_teardown);
@@ -132,18 +130,35 @@ TEST_F(content_is_current_only_while_changes_of_it_are_promised)
     assert_non_null(content_current(file));
 }
 
-TEST_F(the_cache_is_bounded_and_keeps_open_files)
+static struct inode *cache_file(uint64_t ino, size_t len)
 {
-    static char data[CONTENT_CACHE_BYTES_MAX / 2];
-    struct inode *second = fixture_file(20, 3);
-    struct inode *third = fixture_file(21, 3);
-    (void)file_open(0, 0);
-    content_set(mount, file, content_new(data, sizeof data, 3));
-    content_set(mount, second, content_new(data, sizeof data, 3));
-    assert_int_equal(mount->cached_bytes, 2 * sizeof data);
-    content_set(mount, third, content_new(data, sizeof data, 3));
-    assert_true(file->content != NULL && second->content == NULL && third->content != NULL);
-    assert_true(mount->cached_bytes <= CONTENT_CACHE_BYTES_MAX);
+    struct inode *inode = fixture_file(ino, 3);
+    content_set(mount, inode, content_new(NULL, len, 3));
+    return inode;
+}
+
+TEST_F(open_files_do_not_count_toward_the_cache_until_they_are_closed)
+{
+    env.options.cache_bytes = 100;
+    content_set(mount, file, content_new(NULL, 90, 3));
+    const struct inode *first = cache_file(20, 5);
+    struct handle *handle = file_open(O_RDONLY, 0);
+    const struct inode *second = cache_file(21, 60);
+    assert_int_equal(mount->cached_bytes, 155);
+    handle_close(mount, handle);
+    assert_true(first->content == NULL && second->content == NULL);
+    assert_int_equal(mount->cached_bytes, 90);
+}
+
+TEST_F(large_files_leave_half_of_the_cache_to_small_ones)
+{
+    env.options.cache_bytes = 8 * MIB;
+    const struct inode *small = cache_file(20, MIB);
+    const struct inode *first = cache_file(21, 4 * MIB);
+    const struct inode *second = cache_file(22, 4 * MIB);
+    assert_true(small->content != NULL && first->content == NULL && second->content != NULL);
+    assert_null(cache_file(23, 9 * MIB)->content);
+    assert_non_null(small->content);
 }
 
 TEST_F(a_full_cache_keeps_fetched_content_until_all_waiters_have_seen_it)
@@ -199,13 +214,21 @@ static void expect_chunks(const struct content *content, const char *zxids)
     }
 }
 
-static void fetch_byte(const char *name, uint64_t offset)
+static void on_opened(struct fetch_waiter *waiter, enum err err)
+{
+    if (waiter->replaced.content != NULL && err == ERR_OK) {
+        expect_chunks(waiter->replaced.content, "333");
+    }
+    fixture_reply((struct fixture_waiter *)(void *)waiter,
+                  waiter->replaced.content != NULL ? "replaced" : err_name(err));
+}
+
+static struct fetch_waiter *fetch_for(const char *name, struct fetch_goal goal)
 {
     struct fetch_waiter *waiter = &fixture_waiter(name)->fetch;
-    *waiter = (struct fetch_waiter){.done = on_fetched,
-                                    .has_range = true,
-                                    .range = {.nodeid = FILE_NODEID, .offset = offset, .size = 1}};
+    *waiter = (struct fetch_waiter){.done = on_opened, .goal = goal};
     assert_int_equal(content_fetch(mount, file, waiter), ERR_OK);
+    return waiter;
 }
 
 static size_t reads_in_flight(void)
@@ -217,14 +240,14 @@ static size_t reads_in_flight(void)
     return count;
 }
 
-/* A reader has the first of three chunks, and the two others are requested. */
-static void begin_stream(void)
+/* An open has the first of three chunks, and the two others are requested. */
+static struct fetch_waiter *begin_open(bool keeps_data)
 {
-    assert_int_equal(
-        reader_open(mount, file_open(O_RDONLY, 0), &file->kinode, clock_monotonic_ns()), ERR_OK);
-    fetch_byte("head", 0);
-    answer_chunk(3, 3, true);
-    expect_events("read; head -> OK; read from=1048576; read from=2097152");
+    file->attr.data_bytes = 3 * CHUNK;
+    struct fetch_waiter *waiter = fetch_for("open", (struct fetch_goal){.opens = &file->kinode});
+    answer_chunk(3, 3, keeps_data);
+    expect_events("read; read from=1048576; read from=2097152");
+    return waiter;
 }
 
 static void replace_file(void)
@@ -269,70 +292,63 @@ TEST_F(a_file_that_is_replaced_between_two_chunks_is_read_again)
     expect_chunks(content_current(file), "66");
 }
 
-TEST_F(a_read_waits_for_all_chunks_unless_the_replica_keeps_them)
+TEST_F(a_read_waits_only_for_its_own_chunks)
 {
-    fetch_byte("head", 0);
-    answer_chunk(2, 5, false);
-    expect_events("read; read from=1048576");
-    answer_chunk(2, 5, false);
-    expect_events("head -> OK");
-}
-
-TEST_F(the_chunk_that_a_reader_waits_for_comes_first_and_the_fetch_ends_with_its_readers)
-{
-    fetch_byte("tail", 9 * CHUNK);
-    answer_chunk(10, 5, true);
-    expect_events("read; read from=9437184; read from=1048576");
+    fetch_for("tail", (struct fetch_goal){.chunks = 1u << 9});
     answer_chunk(10, 5, true);
     answer_chunk(10, 5, true);
-    expect_events("tail -> OK");
+    expect_events("read; read from=9437184; tail -> OK");
     assert_null(file->fetch);
-    assert_null(content_current(file));
 }
 
-TEST_F(an_old_version_is_completed_from_the_data_that_the_replica_has_kept)
+TEST_F(an_open_fetches_each_chunk_once_although_the_file_changes_in_place)
 {
-    file->attr.data_bytes = 3 * CHUNK;
-    begin_stream();
-    replace_file();
-    fetch_byte("read", 2 * CHUNK);
-    answer_chunk(3, 6, true);
-    answer_chunk(3, 6, true);
-    expect_events("read from=2097152 of=3; read from=1048576 of=3");
-    answer_chunk(3, 3, false);
-    answer_chunk(3, 3, false);
-    expect_events("read -> OK");
-    expect_chunks(file->kinode.version.content, "333");
+    begin_open(false);
+    changes_event(mount, EVENT(DATA, .zxid = 6, .parent = 1, .ino = FILE_INO, .changed_mzxid = 3,
+                               .changed_chunks = 1,
+                               .attr = ATTR(FILE, FILE_INO, 6, .data_bytes = 3 * CHUNK)));
+    answer_chunk(3, 6, false);
+    answer_chunk(3, 6, false);
+    expect_events("open -> OK");
+    assert_int_equal(file->content->missing, 1);
 }
 
-TEST_F(a_version_that_the_replica_has_dropped_gives_an_error_and_no_other_bytes)
+TEST_F(an_open_finishes_the_version_that_is_replaced_meanwhile)
 {
-    file->attr.data_bytes = 3 * CHUNK;
-    begin_stream();
+    begin_open(true);
     replace_file();
-    fetch_byte("read", CHUNK);
+    assert_ptr_not_equal(kinode_choose(mount, file, FOR_READING), &file->kinode);
+    answer_chunk(3, 6, true);
+    answer_chunk(3, 6, true);
+    expect_events("read from=1048576 of=3; read from=2097152 of=3");
+    answer_chunk(3, 3, false);
+    answer_chunk(3, 3, false);
+    expect_events("open -> replaced");
+    assert_int_equal(file->kinode.late_opens, 0);
+}
+
+TEST_F(an_open_takes_the_new_version_if_the_replica_has_dropped_the_old)
+{
+    begin_open(true);
+    replace_file();
     answer_chunk(3, 6, true);
     answer_chunk(3, 6, true);
     answer_error("read", ERR_STALE);
     answer_error("read", ERR_STALE);
-    expect_events("read from=1048576 of=3; read from=2097152 of=3; read -> IO");
-    assert_false(file->gone);
-    assert_true(fetch_may_read(file, (struct fetch_range){.nodeid = FILE_NODEID, .size = CHUNK}));
-    struct fetch_waiter again = {.has_range = true,
-                                 .range = {.nodeid = FILE_NODEID, .offset = CHUNK, .size = 1}};
-    assert_int_equal(content_fetch(mount, file, &again), ERR_IO);
+    answer_chunk(3, 6, true);
+    expect_events("read from=1048576 of=3; read from=2097152 of=3; read; open -> OK");
+    expect_chunks(content_current(file), "666");
 }
 
-TEST_F(a_stream_goes_on_after_an_outage)
+TEST_F(a_canceled_open_releases_its_replaced_version)
 {
-    begin_stream();
-    answer_error("read", ERR_TIMEOUT);
-    answer_error("read", ERR_TIMEOUT);
-    expect_events("read from=1048576");
-    answer_chunk(3, 3, true);
-    answer_chunk(3, 3, true);
-    expect_events("read from=2097152");
-    expect_chunks(content_current(file), "333");
+    struct fetch_waiter *waiter = begin_open(true);
+    replace_file();
+    content_fetch_cancel(waiter);
+    assert_int_equal(file->kinode.late_opens, 0);
+    answer_chunk(3, 6, true);
+    answer_chunk(3, 6, true);
+    assert_null(file->fetch);
 }
 
 /* ---- the next version ---- */

@@ -122,6 +122,17 @@ TEST_F(one_setattr_sets_mode_and_length_of_a_removed_file)
     assert_int_equal(replied_attr.st_size, 7);
 }
 
+TEST_F(the_changes_of_a_partly_failed_fallocate_wait_for_the_close)
+{
+    struct handle *handle = file_open(O_RDWR, 0);
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)handle};
+    file_cache("data");
+    mount->publishes->patch_bytes_max = 0;
+    ops_fallocate(fixture_request("zero"), FILE_NODEID, FALLOC_FL_ZERO_RANGE, 0, 4, &fi);
+    expect_events("zero -> Cannot allocate memory");
+    assert_true(handle_has_changes(handle));
+}
+
 TEST_F(pages_are_tracked_until_the_last_close_after_a_failed_allocation)
 {
     struct inode *other = fixture_file(10, 3);

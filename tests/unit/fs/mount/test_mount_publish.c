@@ -6,7 +6,9 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "fs/mount/base/timer.h"
 #include "fs/mount/files/condition.h"
+#include "fs/mount/files/publish_internal.h"
 #include "fs/mount/files/writer.h"
 #include "tests/lib/mount_fixture.h"
 
@@ -460,4 +462,64 @@ TEST_F(a_condition_does_not_hold_for_changes_that_others_have_begun)
     assert_true(publish_now(file, NULL));
     expect_events("write truncate 0:other");
     commit(5, 8, 5);
+}
+
+/* ---- files that stay open ---- */
+
+/* Makes the pending content older, and runs the timer that checks its age. */
+static void pass_time(struct publish *publish, uint64_t ms)
+{
+    publish->pending.new_since_ms -= ms;
+    timer_stop(mount->publishes->late_timer);
+    timer_start(mount->publishes->late_timer, 1);
+    (void)uv_run(&env.loop, UV_RUN_ONCE);
+}
+
+TEST_F(a_new_content_that_stays_open_for_a_minute_is_logged)
+{
+    struct handle *server = file_open(O_WRONLY, 0);
+    assert_int_equal(publish_set_length(mount, file, 0), ERR_OK);
+    file_write(0, "line");
+    handle_note_write(server, 0);
+    pass_time(file->publish, 1);
+    assert_false(server->is_warned);
+    pass_time(file->publish, HANDLE_LATE_MS);
+    RUN_UNTIL(server->is_warned);
+    expect_events("");
+}
+
+TEST_F(appends_are_published_after_a_truncation_but_not_with_another_programs_half_file)
+{
+    struct handle *other = file_open(O_WRONLY, 0);
+    file_cache("old");
+    assert_int_equal(publish_set_length(mount, file, 0), ERR_OK);
+    assert_int_equal(publish_append(mount, file, "line", 4), ERR_OK);
+    RUN_UNTIL(env.call_count == 1);
+    expect_events("write truncate +line");
+    file_write(4, "half");
+    handle_note_write(other, 0);
+    assert_int_equal(publish_append(mount, file, "line", 4), ERR_OK);
+    RUN_UNTIL(file->publish->due_ms == 0);
+    assert_false(file->publish->wanted);
+}
+
+TEST_F(the_kernel_is_told_no_appended_byte_before_its_commit)
+{
+    file_cache("old");
+    assert_int_equal(publish_append(mount, file, "line", 4), ERR_OK);
+    const struct growth growth = publish_growth(file, 0);
+    assert_true(growth.bytes == 3 && growth.last_byte == 'd');
+    publish_hide_appends(file);
+    file_expect("old");
+}
+
+TEST_F(a_write_beyond_the_memory_for_patches_can_wait_only_for_a_publish_in_flight)
+{
+    mount->publishes->patch_bytes_max = 6;
+    file_write(0, "four");
+    assert_int_equal(publish_write(mount, file, 4, "more", 4), ERR_MEMORY);
+    assert_false(publish_will_have_room(mount, 4));
+    (void)file_publish("close");
+    assert_true(publish_will_have_room(mount, 4));
+    expect_events("write 0:four");
 }
