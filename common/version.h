@@ -65,4 +65,5 @@ extern const char version_text[];
 #define FEATURE_WAIT_REASONS 15u /* a host can report why it is waiting */
 #define FEATURE_REBUILDS     15u /* a replica asks for a snapshot; backups are streamed */
 #define FEATURE_FLEETS       15u /* higher limits for sessions, keys and reports */
+#define FEATURE_PIECES       15u /* a chunk can be staged in pieces */
 #define FEATURE_LEVEL_MAX    FEATURE_FLEETS

@@ -614,7 +614,7 @@ static uint64_t run_steps(struct replica *replica)
     if (space_is_short(replica)) {
         removed_nodes_make_room(replica->removed_nodes);
     }
-    deadline = least(deadline, shares_turn(replica));
+    shares_turn(replica);
     deadline = least(deadline, host_records_turn(replica));
     upkeep_turn(replica);
     rebuild_turn(replica);

@@ -364,7 +364,7 @@ static void complete(struct replica *replica, const struct proposal_key *key,
         return;
     }
     record_latency(replica, proposal, result);
-    share_release(replica, proposal);
+    share_applied(replica, proposal, result);
     proposals_remove(replica->proposals, proposal);
     if (key->kind == PROPOSAL_OPEN) {
         session_opened(replica, client, result);
@@ -393,7 +393,6 @@ void commands_applied(struct replica *replica, const struct tree_result *result)
         key.kind == PROPOSAL_COMMAND ? sessions_find(replica->sessions, result->session) : NULL;
     if (session != NULL) {
         usage_add(&session->usage, result, replica->now_ms);
-        share_applied(replica, session, result);
     }
     if (is_partial_close(replica, result)) {
         return;

@@ -43,6 +43,7 @@ struct proposal {
     uint64_t sent_ms;         /* when it was last offered to a leader; 0 if it is not offered */
     uint64_t offer;           /* number of that offer; offers are numbered consecutively */
     uint64_t since_us;        /* arrival time (replica_clock_us) */
+    uint64_t proposed_us;     /* when share.c let it go */
     uint32_t operation;       /* field number in Op */
     struct raft_entry *entry; /* the packed command (replica_pack) */
     struct weight weight;

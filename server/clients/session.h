@@ -37,10 +37,6 @@ struct session {
     bool touched;            /* the renewer was active since the last batch */
     TAILQ_ENTRY(session) in_touched;
     struct usage usage;
-    /* share.c */
-    uint64_t worked_ms;   /* when the newest command was applied */
-    uint64_t recent_work; /* of all commands that were applied at that time */
-    uint64_t heavy_ms;    /* when the session last did heavy work; 0: never */
     UT_hash_handle hh;
 };
 

@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The log is one queue for the whole ensemble, so a change waits for all work before it. Three rules hold back a
- * client's commands:
- *   1. A client has at most WORK_IN_FLIGHT_MAX in the queue, or one larger command.
- *   2. While another session makes light changes, a heavy session works in bursts. After each burst it rests three times as
- *      long as the burst took. So most light changes find the queue empty.
- *   3. A command that needs disk space waits while a voter is freeing some.
- * Every replica sees all sessions' work in the log, so the replicas need no messages for rule 2.
+ * The log is one queue for the whole ensemble, so a change waits for all work before it. Two rules hold back a client's
+ * commands:
+ *   1. A client has at most its window of work in the queue, or one larger command.
+ *   2. A command that needs disk space waits while a voter is freeing some.
+ *
+ * The window follows the time that the client's commands take. A command that had few others of its client before it
+ * shows the time of the disks and links. What a later command takes beyond that, it has waited behind its own client,
+ * and so has everybody else. The window grows while that wait is short, and shrinks otherwise. A client never waits
+ * while it has nothing in the queue, so no machine is idle while work waits.
  *
  * Invariants:
  *   1. The commands of a client, and the close of its session, become proposals in the order of their arrival.
@@ -20,24 +22,43 @@
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
-#include "server/clients/session.h"
 #include "server/ensemble/space.h"
+#include "server/tree/tree.h"
 
-/* A session is heavy if this much of its work was applied at once, in one command or in several. */
-#define HEAVY_WORK  16u
-#define RECENT_MS   2000u /* a session stays heavy, or counts as active, for this long */
-#define REST_FACTOR 3u
-/* A burst on a slow disk or link mostly waits, which delays nobody. So the rest is also limited by the work. */
-#define REST_WORK_PER_MS 2u
+/* The smallest window. It lets small commands share a sync, and is 128 KiB on a slow link. */
+#define WINDOW_MIN 32u
+
+/* A client's own queue may take as long again as a lone command, but within these bounds. */
+#define QUEUE_US_MIN 3000u
+#define QUEUE_US_MAX 50000u
 
 struct held {
     STAILQ_ENTRY(held) link;
     struct proposal proposal; /* owns a reference to its entry */
 };
 
-static bool is_recent(const struct replica *replica, uint64_t ms)
+/* ---- the window ---- */
+
+/* True if a command of this work in the queue waits behind little else of its client. */
+static bool is_alone(const struct share *share, uint64_t work)
 {
-    return ms != 0 && replica->now_ms - ms < RECENT_MS;
+    return share->work_in_flight <= MAX(work, WINDOW_MIN);
+}
+
+static void adapt_window(struct share *share, const struct proposal *proposal, uint64_t now_us)
+{
+    uint64_t took_us = now_us - MIN(proposal->proposed_us, now_us) + 1; /* never 0 */
+    uint64_t work = proposal->weight.work;
+
+    if (share->crowded_us < proposal->proposed_us || share->lone_us == 0 ||
+        took_us < share->lone_us) {
+        share->lone_us = took_us;
+    }
+    if (took_us <= share->lone_us + MIN(MAX(share->lone_us, QUEUE_US_MIN), QUEUE_US_MAX)) {
+        share->withheld -= MIN(work, share->withheld);
+    } else {
+        share->withheld = MIN(share->withheld + work, WORK_IN_FLIGHT_MAX - WINDOW_MIN);
+    }
 }
 
 /* ---- from held command to proposal ---- */
@@ -49,12 +70,10 @@ static bool may_go(const struct replica *replica, const struct proposal *proposa
     if (proposal->weight.written_bytes != 0 && space_must_wait(replica)) {
         return false;
     }
-    if (share->work_in_flight == 0) {
-        return replica->now_ms >= share->rest_until_ms;
-    }
     /* The last command stands in for work that a request does not show, as in the removal of a subtree. */
     uint64_t work = MAX(proposal->weight.work, share->last_work);
-    return share->burst_work + share->work_in_flight + work <= WORK_IN_FLIGHT_MAX;
+    return share->work_in_flight == 0 ||
+           share->work_in_flight + work <= WORK_IN_FLIGHT_MAX - share->withheld;
 }
 
 static enum err propose(struct replica *replica, const struct proposal *from)
@@ -70,10 +89,13 @@ static enum err propose(struct replica *replica, const struct proposal *from)
         client_remove_pending(replica, first->client, first->entry->len);
     }
     proposal.weight.work = MAX(proposal.weight.work, share->last_work);
+    proposal.proposed_us = replica_clock_us(replica);
     enum err err = proposals_add(replica->proposals, &proposal); /* a replacement cannot fail */
     if (err == ERR_OK) {
-        share->burst_ms = share->work_in_flight == 0 ? replica->now_ms : share->burst_ms;
         share->work_in_flight += proposal.weight.work;
+        if (!is_alone(share, proposal.weight.work)) {
+            share->crowded_us = proposal.proposed_us;
+        }
     }
     return err;
 }
@@ -140,71 +162,34 @@ static void let_go(struct replica *replica, struct client *client)
     }
 }
 
-uint64_t shares_turn(struct replica *replica)
+void shares_turn(struct replica *replica)
 {
-    uint64_t deadline = UINT64_MAX;
     struct client *next = NULL;
 
     for (struct client *client = TAILQ_FIRST(&replica->clients->shares.holding); client != NULL;
          client = next) {
         next = TAILQ_NEXT(client, share.in_holding);
         let_go(replica, client);
-        if (client->share.rest_until_ms > replica->now_ms) {
-            deadline = MIN(deadline, client->share.rest_until_ms);
-        }
     }
-    return deadline;
 }
 
 /* ---- the end of a proposal ---- */
 
 void share_release(struct replica *replica, const struct proposal *proposal)
 {
-    struct share *share = &proposal->client->share;
-
     replica->clients->shares.growth_bytes -= proposal->weight.growth_bytes;
-    share->work_in_flight -= proposal->weight.work;
-    if (share->work_in_flight != 0) {
-        return;
-    }
-    if (share->burst_work >= HEAVY_WORK) {
-        /* now_ms is the start of the turn, so it lacks the time that the turn spent on applying. */
-        uint64_t end_ms = MAX(replica_clock_us(replica) / 1000, replica->now_ms);
-        uint64_t took_ms = end_ms - share->burst_ms + 1; /* rounded up */
-        share->rest_until_ms =
-            end_ms + MIN(REST_FACTOR * took_ms, share->burst_work / REST_WORK_PER_MS);
-    }
-    share->burst_work = 0;
+    proposal->client->share.work_in_flight -= proposal->weight.work;
 }
 
-void share_applied(struct replica *replica, struct session *session,
+void share_applied(struct replica *replica, const struct proposal *proposal,
                    const struct tree_result *result)
 {
-    struct shares *shares = &replica->clients->shares;
-    uint64_t work = MAX(MAX(result->change_count, result->part_count), 1) +
-                    MAX(result->row_bytes, result->command_bytes) / WORK_UNIT_BYTES;
+    struct share *share = &proposal->client->share;
 
-    session->recent_work =
-        (session->worked_ms == replica->now_ms ? session->recent_work : 0) + work;
-    session->worked_ms = replica->now_ms;
-    if (session->recent_work >= HEAVY_WORK) {
-        session->heavy_ms = replica->now_ms;
-    }
-    bool is_heavy = is_recent(replica, session->heavy_ms);
-    if (!is_heavy) {
-        if (shares->light_session != session->id) {
-            shares->light_session = session->id;
-            shares->earlier_light_ms = shares->light_ms;
-        }
-        shares->light_ms = replica->now_ms;
-    } else if (shares->light_session == session->id) {
-        shares->light_ms = shares->earlier_light_ms; /* that was only the beginning of heavy work */
-    }
-    if (session->client != NULL) {
-        struct share *share = &session->client->share;
-        share->last_work = work;
-        share->burst_work += is_heavy && is_recent(replica, shares->light_ms) ? work : 0;
-    }
+    share->last_work = MAX(MAX(result->change_count, result->part_count), 1) +
+                       MAX(result->row_bytes, result->command_bytes) / WORK_UNIT_BYTES;
+    adapt_window(share, proposal, replica_clock_us(replica));
+    share_release(replica, proposal);
 }
 
 void share_client_closed(struct replica *replica, struct client *client)

@@ -15,7 +15,6 @@
 struct client;
 struct proposal;
 struct replica;
-struct session;
 struct tree_result;
 
 /* client->share */
@@ -24,10 +23,9 @@ struct share {
     TAILQ_ENTRY(client) in_holding;
     uint64_t work_in_flight; /* of its proposals */
     uint64_t last_work;      /* of its newest applied command */
-    /* A burst lasts while the client has proposals. */
-    uint64_t burst_ms;   /* when the burst began */
-    uint64_t burst_work; /* work that was applied in this burst at the expense of other sessions */
-    uint64_t rest_until_ms; /* the next burst must not begin earlier */
+    uint64_t withheld;       /* the window is WORK_IN_FLIGHT_MAX less this */
+    uint64_t lone_us;        /* time that a command takes without others before it; 0: unknown */
+    uint64_t crowded_us;     /* when a command last went behind others */
 };
 
 /* clients->shares */
@@ -35,25 +33,20 @@ struct shares {
     TAILQ_HEAD(, client) holding; /* the clients that have held commands */
     size_t held_count;
     size_t held_bytes;
-    uint64_t growth_bytes;  /* of all held commands and proposals */
-    uint64_t light_session; /* the last session that made a light change; 0: none */
-    uint64_t light_ms;
-    uint64_t earlier_light_ms; /* the last light change of a session before that one */
+    uint64_t growth_bytes; /* of all held commands and proposals */
 };
 
 /* Makes the command a proposal, now or when it is its turn. Copies `proposal`, and counts it against its client. Fails
  * with ERR_MEMORY, and then changes nothing. */
 enum err share_submit(struct replica *replica, const struct proposal *proposal);
 
-/* Call before a proposal is removed from the table. */
+/* Call one of these before a proposal is removed from the table: share_applied if it has a result. */
 void share_release(struct replica *replica, const struct proposal *proposal);
-
-/* Call for every applied command of any session, before its proposal is removed. */
-void share_applied(struct replica *replica, struct session *session,
+void share_applied(struct replica *replica, const struct proposal *proposal,
                    const struct tree_result *result);
 
 /* Drops the held commands of a client that has disconnected, and releases its proposals. */
 void share_client_closed(struct replica *replica, struct client *client);
 
-/* Makes proposals of the commands whose turn has come. Returns the time of the next call, or UINT64_MAX. */
-uint64_t shares_turn(struct replica *replica);
+/* Makes proposals of the commands whose turn has come. */
+void shares_turn(struct replica *replica);

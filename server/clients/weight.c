@@ -104,7 +104,7 @@ static void add_part(struct replica *replica, const Wire__Part *part, struct wei
     } else if (part->body_case == WIRE__PART__BODY_CREATE) {
         add_create(replica, part->create, weight);
     } else if (part->body_case == WIRE__PART__BODY_CHUNK) {
-        add_bytes(DATA_CHUNK_BYTES, weight);
+        add_bytes(part->chunk->from != NULL ? DATA_CHUNK_BYTES : part->chunk->data.len, weight);
     } else if (tree_part_grows(part)) {
         add_bytes(wire__part__get_packed_size(part), weight);
     }

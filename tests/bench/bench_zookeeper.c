@@ -5,6 +5,7 @@
  *
  *     bench_zookeeper set|get|create   keeps requests in flight for some seconds: rate and latencies
  *     bench_zookeeper fill             only creates the nodes that the other loads need
+ *     bench_zookeeper heartbeat        sets one node of its own once a second
  *     bench_zookeeper list             lists these nodes
  *     bench_zookeeper idle             keeps sessions that only ping
  *     bench_zookeeper watch            all sessions watch the same nodes: the time until a change has reached all
@@ -580,6 +581,15 @@ static void tell(const char *what, uint64_t since_ns)
     (void)fflush(stdout);
 }
 
+static void run_heartbeat(void)
+{
+    ask(TYPE_CREATE, "/heartbeat");
+    for (uint64_t end = clock_monotonic_ns() + bench.duration_ns; clock_monotonic_ns() < end;) {
+        ask(TYPE_SET, "/heartbeat");
+        poll_for(1000000000);
+    }
+}
+
 static void run_idle(void)
 {
     poll_for(bench.duration_ns);
@@ -728,6 +738,8 @@ int main(int argc, char **argv)
         run_idle();
     } else if (strcmp(bench.what, "return") == 0) {
         run_return();
+    } else if (strcmp(bench.what, "heartbeat") == 0) {
+        run_heartbeat();
     } else {
         make_nodes();
         wait_for_nodes();

@@ -1,47 +1,96 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Measures how much one client that writes as fast as it can delays another client, for docs/performance.md. The other
-# client writes 100 bytes every 10 ms through another replica. Each load runs for SECONDS_EACH seconds (3) alone, and as
-# long beside the other client, on three new replicas.
+# Measures what a client that writes as fast as it can and a light client cost each other, for docs/performance.md. The
+# light client writes 100 bytes through another replica, once a second or every 10 ms. Each load runs for SECONDS_EACH
+# seconds (3) alone, and as long beside each light client, on three new replicas. Then measures small writes beside an
+# upload, with 2 Mbit/s between the replicas; that needs root. ONLY=loads or ONLY=upload runs one of the two parts.
 set -eu
 
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 : "${SECONDS_EACH:=3}"
-ROW='%-28s %9s %9s %6s %9s %11s %11s\n'
+. tests/lib/netns.bash
+ROW='%-28s %9s %9s %9s %9s %9s %6s %9s\n'
 
-light() { native set --server "$(servers "$FOLLOWER")" --folder /light --nodes 1 --pause 10 --seconds "$SECONDS_EACH"; }
+# light PAUSE-MS SECONDS
+light() { native set --server "$(servers "$FOLLOWER")" --folder /light --nodes 1 --pause "$1" --seconds "$2"; }
 
 heavy() { native --server "$(servers "$LEADER")" --seconds "$SECONDS_EACH" "$@"; }
 
-# measure NAME NODES-PER-REQUEST OPTION...
-measure()
+# beside PAUSE-MS OPTION...: runs the load on new replicas, beside a light client. With a pause of 0, the light client
+# runs before the load. The results are in $T/heavy and $T/light.
+beside()
 {
-    local idle busy alone beside pid
+    local pid
     start_over
     start_ensemble 3
     LEADER=$(leader)
     FOLLOWER=$((LEADER % 3 + 1))
-    alone=$(heavy --folder /alone "${@:3}" | value ops_per_s)
-    wait_for 60 has_applied "$FOLLOWER" "$(applied "$LEADER")"
-    idle=$(light)
-    heavy --folder /beside "${@:3}" --seconds $((SECONDS_EACH + 1)) >"$T/beside" &
+    [ "$1" != 0 ] || light 10 1 >"$T/light"
+    heavy --folder /heavy "${@:2}" >"$T/heavy" &
     pid=$!
-    wait_for 60 ctl "$LEADER" stat /beside/000000/000000 >/dev/null
-    busy=$(light)
+    [ "$1" = 0 ] || light "$1" "$SECONDS_EACH" >"$T/light"
     wait "$pid"
-    beside=$(value ops_per_s <"$T/beside")
-    # shellcheck disable=SC2059
-    printf "$ROW" "$1" "$(value p50_us <<<"$idle")" "$(value p50_us <<<"$busy")" \
-        "$(ratio "$(value p50_us <<<"$busy")" "$(value p50_us <<<"$idle")")" "$(value p99_us <<<"$busy")" \
-        $((alone * $2)) $((beside * $2))
 }
 
-echo "latency of the light client in us; nodes a second of the heavy client"
-# shellcheck disable=SC2059
-printf "$ROW" "heavy client" "p50 idle" "p50 busy" ratio "p99 busy" "heavy alone" "heavy beside"
-measure "500 creates, 8 in flight" 500 create --nodes 1000000 --parts 500 --outstanding 8
-measure "4,000 creates, 1 in flight" 4000 create --nodes 1000000 --parts 4000
-measure "100 bytes, 256 in flight" 1 set --nodes 100 --outstanding 256
-measure "1 MiB, 8 in flight" 1 set --nodes 8 --bytes 1048576 --outstanding 8
+percent() { echo "$((100 * $(value ops_per_s <"$T/heavy") / $1)) %"; }
+
+# measure NAME NODES-PER-REQUEST OPTION...
+measure()
+{
+    local alone idle seldom busy
+    beside 0 "${@:3}"
+    alone=$(value ops_per_s <"$T/heavy")
+    idle=$(value p50_us <"$T/light")
+    beside 1000 "${@:3}"
+    seldom=$(percent "$alone")
+    beside 10 "${@:3}"
+    busy=$(value p50_us <"$T/light")
+    # shellcheck disable=SC2059
+    printf "$ROW" "$1" $((alone * $2)) "$seldom" "$(percent "$alone")" "$idle" "$busy" "$(ratio "$busy" "$idle")" \
+        "$(value p99_us <"$T/light")"
+}
+
+loads()
+{
+    echo "nodes a second of the heavy client, alone and beside the light one; latency of the light client in us"
+    # shellcheck disable=SC2059
+    printf "$ROW" "heavy client" alone "1 a sec" "per 10 ms" "p50 idle" "p50 busy" ratio "p99 busy"
+    # shellcheck disable=SC2059
+    printf "$ROW" goal "" "90 %" "70 %" "" "" 3.0 ""
+    measure "100 bytes, 256 in flight" 1 set --nodes 100 --outstanding 256
+    measure "500 creates, 8 in flight" 500 create --nodes 1000000 --parts 500 --outstanding 8
+    measure "4,000 creates, 1 in flight" 4000 create --nodes 1000000 --parts 4000
+    measure "1 MiB, 8 in flight" 1 set --nodes 8 --bytes 1048576 --outstanding 8
+}
+
+now_ms() { echo $((${EPOCHREALTIME/./} / 1000)); }
+
+upload()
+{
+    local follower pid began start
+    start_over
+    start_netns_ensemble 3
+    follower=$(($(leader) % 3 + 1))
+    mount_tree a "$follower"
+    mount_tree b "$follower"
+    echo x >"$T/b/small"
+    throttle 2mbit 1 2 3
+    start=$(now_ms)
+    dd if=/dev/urandom of="$T/a/large" bs=1M count=2 conv=fsync status=none &
+    pid=$!
+    while kill -0 "$pid" 2>/dev/null; do
+        began=$(now_ms)
+        echo x >"$T/b/small"
+        echo $(($(now_ms) - began))
+        sleep 0.2
+    done >"$T/times"
+    wait "$pid"
+    echo "2 MiB at 2 Mbit/s take $(($(now_ms) - start)) ms; a small write beside them takes $(median <"$T/times") ms," \
+        "and at most $(sort -n "$T/times" | tail -n 1) ms (goal: 1000)"
+}
+
+for part in ${ONLY:-loads upload}; do
+    "$part"
+done

@@ -2,13 +2,16 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # `tests/bench/zookeeper.sh [SECONDS]`: compares three replicas with three servers of Debian's Apache ZooKeeper and
-# with a baseline (floor_write.c). The loads alternate between these systems, and all sync every write. Then measures
-# the cost of 10,000 sessions, of 10,000 and 100,000 watches, and of a leader's death with 1,000 clients. Part of
-# `make bench`. Without the package zookeeper it measures only quorumfs and the baseline.
+# with a baseline (floor_write.c). The loads alternate between these systems, and all sync every write. Beside the
+# loads, another client of each ensemble writes ten bytes a second, as some client of a real ensemble always does. Then
+# measures the cost of 10,000 sessions, of 10,000 and 100,000 watches, `get` in a tree of a million nodes, and a leader's
+# death with 1,000 clients. Part of `make bench`.
+# Without the package zookeeper it measures only quorumfs and the baseline.
 #
 # Each load runs for SECONDS (3) seconds, split into ROUNDS (5) rounds. SIZES="1024 100" sets the sizes of the values.
-# LOADS="set:1 set:64 ..." sets the loads, as REQUEST:NUMBER_IN_FLIGHT. QUICK=1 uses a tenth of the sessions.
-# ONLY_LOADS=1 stops after the loads. `tests/bench/zookeeper.sh writes` measures only `set` and `create` of 1 KiB, for
+# LOADS="set:1 set:64 ..." sets the loads, as REQUEST:NUMBER_IN_FLIGHT. QUICK=1 uses a tenth of the sessions
+# and nodes. ONLY_LOADS=1 stops after the loads. LARGE_TREE=1 measures only that tree.
+# `tests/bench/zookeeper.sh writes` measures only `set` and `create` of 1 KiB, for
 # 4 seconds each, and ends within four minutes.
 set -eu
 
@@ -147,6 +150,24 @@ watch()
         "$name" $((MANY * $1)) "$1" "$(said_of watching ms)" "$before" "$(said_of fired ms)"
 }
 
+heartbeat()
+{
+    in_background "$LOAD" --server "$servers" --bytes 10 --seconds 3600 heartbeat >/dev/null
+    HEARTBEATS+=($!)
+}
+
+# A million nodes do not fit the cache of rows, so reading all of them finds it cold. A hundredth of them does fit.
+large_tree()
+{
+    local nodes=$((MANY * 100)) cold warm
+    "$LOAD" --server "$servers" --nodes "$nodes" --bytes 100 fill >/dev/null
+    cold=$(run_load "$servers" "${pids[*]}" get:64 --nodes "$nodes" --bytes 100 --seconds "$TIME")
+    warm=$(run_load "$servers" "${pids[*]}" get:64 --nodes "$MANY" --bytes 100 --seconds "$TIME")
+    printf '%-10s get in %s nodes: cold %s a second at %s us of processor time, warm %s at %s us\n' "$name" "$nodes" \
+        "$(value ops_per_s <<<"$cold")" "$(value cpu_us <<<"$cold")" \
+        "$(value ops_per_s <<<"$warm")" "$(value cpu_us <<<"$warm")"
+}
+
 come_back()
 {
     begin --server "$servers" --sessions "$BACK" --timeout-ms 10000 return
@@ -172,11 +193,19 @@ if [ -e /usr/share/java/zookeeper.jar ]; then
     ADDRESSES[zookeeper]=$THEIRS
     SERVER_PIDS[zookeeper]=${ZOOKEEPER_PIDS[*]:1}
 fi
+if [ -n "${LARGE_TREE:-}" ]; then
+    on_both large_tree
+    exit
+fi
 start_floor
+HEARTBEATS=()
+on_both heartbeat
 compare_all
+kill "${HEARTBEATS[@]}"
 [ -z "${ONLY_LOADS:-}" ] || exit 0
 echo
 on_both idle
 on_both watch 1
 on_both watch 10
+on_both large_tree
 on_both come_back

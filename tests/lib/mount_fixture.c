@@ -48,6 +48,9 @@ int mount_setup_empty(void **state)
     mount->handover = handover_open(handover_create());
     assert_non_null(mount->handover);
     assert_int_equal(modules_new(mount), ERR_OK);
+    /* The link is known to be fast. */
+    mount->publishes->uploads.window_bytes = 2 * MIB;
+    mount->publishes->uploads.answered_ms = uv_now(&env.loop);
     return 0;
 }
 

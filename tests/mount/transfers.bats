@@ -21,7 +21,8 @@ mount_far() { mount_with b -o "timeo=$1,session_timeout=60" "unix:$T/valve.sock"
 
 be_impatient()
 {
-    kill_mount b
+    umount "$B"
+    wait "${HOLDERS[b]}"
     mount_far 1
 }
 

@@ -25,7 +25,7 @@
 #define SENT_BYTES_MAX (16u * MIB)
 /* Maximum size of all patches that are being sent in parts. The rest of the session's limit is for the chunks that are
  * sent ahead, and for the headers of parts and ranges. */
-#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - AHEAD_BYTES_MAX / STAGED_CHUNK_DIVISOR - 2u * MIB)
+#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - AHEAD_BYTES_MAX / STAGED_CHUNK_DIVISOR - 6u * MIB)
 
 static void publish_start(struct publish *publish);
 
@@ -330,7 +330,7 @@ static void leave_queue(struct publish *publish)
 /* Returns the room that the patch in flight needs in the session's stages. */
 static uint64_t bytes_to_stage(const struct publish *publish)
 {
-    return publish->sent.bytes > FILE_BYTES_MAX ? publish->sent.bytes : 0;
+    return publish->sent.bytes > UPLOAD_BYTES_MIN ? publish->sent.bytes : 0;
 }
 
 /* Returns the queued patch that is sent next, or NULL. Patches go in the order in which they were started, because an

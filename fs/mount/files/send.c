@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends a change to the log. A patch of up to FILE_BYTES_MAX bytes becomes one log entry. The bytes of a larger patch
+ * Sends a change to the log. A small patch becomes one log entry. The bytes of a larger patch
  * go to a stage first (upload.h), and a final log entry applies the stage to the file.
  */
 #include "fs/mount/files/publish_internal.h"
 
 #include <stdlib.h>
-
-#include "common/limits.h"
 
 enum err publish_call(struct mount *mount, Wire__Request *request,
                       const struct call_options *options)
@@ -142,7 +140,7 @@ enum err publish_send(struct publish *publish)
     if (patch_is_empty(&change->patch)) {
         return send_rights(publish);
     }
-    if (patch_bytes(&change->patch) <= FILE_BYTES_MAX) {
+    if (!upload_is_needed(publish)) {
         upload_end(change, false /* is_used */);
         return send_write(publish, publish_answered);
     }

@@ -4,12 +4,12 @@
  *
  * A file's whole new content goes as chunks, which the replicas store once and then hand to the file. Chunks are sent
  * while the program still writes. Chunk 0 goes last, because many file formats have a header that is written last. A
- * chunk cannot be sent twice, so any other change of bytes already sent drops the stage, and the publish begins anew.
+ * byte cannot be sent twice, so any other change of bytes already sent drops the stage, and the publish begins anew.
  *
  * Any other patch goes as parts when it is published. The replicas then read the parts back and apply them.
  *
- * All uploads of a mount share a window of bytes in flight. Other changes wait behind these bytes, so the window is
- * narrow on a slow link.
+ * All uploads of a mount share a window of bytes in flight. The changes of all hosts wait behind these bytes, so the
+ * window follows the time that the answers take. Parts are at most half a window, and so are the pieces of a chunk.
  *
  * Invariants:
  *   1. The chunks sent are equal to the same bytes of the change's patch.
@@ -29,21 +29,22 @@
 #include "common/version.h"
 #include "fs/mount/files/publish_internal.h"
 
-#define PART_BYTES (512u * KIB)
+#define PART_BYTES_MAX (512u * KIB)
 
-/* The window begins at WINDOW_BYTES and grows with each quick answer. Other answers narrow it again, but only slow ones
- * take it below WINDOW_BYTES: a link that is merely long needs the bytes in flight. */
-#define WINDOW_BYTES_MIN DATA_CHUNK_BYTES
-#define WINDOW_BYTES     (2u * MIB)
+/* The window begins at its minimum, which takes a quarter of a second at 2 Mbit/s. It grows with each answer that comes
+ * at most QUEUE_MS later than the quickest one, and shrinks with the others. So a link that is merely long gets the bytes
+ * in flight that it needs. */
+#define WINDOW_BYTES_MIN (64u * KIB)
 #define WINDOW_BYTES_MAX (8u * MIB)
-#define QUICK_ANSWER_MS  200u
-#define SLOW_ANSWER_MS   800u
-#define FLIGHTS_MAX      (WINDOW_BYTES_MAX / PART_BYTES)
+#define QUEUE_MS         100u
+#define FORGET_MS        10000u /* After such a pause, the link may be another one. */
+#define FLIGHTS_MAX      (WINDOW_BYTES_MAX / PART_BYTES_MAX + 1u)
 
 /* A part or chunk in flight. */
 struct flight {
     struct upload *upload; /* NULL if this slot is free */
     uint64_t sent_ms;
+    size_t bytes;
     /* The publish has sent it, with its timeout. A chunk that was sent ahead has none, and so outlasts an outage. */
     bool is_for_publish;
 };
@@ -56,6 +57,7 @@ struct upload {
     upload_done_fn *done;    /* NULL while the upload is ahead of the publish */
     struct stage stage;
     struct patch_cursor cursor; /* the next part; not used for chunks */
+    size_t chunk_sent;          /* bytes of the last chunk that are sent, or 0 if all are */
     enum err err;               /* the first failure; nothing is sent after it */
     struct flight flights[FLIGHTS_MAX];
 };
@@ -81,9 +83,18 @@ static size_t flights_count(const struct upload *upload, bool only_for_publish)
     return count;
 }
 
-static uint64_t flight_bytes(const struct upload *upload)
+static size_t piece_bytes(const struct uploads *uploads)
 {
-    return upload->stage.has_chunks ? DATA_CHUNK_BYTES : PART_BYTES;
+    return MIN(uploads->window_bytes / 2, DATA_CHUNK_BYTES);
+}
+
+static void forget_old_window(struct mount *mount)
+{
+    struct uploads *uploads = uploads_of(mount);
+    if (uploads->bytes_in_flight == 0 && uv_now(mount->loop) - uploads->answered_ms >= FORGET_MS) {
+        uploads->window_bytes = WINDOW_BYTES_MIN;
+        uploads->quickest_ms = UINT64_MAX;
+    }
 }
 
 /* Returns the bytes with which the file begins after this change, or NULL if the change cannot go as chunks. */
@@ -105,6 +116,7 @@ static enum err upload_new(struct publish *publish, struct change *change, bool 
     if (upload == NULL) {
         return ERR_MEMORY;
     }
+    forget_old_window(publish->mount);
     upload->mount = publish->mount;
     upload->publish = publish;
     upload->stage = (struct stage){.id = ++uploads->last_stage, .has_chunks = has_chunks};
@@ -154,7 +166,7 @@ static void stop_ahead(struct change *change)
 static void flight_answered(void *arg, enum err err, const Wire__Answer *answer);
 
 /* Returns false if the request was not sent. */
-static bool send_request(struct upload *upload, Wire__Request *request)
+static bool send_request(struct upload *upload, Wire__Request *request, size_t bytes)
 {
     struct flight *flight = upload->flights;
     bool is_for_publish = upload->done != NULL;
@@ -171,10 +183,12 @@ static bool send_request(struct upload *upload, Wire__Request *request)
     if (upload->err != ERR_OK) {
         return false;
     }
-    *flight = (struct flight){
-        .upload = upload, .sent_ms = uv_now(upload->mount->loop), .is_for_publish = is_for_publish};
-    upload->stage.parts++;
-    uploads_of(upload->mount)->bytes_in_flight += flight_bytes(upload);
+    *flight = (struct flight){.upload = upload,
+                              .sent_ms = uv_now(upload->mount->loop),
+                              .bytes = bytes,
+                              .is_for_publish = is_for_publish};
+    upload->stage.parts += upload->chunk_sent == 0 ? 1 : 0;
+    uploads_of(upload->mount)->bytes_in_flight += bytes;
     return true;
 }
 
@@ -182,29 +196,40 @@ static bool send_chunk(struct upload *upload)
 {
     const struct buffer *content = patch_new_content(&change_of(upload)->patch, 0 /* base_bytes */);
     size_t count = howmany(content->len, DATA_CHUNK_BYTES);
-    size_t number = upload->stage.parts + 1;
+    size_t number = upload->stage.parts + (upload->chunk_sent == 0 ? 1 : 0);
     bool may_go_ahead = number < content->len / DATA_CHUNK_BYTES &&
                         upload->mount->publishes->patch_bytes <= AHEAD_BYTES_MAX;
     if (upload->done == NULL ? !may_go_ahead : number > count) {
         return false;
     }
     number %= count;
-    size_t at = number * DATA_CHUNK_BYTES;
+    size_t at = number * DATA_CHUNK_BYTES + upload->chunk_sent;
+    size_t left = MIN(content->len - at, DATA_CHUNK_BYTES - upload->chunk_sent);
+    bool has_pieces = upload->mount->feature_level >= FEATURE_PIECES;
+    size_t len = has_pieces ? MIN(left, piece_bytes(uploads_of(upload->mount))) : left;
     Wire__ChunkOp *chunk =
         WIRE(ChunkOp, chunk_op, .stage = upload->stage.id, .number = (uint32_t)number,
-             .data = wire_bytes(content->data + at, MIN(content->len - at, DATA_CHUNK_BYTES)));
+             .data = wire_bytes(content->data + at, len));
     Wire__Part *part = WIRE(Part, part, .body_case = WIRE__PART__BODY_CHUNK, .chunk = chunk);
-    return send_request(
-        upload, REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)));
+    if (!send_request(
+            upload, REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .parts = &part, .n_parts = 1)),
+            len)) {
+        return false;
+    }
+    upload->chunk_sent = len < left ? upload->chunk_sent + len : 0;
+    return true;
 }
 
 static bool send_part(struct upload *upload)
 {
+    const struct change *change = change_of(upload);
     Wire__Request *request = REQUEST_STAGE(upload->stage.id, .part = upload->stage.parts);
     Wire__StageOp *part = request->op->stage;
-    upload->err = patch_part(&change_of(upload)->patch, &upload->cursor, PART_BYTES, part);
+    size_t len = MAX(MIN(piece_bytes(uploads_of(upload->mount)), PART_BYTES_MAX),
+                     howmany(change->bytes, STAGE_PARTS_MAX));
+    upload->err = patch_part(&change->patch, &upload->cursor, len, part);
     bool is_sent = upload->err == ERR_OK && (part->n_ranges > 0 || part->append.len > 0) &&
-                   send_request(upload, request);
+                   send_request(upload, request, len);
     free(part->ranges);
     return is_sent;
 }
@@ -218,13 +243,16 @@ static bool send_next(struct upload *upload)
     return upload->stage.has_chunks ? send_chunk(upload) : send_part(upload);
 }
 
+/* Leaves one flight free, for invariant 3. */
 static void send_up_to(struct upload *upload, uint64_t window_bytes)
 {
-    while (uploads_of(upload->mount)->bytes_in_flight < window_bytes && send_next(upload)) {
+    while (uploads_of(upload->mount)->bytes_in_flight < window_bytes &&
+           flights_count(upload, false /* only_for_publish */) < FLIGHTS_MAX - 1 &&
+           send_next(upload)) {
     }
 }
 
-/* Uploads that a publish waits for come first. The others leave room for the first chunk of a publish. */
+/* Uploads that a publish waits for come first. The others leave room for the first piece of a publish. */
 static void fill_window(struct uploads *uploads)
 {
     uint64_t window_bytes = uploads->window_bytes;
@@ -235,10 +263,7 @@ static void fill_window(struct uploads *uploads)
     }
     DL_FOREACH2(uploads->first, upload, next)
     {
-        send_up_to(upload, MAX(window_bytes - DATA_CHUNK_BYTES, WINDOW_BYTES_MIN));
-    }
-    if (uploads->bytes_in_flight == 0) {
-        uploads->window_bytes = WINDOW_BYTES; /* The link may be different next time. */
+        send_up_to(upload, window_bytes - piece_bytes(uploads));
     }
 }
 
@@ -247,12 +272,13 @@ static void leave_window(struct flight *flight)
 {
     struct mount *mount = flight->upload->mount;
     struct uploads *uploads = uploads_of(mount);
-    uint64_t bytes = flight_bytes(flight->upload);
+    uint64_t bytes = flight->bytes;
     uint64_t took_ms = uv_now(mount->loop) - flight->sent_ms;
-    uint64_t least = took_ms < SLOW_ANSWER_MS ? WINDOW_BYTES : WINDOW_BYTES_MIN;
-    uploads->window_bytes = took_ms < QUICK_ANSWER_MS
+    uploads->answered_ms = uv_now(mount->loop);
+    uploads->quickest_ms = MIN(uploads->quickest_ms, took_ms);
+    uploads->window_bytes = took_ms <= uploads->quickest_ms + QUEUE_MS
                                 ? MIN(uploads->window_bytes + bytes, WINDOW_BYTES_MAX)
-                                : MAX(uploads->window_bytes - bytes, least);
+                                : MAX(uploads->window_bytes, WINDOW_BYTES_MIN + bytes) - bytes;
     uploads->bytes_in_flight -= bytes;
     flight->upload = NULL;
 }
@@ -313,6 +339,17 @@ void upload_ahead(struct publish *publish, uint64_t from, uint64_t to)
     }
 }
 
+bool upload_is_needed(const struct publish *publish)
+{
+    const struct patch *patch = &publish->sent.patch;
+    /* Other hosts learn which chunks these ranges change only if one log entry has them all. */
+    bool is_in_place =
+        patch->range_count > 0 && patch_needs_base(patch) && publish->inode->attr.data_bytes > 0;
+    forget_old_window(publish->mount);
+    uint64_t link_bytes = MAX(uploads_of(publish->mount)->window_bytes, UPLOAD_BYTES_MIN);
+    return patch_bytes(patch) > (is_in_place ? FILE_BYTES_MAX : MIN(link_bytes, FILE_BYTES_MAX));
+}
+
 enum err upload_rest(struct publish *publish, upload_done_fn *done)
 {
     struct change *change = &publish->sent;
@@ -356,7 +393,7 @@ void upload_end(struct change *change, bool is_used)
 
 void uploads_init(struct uploads *uploads)
 {
-    *uploads = (struct uploads){.window_bytes = WINDOW_BYTES};
+    *uploads = (struct uploads){.window_bytes = WINDOW_BYTES_MIN, .quickest_ms = UINT64_MAX};
 }
 
 void uploads_done(struct uploads *uploads)

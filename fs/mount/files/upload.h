@@ -9,11 +9,15 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "common/limits.h"
 
 struct change;
 struct mount;
 struct publish;
 struct upload;
+
+/* A patch of up to this size is always one log entry. */
+#define UPLOAD_BYTES_MIN (128u * KIB)
 
 /* The uploads of a mount. */
 struct uploads {
@@ -21,6 +25,8 @@ struct uploads {
     uint64_t last_stage; /* id of the newest stage */
     uint64_t bytes_in_flight;
     uint64_t window_bytes; /* no part is sent while this many bytes are in flight */
+    uint64_t quickest_ms;  /* the least time that an answer has taken */
+    uint64_t answered_ms;  /* loop time of the last answer */
 };
 
 /* The stage that the final log entry names. */
@@ -34,6 +40,9 @@ struct stage {
  * [from, to). Sends completed chunks of a new content ahead of the publish. A failure only means that the publish sends
  * everything. */
 void upload_ahead(struct publish *publish, uint64_t from, uint64_t to);
+
+/* True if the patch in flight is too large for one log entry, or for the link as far as it is known. */
+bool upload_is_needed(const struct publish *publish);
 
 /* Sends the rest of the change in flight. If the result is ERR_OK, the event loop or client_close calls `done` exactly
  * once, when the stage is complete or has failed. The errors are those of publish_call. */

@@ -169,11 +169,11 @@ static void wait_for(struct unlock_flush *flush, struct inode *inode, bool publi
     }
 }
 
-/* True if the publish is large enough to be sent in several parts. */
+/* True if the publish is so large that it may be sent in several parts. */
 static bool is_staged(const struct publish *publish)
 {
-    return patch_bytes(&publish->pending.patch) > FILE_BYTES_MAX ||
-           (publish->in_flight && patch_bytes(&publish->sent.patch) > FILE_BYTES_MAX);
+    return patch_bytes(&publish->pending.patch) > UPLOAD_BYTES_MIN ||
+           (publish->in_flight && patch_bytes(&publish->sent.patch) > UPLOAD_BYTES_MIN);
 }
 
 static void publish_writes(struct unlock_flush *flush)

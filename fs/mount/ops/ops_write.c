@@ -113,8 +113,9 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
     if (fi->writepage) {
         return mapped_write(mount, inode, offset, bytes, size);
     }
-    if (offset + size > FILE_BYTES_MAX) {
-        (void)ops_has_level(mount, FEATURE_RESTORES); /* Uploads use chunks once they know of it. */
+    if (offset + size > UPLOAD_BYTES_MIN) {
+        (void)ops_has_level(mount,
+                            FEATURE_PIECES); /* Uploads use the level once they know of it. */
     }
     err = is_append(fi) ? publish_append(mount, inode, bytes, size)
                         : publish_write(mount, inode, offset, bytes, size);

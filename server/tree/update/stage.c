@@ -10,7 +10,7 @@
  *
  * Invariants:
  *   1. A stage has a row exactly while it has parts. A session has a row with its total exactly while it has stages.
- *   2. No part is empty or written twice, so the part count is always right.
+ *   2. No part is empty or counted twice, so the part count is always right.
  */
 #include "server/tree/nodes/data.h"
 #include "server/tree/ops/operation.h"
@@ -104,20 +104,19 @@ static struct tree_staged staged_of(const struct stage *stage, uint64_t charge)
                : (struct tree_staged){.part_bytes = charge};
 }
 
-/* Stores a part and the stage's new summary. `charge` counts toward STAGED_BYTES_MAX. Fails with ERR_LIMIT. */
+/* Stores a part and the stage's new summary, in which the caller has counted the part. `charge` counts toward
+ * STAGED_BYTES_MAX. Fails with ERR_LIMIT. */
 static enum err stage_add(struct tree *tree, struct stage *stage, uint32_t number,
                           struct node_name row, uint64_t charge)
 {
     uint64_t staged = row_number(tree, key_of(STAGE_ROW, stage->session));
 
-    charge += STAGE_PART_BYTES;
     if (charge > STAGED_BYTES_MAX - staged) {
         return ERR_LIMIT;
     }
-    if (stage->kind == STAGE_CHUNKS && stage->part_count == 0) {
+    if (stage->kind == STAGE_CHUNKS && stage->row_bytes == 0) {
         stage->data_id = tree->next_ino++;
     }
-    stage->part_count++;
     stage->highest = MAX(stage->highest, number);
     stage->row_bytes += charge;
     tree->staged.part_bytes += staged_of(stage, charge).part_bytes;
@@ -206,7 +205,9 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
         return ERR_EXISTS;
     }
     part_encode(tree, op, &stage);
-    return stage_add(tree, &stage, op->part, name_of(row->data, row->len), row->len);
+    stage.part_count++;
+    return stage_add(tree, &stage, op->part, name_of(row->data, row->len),
+                     row->len + STAGE_PART_BYTES);
 }
 
 /* ---- chunks ---- */
@@ -242,25 +243,42 @@ static enum err read_chunk(struct apply *apply, const Wire__ChunkOp *op, struct 
     return ERR_OK;
 }
 
+/* Appends a piece to the chunk that has_part has loaded. Fails with ERR_EXISTS if the chunk has no room for it. */
+static enum err extend_chunk(struct tree *tree, const Wire__ChunkOp *op, struct node_name *out)
+{
+    struct buffer *row = &tree->scratch.large;
+
+    if (tree->feature_level < FEATURE_PIECES || op->from != NULL ||
+        op->data.len > DATA_CHUNK_BYTES - row->len) {
+        return ERR_EXISTS;
+    }
+    append(row, op->data.data, op->data.len);
+    *out = name_of(row->data, row->len);
+    return ERR_OK;
+}
+
 enum err tree_stage_chunk(struct apply *apply, const void *message)
 {
     const Wire__ChunkOp *op = message;
-    struct node_name data = name_from_wire(op->data);
+    struct node_name row = name_from_wire(op->data);
     struct stage stage;
     enum err err = stage_open(apply, op->stage, STAGE_CHUNKS, &stage);
+    bool is_new = err == ERR_OK && !has_part(apply->tree, &stage, op->number);
 
-    if (err == ERR_OK && has_part(apply->tree, &stage, op->number)) {
-        err = ERR_EXISTS;
-    }
-    if (err == ERR_OK && op->from != NULL) {
-        err = read_chunk(apply, op, &data);
+    if (err == ERR_OK && !is_new) {
+        err = extend_chunk(apply->tree, op, &row);
+    } else if (err == ERR_OK && op->from != NULL) {
+        err = read_chunk(apply, op, &row);
     }
     if (err != ERR_OK) {
         return err;
     }
-    stage.end = MAX(stage.end, (uint64_t)op->number * DATA_CHUNK_BYTES + data.len);
-    stage.append_bytes += data.len;
-    return stage_add(apply->tree, &stage, op->number, data, data.len / STAGED_CHUNK_DIVISOR);
+    uint64_t added = is_new ? row.len : op->data.len;
+    stage.end = MAX(stage.end, (uint64_t)op->number * DATA_CHUNK_BYTES + row.len);
+    stage.append_bytes += added;
+    stage.part_count += is_new ? 1 : 0;
+    return stage_add(apply->tree, &stage, op->number, row,
+                     added / STAGED_CHUNK_DIVISOR + (is_new ? STAGE_PART_BYTES : 0));
 }
 
 /* ---- reading parts ---- */

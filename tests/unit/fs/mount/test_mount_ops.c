@@ -129,7 +129,7 @@ TEST_F(the_changes_of_a_partly_failed_fallocate_wait_for_the_close)
     file_cache("data");
     mount->publishes->patch_bytes_max = 0;
     ops_fallocate(fixture_request("zero"), FILE_NODEID, FALLOC_FL_ZERO_RANGE, 0, 4, &fi);
-    expect_events("zero -> Cannot allocate memory");
+    expect_events("zero -> ENOMEM");
     assert_true(handle_has_changes(handle));
 }
 

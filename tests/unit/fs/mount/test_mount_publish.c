@@ -342,23 +342,23 @@ TEST_F(a_part_that_fails_ends_the_publish_and_drops_the_stage)
 TEST_F(a_large_patch_waits_for_room_in_the_stages_and_small_ones_overtake_it)
 {
     mount->publishes->staged_bytes =
-        STAGED_BYTES_MAX - 15 * MIB; /* as if other files were being sent */
+        STAGED_BYTES_MAX - 19 * MIB; /* as if other files were being sent */
     publish_large();
     for (uint64_t ino = 20; ino < 22; ino++) {
         struct inode *inode = fixture_file(ino, 3);
-        assert_int_equal(publish_write(mount, inode, 0, zeros, ino == 20 ? sizeof zeros : MIB),
-                         ERR_OK);
+        assert_int_equal(
+            publish_write(mount, inode, 0, zeros, ino == 20 ? sizeof zeros : 100 * KIB), ERR_OK);
         assert_true(publish_now(inode, NULL));
     }
-    expect_events("write 0:1024K ino=21");
+    expect_events("write 0:100K ino=21");
     answer_error("write", ERR_QUOTA);
     answer_many(6, "part", ERR_OK);
     expect_events("part 4 2097152:512K; part 5 2621440:512K; write truncate parts=6");
     commit(30, 1, sizeof zeros);
-    expect_events(
-        "close -> OK; part 0 0:512K; part 1 524288:512K; part 2 1048576:512K; part 3 1572864:512K");
-    answer_many(4, "part", ERR_QUOTA);
-    assert_int_equal(mount->publishes->staged_bytes, STAGED_BYTES_MAX - 15 * MIB);
+    expect_events("close -> OK; part 0 0:512K; part 1 524288:512K; part 2 1048576:512K; "
+                  "part 3 1572864:512K; part 4 2097152:512K; part 5 2621440:512K");
+    answer_many(6, "part", ERR_QUOTA);
+    assert_int_equal(mount->publishes->staged_bytes, STAGED_BYTES_MAX - 19 * MIB);
 }
 
 TEST_F(a_publish_that_finds_the_client_full_waits_its_turn)

@@ -142,13 +142,12 @@ static void expect_parts_after(enum err err)
     answer_many(1, "chunk");
     answer_error("write", err);
     expect_events("chunk 0 a:1024K; write parts=3; drop; "
-                  "part 0 0:512K; part 1 524288:512K; part 2 1048576:512K; part 3 1572864:512K");
+                  "part 0 0:512K; part 1 524288:512K; part 2 1048576:512K; part 3 1572864:512K; "
+                  "part 4 2097152:512K; part 5 2621440:512K");
     answer_many(6, "part");
     answer_error("write", err);
-    expect_events(
-        err == ERR_INVALID
-            ? "part 4 2097152:512K; part 5 2621440:512K; write parts=6; drop; close -> INVALID"
-            : "part 4 2097152:512K; part 5 2621440:512K; write parts=6; drop; close -> STAGE_LOST");
+    expect_events(err == ERR_INVALID ? "write parts=6; drop; close -> INVALID"
+                                     : "write parts=6; drop; close -> STAGE_LOST");
 }
 
 TEST_F(parts_follow_once_if_another_host_has_filled_the_file)
@@ -188,9 +187,27 @@ TEST_F(quick_answers_widen_the_window_and_slow_ones_narrow_it)
     close_file();
     answer_after(1000, 8);
     assert_int_equal(unanswered_count(), 1);
-    answer_after(300, 3);
-    assert_int_equal(unanswered_count(), 2);
-    env.loop.time -= 8 * 1000 + 3 * 300;
+    env.loop.time -= 8 * 1000;
+}
+
+TEST_F(an_unknown_link_gets_small_pieces_until_they_are_answered_quickly)
+{
+    mount->feature_level = FEATURE_PIECES;
+    uploads_init(&mount->publishes->uploads);
+    write_mibs(file, 0, "a");
+    close_file();
+    expect_events("chunk 0 a:32K; chunk 0 a:32K");
+    env.loop.time += 300; /* The link is long, but not slow. */
+    answer_many(2, "chunk");
+    expect_events("chunk 0 a:48K; chunk 0 a:48K; chunk 0 a:64K");
+    answer_after(1000, 3);
+    assert_int_equal(mount->publishes->uploads.window_bytes, 64 * KIB);
+    while (mount->publishes->uploads.bytes_in_flight > 0) {
+        answer_many(1, "chunk");
+    }
+    buffer_clear(&env.events);
+    assert_string_equal((const char *)fixture_call("write")->text.data, "write parts=1");
+    env.loop.time -= 3300;
 }
 
 TEST_F(a_publish_gets_the_window_before_a_file_that_is_still_written)

@@ -58,48 +58,44 @@ TEST_F(a_light_write_does_not_queue_behind_all_work_of_a_heavy_client)
     assert_int_equal(heavy->answer_count, 3);
 }
 
-TEST_F(a_heavy_client_rests_only_while_another_client_makes_light_changes)
+static void send_small_writes(struct client_conn *conn, const char *path, size_t count)
 {
-    struct client_conn *heavy = with_file("/heavy");
-    struct client_conn *light = with_file("/light");
-
-    send_write(heavy, "/heavy", FILE_BYTES_MAX);
-    assert_int_equal(next_burst(fixture), 1);
-    send_write(heavy, "/heavy", FILE_BYTES_MAX);
-    for (size_t i = 0; i < 3; i++) {
-        send_write(light, "/light", 1);
-        assert_int_equal(next_burst(fixture), 1);
-        assert_int_equal(light->answer_count, i + 1);
-    }
-    assert_int_equal(heavy->answer_count, 1);
-    assert_true(fixture->due_ms <= fixture->now_ms + 3); /* three times the burst, rounded up */
-    replica_fixture_finish_saves(fixture);
-    replica_fixture_pass_time(fixture, 2000);
-    assert_int_equal(heavy->answer_count, 2);
-
-    for (size_t i = 0; i < 3; i++) {
-        send_write(heavy, "/heavy", FILE_BYTES_MAX);
-        assert_int_equal(next_burst(fixture), 1);
+    for (size_t i = 0; i < count; i++) {
+        send_write(conn, path, 1);
     }
 }
 
-TEST_F(many_small_writes_at_once_are_heavy_work_and_a_few_are_not)
+TEST_F(a_busy_client_never_waits_for_a_client_that_has_nothing_in_the_queue)
 {
-    struct client_conn *one = with_file("/one");
+    struct client_conn *busy = with_file("/busy");
+    struct client_conn *light = with_file("/light");
 
-    (void)with_file("/other");
     for (size_t round = 0; round < 3; round++) {
-        for (size_t i = 0; i < 8; i++) {
-            send_write(one, "/one", 1);
+        send_write(light, "/light", 1);
+        assert_int_equal(next_burst(fixture), 1);
+        send_small_writes(busy, "/busy", 100);
+        assert_int_equal(next_burst(fixture), 100);
+    }
+}
+
+TEST_F(the_window_shrinks_while_a_client_waits_behind_itself_and_grows_back_on_a_slow_disk)
+{
+    struct client_conn *conn = with_file("/file");
+    uint64_t least = UINT64_MAX;
+    uint64_t count = 0;
+
+    /* The create was quick, so the disk's time looks like a queue until a lone write has shown it. */
+    for (size_t round = 0; round < 10; round++) {
+        size_t answered = conn->answer_count;
+        for (size_t i = conn->client->waiting; i < 250; i++) {
+            send_write(conn, "/file", 32 * KIB);
         }
-        assert_int_equal(next_burst(fixture), 8);
+        (void)next_burst(fixture);
+        count = conn->answer_count - answered;
+        least = count < least ? count : least;
     }
-    for (size_t i = 0; i < 100; i++) {
-        send_write(one, "/one", 1);
-    }
-    assert_int_equal(next_burst(fixture), 100);
-    send_write(one, "/one", 1);
-    assert_int_equal(next_burst(fixture), 0);
+    assert_in_range(least, 1, 4);
+    assert_in_range(count, 100, WORK_IN_FLIGHT_MAX / 8);
 }
 
 TEST_F(a_close_waits_behind_the_held_commands_of_its_session)

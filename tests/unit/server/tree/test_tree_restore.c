@@ -4,6 +4,7 @@
  * history. test_tree_past.c mixes them with random changes.
  */
 #include "server/tree/nodes/history.h"
+#include "server/tree/tree_space.h"
 #include "tests/lib/tree_steps.h"
 
 static void prepare(void)
@@ -79,6 +80,22 @@ TEST_F(chunks_are_taken_only_complete_and_as_the_whole_data)
     assert_err(stage_chunk(3, 0, .from = AT("/h/f")), ERR_ACCESS);
     assert_ok(close_session(tested->session));
     assert_int_equal(count_tree_rows("D"), 0);
+}
+
+TEST_F(a_chunk_can_come_in_pieces_up_to_its_size)
+{
+    raise_level(FEATURE_PIECES);
+    assert_ok(stage_chunk(1, 1, FILLED('c', 1)));
+    assert_ok(stage_chunk(1, 0, FILLED('a', DATA_CHUNK_BYTES - 2)));
+    assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))), ERR_STAGE_LOST);
+    assert_err(stage_chunk(1, 0, FILLED('b', 3)), ERR_EXISTS);
+    assert_err(stage_chunk(1, 0, .from = AT("/h/f")), ERR_EXISTS);
+    reopen();
+    assert_ok(stage_chunk(1, 0, FILLED('b', 2)));
+    assert_ok(stage_chunk(1, 1, FILLED('d', 1)));
+    assert_ok(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))));
+    expect_data_at("/h/f", DATA_CHUNK_BYTES - 3, "abbcd", 5);
+    assert_int_equal(tree_staged(TREE).chunk_bytes, 0);
 }
 
 TEST_F(many_stages_end_with_their_session_in_several_entries)
