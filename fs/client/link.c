@@ -67,11 +67,16 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
 static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, struct frame *out)
 {
     struct link *link = arg;
+    enum frame_state state = frame_parse(bytes, len, out);
 
     if (link == link->client->link) {
         attach_heard(link->client);
+        /* A long answer comes whole from an older replica, and through a unix socket that may lead to another host. */
+        if (state == FRAME_PARTIAL && len > SMALL_DATA_BYTES_MAX) {
+            link->client->piece_ms = uv_now(link->client->loop);
+        }
     }
-    return frame_parse(bytes, len, out);
+    return state;
 }
 
 /* Returns NULL, and ends the link, if the message is malformed or there is no memory. */

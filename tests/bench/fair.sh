@@ -16,7 +16,7 @@ ROW='%-28s %9s %9s %9s %9s %9s %6s %9s\n'
 # light PAUSE-MS SECONDS
 light() { native set --server "$(servers "$FOLLOWER")" --folder /light --nodes 1 --pause "$1" --seconds "$2"; }
 
-heavy() { native --server "$(servers "$LEADER")" --seconds "$SECONDS_EACH" "$@"; }
+heavy() { native --server "$(servers "$LEADER")" --seconds $((SECONDS_EACH + 1)) "$@"; }
 
 # beside PAUSE-MS OPTION...: runs the load on new replicas, beside a light client. With a pause of 0, the light client
 # runs before the load. The results are in $T/heavy and $T/light.
@@ -30,6 +30,7 @@ beside()
     [ "$1" != 0 ] || light 10 1 >"$T/light"
     heavy --folder /heavy "${@:2}" >"$T/heavy" &
     pid=$!
+    wait_for 60 ctl "$LEADER" stat /heavy/000000/000000 >/dev/null
     [ "$1" = 0 ] || light "$1" "$SECONDS_EACH" >"$T/light"
     wait "$pid"
 }

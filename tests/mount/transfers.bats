@@ -78,12 +78,12 @@ PYTHON
 import signal
 data = make('f', 3)
 pages = mmap.mmap(os.open(f'{B}/f', O_RDONLY), 0, prot=mmap.PROT_READ)
-count[1] = count[0] + 100000  # Enough for the news of the change, but not for its bytes.
-write(f'{A}/f', bytes(MIB), 'r+')
+count[1] = count[0] + 20000  # Enough for the news of the change, but not for its bytes.
+write(f'{A}/f', bytes(120000), 'r+')
 wait_until(lambda: os.stat(f'{B}/f').st_mtime_ns == os.stat(f'{A}/f').st_mtime_ns)
 assert pages[-1] == data[-1]
 def touch():
-    assert pages[MIB - 1] == 0
+    assert pages[100000:100010] == bytes(10)
 signal.signal(signal.SIGUSR1, lambda *_: None)
 mapper = fork(touch)
 for _ in range(3):
@@ -95,6 +95,7 @@ join(mapper)
 PYTHON
 }
 
+# bats test_tags=timed
 @test "a chunk that keeps arriving may take longer than timeo" {
     be_impatient
     python <<'PYTHON'
