@@ -48,7 +48,7 @@ TEST(numbers_stay_as_they_were_released)
 
 TEST(unknown_numbers_become_internal_errors_and_have_a_name_and_an_errno)
 {
-    static const int unknown[] = {-1, 13, 19, 59, 99, 100000, INT32_MAX, INT32_MIN};
+    static const int unknown[] = {-1, 13, 19, 59, 999, 100000, INT32_MAX, INT32_MIN};
 
     for (size_t i = 0; i < COUNT(unknown); i++) {
         assert_int_equal(err_from_number(unknown[i]), ERR_INTERNAL);

@@ -102,7 +102,7 @@ TEST_F(an_entry_with_an_unknown_field_is_malformed)
 
 TEST_F(values_out_of_bounds_are_malformed)
 {
-    static uint32_t groups[GROUPS_MAX + 1];
+    static uint32_t groups[GROUPS_OLD_MAX + 1];
     const char *holder = repeated('h', HOLDER_BYTES_MAX + 1);
 
     assert_err(create_with("/a", NODE_NONE, .mode = 0644), ERR_MALFORMED);
@@ -112,9 +112,9 @@ TEST_F(values_out_of_bounds_are_malformed)
     assert_err(set_attr("/", .set_mode = true, .mode = 010000), ERR_MALFORMED);
 
     tested->identity.groups = groups;
-    tested->identity.n_groups = GROUPS_MAX + 1;
+    tested->identity.n_groups = GROUPS_OLD_MAX + 1;
     assert_err(create_node("/a", NODE_FILE, NULL), ERR_MALFORMED);
-    tested->identity.n_groups = GROUPS_MAX;
+    tested->identity.n_groups = GROUPS_OLD_MAX;
     make_with("/a", NODE_FILE, .mode = 0644, .holder = wire_bytes(holder, HOLDER_BYTES_MAX));
 }
 
