@@ -12,6 +12,8 @@ HOSTS=${HOSTS:-1200}
 setup() { ensemble_setup; }
 teardown() { cluster_teardown; }
 
+# One process plays all hosts, so it needs more than a tenth of the machine.
+# bats test_tags=timed
 @test "a crowd boots with one log entry each, and keeps its locks when its replica dies" {
     start_ensemble 3
     leader=$(leader)
