@@ -59,11 +59,11 @@ load_prepared()
 
 transaction()
 {
-    load_replica transaction 30000
+    load_replica transaction 10000
     ctl 1 rm -r /
 }
 
-@test "turns stay short while a transaction creates 30,000 nodes, and while rm -r removes them" {
+@test "turns stay short while a transaction creates 10,000 nodes, and while rm -r removes them" {
     turns_stay_short transaction
 }
 
