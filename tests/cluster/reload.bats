@@ -408,6 +408,18 @@ link()
     for host in middle last dir; do ran "$host" one,two,three,unseen; done
 }
 
+@test "a watch outlives a link through hundreds of missing names" {
+    ctl 1 create -p /config/v1/conf one
+    ctl 1 create -p /config/v2/conf two
+    link current v1
+    watch dir -r /config/current --exec "$DIR"
+    ran dir one
+    link current "$(printf 'x%d/../' {1..300})v2"
+    wait_for 10 grep -q 'too many links and missing names' "$T/dir.log"
+    link current v2
+    ran dir one,two
+}
+
 @test "a pin holds back the switch of a link, and a switch runs the command even for the same content" {
     keep_history
     ctl 1 create -p /config/v1/conf same

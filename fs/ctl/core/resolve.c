@@ -19,6 +19,7 @@ struct walk {
     size_t rest_at;
     bool is_off_tree; /* `done` is no directory, so no name below it needs a lookup */
     unsigned links;
+    unsigned turns;
     struct buffer link; /* "PATH -> TARGET" of the last link */
 };
 
@@ -83,12 +84,19 @@ static void drop_name(struct buffer *path)
     }
 }
 
-static enum err note_turn(const struct walk *walk)
+/* A watch has room for CTL_LINKS_MAX + 1 turns. A path such as "a/../b/../c" can have any number of missing names. */
+static enum err note_turn(struct walk *walk)
 {
     struct buffer *turns = walk->options->out_turns;
-    enum err err = turns != NULL ? buffer_append(turns, walk->done.data, walk->done.len) : ERR_OK;
 
-    return turns != NULL && err == ERR_OK ? buffer_append_u8(turns, 0) : err;
+    if (turns == NULL) {
+        return ERR_OK;
+    }
+    if (++walk->turns > CTL_LINKS_MAX + 1) {
+        return refuse(walk, ERR_TOO_MANY_LINKS, "leads through too many links and missing names");
+    }
+    enum err err = buffer_append(turns, walk->done.data, walk->done.len);
+    return err == ERR_OK ? buffer_append_u8(turns, 0) : err;
 }
 
 /* Sets `out` to the names that take the place of the link `done`, and `done` to the directory where they begin. */
