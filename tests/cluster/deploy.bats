@@ -242,6 +242,38 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     installed web2 v1 v2
 }
 
+@test "a deploy waits for a watch above its path, and is undone if that refuses" {
+    two_hosts
+    q create -p /config/db/conf d1
+    host db1 /config/db
+    start_ctl 1 watch -r -d 0 --name above /config --exec '! grep not-above "$QUORUMFS_DIR/app/conf"' >"$T/above.log" 2>&1
+    q rollout wait -w 20 /config/db
+    wait_for 10 gives '.paths[0] | .path == "/config" and .applied == 1' q --json rollout status /config
+    prints '*1 canary runs*3 hosts run*' deploy v2 --canary web1 -w 20
+    fails 3 '*above refused /config *not-above*Undone*3 hosts run*' deploy not-above --canary web1 -w 20
+    prints v2 q get /config/app/conf
+    is_unpinned
+}
+
+@test "a deploy that only switches a link waits for the watches behind it" {
+    mkdir "$T/new/"{a,b,c}
+    echo v1 >"$T/new/a/conf"
+    echo bad >"$T/new/b/conf"
+    echo v3 >"$T/new/c/conf"
+    ln -s a "$T/new/current"
+    deploy v1 --no-hosts
+    host web1 /config/app/current
+    host web2 /config/app/current
+    q rollout wait -w 20 -n 2 /config/app
+    ln -sfn b "$T/new/current"
+    fails 3 '*web1 refused*Undone*2 hosts run*' deploy v1 --canary web1 -w 20
+    installed web1 v1 bad v1
+    installed web2 v1
+    ln -sfn c "$T/new/current"
+    deploy v1 --canary web1 -w 20
+    installed web2 v1 v3
+}
+
 @test "a deploy leaves out version control and excluded names, and copies no owners" {
     needs_root
     mount_tree a 1

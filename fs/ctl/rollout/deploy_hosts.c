@@ -4,12 +4,25 @@
  *
  * Invariant: a wait is done only if the path had not changed again when the table was read. The table counts the hosts
  * for the newest change, whoever made it. So each poll reads the table first, and the history afterwards.
+ *
+ * The replicas judge a host by the newest change of the path that it watches. That is not the deploy's change for a watch
+ * above the deploy's path, nor for a watch behind a link that the deploy switches. These are judged here, by their reports.
  */
 #include <fnmatch.h>
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/path.h"
+#include "fs/ctl/history/journal.h"
 #include "fs/ctl/rollout/deploy.h"
+
+struct wait {
+    struct deploy *deploy;
+    enum deploy_phase phase;
+    uint64_t began_ms;
+    size_t top_len; /* the polls read this prefix of the path: the highest directory with a watch */
+    bool switches_link; /* the deploy's state has changed a symbolic link */
+};
 
 /* ---- before the deploy ---- */
 
@@ -111,6 +124,185 @@ bool deploy_check_hosts(struct deploy *deploy, bool expects_none)
     return check_canaries(deploy);
 }
 
+/* ---- watches above the path, and behind links ---- */
+
+static bool is_above(const struct ctl *ctl, ProtobufCBinaryData path)
+{
+    return path.len != 0 && path.len < ctl->path.len &&
+           path_is_within(ctl->path.data, ctl->path.len, path.data, path.len);
+}
+
+static bool is_beside(const struct ctl *ctl, ProtobufCBinaryData path)
+{
+    return !is_above(ctl, path) &&
+           !path_is_within(path.data, path.len, ctl->path.data, ctl->path.len);
+}
+
+/* Reads the table of the first `len` bytes of the path. */
+static enum err read_prefix(struct deploy *deploy, size_t len, bool all_reports)
+{
+    struct buffer *path = &deploy->ctl->path;
+    size_t whole_len = path->len;
+
+    path->len = len;
+    enum err err = rollout_read(deploy->ctl, deploy->state_zxid, all_reports, &deploy->table);
+    path->len = whole_len;
+    return err;
+}
+
+/* Looks for watches from the highest directory on that the client may read. */
+static enum err find_top(struct wait *wait)
+{
+    const struct ctl *ctl = wait->deploy->ctl;
+    const struct rollout_table *table = &wait->deploy->table;
+    enum err err = ERR_ACCESS;
+
+    wait->top_len = ctl->path.len;
+    for (size_t len = 1; len < ctl->path.len && err == ERR_ACCESS; len++) {
+        if (len == 1 || ctl->path.data[len] == '/') {
+            err = read_prefix(wait->deploy, len, /* all_reports */ false);
+        }
+    }
+    for (size_t i = 0; err == ERR_OK && i < table->row_count; i++) {
+        if (is_above(ctl, table->rows[i]->path) && table->rows[i]->path.len < wait->top_len) {
+            wait->top_len = table->rows[i]->path.len;
+        }
+    }
+    return err == ERR_ACCESS || err == ERR_NO_HISTORY ? ERR_OK : err;
+}
+
+static enum err find_switch(struct wait *wait)
+{
+    const struct deploy *deploy = wait->deploy;
+    struct journal journal = {.ctl = deploy->ctl, .scope = (const char *)deploy->ctl->path.data};
+    enum err err = journal_read(&journal, 1);
+
+    for (size_t i = 0; err == ERR_OK && i < journal.count; i++) {
+        const Wire__LoggedChange *change = journal.changes[i].logged;
+        if (change->zxid == deploy->state_zxid && change->node_kind == WIRE__KIND__KIND_SYMLINK) {
+            wait->switches_link = true;
+        }
+    }
+    journal_done(&journal);
+    return err;
+}
+
+/* Nobody knows which watches lead through a link, so all must answer after a switch. Any change of the pin makes them
+ * report. Only the wait for the canaries does not begin with one. */
+static enum err prepare(struct wait *wait)
+{
+    const struct deploy *deploy = wait->deploy;
+    struct ctl *ctl = deploy->ctl;
+    Wire__RolloutOp *op = WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .turn = deploy->turn,
+                               .only = wire_bytes(deploy->canaries.data, deploy->canaries.len));
+    enum err err = find_switch(wait);
+
+    if (err == ERR_OK && wait->switches_link && wait->phase == PHASE_CANARIES) {
+        err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
+    }
+    return err == ERR_OK ? find_top(wait) : err;
+}
+
+/* The undo service reports a state, but runs none. */
+static bool runs_nothing(const Wire__HostReport *report)
+{
+    return report->zxid != 0 && report->running_zxid == 0 && !report->refused;
+}
+
+/* Counts a host of a directory above the path. Changes beside the path do not matter. Returns false if the deploy does not
+ * concern this host. */
+static bool count_above(uint64_t change_zxid, Wire__Rollout *row, Wire__HostReport *report)
+{
+    if (runs_nothing(report) || report->stuck == WIRE__STUCK__STUCK_SHALLOW) {
+        return false;
+    }
+    if (report->state == WIRE__HOST_STATE__HOST_AWAY) {
+        return true;
+    }
+    if (report->running_zxid >= change_zxid) {
+        report->state = WIRE__HOST_STATE__HOST_APPLIED;
+        report->stuck = WIRE__STUCK__STUCK_NO;
+        row->applied++;
+    } else if (report->zxid >= change_zxid && report->refused) {
+        report->state = WIRE__HOST_STATE__HOST_REFUSED;
+        row->refused++;
+    } else if (report->state == WIRE__HOST_STATE__HOST_PINNED && row->only_zxid < change_zxid) {
+        row->pinned++;
+    } else {
+        report->state = WIRE__HOST_STATE__HOST_WAITING;
+        row->waiting++;
+        row->stuck += report->stuck != WIRE__STUCK__STUCK_NO ? 1 : 0;
+    }
+    return true;
+}
+
+/* Makes a host wait whose report is older than the switch of a link. A refusal outlasts its host, so it is doubted only
+ * for a while. */
+static void await_switch(const struct wait *wait, Wire__Rollout *row, Wire__HostReport *report)
+{
+    const struct deploy *deploy = wait->deploy;
+
+    if (report->zxid >= deploy->state_zxid || row->turn != deploy->turn || runs_nothing(report) ||
+        (wait->phase == PHASE_CANARIES && report->host.len != 0 &&
+         !deploy_is_canary(deploy, report->host))) {
+        return;
+    }
+    if (report->state == WIRE__HOST_STATE__HOST_APPLIED && row->applied > row->undoers) {
+        row->applied--;
+    } else if (report->state == WIRE__HOST_STATE__HOST_REFUSED && row->refused != 0 &&
+               clock_monotonic_ms() < wait->began_ms + SESSION_TIMEOUT_MS_DEFAULT) {
+        row->refused--;
+    } else {
+        return;
+    }
+    report->state = WIRE__HOST_STATE__HOST_WAITING;
+    row->waiting++;
+}
+
+/* Drops the rows that the deploy does not concern, and empties those above its path for count_above. A row above with an
+ * older change belongs to another history. */
+static void select_rows(struct deploy *deploy)
+{
+    struct rollout_table *table = &deploy->table;
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->row_count; i++) {
+        Wire__Rollout *row = table->rows[i];
+        if (is_above(deploy->ctl, row->path) && row->zxid >= deploy->last.zxid) {
+            row->zxid = deploy->last.zxid;
+            row->applied = row->undoers = row->refused = row->waiting = 0;
+            row->stuck = row->pinned = row->away = row->missed = 0;
+        } else if (is_above(deploy->ctl, row->path) || is_beside(deploy->ctl, row->path)) {
+            continue;
+        }
+        table->rows[count++] = row;
+    }
+    table->row_count = count;
+}
+
+/* Makes a table with all reports count the hosts for the deploy's change. */
+static void recount(const struct wait *wait)
+{
+    struct deploy *deploy = wait->deploy;
+    struct rollout_table *table = &deploy->table;
+    size_t count = 0;
+
+    select_rows(deploy);
+    for (size_t i = 0; i < table->report_count; i++) {
+        Wire__HostReport *report = table->reports[i];
+        Wire__Rollout *row = (Wire__Rollout *)(uintptr_t)rollout_table_find(table, report->path);
+        bool is_kept = row != NULL;
+        if (is_kept && is_above(deploy->ctl, row->path)) {
+            is_kept = count_above(deploy->last.zxid, row, report);
+        } else if (is_kept && wait->switches_link) {
+            await_switch(wait, row, report);
+        }
+        table->reports[count] = report;
+        count += is_kept ? 1 : 0;
+    }
+    table->report_count = count;
+}
+
 /* ---- waiting ---- */
 
 /* Sets *out_is_final if more time would not change the result. */
@@ -140,14 +332,20 @@ static enum deploy_result judge(const struct deploy *deploy, enum deploy_phase p
     return DEPLOY_INCOMPLETE;
 }
 
-static enum err poll_once(struct deploy *deploy, bool all_reports)
+static enum err poll_once(const struct wait *wait, bool all_reports)
 {
+    struct deploy *deploy = wait->deploy;
     struct ctl *ctl = deploy->ctl;
-    enum err err = rollout_read(ctl, deploy->state_zxid, all_reports, &deploy->table);
+    bool recounts = wait->top_len != ctl->path.len || wait->switches_link;
+    enum err err = read_prefix(deploy, wait->top_len, all_reports || recounts);
 
-    return err == ERR_OK ? moment_last_change(ctl, wire_bytes(ctl->path.data, ctl->path.len), 0,
-                                              &deploy->last)
-                         : err;
+    if (err == ERR_OK) {
+        err = moment_last_change(ctl, wire_bytes(ctl->path.data, ctl->path.len), 0, &deploy->last);
+    }
+    if (err == ERR_OK && recounts) {
+        recount(wait);
+    }
+    return err;
 }
 
 static void show_progress(const struct deploy *deploy, enum deploy_phase phase)
@@ -165,13 +363,20 @@ static void show_progress(const struct deploy *deploy, enum deploy_phase phase)
 enum deploy_result deploy_wait(struct deploy *deploy, enum deploy_phase phase)
 {
     struct ctl *ctl = deploy->ctl;
-    uint64_t until_ms = clock_monotonic_ms() + deploy->wait_ms;
+    struct wait wait = {.deploy = deploy, .phase = phase, .began_ms = clock_monotonic_ms()};
+    uint64_t until_ms = wait.began_ms + deploy->wait_ms;
     enum deploy_result result = DEPLOY_INCOMPLETE;
-    enum err err = ERR_OK;
+    enum err err = ERR_SESSION_EXPIRED;
     bool is_last = false;
 
+    while (!ctl->interrupted && err == ERR_SESSION_EXPIRED) {
+        err = prepare(&wait);
+    }
+    if (err == ERR_LOCK_LOST) {
+        return DEPLOY_SUPERSEDED;
+    }
     while (!ctl->interrupted && (err == ERR_OK || err == ERR_SESSION_EXPIRED)) {
-        if ((err = poll_once(deploy, /* all_reports */ is_last)) != ERR_OK) {
+        if ((err = poll_once(&wait, /* all_reports */ is_last)) != ERR_OK) {
             continue;
         }
         bool is_final = false;
