@@ -299,6 +299,26 @@ join(appender)
 PYTHON
 }
 
+@test "a program can map all that fstat shows while another one on its host appends" {
+    python <<'PYTHON'
+def append():
+    log = os.open(f'{A}/f', O_WRONLY | O_APPEND)
+    for i in range(200):
+        os.write(log, b'a' * 4100)
+    os.close(log)
+for _ in range(2):
+    write(f'{A}/f', b'a')
+    fd = os.open(f'{A}/f', O_RDONLY)
+    appender = fork(append)
+    while len(pages := mmap.mmap(fd, 0, mmap.MAP_SHARED, mmap.PROT_READ)) < 1 + 200 * 4100:
+        assert pages[-1:] == b'a'
+    join(appender)
+    pages.close()
+    os.close(fd)
+    os.unlink(f'{A}/f')
+PYTHON
+}
+
 @test "versions=off keeps no old content" {
     OPTIONS='-o versions=off' mount_tree off
     python <<'PYTHON'

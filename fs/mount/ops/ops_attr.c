@@ -24,9 +24,10 @@ struct attr_task {
     struct task task;
     uint64_t nodeid;
     enum face face;
-    struct stat stat; /* the request of a SETATTR, or the reply to a GETATTR */
-    int valid;        /* SETATTR: FUSE_SET_ATTR_* */
-    bool is_touch;    /* SETATTR: the request looks like part of a touch(1) (note_touch). */
+    struct stat stat;  /* the request of a SETATTR, or the reply to a GETATTR */
+    int valid;         /* SETATTR: FUSE_SET_ATTR_* */
+    bool is_touch;     /* SETATTR: the request looks like part of a touch(1) (note_touch). */
+    uint64_t began_ms; /* GETATTR: when `stat` was filled */
 };
 
 /* ---- getattr ---- */
@@ -106,6 +107,18 @@ static void tell_length(struct mount *mount, struct inode *inode, struct kinode 
     }
 }
 
+/* True if the kernel may not know a length that includes appends. Telling it needs the last byte, and so their commit.
+ * A writer need not wait, because its own write(2) has set the kernel's length. */
+static bool awaits_appends(fuse_req_t req, struct inode *inode, const struct kinode *kinode,
+                           uint64_t length)
+{
+    return publish_has_appends(inode) && length > publish_settled_length(inode) &&
+           length > kinode->told_bytes && kinode->opens > kinode->writers &&
+           kinode_is_current(kinode) && inode->mapped == NULL && !inode->gone &&
+           mount_is_up_to_date(task_mount(req)) &&
+           !handle_is_written_by(inode, fuse_req_ctx(req)->pid);
+}
+
 /* True if the reply must wait for invalidations. The last cached page is padded with zeros, and readers would get those
  * zeros if the kernel learned of a greater length before it has dropped that page. */
 static bool getattr_must_wait(struct mount *mount, struct inode *inode, struct kinode *kinode,
@@ -118,6 +131,20 @@ static bool getattr_must_wait(struct mount *mount, struct inode *inode, struct k
     return kinode->opens > 0 && order_inode_waits(mount, kinode->nodeid);
 }
 
+/* Polls instead of waiting for the result of the publish, which has no timeout. */
+static void getattr_await_appends(struct task *task)
+{
+    const struct attr_task *get = (void *)task;
+    struct kinode *kinode = kinode_find(task->inode, get->nodeid);
+    if (awaits_appends(task->req, task->inode, kinode, (uint64_t)get->stat.st_size) &&
+        uv_now(task->mount->loop) - get->began_ms < task->mount->options->timeo_ms) {
+        (void)publish_now(task->inode, NULL);
+        task_pause(task, getattr_await_appends);
+    } else {
+        task_reply(task, getattr_reply_filled);
+    }
+}
+
 /* Replies after the pending invalidations, with the attributes from before them. */
 static void getattr_wait(struct task *task)
 {
@@ -127,7 +154,8 @@ static void getattr_wait(struct task *task)
     } else {
         tell_length(task->mount, task->inode, kinode_find(task->inode, get->nodeid));
         (void)fill_stat(task->req, task->inode, get->nodeid, &get->stat);
-        task_reply(task, getattr_reply_filled);
+        get->began_ms = uv_now(task->mount->loop);
+        getattr_await_appends(task);
     }
 }
 
@@ -174,7 +202,9 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     /* The root's attributes are served from memory even during an outage, so that `df` does not block. */
     bool root_in_outage = inode->ino == mount->root_ino && mount->events_missing;
     bool is_known = inode->promised || inode->gone || root_in_outage;
-    bool waits = kinode != NULL && getattr_must_wait(mount, inode, kinode, handle);
+    bool waits =
+        kinode != NULL && (getattr_must_wait(mount, inode, kinode, handle) ||
+                           awaits_appends(req, inode, kinode, publish_length(inode, NULL)));
     if (is_known && !waits) {
         reply(req, inode, nodeid, true /* may_cache */);
         return;

@@ -123,8 +123,10 @@ static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, u
         task_handle(fi)->write_end = offset + size;
     }
     if (err == ERR_OK && is_append(fi)) {
-        /* This length is too short if another host's append comes first. The publish then corrects it. */
-        kinode_find(inode, task_handle(fi)->nodeid)->told_bytes = offset + size;
+        /* The offset is the kernel's length. The kernel adds the size only when the writer next runs, so the publish
+         * tells it the new length, unless that could undo a change through a writable mapping (mapped_tell_length). */
+        kinode_find(inode, task_handle(fi)->nodeid)->told_bytes =
+            inode->mapped == NULL ? offset : offset + size;
     }
     if (err == ERR_OK && !task_handle(fi)->direct) {
         mapped_note_write(inode, offset, bytes, size);
