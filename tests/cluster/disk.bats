@@ -212,18 +212,33 @@ create_large()
     [ -z "$(find "$T/disk1" -name 'snapshot*')" ]
 }
 
+# hold_short_log LOG FOLDER: links the segments into FOLDER, so that the log frees no space when it removes them. Fails
+# while the log is long, because its segments alone would later give much space back.
+hold_short_log()
+{
+    local segments=("$1"/*.log)
+    [ ${#segments[@]} -le 6 ] && ln -f "${segments[@]}" "$2"
+}
+
 @test "a store that has met a full disk is reopened when the tree is removed, although the other files stay" {
     write_configs 1
     on_small_disk 64 1
     start_replicas
     create_large 1 1 24
+    mkdir "$T/disk1/held"
+    wait_for 20 hold_short_log "$T/disk1/data/log" "$T/disk1/held"
     ctl 1 snapshot save /dev/null # flushes the store
-    ctl 1 create /unflushed - <"$T/data"
+    ctl 1 create /unflushed x     # A large node would be flushed at once.
+    kill -STOP "${PIDS[1]}"       # A replica that sees the space run out flushes while it still can.
     fill 1
+    dd if=/dev/zero of="$T/disk1/last_blocks" bs=1K status=none 2>/dev/null || true
+    kill -CONT "${PIDS[1]}"
     fails 1 '*NO_SPACE*' ctl 1 snapshot save /dev/null
     has_logged 1 "at=store event=disk_full "
+    not has_logged 1 "reopening the store"
     ctl 1 rm /unflushed /{1..24}
     logs 1 "reopening the store"
+    rm -r "$T/disk1/held" # The log's own space comes back.
     wait_for 30 ctl 1 create /after x
     wait_for 30 has_writable "$T/disk1" 16
 }
