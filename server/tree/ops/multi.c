@@ -341,7 +341,7 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
                         struct progress *progress, struct tree_part *out, size_t *work)
 {
     struct tree *tree = apply->tree;
-    struct tree_result result = {.zxid = apply->zxid};
+    struct tree_result result = {.zxid = apply->zxid, .sequence = apply->out->sequence};
     uint64_t put_before = tree->put_bytes;
     uint64_t scans_before = tree->scans;
     struct apply one = *apply;

@@ -11,14 +11,18 @@
  * Invariants:
  *   1. A stage has a row exactly while it has parts. A session has a row with its total exactly while it has stages.
  *   2. No part is empty or counted twice, so the part count is always right.
+ *   3. The pieces of a chunk are joined in the order of their commands. Commands can overtake each other, as when one is
+ *      refused and the client resends it after a break. So from FEATURE_PIECES on, the summary of a stage of chunks
+ *      ends with the be64 sequence number of its newest command.
  */
 #include "server/tree/nodes/data.h"
 #include "server/tree/ops/operation.h"
 
-#define STAGE_FORMAT    1u
-#define PART_FORMAT     1u
-#define PATCH_ROW_BYTES 33u /* The summary of a STAGE_PATCH lacks the last two fields. */
-#define STAGE_ROW_BYTES 42u
+#define STAGE_FORMAT      1u
+#define PART_FORMAT       1u
+#define PATCH_ROW_BYTES   33u /* The summary of a STAGE_PATCH lacks the last two fields. */
+#define STAGE_ROW_BYTES   42u
+#define ORDERED_ROW_BYTES 50u /* with the sequence number */
 
 static const struct row_field stage_fields[] = {
     ROW_FIELD(stage, part_count, 4),   ROW_FIELD(stage, highest, 4),
@@ -50,7 +54,8 @@ static void stage_load(struct tree *tree, uint64_t session, uint64_t id, struct 
 
     *out = (struct stage){.session = session, .id = id};
     if (row != NULL) {
-        CHECK((row->len == PATCH_ROW_BYTES || row->len == STAGE_ROW_BYTES) &&
+        CHECK((row->len == PATCH_ROW_BYTES || row->len == STAGE_ROW_BYTES ||
+               row->len == ORDERED_ROW_BYTES) &&
               row->data[0] == STAGE_FORMAT);
         fields_decode(stage_fields, row->data + 1, row->len - 1, out);
         CHECK(out->part_count > 0 && out->part_count - 1 <= out->highest);
@@ -75,13 +80,25 @@ enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count,
                                                                            : ERR_STAGE_LOST;
 }
 
-static void stage_store(struct tree *tree, const struct stage *stage)
+/* Returns the sequence number of invariant 3, or 0 if the stage has none. */
+static uint64_t newest_sequence(struct tree *tree, const struct stage *stage)
 {
-    uint8_t row[STAGE_ROW_BYTES] = {STAGE_FORMAT};
+    const struct buffer *row = row_read(tree, key_of_pair(STAGE_ROW, stage->session, stage->id));
+
+    return row != NULL && row->len == ORDERED_ROW_BYTES ? get_be64(row->data + STAGE_ROW_BYTES) : 0;
+}
+
+static void stage_store(struct tree *tree, const struct stage *stage, uint64_t sequence)
+{
+    uint8_t row[ORDERED_ROW_BYTES] = {STAGE_FORMAT};
+    size_t len = stage->kind == STAGE_PATCH ? PATCH_ROW_BYTES : STAGE_ROW_BYTES;
 
     fields_encode(stage_fields, stage, row + 1);
-    row_put(tree, key_of_pair(STAGE_ROW, stage->session, stage->id), row,
-            stage->kind == STAGE_PATCH ? PATCH_ROW_BYTES : STAGE_ROW_BYTES);
+    if (stage->kind == STAGE_CHUNKS && tree->feature_level >= FEATURE_PIECES) {
+        put_be64(row + len, MAX(sequence, newest_sequence(tree, stage)));
+        len = ORDERED_ROW_BYTES;
+    }
+    row_put(tree, key_of_pair(STAGE_ROW, stage->session, stage->id), row, len);
 }
 
 /* Loads a stage that is to get another part. Fails with ERR_INVALID if it has parts of another kind. */
@@ -106,9 +123,10 @@ static struct tree_staged staged_of(const struct stage *stage, uint64_t charge)
 
 /* Stores a part and the stage's new summary, in which the caller has counted the part. `charge` counts toward
  * STAGED_BYTES_MAX. Fails with ERR_LIMIT. */
-static enum err stage_add(struct tree *tree, struct stage *stage, uint32_t number,
+static enum err stage_add(const struct apply *apply, struct stage *stage, uint32_t number,
                           struct node_name row, uint64_t charge)
 {
+    struct tree *tree = apply->tree;
     uint64_t staged = row_number(tree, key_of(STAGE_ROW, stage->session));
 
     if (charge > STAGED_BYTES_MAX - staged) {
@@ -122,7 +140,7 @@ static enum err stage_add(struct tree *tree, struct stage *stage, uint32_t numbe
     tree->staged.part_bytes += staged_of(stage, charge).part_bytes;
     tree->staged.chunk_bytes += staged_of(stage, charge).chunk_bytes;
     row_put(tree, key_of_part(stage, number), row.bytes, row.len);
-    stage_store(tree, stage);
+    stage_store(tree, stage, apply->out->sequence);
     row_put_count(tree, key_of(STAGE_ROW, stage->session), staged + charge);
     return ERR_OK;
 }
@@ -206,7 +224,7 @@ static enum err add_part(struct apply *apply, const Wire__StageOp *op)
     }
     part_encode(tree, op, &stage);
     stage.part_count++;
-    return stage_add(tree, &stage, op->part, name_of(row->data, row->len),
+    return stage_add(apply, &stage, op->part, name_of(row->data, row->len),
                      row->len + STAGE_PART_BYTES);
 }
 
@@ -243,14 +261,20 @@ static enum err read_chunk(struct apply *apply, const Wire__ChunkOp *op, struct 
     return ERR_OK;
 }
 
-/* Appends a piece to the chunk that has_part has loaded. Fails with ERR_EXISTS if the chunk has no room for it. */
-static enum err extend_chunk(struct tree *tree, const Wire__ChunkOp *op, struct node_name *out)
+/* Appends a piece to the chunk that has_part has loaded. Fails with ERR_EXISTS if the chunk has no room for it, and
+ * with ERR_STAGE_LOST if the piece was overtaken. */
+static enum err extend_chunk(const struct apply *apply, const struct stage *stage,
+                             const Wire__ChunkOp *op, struct node_name *out)
 {
+    struct tree *tree = apply->tree;
     struct buffer *row = &tree->scratch.large;
 
     if (tree->feature_level < FEATURE_PIECES || op->from != NULL ||
         op->data.len > DATA_CHUNK_BYTES - row->len) {
         return ERR_EXISTS;
+    }
+    if (apply->out->sequence < newest_sequence(tree, stage)) {
+        return ERR_STAGE_LOST;
     }
     append(row, op->data.data, op->data.len);
     *out = name_of(row->data, row->len);
@@ -266,7 +290,7 @@ enum err tree_stage_chunk(struct apply *apply, const void *message)
     bool is_new = err == ERR_OK && !has_part(apply->tree, &stage, op->number);
 
     if (err == ERR_OK && !is_new) {
-        err = extend_chunk(apply->tree, op, &row);
+        err = extend_chunk(apply, &stage, op, &row);
     } else if (err == ERR_OK && op->from != NULL) {
         err = read_chunk(apply, op, &row);
     }
@@ -277,7 +301,7 @@ enum err tree_stage_chunk(struct apply *apply, const void *message)
     stage.end = MAX(stage.end, (uint64_t)op->number * DATA_CHUNK_BYTES + row.len);
     stage.append_bytes += added;
     stage.part_count += is_new ? 1 : 0;
-    return stage_add(apply->tree, &stage, op->number, row,
+    return stage_add(apply, &stage, op->number, row,
                      added / STAGED_CHUNK_DIVISOR + (is_new ? STAGE_PART_BYTES : 0));
 }
 

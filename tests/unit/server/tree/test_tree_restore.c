@@ -98,6 +98,21 @@ TEST_F(a_chunk_can_come_in_pieces_up_to_its_size)
     assert_int_equal(tree_staged(TREE).chunk_bytes, 0);
 }
 
+TEST_F(a_piece_that_was_overtaken_is_refused_and_its_stage_cannot_be_taken)
+{
+    raise_level(FEATURE_PIECES);
+    uint64_t first = ++tested->sequence;
+    assert_ok(stage_chunk(1, 0, FILLED('b', DATA_CHUNK_BYTES / 2)));
+    assert_ok(stage_chunk(1, 1, FILLED('c', 1)));
+    reopen();
+    assert_err(apply_as(first, TRANSACTION(PART_CHUNK(1, 0, FILLED('a', DATA_CHUNK_BYTES / 2)))),
+               ERR_STAGE_LOST);
+    assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))), ERR_STAGE_LOST);
+    expect_data("/h/f", "old");
+    assert_ok(close_session(tested->session));
+    assert_int_equal(count_tree_rows("D") + count_tree_rows("T"), 0);
+}
+
 TEST_F(many_stages_end_with_their_session_in_several_entries)
 {
     for (uint64_t stage = 1; stage <= ENDING_STAGE_PARTS_MAX + 1; stage++) {
