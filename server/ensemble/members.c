@@ -79,6 +79,16 @@ static void add_missing(struct raft_members *to, const struct raft_members *from
     }
 }
 
+/* Gives a guest that is listed already the address from its hello. */
+static void update_address(struct raft_members *members, const struct peer *guest)
+{
+    for (size_t i = 0; i < members->count; i++) {
+        if (members->member[i].id == guest->id) {
+            memcpy(members->member[i].address, guest->address, sizeof guest->address);
+        }
+    }
+}
+
 /* Lists the members and the guests. A non-member also dials the replicas in its configuration file. */
 static void peers_wanted(const struct replica *replica, struct raft_members *out)
 {
@@ -101,6 +111,9 @@ static void peers_wanted(const struct replica *replica, struct raft_members *out
             struct raft_members guest = {.count = 1, .member = {{.id = peer->id}}};
             memcpy(guest.member[0].address, peer->address, sizeof peer->address);
             add_missing(out, &guest);
+            if (replica->options.lacks_store) {
+                update_address(out, peer);
+            }
         }
     }
 }
@@ -144,6 +157,19 @@ struct peer *members_invite(struct replica *replica, const struct replica_hello 
     return peer;
 }
 
+/* A replica without a store knows only the addresses of the founders, which may have moved since. So it treats them as
+ * guests too. */
+static void learn_address(struct replica *replica, const struct replica_hello *hello)
+{
+    struct peer *peer = peers_find(replica->peers, hello->id);
+
+    if (peer != NULL && hello->members_index > peer->members_index && hello->address[0] != '\0') {
+        peer->members_index = hello->members_index;
+        memcpy(peer->address, hello->address, sizeof peer->address);
+        replica->members.peers_changed = true;
+    }
+}
+
 /* ---- leaving ---- */
 
 bool members_has_left(const struct replica *replica)
@@ -178,6 +204,9 @@ void members_take_hello(struct replica *replica, const struct replica_hello *hel
     uint64_t own_index = 0;
     const struct raft_members *members = members_committed(replica, &own_index);
 
+    if (replica->options.lacks_store) {
+        learn_address(replica, hello);
+    }
     if (hello->members_index <= own_index ||
         raft_members_find(members, replica->identity.id) == NULL) {
         return; /* The peer's list is not newer than ours, or our own list does not include us. */

@@ -127,6 +127,23 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     [ "$(ctl 3 get /a)" = x ]
 }
 
+@test "a replica that has dropped its store is rebuilt by members that have moved since the founding" {
+    start_ensemble 3
+    for i in 1 3; do
+        port=$(free_ports 1)
+        stop_replica "$i"
+        configure "$i" peer_listen "127.0.0.1:$port"
+        start_replica "$i"
+        ctl 2 members move "$i" "127.0.0.1:$port"
+        ctl "$i" create "/$i" x
+    done
+    stop_replica 2
+    mv "$T/2/data/store" "$T/2/data/store.dropped"
+    start_replica 2
+    wait_for 30 takes_changes 2
+    prints x ctl 2 get /3
+}
+
 @test "a replica that moves itself to a wrong address gets an error, and another replica can move it back" {
     start_ensemble 3
     find_roles
