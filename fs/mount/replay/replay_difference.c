@@ -10,7 +10,7 @@
 struct difference {
     struct replay *replay;
     const struct copy *old;
-    const struct copy *new;
+    const struct copy *next;
 };
 
 /* Returns the node as the other copy has it, or NULL. A restore can give the ino to another node. */
@@ -37,32 +37,31 @@ static const struct copy_node *holder_in(const struct copy *copy, const struct c
     return found != NULL ? found->node : NULL;
 }
 
-/* True if `new` has taken the name of the removed file `old`, as by a rename over it. */
-static bool replaces(const struct difference *difference, const struct copy_node *new,
+/* True if `next` has taken the name of the removed file `old`, as by a rename over it. */
+static bool replaces(const struct difference *difference, const struct copy_node *next,
                      const struct copy_node *old)
 {
-    return new != NULL &&old != NULL &&inode_face(&new->attr) ==
-           FACE_FILE &&inode_face(&old->attr) == FACE_FILE &&copy_find(difference->new, old->ino) ==
-           NULL;
+    return next != NULL && old != NULL && inode_face(&next->attr) == FACE_FILE &&
+           inode_face(&old->attr) == FACE_FILE && copy_find(difference->next, old->ino) == NULL;
 }
 
 /* Returns the new name of a node of the old copy, if one rename can have led there. Otherwise returns NULL. */
 static const struct copy_name *target_of(const struct difference *difference,
                                          const struct copy_node *old)
 {
-    const struct copy_node *new = old != NULL ? node_in(difference->new, old) : NULL;
-    if (new == NULL || old->names->next != NULL || new->names->next != NULL ||
-        node_in(difference->old, new->names->dir) == NULL) {
+    const struct copy_node *next = old != NULL ? node_in(difference->next, old) : NULL;
+    if (next == NULL || old->names->next != NULL || next->names->next != NULL ||
+        node_in(difference->old, next->names->dir) == NULL) {
         return NULL;
     }
-    const struct copy_node *holder = holder_in(difference->old, new->names);
-    return holder == NULL || replaces(difference, new, holder) ? new->names : NULL;
+    const struct copy_node *holder = holder_in(difference->old, next->names);
+    return holder == NULL || replaces(difference, next, holder) ? next->names : NULL;
 }
 
 static uint64_t parent_of(const struct difference *difference, const struct copy_name *name)
 {
     return name == NULL               ? REPLAY_NOWHERE
-           : name->dir->names == NULL ? difference->new->root->ino
+           : name->dir->names == NULL ? difference->next->root->ino
                                       : name->dir->ino;
 }
 
@@ -82,7 +81,7 @@ static void queue(const struct difference *difference, Wire__EventKind kind,
     const struct copy_node *replaced = to != NULL ? holder_in(difference->old, to) : NULL;
     const struct copy_node *old = node_in(difference->old, node);
     Wire__Attr attr =
-        copy_find(difference->new, node->ino) == node ? node->attr : former_attr(node);
+        copy_find(difference->next, node->ino) == node ? node->attr : former_attr(node);
     Wire__Attr replaced_attr = WIRE__ATTR__INIT;
     Wire__Event *event =
         WIRE(Event, event, .kind = kind, .zxid = attr.czxid, .ino = node->ino, .attr = &attr,
@@ -101,15 +100,15 @@ static void queue(const struct difference *difference, Wire__EventKind kind,
 
 static void replay_leaving(const struct difference *difference, const struct copy_name *name)
 {
-    const struct copy_node *holder = holder_in(difference->new, name);
+    const struct copy_node *holder = holder_in(difference->next, name);
     const struct inode *inode = inode_find(difference->replay->mount, name->node->ino);
-    if ((holder != NULL && holder == node_in(difference->new, name->node)) ||
+    if ((holder != NULL && holder == node_in(difference->next, name->node)) ||
         replaces(difference, holder, name->node)) {
         return;
     }
     /* A removal would mark the kernel's inode as dead. */
     bool is_alive =
-        copy_find(difference->new, name->node->ino) != NULL || (inode != NULL && !inode->gone);
+        copy_find(difference->next, name->node->ino) != NULL || (inode != NULL && !inode->gone);
     queue(difference, is_alive ? WIRE__EVENT_KIND__EVENT_RENAMED : WIRE__EVENT_KIND__EVENT_REMOVED,
           name, target_of(difference, name->node));
 }
@@ -152,16 +151,16 @@ static struct buffer list_names(const struct copy *copy)
     return names;
 }
 
-void replay_queue_difference(struct replay *replay, const struct copy *old, const struct copy *new)
+void replay_queue_difference(struct replay *replay, const struct copy *old, const struct copy *next)
 {
-    const struct difference difference = {.replay = replay, .old = old, .new = new};
+    const struct difference difference = {.replay = replay, .old = old, .next = next};
     struct buffer list = list_names(old);
     const struct copy_name *const *names = (const void *)list.data;
     for (size_t i = list.len / sizeof *names; i > 0; i--) {
         replay_leaving(&difference, names[i - 1]);
     }
     buffer_done(&list);
-    list = list_names(new);
+    list = list_names(next);
     names = (const void *)list.data;
     for (size_t i = 0; i < list.len / sizeof *names; i++) {
         replay_arriving(&difference, names[i]);

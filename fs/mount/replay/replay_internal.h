@@ -149,7 +149,8 @@ bool replay_is_referenced_dir(struct mount *mount, uint64_t ino);
 void replay_queue_event(struct replay *replay, const Wire__Event *event,
                         const struct replay_before *before);
 /* Queues the operations that lead from one state of a mirror to another (replay_difference.c). */
-void replay_queue_difference(struct replay *replay, const struct copy *old, const struct copy *new);
+void replay_queue_difference(struct replay *replay, const struct copy *old,
+                             const struct copy *next);
 /* Queues WRITE, ATTR, TOUCH or CLOSE, unless nobody can be watching or a queued operation can stand for it. */
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
