@@ -468,6 +468,16 @@ bool mirroring_holds(struct mount *mount, Wire__ToClient *message)
     return is_taken;
 }
 
+/* True if the file has readers, and changes again within this switch. If that change replaces the file, they keep the
+ * content that this event leads to, which no copy has. */
+static bool is_read_and_outdated(struct mount *mount, const Wire__Event *event,
+                                 const struct copy_node *node)
+{
+    const struct inode *inode = inode_find(mount, event->ino);
+    return inode != NULL && kinodes_have_readers(inode) && event->attr != NULL &&
+           event->attr->mzxid != node->attr.mzxid;
+}
+
 void mirroring_event(struct mount *mount, const Wire__Event *event)
 {
     if (event->own || (mount->copy != NULL && !mount->is_switching)) {
@@ -477,7 +487,7 @@ void mirroring_event(struct mount *mount, const Wire__Event *event)
     Wire__Event rest = *event;
     /* The mount shares the copy's content, and need not build its own. Without its bytes, a change in place would
      * read as one that has changed none. */
-    if (node != NULL && node->content != NULL) {
+    if (node != NULL && node->content != NULL && !is_read_and_outdated(mount, event, node)) {
         rest.data.len = 0;
         rest.changed_mzxid = 0;
     }

@@ -494,6 +494,22 @@ PYTHON
     done
 }
 
+@test "a reader keeps its content if one switch brings an append and then a replacement" {
+    local reader
+    seq 5000 >"$A/etc/file"
+    mount_mirror
+    wait_for 20 is_current
+    exec {reader}<"$B/file"
+    kill -STOP "${MOUNT_PIDS[b]}"
+    echo 5001 >>"$A/etc/file"
+    seq 10000 20000 >"$A/etc/file"
+    kill -CONT "${MOUNT_PIDS[b]}"
+    sync "$B"
+    cmp <(seq 5001) - <&"$reader"
+    exec {reader}<&-
+    cmp "$A/etc/file" "$B/file"
+}
+
 @test "without a mirror, a file that was read stays readable in an outage, however it was edited since" {
     local names=(appended long rewritten renamed recreated large acl) name
     cd "$A/etc"
