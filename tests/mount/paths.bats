@@ -88,6 +88,34 @@ for switch in replace_file, rotate_file, replace_directory, switch_link:
 PYTHON
 }
 
+@test "a new name in a directory that another host has just removed goes where the path leads now, or gives ENOENT" {
+    python <<'PYTHON'
+import socket
+
+def bind(path):
+    with socket.socket(socket.AF_UNIX) as unix:
+        unix.bind(path)
+
+write(f'{B}/f')
+MAKERS = [os.mkdir, os.mkfifo, lambda path: os.symlink('f', path), lambda path: os.link(f'{B}/f', path), write, bind]
+for is_replaced in False, True:
+    for number, make in enumerate(MAKERS):
+        top = f'{is_replaced}{number}'
+        os.mkdir(f'{A}/{top}')
+        sync(B)
+        os.stat(f'{B}/{top}')
+        with deaf():
+            os.rmdir(f'{A}/{top}')
+            if is_replaced:
+                os.mkdir(f'{A}/{top}')
+            result = start(make, f'{B}/{top}/new')
+        is_made = is_replaced and make is not bind  # The kernel walks the path of bind only once.
+        assert result() == (0 if is_made else ENOENT), (top, result())
+        sync(A)
+        assert os.path.lexists(f'{A}/{top}/new') == is_made, top
+PYTHON
+}
+
 @test "a change through a descriptor reaches its file, also right after a stat of the replaced name" {
     python <<'PYTHON'
 def stat_and_change(fd):

@@ -498,6 +498,18 @@ bool process_changes_by_path(pid_t tid, bool if_unknown)
     return call.number < 0 && if_unknown;
 }
 
+bool process_makes_name(pid_t tid)
+{
+    long number = system_call_of(tid).number;
+#ifdef SYS_mkdir
+    if (number == SYS_mkdir || number == SYS_mknod || number == SYS_symlink || number == SYS_link) {
+        return true;
+    }
+#endif
+    return number == SYS_mkdirat || number == SYS_mknodat || number == SYS_symlinkat ||
+           number == SYS_linkat || number == SYS_bind;
+}
+
 bool process_serves_nfs(pid_t tid)
 {
     char text[512];

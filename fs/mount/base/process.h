@@ -126,6 +126,9 @@ bool process_opens(pid_t tid);
  * without ptrace access. */
 bool process_changes_by_path(pid_t tid, bool if_unknown);
 
+/* True if thread `tid` is blocked in mkdir, mknod, symlink, link or bind. Returns false without ptrace access. */
+bool process_makes_name(pid_t tid);
+
 /* True if the blocked thread `tid` belongs to an NFS server that runs as root. Two servers are recognized: the kernel's
  * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);

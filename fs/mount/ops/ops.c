@@ -131,14 +131,9 @@ void ops_name_ended(struct task *task)
     inode_unref(task->mount, ((struct named_task *)(void *)task)->parent);
 }
 
-void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, size_t bytes)
+void *ops_change_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, size_t bytes)
 {
     struct inode *parent = ops_name_fits(req, name) ? ops_inode(req, parent_nodeid, NULL) : NULL;
-    if (parent != NULL && parent->gone) {
-        /* The directory has been removed. A program that is still inside it gets ENOENT, as on a local disk. */
-        (void)fuse_reply_err(req, ENOENT);
-        return NULL;
-    }
     struct named_task *named = parent != NULL ? task_new(req, NULL, bytes) : NULL;
     if (named != NULL) {
         named->parent = parent;
@@ -147,6 +142,17 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
         named->name_len = strlen(name);
         memcpy(named->name, name, named->name_len + 1);
         named->task.ended = ops_name_ended;
+    }
+    return named;
+}
+
+void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, size_t bytes)
+{
+    struct named_task *named = ops_change_task(req, parent_nodeid, name, bytes);
+    if (named != NULL && named->parent->gone) {
+        /* The directory has been removed. A program that is still inside it gets ENOENT, as on a local disk. */
+        task_fail(&named->task, ERR_NO_NODE);
+        return NULL;
     }
     return named;
 }

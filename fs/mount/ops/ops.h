@@ -119,6 +119,8 @@ bool ops_may_change(fuse_req_t req);
  * struct named_task. Returns NULL if it has already replied to the request. A caller that replaces `ended` must call
  * ops_name_ended from its own callback. */
 void *ops_name_task(fuse_req_t req, fuse_ino_t parent, const char *name, size_t bytes);
+/* Like ops_name_task, but leaves a removed directory to retry_check_dirs. */
+void *ops_change_task(fuse_req_t req, fuse_ino_t parent, const char *name, size_t bytes);
 void ops_name_ended(struct task *task);
 
 /* Answers CREATE with a handle on the new file task->inode. The task must be a struct named_task. */

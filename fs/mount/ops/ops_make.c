@@ -140,10 +140,12 @@ static void make_checked(struct task *task)
 
 static void make_node(struct make_task *make)
 {
-    if (S_ISSOCK(make->mode)) {
-        make_checked(&make->at.task); /* The kernel would not retry bind(2). */
-    } else {
+    if (!S_ISSOCK(make->mode)) {
         retry_check_dirs(&make->at.task, make->at.parent, NULL, make_checked);
+    } else if (make->at.parent->gone) { /* The kernel would not retry bind(2). */
+        task_fail(&make->at.task, ERR_NO_NODE);
+    } else {
+        make_checked(&make->at.task);
     }
 }
 
@@ -285,7 +287,7 @@ static void made(struct task *task, enum err err, const Wire__Answer *answer)
 static struct make_task *make_task(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     struct make_task *make =
-        ops_name_is_free(req, name) ? ops_name_task(req, parent, name, sizeof *make) : NULL;
+        ops_name_is_free(req, name) ? ops_change_task(req, parent, name, sizeof *make) : NULL;
     if (make != NULL) {
         make->mode = mode;
         make->at.task.ended = make_ended;

@@ -76,7 +76,7 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, Wir
         (void)fuse_reply_err(req, EPERM);
         return;
     }
-    struct remove_task *remove = ops_name_task(req, parent, name, sizeof *remove);
+    struct remove_task *remove = ops_change_task(req, parent, name, sizeof *remove);
     if (remove != NULL) {
         remove->what = what;
         retry_check_dirs(&remove->at.task, remove->at.parent, NULL, remove_checked);
@@ -291,7 +291,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         (void)fuse_reply_err(req, EINVAL);
         return;
     }
-    struct rename_task *rename = ops_name_task(req, parent, name, sizeof *rename);
+    struct rename_task *rename = ops_change_task(req, parent, name, sizeof *rename);
     if (rename == NULL) {
         return;
     }
@@ -398,7 +398,7 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
         (void)fuse_reply_err(req, EPERM);
         return;
     }
-    struct named_task *named = ops_name_task(req, parent, name, sizeof *named);
+    struct named_task *named = ops_change_task(req, parent, name, sizeof *named);
     if (named == NULL) {
         return;
     }

@@ -133,16 +133,17 @@ void retry_note_lookup(const struct task *task, const struct inode *dir)
 void retry_fail_lookup(struct task *task)
 {
     struct walk *walk = use_walk(task->mount, tid_of(task));
-    bool is_first = walk != NULL && (walk->attempt == ATTEMPT_FIRST || walk->has_missed);
-    if (is_first) {
+    bool may_retry = walk != NULL && (walk->attempt == ATTEMPT_FIRST || walk->has_missed) &&
+                     !process_makes_name(walk->tid);
+    if (may_retry) {
         end_second_try(walk);
         walk->attempt = ATTEMPT_UNASKED;
         walk->count = 0;
     }
     if (walk != NULL) {
-        walk->has_missed = !is_first;
+        walk->has_missed = !may_retry;
     }
-    task_fail_in_order(task, is_first ? ERR_STALE : ERR_NO_NODE);
+    task_fail_in_order(task, may_retry ? ERR_STALE : ERR_NO_NODE);
 }
 
 enum purpose retry_look_up(struct mount *mount, pid_t tid)
@@ -272,7 +273,11 @@ void retry_check_dirs(struct task *task, const struct inode *dir, const struct i
     task->path_ends[0] = dir;
     task->path_ends[1] = other;
     bool is_first = retry_take(task) == ATTEMPT_FIRST;
-    check_path(task, is_first && (has_path_to(task, dir) || has_path_to(task, other)), then);
+    if (!dir->gone) {
+        check_path(task, is_first && (has_path_to(task, dir) || has_path_to(task, other)), then);
+    } else if (!is_first || !has_path_to(task, dir) || !retry_ask(task, FOR_ANYTHING)) {
+        task_fail(task, ERR_NO_NODE);
+    }
 }
 
 /* Returns NULL if all records are in use. */

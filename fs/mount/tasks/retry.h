@@ -57,7 +57,8 @@ struct walk *retry_find_walk(struct mount *mount, pid_t tid);
 void retry_note_lookup(const struct task *task, const struct inode *dir);
 
 /* Answers a LOOKUP in a directory that another host has removed. The path may lead to a new directory now, so the first
- * try gets ESTALE, and the second ENOENT. */
+ * try gets ESTALE, and the second ENOENT. But the kernel does not retry the lookup of a name that mkdir(2) and the like
+ * will make. Their lookups get ENOENT, and retry_check_dirs asks for the second try. */
 void retry_fail_lookup(struct task *task);
 
 /* Returns the purpose for which the thread looks up a file: that of its second try, or else FOR_ANYTHING. */
@@ -75,7 +76,8 @@ bool retry_is_outdated(const struct task *task, const struct inode *node);
  * barrier, unless the kernel has looked up no name. If another host has changed the path, the kernel retries instead.
  *
  * retry_check_node is for a change of task->inode. It does nothing for a change through a descriptor. retry_check_dirs
- * is for a change of names in `dir`. `other` is the second node of a rename or link, or NULL. The task must keep references to both. */
+ * is for a change of names in `dir`. `other` is the second node of a rename or link, or NULL. The task must keep
+ * references to both. If `dir` is removed and the kernel need not retry, the task fails with ENOENT. */
 void retry_check_node(struct task *task, void (*then)(struct task *task));
 void retry_check_dirs(struct task *task, const struct inode *dir, const struct inode *other,
                       void (*then)(struct task *task));
