@@ -116,6 +116,33 @@ for is_replaced in False, True:
 PYTHON
 }
 
+@test "the path of a change is checked, also after a call whose second try has ended in the kernel" {
+    python <<'PYTHON'
+from concurrent.futures import ThreadPoolExecutor
+
+def in_same_thread(*call):
+    return pool.submit(*call).result()
+
+pool = ThreadPoolExecutor(1)
+os.mkdir(f'{A}/old')
+os.makedirs(f'{A}/new/lock')
+write(f'{A}/log', 'old')
+write(f'{A}/next', 'new')
+sync(B)
+assert read(f'{B}/log') == b'old' and not os.path.exists(f'{B}/old/lock')
+with deaf():
+    exchange(f'{A}/old', f'{A}/new')
+    result = start(in_same_thread, os.mkdir, f'{B}/old/lock')
+assert result() == EEXIST
+with deaf():
+    os.rename(f'{A}/next', f'{A}/log')
+    result = start(in_same_thread, write, f'{B}/log', 'er', 'a')
+assert not result()
+sync(A)
+assert read(f'{A}/log') == b'newer'
+PYTHON
+}
+
 @test "a change through a descriptor reaches its file, also right after a stat of the replaced name" {
     python <<'PYTHON'
 def stat_and_change(fd):

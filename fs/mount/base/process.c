@@ -35,6 +35,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/table.h"
 #include "fs/mount/base/offload.h"
 
 /* The STAT_ values are positions of fields in /proc/PID/stat, counted from the program name. */
@@ -421,6 +422,7 @@ enum file_use process_maps(pid_t tgid, dev_t device, uint64_t st_ino)
 struct system_call {
     long number; /* -1 if unknown */
     unsigned long arguments[2];
+    uint64_t hash; /* of the number, all arguments and the caller's address; 0 if unknown */
 };
 
 /* Reads /proc/TID/syscall, which holds the number of the system call and then its arguments in hexadecimal
@@ -435,6 +437,7 @@ static struct system_call system_call_of(pid_t tid)
         if (at != text) {
             call.arguments[0] = strtoul(at, &at, 16);
             call.arguments[1] = strtoul(at, NULL, 16);
+            call.hash = XXH3_64bits(text, strlen(text));
             return call;
         }
         if (clock_monotonic_ms() > until_ms) {
@@ -444,6 +447,11 @@ static struct system_call system_call_of(pid_t tid)
         (void)sched_yield();
     }
     return (struct system_call){.number = -1};
+}
+
+uint64_t process_call_hash(pid_t tid)
+{
+    return system_call_of(tid).hash;
 }
 
 bool process_mounts(pid_t tid)

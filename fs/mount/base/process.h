@@ -126,6 +126,10 @@ bool process_opens(pid_t tid);
  * without ptrace access. */
 bool process_changes_by_path(pid_t tid, bool if_unknown);
 
+/* Returns a hash of the system call in which thread `tid` is blocked, with its arguments. Returns 0 without ptrace
+ * access. */
+uint64_t process_call_hash(pid_t tid);
+
 /* True if thread `tid` is blocked in mkdir, mknod, symlink, link or bind. Returns false without ptrace access. */
 bool process_makes_name(pid_t tid);
 

@@ -102,6 +102,7 @@ static void reply_moved(struct task *task)
                       !(walk->offered == nodeid && has_returned_offer(task->mount, walk, dir));
     if (has_failed && walk->attempt == ATTEMPT_FIRST) {
         walk->attempt = ATTEMPT_UNASKED;
+        walk->call_hash = process_call_hash(walk->tid);
     }
     bool is_elsewhere = ops_moved_is_elsewhere(task->mount, dir, named->parent_nodeid);
     bool is_last_try = walk != NULL && walk->attempt != ATTEMPT_FIRST;

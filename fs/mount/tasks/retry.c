@@ -28,6 +28,7 @@ static void end_second_try(struct walk *walk)
     }
     walk->attempt = ATTEMPT_FIRST;
     walk->purpose = FOR_ANYTHING;
+    walk->call_hash = 0;
 }
 
 void retry_free_walk(struct walk *walk)
@@ -138,6 +139,7 @@ void retry_fail_lookup(struct task *task)
     if (may_retry) {
         end_second_try(walk);
         walk->attempt = ATTEMPT_UNASKED;
+        walk->call_hash = process_call_hash(walk->tid);
         walk->count = 0;
     }
     if (walk != NULL) {
@@ -158,9 +160,19 @@ enum purpose retry_look_up(struct mount *mount, pid_t tid)
 
 /* ---- the request at the end of a walk ---- */
 
+/* True if the second try has ended without a request, as when the kernel finds that the name of a mkdir(2) exists. */
+static bool is_in_later_call(const struct walk *walk)
+{
+    uint64_t hash = walk->call_hash != 0 ? process_call_hash(walk->tid) : 0;
+    return hash != 0 && hash != walk->call_hash;
+}
+
 enum attempt retry_take(struct task *task)
 {
     struct walk *walk = retry_find_walk(task->mount, tid_of(task));
+    if (walk != NULL && is_in_later_call(walk)) {
+        end_second_try(walk);
+    }
     enum attempt attempt = walk != NULL ? walk->attempt : ATTEMPT_FIRST;
     if (walk != NULL) {
         HASH_DEL(task->mount->walks, walk);
@@ -303,6 +315,7 @@ bool retry_ask(struct task *task, enum purpose purpose)
     end_second_try(walk);
     walk->attempt = ATTEMPT_SAME_PATH;
     walk->purpose = purpose;
+    walk->call_hash = process_call_hash(walk->tid);
     walk->path = (struct path_age){.is_synced = task->path.is_synced, .mark = mount->change_count};
     walk->has_missed = false;
     walk->record = record_second_try(mount, walk);

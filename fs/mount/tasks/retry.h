@@ -33,6 +33,7 @@ struct walk {
     uint64_t used_ms;
     enum attempt attempt;
     enum purpose purpose;          /* of a second try */
+    uint64_t call_hash;            /* process_call_hash of a second try, or 0 if unknown */
     struct path_age path;          /* a second try is at least this current */
     struct handover_retry *record; /* tells the next mount process of a second try; or NULL */
     bool has_missed;               /* the last lookup has found no node */
