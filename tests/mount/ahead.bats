@@ -66,6 +66,8 @@ make_sites()
     done
 }
 
+# The counter holds back pongs too, so the walk must end before the mount gives up its replica.
+# bats test_tags=timed
 @test "a tree of 1,000 files is listed in 12 round trips, and read in 20" {
     make_sites 5 10 20
     cold_costs_at_most 12 "exec ls -lR $B/tree >$T/found"
@@ -77,6 +79,7 @@ make_sites()
     cold_costs_at_most 20 "exec stat \$(cat $T/paths)"
 }
 
+# bats test_tags=timed
 @test "a large directory, and a tree with one file in each directory, are read ahead too" {
     make_sites 1 1 500
     cold_costs_at_most 14 "exec grep -r 0 $B/tree/site0/part0"

@@ -123,9 +123,11 @@ PYTHON
     python <<<'os.mkdir("p/d")'
 }
 
-@test "ENOMEM: more than 256 MiB are written and not published" {
+@test "ENOMEM: more than half of the host's memory is written and not published" {
+    cc -shared -fPIC -o "$T/small.so" -x c - <<<'unsigned long long uv_get_total_memory(void) { return 512 << 20; }'
+    LD_PRELOAD=$T/small.so mount_tree small
     python <<'PYTHON'
-files = [os.open(f"f{i}", O_RDWR | O_CREAT) for i in range(5)]
+files = [os.open(f"{T}/small/f{i}", O_RDWR | O_CREAT) for i in range(5)]
 block = bytes(1 << 20)
 for file in files[:4]:
     for _ in range(64):

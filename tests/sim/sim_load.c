@@ -235,7 +235,8 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
         send_create(client, write, write->value == 0 ? "/q" : path);
         break;
     case SIM_WRITE_CREATE:
-        send_create(client, write, "/q/n-");
+    case SIM_WRITE_LOCK:
+        send_create(client, write, write->kind == SIM_WRITE_LOCK ? "/lock" : "/q/n-");
         break;
     case SIM_WRITE_SET:
         send_set(client, write, write->value % 5 == 0 ? other : path);
@@ -259,13 +260,8 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
         send_link(client, write, path, other);
         break;
     case SIM_WRITE_UNLINK:
-        send_remove(client, write, other);
-        break;
-    case SIM_WRITE_LOCK:
-        send_create(client, write, "/lock");
-        break;
     case SIM_WRITE_UNLOCK:
-        send_remove(client, write, "/lock");
+        send_remove(client, write, write->kind == SIM_WRITE_UNLOCK ? "/lock" : other);
         break;
     case SIM_WRITE_DIR:
     case SIM_WRITE_CHILD:

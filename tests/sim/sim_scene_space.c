@@ -270,9 +270,8 @@ static void check_peak(struct sim *sim)
     if (step == 0 && write_bulks(sim, 0, 32) && victim->up) {
         fill(victim, 0);
         next_step(sim);
-    } else if (step == 1 ? write_bulks(sim, 0, 72) : step == 2 && remove_bulks(sim)) {
-        next_step(sim);
-    } else if (step == 3 && victim->up && replica_is_serving(victim->replica)) {
+    } else if ((step == 1 && write_bulks(sim, 0, 72)) || (step == 2 && remove_bulks(sim)) ||
+               (step == 3 && victim->up && replica_is_serving(victim->replica))) {
         next_step(sim);
     } else if (step == 3 && victim->up && victim->space.lacks_store && sim_chance(sim, 100000)) {
         sim_node_stop(victim);

@@ -119,16 +119,17 @@ static void read_fetched(struct task *task, enum err err)
         version_is_lost(&kinode_find(task->inode, task->handle->nodeid)->version)) {
         versions_recover(task->mount, task->inode);
     }
-    if (needs_publish(task->handle, read->offset + read->size)) {
-        read_start(task); /* A program has appended during the fetch. */
-    } else if (err == ERR_OK || !needs_fetch(task->handle, read->offset, read->size)) {
+    const bool has_bytes = err == ERR_OK || !needs_fetch(task->handle, read->offset, read->size);
+    /* A program may have appended during the fetch. */
+    if (needs_publish(task->handle, read->offset + read->size) ||
+        (!has_bytes && err == ERR_TIMEOUT && may_wait_longer(task))) {
+        read_start(task);
+    } else if (has_bytes) {
         reply(task->req, &task->fi, read->offset, read->size);
         task_end(task);
     } else if (err == ERR_STALE && read->offset >= task->inode->attr.data_bytes) {
         (void)fuse_reply_buf(task->req, NULL, 0); /* the reader was at end of file already */
         task_end(task);
-    } else if (err == ERR_TIMEOUT && may_wait_longer(task)) {
-        read_start(task);
     } else {
         task_fail(task, err);
     }
