@@ -27,7 +27,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
-kinds=${*:-unit raft fuzz kernel sim clients cluster mount tidy}
+kinds=${*:-unit raft fuzz kernel sim promises clients cluster mount tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end.
 longest='kernel/debian tidy promises/ cluster/boot cluster/containers cluster/packages clients/differential clients/import mount/posix
