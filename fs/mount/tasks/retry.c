@@ -109,6 +109,13 @@ static void add_step(struct walk *walk, struct walk_step step)
     walk->steps[walk->count++] = step;
 }
 
+/* True if the walk has just reached `dir`. A miss there need not end the system call: if the kernel had a dentry for the
+ * name, it looks again, and another host may have brought the name back meanwhile. */
+static bool stands_in(const struct walk *walk, const struct inode *dir)
+{
+    return walk->count > 0 && walk->steps[walk->count - 1].ino == dir->ino;
+}
+
 void retry_note_lookup(const struct task *task, const struct inode *dir)
 {
     const struct inode *found = task->inode;
@@ -121,7 +128,7 @@ void retry_note_lookup(const struct task *task, const struct inode *dir)
         return;
     }
     /* A second try can end without a request, for example with ENOENT. The next system call is a first try again. */
-    if (walk->has_missed ||
+    if ((walk->has_missed && !stands_in(walk, dir)) ||
         (walk->attempt == ATTEMPT_UNASKED && !continues(walk, dir, found->ino))) {
         end_second_try(walk);
     }
