@@ -162,8 +162,8 @@ static uint64_t look_up_dir(void)
 {
     ops_lookup(fixture_request("lookup"), ROOT_NODEID, "new");
     while (mount->tasks->paused != NULL) {
-        (void)uv_run(mount->loop,
-                     UV_RUN_NOWAIT); /* UV_RUN_ONCE blocks after a timer that was due. */
+        /* UV_RUN_ONCE blocks after a timer that was due. */
+        (void)uv_run(mount->loop, UV_RUN_NOWAIT);
     }
     expect_events("lookup -> OK");
     return replied_nodeid;

@@ -472,7 +472,8 @@ static void pass_time(struct publish *publish, uint64_t ms)
     publish->pending.new_since_ms -= ms;
     timer_stop(mount->publishes->late_timer);
     timer_start(mount->publishes->late_timer, 1);
-    (void)uv_run(&env.loop, UV_RUN_ONCE);
+    uv_sleep(2);
+    (void)uv_run(&env.loop, UV_RUN_NOWAIT);
 }
 
 TEST_F(a_new_content_that_stays_open_for_a_minute_is_logged)
