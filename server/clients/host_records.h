@@ -34,7 +34,7 @@ struct host_id {
     uint64_t replica;
 };
 
-/* What mounts have reported about their mirrors. */
+/* The reports of mounts about their mirrors. */
 struct host_mirror {
     Wire__MirrorHealth health;
     int64_t stale_ms; /* when the file stopped following the tree, since 1970; 0 if it follows */

@@ -21,7 +21,7 @@ struct change_position {
     uint32_t skip;
 };
 
-/* What a mount needs to know about a node in order to replay its change. */
+/* The facts that a mount needs about a node in order to replay its change. */
 struct change_node {
     uint64_t ino;
     uint32_t uid;

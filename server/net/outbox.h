@@ -13,7 +13,7 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* What the outboxes of a replica share. Starts zeroed. */
+/* The state that the outboxes of a replica share. Starts zeroed. */
 struct outboxes {
     struct body *bodies; /* by their bytes */
     size_t body_bytes;   /* memory of the bodies; each counts once */

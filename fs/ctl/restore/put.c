@@ -16,7 +16,7 @@
 
 #define CHUNKS_MAX (FILE_BYTES_LIMIT / DATA_CHUNK_BYTES)
 
-/* What a directory of the tree passes on to new nodes. */
+/* The rights that a directory of the tree passes on to new nodes. */
 struct place {
     const struct buffer *default_acl;
     bool passes_group; /* it has set-group-ID */

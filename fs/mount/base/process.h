@@ -137,7 +137,7 @@ bool process_makes_name(pid_t tid);
  * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
 
-/* What decides a thread's permissions, besides its user and its primary group. */
+/* The credentials that decide a thread's permissions, besides its user and its primary group. */
 struct process_credentials {
     /* The effective capabilities. None count if the thread is in another user namespace than the mount process. */
     uint64_t capabilities;

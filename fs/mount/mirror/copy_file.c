@@ -84,7 +84,7 @@ bool copy_file_withholds(const struct copy_file *file, const struct copy_node *n
 
 /* ---- writing ---- */
 
-/* What the file holds of one node. */
+/* The file's record of one node. */
 struct saved_node {
     uint64_t ino;
     UT_hash_handle hh;

@@ -7,7 +7,7 @@
 #include "fs/mount/base/caller.h"
 #include "fs/mount/nodes/content.h"
 
-/* What a waiter needs. A zeroed struct stands for a complete inode->content. */
+/* The content that a waiter needs. A zeroed struct stands for a complete inode->content. */
 struct fetch_goal {
     uint64_t chunks; /* if not 0, only these chunks (common/chunks.h) */
     /* The kinode that a reader is opening, or NULL. The reader needs the whole file, but not all later changes, or it
