@@ -7,7 +7,7 @@
 #   make SAN=address,undefined ...  builds and tests with sanitizers
 #   make CC=clang ...               builds and tests with clang
 #   make ARCH=arm64 deb             builds for arm64; `unit` runs its tests under qemu-user
-#   make PGO=1 ...                  optimises quorumd as a whole, with the profile of a short load; `deb` does so unless PGO=
+#   make PGO=1 ...                  optimises quorumd as a whole, with the profile of a short load
 #   make ROCKSDB=PREFIX ...         links the static RocksDB that is installed in PREFIX
 
 # ARCH counts only on the command line: other tools export ARCH with different architecture names.
@@ -43,9 +43,6 @@ JOBS ?= $(shell nproc)
 comma := ,
 dash_san := $(subst $(comma),-,$(SAN))
 compiler := $(or $(QUORUMFS_CROSS),$(filter-out gcc,$(notdir $(CC))))
-ifneq ($(and $(filter deb image,$(MAKECMDGOALS)),$(if $(compiler)$(SAN),,gcc)),)
-export PGO ?= 1
-endif
 ifdef FUZZ
 BUILD := build/fuzz
 else ifdef COVERAGE
