@@ -281,7 +281,7 @@ sim-teeth: ## plant bugs (or PLANT=name): the simulator must find each within TE
 tidy: ## check format, layers, sizes, symbols, banned functions, scripts, lint, analyzer
 	@packaging/deps.sh test
 	@$(parallel) objects
-	@tests/tidy.sh && tests/tidy.sh analyzer
+	@tests/tidy.sh all
 
 objects: $(call objects,$(SOURCES_common) $(SOURCES_net) $(SOURCES_server)) $(WIRE).h
 

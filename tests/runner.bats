@@ -103,6 +103,29 @@ add_unstable_test() { add_test "$1" "$2" "[ -e $1.ran ] || { touch $1.ran; false
     [[ $output == *"tests/unlinted.txt: tests/mount/c.py does not exist"* ]]
 }
 
+@test "the analyzer repeats only files with findings, and those whose preprocessed text has changed" {
+    [[ $(clang-format --version) == *"version 14."* ]] || skip "needs LLVM 14"
+    mkdir -p common fs server build/gen/common
+    cp "$BATS_TEST_DIRNAME/tidy.sh" tests
+    cp "$BATS_TEST_DIRNAME/../.clang-tidy" .
+    touch build/gen/common/wire.pb-c.h
+    echo -I. >build/flags
+    analyze() { XDG_CACHE_HOME=$PWD/cache BUILD=build tests/tidy.sh analyzer; }
+    echo '#define PARTS 1' >common/parts.h
+    printf '%s\n' '#include "common/parts.h"' 'int share(int n) { int parts = PARTS; return n / parts; }' >fs/share.c
+    echo 'int one(void) { return 1; }' >fs/one.c
+    run -0 analyze
+    [[ $output == *"analyzing fs/share.c"* && $output == *"analyzing fs/one.c"* ]]
+    echo '/* a comment */' >>common/parts.h
+    run -0 analyze
+    [[ $output != *analyzing* ]]
+    echo '#define PARTS 0' >common/parts.h
+    for _ in first second; do
+        run -1 analyze
+        [[ $output == *"fs/share.c:2:"*"Division by zero"* && $output != *fs/one.c* ]]
+    done
+}
+
 # plant FOLDER CALL: copies the pure folders and their objects, and adds a file to FOLDER that makes this call.
 plant()
 {

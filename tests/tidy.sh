@@ -6,10 +6,12 @@
 # never find anything.
 #
 # make starts this script and exports BUILD, whose objects and compiler flags the checks use. The analyzer takes
-# minutes, so only `make tidy` runs it. Clean results of format, scripts, lint and analyzer are cached for all clones of
-# this user ($cache), until the file, its includes, the configuration or the linter's release changes.
+# seconds for each file, so only `make tidy` runs it. Clean results of format, scripts, lint and analyzer are cached for
+# all clones of this user ($cache), until the file, its includes, the configuration or the linter's release changes. So a
+# run that was stopped continues where it ended.
 #
 #   tests/tidy.sh                 all checks but the analyzer
+#   tests/tidy.sh all             all checks
 #   tests/tidy.sh check...        only these checks; `analyzer` is lint and the analyzer
 set -u
 cd "$(dirname "$0")/.." || exit 1
@@ -478,39 +480,70 @@ for name in sys.stdin.read().split():
 # Records in the cache that the files in $work/new passed the check.
 remember_results() { sed "s|:.*||; s|^|$cache/|" "$work/new" | xargs -r touch; }
 
-# lint_all COUNT OPTION...: lints all C files, COUNT per start of clang-tidy.
-lint_all()
+# Lists the C files for clang-tidy in $files.
+list_for_lint()
 {
-    local count=$1
-    shift
     sources | grep '\.c$' >"$files"
     if [ ! -e "$BUILD/gen/common/wire.pb-c.h" ]; then
         echo "$BUILD/gen/common/wire.pb-c.h is missing; run make tidy"
     fi
-    without_result .clang-tidy "$BUILD/flags" -- "$@" "$(clang-tidy --version)" <"$files" |
-        xargs -r -n "$count" -P "$(nproc)" "$0" --lint "$@"
 }
 
 # Runs all checks of clang-tidy except the analyzer. Files are passed in batches, because starting clang-tidy takes
 # longer than checking a file.
-check_lint() { lint_all 24 '--checks=-clang-analyzer-*'; }
+check_lint()
+{
+    local option='--checks=-clang-analyzer-*'
+    list_for_lint
+    without_result .clang-tidy "$BUILD/flags" -- "$option" "$(clang-tidy --version)" <"$files" |
+        xargs -r -n 24 -P "$(nproc)" "$0" --lint "$option"
+}
 
-check_analyzer() { lint_all 1; }
+# analyze RELEASE FILE: runs all checks of clang-tidy, unless the file has a clean result. The key covers the
+# preprocessed text instead of the headers, so a new comment or constant in a header repeats no analysis.
+analyze()
+{
+    local key
+    # $flags must be split into words.
+    # shellcheck disable=SC2086
+    key=$({ echo "$1"; cat .clang-tidy "$2"; cpp -P $flags "$2" 2>&1; } | sha256sum | cut -d ' ' -f 1)
+    if [ -e "$cache/$key" ]; then
+        touch "$cache/$key"
+    else
+        echo "# analyzing $2" >&3
+        lint "$key:$2"
+    fi
+}
 
-if [ "${1:-}" = --lint ]; then
-    shift
-    lint "$@"
+check_analyzer()
+{
+    list_for_lint
+    mkdir -p "$cache"
+    xargs -r -n 1 -P "$(nproc)" "$0" --analyze "$(clang-tidy --version | grep version)" <"$files"
+}
+
+case ${1:-} in
+--lint)
+    lint "${@:2}"
     exit 0
-fi
+    ;;
+--analyze)
+    analyze "${@:2}"
+    exit 0
+    ;;
+esac
 
+exec 3>&1 # for progress, because the output of a check counts as its findings
 find "$cache" -type f -mtime +14 -delete 2>/dev/null # stale cache entries
 work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-tidy.XXXXXX") || exit 1
 trap 'rm -rf "$work"' EXIT
 files=$work/files
 
-if [ $# -eq 0 ]; then
-    set -- format heads layers circles sizes calls symbols banned scripts docs lint
-fi
+quick=(format heads layers circles sizes calls symbols banned scripts docs)
+case $* in
+'') set -- "${quick[@]}" lint ;;
+all) set -- "${quick[@]}" analyzer ;;
+esac
 status=0
 number=0
 echo "1..$#"
