@@ -112,11 +112,11 @@ QUORUMCTL=$(quoted "$QUORUMFS_BIN/quorumctl")
 cat <<TEXT
 Three replicas (client ports $PORT, $((PORT + 1)), $((PORT + 2))) and two mounts of one tree are ready. Try:
 
-    echo v1 > $shown/a/conf; cat $shown/b/conf
+    echo v1 > $shown/a/conf; sync $shown/b; cat $shown/b/conf
     mkdir $shown/a/lock && mkdir $shown/b/lock          # only the first one gets it
     $QUORUMCTL --server 127.0.0.1:$PORT members
     $QUORUMCTL --mount $shown/a ls /
-    kill -9 "\$(cat $shown/1/pid)"; echo v2 > $shown/a/conf; cat $shown/b/conf
+    kill -9 "\$(cat $shown/1/pid)"; echo v2 > $shown/a/conf; sync $shown/b; cat $shown/b/conf
 
 A page that shows the state: http://127.0.0.1:$((PORT + 710))/
 Logs are in $shown/*/log. make down ends all of it and keeps the data.

@@ -68,22 +68,18 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
     while read -r command; do
         case $command in
         mkdir*) not sh -ec "$command" ;; # The second mkdir has to fail.
-        *) wait_for 5 sh -ec "$command" ;; # retry, because another replica may lag behind
+        *) sh -ec "$command" ;;
         esac
-        sync "$RUN/b" "$RUN/a"
     done <"$T/commands"
     [ "$(cat "$RUN/a/conf")" = v2 ]
     [ -d "$RUN/b/lock" ]
 }
 
-# Prints the lines of the tour in README.md. They use the ports of this test, and wait for events where a reader has
-# time enough: for the watch of inotifywait, and for the other mount.
+# Prints the lines of the tour in README.md, with the ports of this test.
 tour()
 {
     sed -n '/^## A tour/,/^## On/s/^    //p' "$BATS_TEST_DIRNAME/../../README.md" |
-        sed -e "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/" \
-            -e 's|& sleep 1;|\& until grep -qs ^inotify /proc/$!/fdinfo/*; do sleep 0.05; done;|' \
-            -e 's|-- ls \(run/b[^ ]*\)|-- sh -c "sync run/b; ls \1"|'
+        sed "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/"
 }
 
 @test "each line of the tour in README prints what its comment says" {
@@ -94,8 +90,6 @@ tour()
     mapfile -t steps < <(tour)
     [ "${#steps[@]}" -gt 25 ]
     cd "$T/tour"
-    # Before each command, sync both mounts so that they show the results of the earlier commands.
-    echo "trap 'sync run/a run/b' DEBUG" >commands
     for i in "${!steps[@]}"; do
         printf '{ %s\n} >output.%s 2>&1 || : >failed.%s\n' "${steps[i]}" "$i" "$i" >>commands
     done
