@@ -38,14 +38,14 @@ static void keep_xattrs(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *inode = inode_find(mount, attr->ino);
     if (inode == NULL || !inode->promised || mount->events_missing ||
-        inode->xattrs_azxid != inode->attr.azxid || inode->xattrs.len == 0 ||
+        inode->xattrs.azxid != inode->attr.azxid || inode->xattrs.cached.len == 0 ||
         attr->azxid <= inode->attr.azxid) {
         return;
     }
     /* A write removes the capabilities of a file. */
-    if (memmem(inode->xattrs.data, inode->xattrs.len, XATTR_NAME_CAPS, strlen(XATTR_NAME_CAPS)) ==
-        NULL) {
-        inode->xattrs_azxid = attr->azxid;
+    if (memmem(inode->xattrs.cached.data, inode->xattrs.cached.len, XATTR_NAME_CAPS,
+               strlen(XATTR_NAME_CAPS)) == NULL) {
+        inode->xattrs.azxid = attr->azxid;
     }
 }
 
@@ -119,7 +119,7 @@ static void attr_changed(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *inode = attr != NULL ? inode_take(mount, attr, 0, false /* make */) : NULL;
     if (inode != NULL) {
-        inode->xattrs_azxid =
+        inode->xattrs.azxid =
             0; /* keep_xattrs might have kept them for an earlier part of the same entry. */
         stale_inode(mount, inode, true /* attr_only */);
     }
@@ -300,9 +300,8 @@ void changes_detached(struct mount *mount)
 static void on_reclaimed(void *arg, enum err err)
 {
     struct mount *mount = arg;
-    bool reclaims_again = mount->reclaims_again && err == ERR_OK;
-    mount->reclaim_runs = false;
-    mount->reclaims_again = false;
+    bool reclaims_again = mount->reclaim == RECLAIM_RUNS_AGAIN && err == ERR_OK;
+    mount->reclaim = RECLAIM_DUE;
     if (reclaims_again) {
         changes_reclaim(mount);
         return;
@@ -312,7 +311,7 @@ static void on_reclaimed(void *arg, enum err err)
         replay_resume(mount);
     }
     /* An error means that the connection has broken again. The reclaim is repeated after the next reconnect. */
-    mount->reclaiming = false;
+    mount->reclaim = RECLAIM_NONE;
     order_progress(mount);
 }
 
@@ -322,7 +321,7 @@ static void forget_zxids(struct mount *mount, struct inode *inode)
     versions_keep_committed(mount, inode); /* A restore may have replaced the content. */
     content_drop(mount, inode);
     inode->last_byte_mzxid = 0;
-    inode->xattrs_azxid = 0;
+    inode->xattrs.azxid = 0;
     inode->attr.azxid = 0;
     inode->attr.mzxid = 0;
     inode->attr.pzxid = 0;
@@ -336,7 +335,7 @@ void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *
         attr->mzxid < known->mzxid || attr->pzxid < known->pzxid) {
         forget_zxids(mount, inode);
     }
-    inode->xattrs_azxid = 0;
+    inode->xattrs.azxid = 0;
     changes_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC,
                               .ino = inode->ino, .attr = &state));
     content_drop(
@@ -380,8 +379,8 @@ void changes_restored(struct mount *mount)
 void changes_reclaim(struct mount *mount)
 {
     prefetches_drop(mount);
-    if (mount->reclaim_runs) {
-        mount->reclaims_again = true;
+    if (mount->reclaim >= RECLAIM_RUNS) {
+        mount->reclaim = RECLAIM_RUNS_AGAIN;
         return;
     }
     size_t count = 0;
@@ -398,9 +397,8 @@ void changes_reclaim(struct mount *mount)
     /* Reclaim the promises. If no leader is known, the reclaim fails with ERR_CLOSED, because the session is not
      * attached. The mount then serves from possibly stale caches, and repeats the reclaim after the attach. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
-    mount->reclaim_runs = err == ERR_OK;
-    mount->reclaiming = err == ERR_OK;
-    if (!mount->reclaiming) {
+    mount->reclaim = err == ERR_OK ? RECLAIM_RUNS : RECLAIM_NONE;
+    if (err != ERR_OK) {
         order_progress(mount);
     }
     mount->events_missing = true;

@@ -147,7 +147,7 @@ void copy_switch_by_comparing(struct mount *mount, struct copy *copy, struct bac
 {
     const struct copy *old = mount->copy;
     /* The answers come first, or the mount would take its own changes for those of others. Their replies wait. */
-    mount->reclaiming = true;
+    mount->reclaim = mount->reclaim == RECLAIM_NONE ? RECLAIM_DUE : mount->reclaim;
     mount->is_switching = true;
     copy_switch_deliver(mount, backlog);
     mount->is_switching = false;

@@ -84,47 +84,18 @@ struct life {
 
 /* ---- end ---- */
 
-static void close_rest(void *arg)
-{
-    struct life *life = arg;
-    mirroring_close(&life->mount);
-    modules_free(&life->mount);
-    uv_close((uv_handle_t *)&life->timer, NULL);
-    uv_close((uv_handle_t *)&life->root_timer, NULL);
-    for (size_t i = 0; i < sizeof life->signals / sizeof life->signals[0]; i++) {
-        uv_close((uv_handle_t *)&life->signals[i], NULL);
-    }
-}
-
-static void close_device(void *arg)
-{
-    struct life *life = arg;
-    if (life->mount.device != NULL) {
-        device_close(life->mount.device, close_rest, life);
-    } else {
-        close_rest(life);
-    }
-}
-
-static void close_inval(void *arg)
-{
-    struct life *life = arg;
-    struct inval *inval = life->mount.inval;
-    life->mount.inval = NULL;
-    if (inval != NULL) {
-        inval_close(inval, close_device, life);
-    } else {
-        close_device(life);
-    }
-}
-
 static void on_client_closed(void *arg)
 {
     struct life *life = arg;
     struct mount *mount = &life->mount;
     mount->client = NULL;
     modules_end(mount);
-    replay_close(mount, close_inval, life);
+    replay_close(mount);
+    inval_close(mount->inval);
+    mount->inval = NULL;
+    device_close(mount->device);
+    mirroring_close(mount);
+    modules_free(mount);
 }
 
 static void begin_close(struct life *life)
@@ -183,7 +154,7 @@ static void reload(struct life *life)
         holder_restart(); /* The next process reads the key file again. */
     }
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
-        if (life->mount.old_versions > 0) {
+        if (life->mount.old_versions.count > 0) {
             log_warn("life", "reload_waits", "%s",
                      "action=\"close the files that were replaced since they were opened\"");
         }

@@ -182,7 +182,7 @@ void mirror_go_offline(struct mount *mount, uint64_t age_ms)
 {
     if (!mount->is_offline) {
         mount->is_offline = true;
-        mount->offline_since_ms = (clock_boottime_ms() - age_ms - 1) | 1u;
+        mount->mirror_status.offline_since_ms = (clock_boottime_ms() - age_ms - 1) | 1u;
     }
     changes_detached(mount);
 }

@@ -4,13 +4,13 @@
  */
 #include "fs/mount/modules.h"
 
-#include <stddef.h>
+#include <unistd.h>
 
-#include "fs/mount/base/timer.h"
+#include "common/clock.h"
+#include "fs/mount/control/own.h"
 #include "fs/mount/control/relay_sessions.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/unfinished.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
@@ -20,29 +20,52 @@
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/refill.h"
 #include "fs/mount/nodes/removed.h"
+#include "fs/mount/ops/ops.h"
 #include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/task.h"
 
+/* A process has one mount. The state is static because libuv uses its handles until the loop has ended. */
+static struct modules {
+    struct order order;
+    struct names names;
+    struct prefetches prefetches;
+    struct refills refills;
+    struct removals removals;
+    struct publishes publishes;
+    struct tasks tasks;
+    struct locks locks;
+    struct opened_paths opened_paths;
+    struct lease lease;
+    struct lifetimes lifetimes;
+    struct own own;
+    struct view_nodes view_nodes;
+    struct ops ops;
+} modules;
+
 enum err modules_new(struct mount *mount)
 {
-    static enum err (*const news[])(struct mount * mount) = {
-        order_new,      names_new,        removals_new, publishes_new,  tasks_new,
-        locks_new,      lifetimes_new,    lease_new,    prefetches_new, unfinished_new,
-        view_nodes_new, opened_paths_new, refills_new,
-    };
-    enum err err = ERR_OK;
-    for (size_t i = 0; i < sizeof news / sizeof news[0] && err == ERR_OK; i++) {
-        err = news[i](mount);
-    }
-    if (err == ERR_OK) {
-        mount->tasks->is_dead = lease_is_dead;
-        mount->tasks->free_walk = retry_free_walk;
-        mount->publishes->refused = lease_refused;
-        mount->publishes->published = replay_published;
-    }
-    return err;
+    modules =
+        (struct modules){.publishes = {.refused = lease_refused, .published = replay_published},
+                         .tasks = {.is_dead = lease_is_dead, .free_walk = retry_free_walk},
+                         .view_nodes.generation = (uint32_t)clock_realtime_ns()};
+    mount->order = &modules.order;
+    mount->names = &modules.names;
+    mount->prefetches = &modules.prefetches;
+    mount->refills = &modules.refills;
+    mount->removals = &modules.removals;
+    mount->publishes = &modules.publishes;
+    mount->tasks = &modules.tasks;
+    mount->locks = &modules.locks;
+    mount->opened_paths = &modules.opened_paths;
+    mount->lease = &modules.lease;
+    mount->lifetimes = &modules.lifetimes;
+    mount->own = &modules.own;
+    mount->view_nodes = &modules.view_nodes;
+    mount->ops = &modules.ops;
+    publishes_init(mount->publishes);
+    return lease_open(mount);
 }
 
 void modules_end(struct mount *mount)
@@ -56,23 +79,22 @@ void modules_end(struct mount *mount)
     refills_end(mount);
 }
 
+static void close_handle(uv_handle_t *handle, void *arg)
+{
+    (void)arg;
+    if (!uv_is_closing(handle)) {
+        uv_close(handle, NULL);
+    }
+}
+
 void modules_free(struct mount *mount)
 {
     handle_close_all(mount);
-    relay_sessions_expire(&mount->relay_sessions, UINT64_MAX);
+    relay_sessions_expire(&mount->own->relay_sessions, UINT64_MAX);
     retries_free(mount);
     inode_free_all(mount);
-    view_nodes_free(mount->view_nodes);
-    lease_free(mount->lease);
-    lifetimes_free(mount->lifetimes);
-    timer_free(mount->lock_timer);
-    timer_free(mount->path_timer);
-    tasks_free(mount->tasks);
-    publishes_free(mount->publishes);
-    timer_free(mount->finish_timer);
-    prefetches_free(mount->prefetches);
-    timer_free(mount->refill_timer);
-    timer_free(mount->removed_timer);
-    names_free(mount->names);
-    order_free(mount->order);
+    view_nodes_done(mount->view_nodes);
+    names_done(mount->names);
+    uv_walk(mount->loop, close_handle, NULL);
+    (void)close(mount->lease->fd);
 }

@@ -12,5 +12,6 @@ enum err modules_new(struct mount *mount);
 /* Ends all waiting work. Call after all calls to the replica have ended. */
 void modules_end(struct mount *mount);
 
-/* Call after the kernel has released the mount. The loop has to run once more afterwards. */
+/* Call after the kernel has released the mount. Closes all handles that are left on the loop, which has to run
+ * once more afterwards. */
 void modules_free(struct mount *mount);

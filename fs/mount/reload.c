@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/logging.h"
+#include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
@@ -21,8 +22,8 @@
 static bool would_lose_nothing(const struct mount *mount)
 {
     return device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
-           mount->publishes->first == NULL && mount->streams == NULL && !lease_is_needed(mount) &&
-           mount->old_versions == 0 && !replay_is_busy(mount);
+           mount->publishes->first == NULL && mount->own->streams == NULL &&
+           !lease_is_needed(mount) && mount->old_versions.count == 0 && !replay_is_busy(mount);
 }
 
 static void follow_trial(struct reload *reload, uint64_t now_ms)

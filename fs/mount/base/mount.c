@@ -40,30 +40,34 @@ uint64_t mount_file_bytes_max(const struct mount *mount)
     return bytes > 0 ? bytes : FILE_BYTES_MAX;
 }
 
+/* Returns what is left of the outage. */
+static enum outage update_outage(struct mount *mount)
+{
+    if (mount->outage == OUTAGE_NO_REPLICA && mount_status(mount).replica != 0) {
+        mount->outage = OUTAGE_NO_LEADER;
+    }
+    if (mount->outage == OUTAGE_NO_LEADER && mount_status(mount).leader != 0) {
+        mount->outage = OUTAGE_NONE;
+    }
+    return mount->options->hard ? OUTAGE_NONE : mount->outage;
+}
+
 bool mount_is_without_leader(struct mount *mount)
 {
-    mount->no_leader = mount->no_leader && !mount->options->hard && mount_status(mount).leader == 0;
-    return mount->no_leader || mount->is_offline;
+    return update_outage(mount) != OUTAGE_NONE || mount->is_offline;
 }
 
 bool mount_is_without_replica(struct mount *mount)
 {
-    mount->no_replica =
-        mount->no_replica && !mount->options->hard && mount_status(mount).replica == 0;
-    return mount->no_replica || mount->is_offline;
+    return update_outage(mount) == OUTAGE_NO_REPLICA || mount->is_offline;
 }
 
 void mount_note_outage(struct mount *mount, enum err err)
 {
     if (err == ERR_NO_LEADER || err == ERR_TIMEOUT) {
-        /* This code might set a flag needlessly. That is harmless, because every reader of the flags also checks the
-         * client's status. */
-        mount->no_leader = true;
-        mount->no_replica = err == ERR_TIMEOUT;
+        mount->outage = err == ERR_TIMEOUT ? OUTAGE_NO_REPLICA : OUTAGE_NO_LEADER;
     } else {
-        /* These two calls clear the outage flags if the outage is over. Otherwise requests would fail at once in the
-         * next outage, instead of waiting first. */
-        (void)mount_is_without_leader(mount);
-        (void)mount_is_without_replica(mount);
+        /* An outage that is over must be forgotten. Otherwise requests would fail at once in the next one. */
+        (void)update_outage(mount);
     }
 }

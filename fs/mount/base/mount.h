@@ -7,7 +7,6 @@
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <sys/statvfs.h>
 
 #include <uv.h>
 
@@ -37,13 +36,29 @@ struct mirror_status {
     uint64_t age_ms;   /* how far the file is behind the tree */
     uint64_t left_out; /* nodes whose data the file lacks */
     int save_errno;    /* of the last save */
+    /* While offline, the time of the copy by CLOCK_BOOTTIME. It wraps around if it lies before the boot, and is never 0. */
+    uint64_t offline_since_ms;
+};
+
+/* The reclaim of the promises after a reconnect (changes.c). Replies wait in all states but the first. */
+enum reclaim {
+    RECLAIM_NONE,
+    RECLAIM_DUE, /* the mount is about to start one */
+    RECLAIM_RUNS,
+    RECLAIM_RUNS_AGAIN, /* one runs, and more promises must be reclaimed after it */
+};
+
+/* What the calls to the replica have shown (mount_note_outage). Each state includes the one before it. */
+enum outage {
+    OUTAGE_NONE,
+    OUTAGE_NO_LEADER,  /* a write has failed, and no leader has been known since */
+    OUTAGE_NO_REPLICA, /* a call has timed out, and no replica has answered since */
 };
 
 struct mount {
     const struct mount_options *options;
     uv_loop_t *loop;
-    struct client *client; /* NULL while the client is being closed */
-
+    struct client *client;     /* NULL while the client is being closed */
     struct handover *handover; /* state for the next mount process */
 
     /* The modules, each with its own state (modules.h). */
@@ -52,100 +67,63 @@ struct mount {
     struct order *order;
     struct names *names;
     struct prefetches *prefetches;
+    struct refills *refills;
+    struct removals *removals;
     struct publishes *publishes;
-    struct timer *finish_timer; /* unfinished.c */
     struct tasks *tasks;
+    struct locks *locks;
+    struct opened_paths *opened_paths;
     struct lease *lease;
     struct lifetimes *lifetimes;
-    struct replay *replay; /* NULL with the option inotify=off */
+    struct own *own;
     struct view_nodes *view_nodes;
+    struct ops *ops;
+    struct replay *replay; /* NULL with the option inotify=off */
+    struct mirror *mirror; /* NULL without the option mirror= */
 
     /* Tables and lists. Each belongs to the source file with the same name. */
-    struct inode *inodes;         /* by ino */
-    struct handle *handles;       /* all open files */
-    struct condition *conditions; /* set by user.znode.if-version; the newest first */
-    struct watched *watched;      /* processes watched for their exit, by pid */
-    struct stream *streams;       /* the open `.quorumfs/events` files */
-    struct relay *relays;         /* the open relay files */
-    struct relay_session *relay_sessions;
+    struct inode *inodes;          /* by ino */
+    struct handle *handles;        /* all open files */
+    struct condition *conditions;  /* set by user.znode.if-version; the newest first */
     struct renumbered *renumbered; /* maps temporary nodeids to inos (kinode.c) */
-    struct walk *walks;            /* the system calls of threads (retry.c) */
     struct listing *listings;      /* pages of directories that are being listed */
 
+    struct contents {
+        uint64_t bytes; /* total size of the contents of all inodes */
+        struct idle_contents {
+            struct inode *first; /* the least recently used first */
+            uint64_t bytes;
+        } idle_small, idle_large; /* those that can be evicted, up to one chunk and above */
+    } contents;
+    struct old_versions {
+        uint64_t count; /* old contents that readers keep (version.c) */
+        uint64_t bytes;
+    } old_versions;
+
+    /* The ensemble, as far as the mount knows it. */
     uint64_t root_ino;
+    uint32_t feature_level;
     bool names_callers;  /* replicas check the caller's rights (caller.h) */
     uint64_t grant_seen; /* newest grant number received on this connection */
-
-    /* content.c */
-    uint64_t cached_bytes; /* total size of the contents of all inodes */
-    struct idle_contents {
-        struct inode *first; /* the least recently used first */
-        uint64_t bytes;
-    } idle_small, idle_large; /* those that can be evicted, up to one chunk and above */
-
-    /* version.c */
-    uint64_t old_versions; /* old contents that readers keep */
-    uint64_t old_version_bytes;
-
-    /* refill.c */
-    struct refill *refills; /* by directory and name, the oldest first */
-    struct timer *refill_timer;
-
-    /* removed.c */
-    struct removed *removed; /* removed files that programs might still use */
-    struct timer *removed_timer;
-
-    /* changes.c */
-    /* Number of changes seen so far. stale.c also raises this counter. The counter serves as a logical clock. Code that
-     * handles an answer with a delay uses the counter to detect changes since the answer arrived. */
+    /* Number of changes seen so far (changes.c, stale.c). The counter serves as a logical clock. Code that handles an
+     * answer with a delay uses the counter to detect changes since the answer arrived. */
     uint64_t change_count;
-    bool reclaiming;     /* promises are being reclaimed, so replies must wait */
     bool events_missing; /* no replica pushes changes at the moment */
+    enum reclaim reclaim;
+    enum outage outage;
 
-    bool reclaim_runs;   /* client_reclaim has not ended yet */
-    bool reclaims_again; /* more promises must be reclaimed after that */
-
-    /* mirroring.c */
-    struct mirror *mirror; /* NULL without the option mirror= */
-    struct copy *copy;     /* the copy of the subtree that answers reads, or NULL */
-    bool
-        awaits_switch; /* messages of the replica are held back until the mirror's next state is whole */
-    bool is_switching; /* `copy` is ahead of the mount's caches, and must not answer */
+    /* What the mirror shows (mirroring.c). */
+    struct copy *copy;  /* the copy of the subtree that answers reads, or NULL */
+    bool awaits_switch; /* the replica's messages are held back until the next state is whole */
+    bool is_switching;  /* `copy` is ahead of the mount's caches, and must not answer */
     /* The mount shows the saved copy, or the last state of a directory that is gone. Programs cannot ask a replica, which
      * might belong to another ensemble. */
     bool is_offline;
-    /* The time of the saved copy, by CLOCK_BOOTTIME. It wraps around if it lies before the boot, and is never 0. */
-    uint64_t offline_since_ms;
     struct mirror_status mirror_status;
 
-    /* device.c */
-    uint64_t requests; /* from the kernel, not counting FORGET and INTERRUPT */
+    /* The kernel (device.c). */
+    uint64_t requests; /* not counting FORGET and INTERRUPT */
     bool direct_maps;  /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
-
-    /* locks/lock.c and locks/release.c */
-    struct lock_task *lock_tasks; /* lock requests in progress */
-    struct release *releases;     /* unlocks in progress */
-    struct timer *lock_timer;     /* repeats calls that did not fit into the client's queue */
-
-    /* locks/opened_path.c */
-    struct timer *path_timer;
-    uint64_t path_barrier_ms; /* loop time at which the barrier in flight was sent, or 0 */
-
-    /* ops_statfs.c */
-    struct statvfs statfs; /* the last statistics received from the replica */
-    uint64_t statfs_ms;    /* when they arrived */
-
-    /* ops_moved.c */
-    uint64_t aliases; /* the number of aliases made so far */
-
-    /* ops.c */
-    uint32_t feature_level; /* last known feature level of the ensemble */
-    uint64_t level_due_ms;  /* earliest time to ask for the level again */
-
-    /* mount.c */
-    /* A write failed for lack of a leader. Cleared when a leader is known again. */
-    bool no_leader;
-    bool no_replica; /* a call timed out while disconnected; cleared on reconnect */
 };
 
 /* Returns the kernel's cache timeout for some state, in seconds. `promised` is true if the replica reports changes to
@@ -166,7 +144,7 @@ static inline struct client_status mount_status(const struct mount *mount)
     struct client_status status;
     client_status(mount->client, &status);
     if (mount->is_offline) {
-        status.stale_since_ms = mount->offline_since_ms;
+        status.stale_since_ms = mount->mirror_status.offline_since_ms;
     }
     return status;
 }
@@ -205,6 +183,6 @@ bool mount_is_without_leader(struct mount *mount);
  * option `hard`, unless the mount is offline. */
 bool mount_is_without_replica(struct mount *mount);
 
-/* Call this function with the result of every request to the replica. It sets the flags that mount_is_without_leader
+/* Call this function with the result of every request to the replica. It sets the state that mount_is_without_leader
  * and mount_is_without_replica test. */
 void mount_note_outage(struct mount *mount, enum err err);

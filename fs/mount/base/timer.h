@@ -4,20 +4,15 @@
  */
 #pragma once
 
-#include <stdint.h>
+#include "fs/mount/base/mount.h"
 
-#include <uv.h>
-
-#include "common/err.h"
-
-struct timer;
-
-/* Fails with ERR_MEMORY. */
-enum err timer_new(uv_loop_t *loop, void (*fired)(void *arg), void *arg, struct timer **out);
+/* Starts zeroed. It must stay in place until the loop has ended; modules_free closes it. */
+struct timer {
+    uv_timer_t handle;
+    void (*fired)(struct mount *mount);
+};
 
 /* Calls `fired` every `ms` until timer_stop. Does nothing if the timer is running. */
-void timer_start(struct timer *timer, uint64_t ms);
+void timer_start(struct mount *mount, struct timer *timer, uint64_t ms,
+                 void (*fired)(struct mount *mount));
 void timer_stop(struct timer *timer);
-
-/* The event loop frees the timer, so the loop must run once more after this call. `timer` may be NULL. */
-void timer_free(struct timer *timer);

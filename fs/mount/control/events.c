@@ -26,7 +26,7 @@
 
 struct stream {
     struct mount *mount;
-    struct stream *prev; /* in mount->streams */
+    struct stream *prev; /* in mount->own->streams */
     struct stream *next;
     struct client_watch *watch; /* NULL before the watch starts and after it ends */
     struct buffer root; /* tree path of the mount's root as of the last change; a C string */
@@ -215,7 +215,7 @@ static enum err begin(struct stream *stream, uint64_t zxid, uint32_t skip)
 
 static void stream_free(struct stream *stream)
 {
-    DL_DELETE(stream->mount->streams, stream);
+    DL_DELETE(stream->mount->own->streams, stream);
     buffer_done(&stream->root);
     buffer_done(&stream->text);
     free(stream);
@@ -288,7 +288,7 @@ static void stream_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     }
     stream->mount = mount;
     stream->since = number == 0 ? mount_status(mount).zxid_seen : number - 1;
-    DL_APPEND(mount->streams, stream);
+    DL_APPEND(mount->own->streams, stream);
     if (!own_reply_stream(req, fi, stream)) {
         stream_free(stream);
     }
@@ -297,7 +297,7 @@ static void stream_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
 static void reader_ended(struct task *task)
 {
     struct stream *stream = NULL;
-    DL_FOREACH(task->mount->streams, stream)
+    DL_FOREACH(task->mount->own->streams, stream)
     {
         if (stream->reader == task) {
             stream->reader = NULL;
@@ -399,7 +399,7 @@ const struct fuse_lowlevel_ops stream_operations = {
 void stream_end_all(struct mount *mount)
 {
     struct stream *stream = NULL;
-    DL_FOREACH(mount->streams, stream)
+    DL_FOREACH(mount->own->streams, stream)
     {
         stop(stream, ERR_CLOSED);
     }

@@ -8,6 +8,13 @@
 #include "fs/client/relay_socket.h"
 #include "fs/mount/tasks/task.h"
 
+/* mount->own. */
+struct own {
+    struct stream *streams; /* the open `events` files */
+    struct relay *relays;   /* the open relay files */
+    struct relay_session *relay_sessions;
+};
+
 /* The operations on the nodeids that satisfy inode_is_own(). An operation is looked up in two tables. The first is the
  * nodeid's own table, which own_operations returns. The second is own_files, which all files share. An operation that
  * is in neither table is refused. */

@@ -34,7 +34,7 @@
 
 struct relay {
     struct mount *mount;
-    struct relay *prev; /* in mount->relays */
+    struct relay *prev; /* in mount->own->relays */
     struct relay *next;
     struct caller *caller;
     struct relay_session *session; /* NULL until the caller asks for one */
@@ -60,9 +60,9 @@ static struct relay *relay_of(const struct fuse_file_info *fi)
 static void free_if_unused(struct relay *relay)
 {
     if (relay->is_closed && !relay->asks && relay->stream == NULL) {
-        DL_DELETE(relay->mount->relays, relay);
+        DL_DELETE(relay->mount->own->relays, relay);
         relay_session_release(relay->session, uv_now(relay->mount->loop));
-        relay_sessions_expire(&relay->mount->relay_sessions, uv_now(relay->mount->loop));
+        relay_sessions_expire(&relay->mount->own->relay_sessions, uv_now(relay->mount->loop));
         caller_unref(relay->caller);
         buffer_done(&relay->dir_path);
         buffer_done(&relay->input);
@@ -103,7 +103,7 @@ static bool is_overfull(const struct relay *relay)
     if (bytes <= RELAY_SURE_BYTES) {
         return false;
     }
-    for (const struct relay *each = relay->mount->relays; each != NULL; each = each->next) {
+    for (const struct relay *each = relay->mount->own->relays; each != NULL; each = each->next) {
         total += waiting_bytes(each);
     }
     return bytes > RELAY_BYTES_MAX || total > RELAYS_BYTES_MAX;
@@ -150,7 +150,7 @@ static enum err note_request(struct relay *relay, const Wire__ToReplica *message
     relay_session_release(relay->session, now_ms);
     relay->session = NULL;
     relay->close_call = 0;
-    return relay_sessions_take(&relay->mount->relay_sessions, relay->caller->identity.uid,
+    return relay_sessions_take(&relay->mount->own->relay_sessions, relay->caller->identity.uid,
                                message->open, now_ms, &relay->session);
 }
 
@@ -308,7 +308,7 @@ static int find_refusal(const struct mount *mount, const struct caller *caller)
     if (!caller->is_checkable || caller->identity.shown != NULL) {
         return EACCES;
     }
-    for (const struct relay *each = mount->relays; each != NULL; each = each->next) {
+    for (const struct relay *each = mount->own->relays; each != NULL; each = each->next) {
         count++;
         of_user += each->caller->identity.uid == caller->identity.uid ? 1 : 0;
     }
@@ -334,7 +334,7 @@ static void relay_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info 
                             .caller = caller,
                             .dir_ino = own_number(nodeid) - 1,
                             .lockable_ino = UINT64_MAX};
-    DL_APPEND(mount->relays, relay);
+    DL_APPEND(mount->own->relays, relay);
     relay->is_closed = !own_reply_stream(req, fi, relay);
     free_if_unused(relay);
 }
@@ -404,7 +404,7 @@ const struct fuse_lowlevel_ops relay_operations = {
 void relay_end_all(struct mount *mount)
 {
     struct relay *relay = NULL;
-    DL_FOREACH(mount->relays, relay)
+    DL_FOREACH(mount->own->relays, relay)
     {
         if (relay->stream != NULL) {
             end(relay);

@@ -104,7 +104,8 @@ void publish_soon(struct publish *publish)
 {
     if (publish->due_ms == 0) {
         publish->due_ms = uv_now(publish->mount->loop) + SOON_MS;
-        timer_start(publish->mount->publishes->timer, SOON_MS / 2);
+        timer_start(publish->mount, &publish->mount->publishes->timer, SOON_MS / 2,
+                    publish_on_timer);
     }
 }
 
@@ -141,7 +142,8 @@ static void note_new_content(struct publish *publish)
     struct change *pending = &publish->pending;
     if (pending->new_since_ms == 0 && is_new_content(publish) && !publish->inode->gone) {
         pending->new_since_ms = uv_now(publish->mount->loop);
-        timer_start(publish->mount->publishes->late_timer, HANDLE_LATE_MS / 12);
+        timer_start(publish->mount, &publish->mount->publishes->late_timer, HANDLE_LATE_MS / 12,
+                    publish_on_late_timer);
     }
 }
 

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "fs/mount/base/caller.h"
+#include "fs/mount/base/timer.h"
 #include "fs/mount/files/patch.h"
 #include "fs/mount/files/upload.h"
 #include "fs/mount/kernel/inval.h"
@@ -192,24 +193,24 @@ void publish_drop_pending(struct inode *inode);
 
 /* mount->publishes. */
 struct publishes {
-    struct publish *first;    /* inodes with unpublished changes */
-    struct publish *queued;   /* started, but still waiting to be sent (publish_run.c) */
-    uint64_t sent_bytes;      /* size of the patches sent and not answered */
-    uint64_t staged_bytes;    /* size of the patches that are being sent in parts */
-    uint64_t progress_ms;     /* loop time of the last progress of any publish */
-    struct timer *timer;      /* for publish_soon */
-    struct timer *late_timer; /* runs while a new content is pending */
-    uint64_t patch_bytes;     /* size of all patches */
-    uint64_t patch_bytes_max; /* writes that would exceed it are refused */
-    uint64_t lost_closes;     /* number of failed publishes not reported to any program */
+    struct publish *first;     /* inodes with unpublished changes */
+    struct publish *queued;    /* started, but still waiting to be sent (publish_run.c) */
+    uint64_t sent_bytes;       /* size of the patches sent and not answered */
+    uint64_t staged_bytes;     /* size of the patches that are being sent in parts */
+    uint64_t progress_ms;      /* loop time of the last progress of any publish */
+    struct timer timer;        /* for publish_soon */
+    struct timer late_timer;   /* runs while a new content is pending */
+    struct timer finish_timer; /* unfinished.c */
+    uint64_t patch_bytes;      /* size of all patches */
+    uint64_t patch_bytes_max;  /* writes that would exceed it are refused */
+    uint64_t lost_closes;      /* number of failed publishes not reported to any program */
     struct uploads uploads;
     /* Called when the ensemble refuses a change made under this lock. Set by modules.c. */
     void (*refused)(struct mount *mount, const struct inode *inode, uint64_t fence);
     /* Called when a change of the inode is committed. Set by modules.c. */
     void (*published)(struct mount *mount, struct inode *inode);
 };
-enum err publishes_new(struct mount *mount); /* Fails with ERR_MEMORY. */
-void publishes_free(struct publishes *publishes);
+void publishes_init(struct publishes *publishes); /* The struct must be zeroed. */
 
 /* Drops all unpublished changes. */
 void publish_done(struct mount *mount);

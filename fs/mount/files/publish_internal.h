@@ -121,3 +121,7 @@ void publish_forget_pending(struct publish *publish, enum err err, enum err lost
 
 /* Invalidates the cached view. */
 void publish_view_drop(struct publish *publish);
+
+/* The callbacks of the timers in struct publishes. */
+void publish_on_timer(struct mount *mount);
+void publish_on_late_timer(struct mount *mount);

@@ -506,9 +506,8 @@ static bool is_whole(const struct publish *publish)
     return true;
 }
 
-static void on_timer(void *arg)
+void publish_on_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     struct publish *publish = NULL;
     struct publish *next = NULL;
     bool is_any_left = false;
@@ -524,7 +523,7 @@ static void on_timer(void *arg)
         }
     }
     if (!is_any_left) {
-        timer_stop(mount->publishes->timer);
+        timer_stop(&mount->publishes->timer);
     }
 }
 
@@ -540,9 +539,8 @@ static void warn_of_open_writer(struct publish *publish)
     }
 }
 
-static void on_late_timer(void *arg)
+void publish_on_late_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     bool is_any_left = false;
     for (struct publish *publish = mount->publishes->first; publish != NULL;
          publish = publish->next) {
@@ -553,7 +551,7 @@ static void on_late_timer(void *arg)
         is_any_left = is_any_left || since_ms != 0;
     }
     if (!is_any_left) {
-        timer_stop(mount->publishes->late_timer);
+        timer_stop(&mount->publishes->late_timer);
     }
 }
 
@@ -565,26 +563,10 @@ static uint64_t patch_bytes_max(void)
     return MAX((allowed != 0 ? MIN(allowed, total) : total) / 2, AHEAD_BYTES_MAX);
 }
 
-enum err publishes_new(struct mount *mount)
+void publishes_init(struct publishes *publishes)
 {
-    mount->publishes = calloc(1, sizeof *mount->publishes);
-    if (mount->publishes == NULL) {
-        return ERR_MEMORY;
-    }
-    uploads_init(&mount->publishes->uploads);
-    mount->publishes->patch_bytes_max = patch_bytes_max();
-    enum err err = timer_new(mount->loop, on_timer, mount, &mount->publishes->timer);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return timer_new(mount->loop, on_late_timer, mount, &mount->publishes->late_timer);
-}
-
-void publishes_free(struct publishes *publishes)
-{
-    timer_free(publishes->timer);
-    timer_free(publishes->late_timer);
-    free(publishes);
+    uploads_init(&publishes->uploads);
+    publishes->patch_bytes_max = patch_bytes_max();
 }
 
 void publish_done(struct mount *mount)

@@ -6,6 +6,7 @@
 #include "fs/mount/files/unfinished.h"
 
 #include "fs/mount/base/timer.h"
+#include "fs/mount/files/publish.h"
 
 #define FINISH_MS 1000u
 #define TICK_MS   100u
@@ -40,9 +41,8 @@ static void send_finished(struct mount *mount, const struct handle *handle, bool
     (void)client_call(mount->client, request, &options, &err);
 }
 
-static void on_timer(void *arg)
+static void on_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     bool is_any_left = false;
     for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         if (handle->owes_finish && uv_now(mount->loop) - handle->opened_ms >= FINISH_MS) {
@@ -52,7 +52,7 @@ static void on_timer(void *arg)
         is_any_left = is_any_left || handle->owes_finish;
     }
     if (!is_any_left) {
-        timer_stop(mount->finish_timer);
+        timer_stop(&mount->publishes->finish_timer);
     }
 }
 
@@ -61,7 +61,7 @@ void unfinished_made(struct mount *mount, struct handle *handle)
     if (handle->inode->attr.unfinished) {
         handle->owes_finish = true;
         handle->owes_close = true;
-        timer_start(mount->finish_timer, TICK_MS);
+        timer_start(mount, &mount->publishes->finish_timer, TICK_MS, on_timer);
     }
 }
 
@@ -103,9 +103,4 @@ bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode)
         return false;
     }
     return !handle_has_changers(inode) && inode->publish == NULL;
-}
-
-enum err unfinished_new(struct mount *mount)
-{
-    return timer_new(mount->loop, on_timer, mount, &mount->finish_timer);
 }

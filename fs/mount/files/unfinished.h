@@ -21,6 +21,3 @@ void unfinished_closed(struct mount *mount, struct handle *handle);
 /* True if a reader should wait before it opens the file. That is the case if another host is about to publish the first
  * content. It is also the case just after that publish, because the host might be writing related files. */
 bool unfinished_is_awaited(const struct mount *mount, const struct inode *inode);
-
-/* Creates mount->finish_timer. Fails with ERR_MEMORY. */
-enum err unfinished_new(struct mount *mount);

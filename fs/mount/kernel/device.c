@@ -75,8 +75,6 @@ struct device {
     struct statx_asked *statx; /* STATX requests not answered yet */
     uint64_t unique;           /* id of the current request */
     uint64_t stream_unique;    /* id of an OPEN whose reply gets FOPEN_STREAM */
-    void (*closed)(void *arg);
-    void *closed_arg;
 };
 
 /* ---- inspecting and patching messages ---- */
@@ -594,20 +592,15 @@ void device_abort(const struct device *device)
 
 static void on_closed(uv_handle_t *handle)
 {
-    struct device *device = handle->data;
-    void (*closed)(void *arg) = device->closed;
-    void *arg = device->closed_arg;
-    disconnect_kernel(device);
-    device_free(device);
-    closed(arg);
+    disconnect_kernel(handle->data);
+    device_free(handle->data);
 }
 
-void device_close(struct device *device, void (*closed)(void *arg), void *arg)
+void device_close(struct device *device)
 {
-    device->closed = closed;
-    device->closed_arg = arg;
-    device->polled = false;
-    uv_close((uv_handle_t *)&device->poll, on_closed);
+    if (device != NULL) {
+        uv_close((uv_handle_t *)&device->poll, on_closed);
+    }
 }
 
 dev_t device_number(const struct device *device)

@@ -67,8 +67,8 @@ void device_abort(const struct device *device);
 /* Stops reading requests and calls `ended`, as if the kernel had unmounted. */
 void device_stop(struct device *device);
 
-/* Ends the FUSE session and unmounts if still mounted. The event loop calls `closed` afterwards. */
-void device_close(struct device *device, void (*closed)(void *arg), void *arg);
+/* Ends the FUSE session and unmounts if still mounted. The event loop does that in its next turn. `device` may be NULL. */
+void device_close(struct device *device);
 
 /* Latency statistics of the kernel's requests. */
 const struct latency *device_latency(const struct device *device);

@@ -30,7 +30,6 @@
 #include "common/limits.h"
 #include "common/logging.h"
 #include "common/table.h"
-#include "fs/mount/base/timer.h"
 
 /* Maximum number of queued names. */
 #define NAMES_WAITING_MAX 4096u
@@ -83,11 +82,10 @@ struct inval {
     struct queue inodes;
     struct queue names;
     uv_async_t async;
-    struct timer *timer; /* runs while there are inodes to be invalidated */
+    uv_timer_t timer;        /* runs while there are inodes to be invalidated */
+    unsigned closed_handles; /* of those two */
     void (*progress)(void *arg);
     void *arg;
-    void (*closed)(void *arg);
-    void *closed_arg;
 };
 
 /* The item in `retries` that is due first, or NULL. */
@@ -322,11 +320,11 @@ static void on_async(uv_async_t *async)
     inval->progress(inval->arg);
 }
 
-static void on_timer(void *arg)
+static void on_timer(uv_timer_t *timer)
 {
-    struct inval *inval = arg;
+    struct inval *inval = timer->data;
     if (inval_inodes_done(inval) == inval->inodes.last_number) {
-        timer_stop(inval->timer);
+        CHECK(uv_timer_stop(timer) == 0);
     }
     inval->progress(inval->arg);
 }
@@ -335,14 +333,14 @@ enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progres
                    void *arg, struct inval **out)
 {
     struct inval *inval = calloc(1, sizeof *inval);
-    if (inval == NULL || timer_new(loop, on_timer, inval, &inval->timer) != ERR_OK) {
-        free(inval);
+    if (inval == NULL) {
         return ERR_MEMORY;
     }
     inval->session = session;
     inval->progress = progress;
     inval->arg = arg;
-    inval->async.data = inval;
+    inval->timer.data = inval->async.data = inval;
+    CHECK(uv_timer_init(loop, &inval->timer) == 0);
     CHECK(uv_async_init(loop, &inval->async, on_async) == 0);
     queue_open(&inval->inodes, inval);
     queue_open(&inval->names, inval);
@@ -353,25 +351,26 @@ enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progres
 static void on_closed(uv_handle_t *handle)
 {
     struct inval *inval = handle->data;
-    void (*closed)(void *arg) = inval->closed;
-    void *arg = inval->closed_arg;
-    free(inval);
-    closed(arg);
+    if (++inval->closed_handles == 2) {
+        free(inval);
+    }
 }
 
-void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg)
+void inval_close(struct inval *inval)
 {
-    queue_close(&inval->inodes);
-    queue_close(&inval->names);
-    timer_free(inval->timer);
-    inval->closed = closed;
-    inval->closed_arg = arg;
-    uv_close((uv_handle_t *)&inval->async, on_closed);
+    if (inval != NULL) {
+        queue_close(&inval->inodes);
+        queue_close(&inval->names);
+        uv_close((uv_handle_t *)&inval->timer, on_closed);
+        uv_close((uv_handle_t *)&inval->async, on_closed);
+    }
 }
 
 static enum err put_inode(struct inval *inval, const struct item *like)
 {
-    timer_start(inval->timer, PROGRESS_MS);
+    if (!uv_is_active((uv_handle_t *)&inval->timer)) {
+        CHECK(uv_timer_start(&inval->timer, on_timer, PROGRESS_MS, PROGRESS_MS) == 0);
+    }
     return queue_put(&inval->inodes, like, 0 /* bounded by the nodes that the kernel references */);
 }
 

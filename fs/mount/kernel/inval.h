@@ -24,9 +24,9 @@ struct inval;
 enum err inval_new(uv_loop_t *loop, struct fuse_session *session, void (*progress)(void *arg),
                    void *arg, struct inval **out);
 
-/* Stops both threads, drops the queued items and waits for the running invalidations. The event loop then calls
- * `closed`. The wait can block while a request to this mount is unanswered. */
-void inval_close(struct inval *inval, void (*closed)(void *arg), void *arg);
+/* Stops both threads, drops the queued items and waits for the running invalidations. The wait can block
+ * while a request to this mount is unanswered. `inval` may be NULL. */
+void inval_close(struct inval *inval);
 
 /* Queues an invalidation of a nodeid's data and attributes, or of only the attributes if `attr_only` is set. Fails with
  * ERR_MEMORY. */

@@ -24,26 +24,6 @@
 /* A longer gap between two checks means that this process was stalled. */
 #define CHECK_GAP_MS_MAX 1000u
 
-struct order {
-    struct order_waiter *answers; /* replies to the kernel (order_await_answer), by ticket */
-    struct order_waiter *waiters; /* other waiters (order_await), by ticket */
-    uint64_t seen_ms;             /* last result of inval_running_ms */
-    uint64_t stuck_for_ms;        /* seen_ms minus outages and stalls of this process */
-    bool is_aborted;              /* the connection was aborted because of a stuck invalidation */
-};
-
-enum err order_new(struct mount *mount)
-{
-    mount->order = calloc(1, sizeof *mount->order);
-    return mount->order != NULL ? ERR_OK : ERR_MEMORY;
-}
-
-void order_free(struct order *order)
-{
-    CHECK(order->answers == NULL && order->waiters == NULL);
-    free(order);
-}
-
 static void wait_in(struct order_waiter **list, struct order_waiter *waiter, uint64_t ticket)
 {
     CHECK(waiter->list == NULL);
@@ -56,7 +36,7 @@ static void wait_in(struct order_waiter **list, struct order_waiter *waiter, uin
 bool order_await_answer(struct mount *mount, struct order_waiter *answer, bool at_once)
 {
     uint64_t ticket = inval_inodes_queued(mount->inval);
-    bool awaits_reclaim = mount->reclaiming && !answer->is_local;
+    bool awaits_reclaim = mount->reclaim != RECLAIM_NONE && !answer->is_local;
     if (at_once || (!awaits_reclaim && inval_inodes_done(mount->inval) >= ticket)) {
         return false;
     }
@@ -145,7 +125,8 @@ void order_progress(struct mount *mount)
     while (order->waiters != NULL && order->waiters->ticket <= done) {
         end_wait(order->waiters);
     }
-    while (!mount->reclaiming && order->answers != NULL && order->answers->ticket <= done) {
+    while (mount->reclaim == RECLAIM_NONE && order->answers != NULL &&
+           order->answers->ticket <= done) {
         end_wait(order->answers);
     }
     handle_stuck(mount);

@@ -46,8 +46,14 @@
 #include "fs/mount/base/mount.h"
 #include "fs/mount/kernel/inval.h"
 
-enum err order_new(struct mount *mount); /* Fails with ERR_MEMORY. */
-void order_free(struct order *order);
+/* mount->order. */
+struct order {
+    struct order_waiter *answers; /* replies to the kernel (order_await_answer), by ticket */
+    struct order_waiter *waiters; /* other waiters (order_await), by ticket */
+    uint64_t seen_ms;             /* last result of inval_running_ms */
+    uint64_t stuck_for_ms;        /* seen_ms minus outages and stalls of this process */
+    bool is_aborted;              /* the connection was aborted because of a stuck invalidation */
+};
 
 /* A wait for invalidations. The caller embeds this struct and must keep it alive until `done` is called or until
  * order_leave. */

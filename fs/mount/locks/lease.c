@@ -194,33 +194,15 @@ void lease_session_lost(struct mount *mount)
     lifetime_session_lost(mount);
 }
 
-enum err lease_new(struct mount *mount)
+enum err lease_open(struct mount *mount)
 {
-    struct lease *lease = calloc(1, sizeof *lease);
-    if (lease == NULL) {
-        return ERR_MEMORY;
-    }
+    struct lease *lease = mount->lease;
     lease->fd = timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC);
     if (lease->fd < 0) {
-        free(lease);
         return ERR_LIMIT;
     }
-    mount->lease = lease;
     lease->poll.data = mount;
     CHECK(uv_poll_init(mount->loop, &lease->poll, lease->fd) == 0);
     CHECK(uv_poll_start(&lease->poll, UV_READABLE, on_timer) == 0);
     return ERR_OK;
-}
-
-static void on_closed(uv_handle_t *handle)
-{
-    struct lease *lease = handle->data;
-    (void)close(lease->fd);
-    free(lease);
-}
-
-void lease_free(struct lease *lease)
-{
-    lease->poll.data = lease;
-    uv_close((uv_handle_t *)&lease->poll, on_closed);
 }

@@ -54,6 +54,5 @@ struct lease {
     uint64_t lost_locks; /* number of open files whose locks were lost */
     uint64_t lost_nodes; /* nodes removed because the session ended before their owner did */
 };
-/* Fails with ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available. */
-enum err lease_new(struct mount *mount);
-void lease_free(struct lease *lease);
+/* Opens `fd`, which modules_free closes. Fails with ERR_LIMIT if no file descriptor is available. */
+enum err lease_open(struct mount *mount);

@@ -98,18 +98,12 @@ static void removed(void *arg, enum err err, const Wire__Answer *answer)
     send_removals(mount);
 }
 
-static void on_retry(void *arg)
-{
-    struct mount *mount = arg;
-    timer_stop(mount->lifetimes->retry);
-    send_removals(mount);
-}
-
 static void send_removals(struct mount *mount)
 {
     struct lifetimes *lifetimes = mount->lifetimes;
     const struct call_options options = {
         .timeout_ms = 0 /* as long as the session lives */, .done = removed, .arg = mount};
+    timer_stop(&lifetimes->retry);
     while (lifetimes->ending != NULL && lifetimes->removals < REMOVALS_MAX) {
         Wire__Request *request =
             REQUEST_REMOVE(AT_INO(lifetimes->ending->inode->ino), .owned = true);
@@ -119,7 +113,7 @@ static void send_removals(struct mount *mount)
         enum err err = ERR_OK;
         if (client_call(mount->client, request, &options, &err) == NULL) {
             if (err != ERR_CLOSED) {
-                timer_start(lifetimes->retry, RETRY_MS);
+                timer_start(mount, &lifetimes->retry, RETRY_MS, send_removals);
             }
             return;
         }
@@ -312,20 +306,6 @@ void lifetime_session_lost(struct mount *mount)
     if (count > 0) {
         log_error("lifetime", "lost", "nodes=%llu session=gone", (unsigned long long)count);
     }
-}
-
-enum err lifetimes_new(struct mount *mount)
-{
-    mount->lifetimes = calloc(1, sizeof *mount->lifetimes);
-    return mount->lifetimes != NULL
-               ? timer_new(mount->loop, on_retry, mount, &mount->lifetimes->retry)
-               : ERR_MEMORY;
-}
-
-void lifetimes_free(struct lifetimes *lifetimes)
-{
-    timer_free(lifetimes->retry);
-    free(lifetimes);
 }
 
 void lifetime_done(struct mount *mount)

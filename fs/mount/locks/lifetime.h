@@ -13,6 +13,7 @@
 #include <sys/types.h>
 
 #include "common/err.h"
+#include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/inode.h"
 
@@ -62,14 +63,12 @@ void lifetime_session_lost(struct mount *mount);
 struct lifetimes {
     struct owned *living; /* nodes owned by a process */
     struct owned *ending; /* nodes whose removal is to be sent */
-    struct timer *retry;
+    struct timer retry;
     uint64_t owned_nodes; /* number of nodes owned by a process or an open file */
     bool any;             /* an ephemeral node has been requested */
     uint32_t removals;    /* removals in flight */
     bool foreign_logged;  /* a process that cannot be watched has already been logged */
 };
-enum err lifetimes_new(struct mount *mount); /* Fails with ERR_MEMORY. */
-void lifetimes_free(struct lifetimes *lifetimes);
 
 /* Call at unmount, after all calls have ended. */
 void lifetime_done(struct mount *mount);

@@ -58,7 +58,7 @@ static bool owner_is_busy(const struct lock_task *lock)
 {
     const struct mount *mount = lock->task.mount;
     const struct lock_task *other = NULL;
-    DL_FOREACH2(mount->lock_tasks, other, next)
+    DL_FOREACH2(mount->locks->tasks, other, next)
     {
         if (other->task.req == NULL && is_of_same_owner(other, lock)) {
             return true;
@@ -83,7 +83,7 @@ static bool has_turn(const struct lock_task *lock)
 
 static struct lock_task *next_in_turn(const struct mount *mount)
 {
-    struct lock_task *lock = mount->lock_tasks;
+    struct lock_task *lock = mount->locks->tasks;
     while (lock != NULL && (!lock->awaits_turn || !has_turn(lock))) {
         lock = lock->next;
     }
@@ -126,11 +126,11 @@ static bool waits(const struct lock_task *lock)
 
 void lock_session_lost(struct mount *mount)
 {
-    struct lock_task *lock = mount->lock_tasks;
+    struct lock_task *lock = mount->locks->tasks;
     while (lock != NULL) {
         if (waits(lock)) {
             task_fail(&lock->task, ERR_SESSION_EXPIRED);
-            lock = mount->lock_tasks; /* Restart: other tasks may have ended too. */
+            lock = mount->locks->tasks; /* Restart: other tasks may have ended too. */
         } else {
             lock = lock->next;
         }
@@ -228,7 +228,7 @@ static void lose(struct task *task)
 void lock_granted(struct mount *mount, const Wire__Event *event)
 {
     struct lock_task *lock = NULL;
-    DL_SEARCH_SCALAR(mount->lock_tasks, lock, ticket, event->ticket);
+    DL_SEARCH_SCALAR(mount->locks->tasks, lock, ticket, event->ticket);
     if (lock != NULL && waits(lock)) {
         /* waits() is false for a task that is being canceled. Such a task learns of the grant from the answer to its
          * cancel request instead. */
@@ -277,7 +277,7 @@ static void query_ticket(struct lock_task *lock)
 void lock_query_tickets(struct mount *mount, bool only_due)
 {
     struct lock_task *lock = NULL;
-    DL_FOREACH2(mount->lock_tasks, lock, next)
+    DL_FOREACH2(mount->locks->tasks, lock, next)
     {
         if (waits(lock) && (lock->query_is_due || !only_due)) {
             query_ticket(lock);
@@ -332,7 +332,7 @@ static void ask(struct task *task)
 static bool is_requested_again(const struct lock_task *lock)
 {
     const struct lock_task *other = NULL;
-    DL_FOREACH2(lock->task.mount->lock_tasks, other, next)
+    DL_FOREACH2(lock->task.mount->locks->tasks, other, next)
     {
         if (is_of_same_owner(other, lock) &&
             other->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
@@ -428,7 +428,7 @@ static void ended(struct task *task)
 {
     struct lock_task *lock = (void *)task;
     struct release *release = task->release;
-    DL_DELETE2(task->mount->lock_tasks, lock, previous, next);
+    DL_DELETE2(task->mount->locks->tasks, lock, previous, next);
     if (!lock->asks) {
         return;
     }
@@ -453,7 +453,7 @@ static struct lock_task *lock_task_new(fuse_req_t req, const struct fuse_file_in
     if (lock != NULL) {
         lock->wanted = *wanted;
         lock->task.ended = ended;
-        DL_APPEND2(lock->task.mount->lock_tasks, lock, previous, next);
+        DL_APPEND2(lock->task.mount->locks->tasks, lock, previous, next);
     }
     return lock;
 }

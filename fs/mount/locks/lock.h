@@ -13,7 +13,7 @@
 /* A lock request on an open file. */
 struct lock_task {
     struct task task;
-    struct lock_task *previous; /* in mount->lock_tasks */
+    struct lock_task *previous; /* in mount->locks->tasks */
     struct lock_task *next;
     struct lock_wanted wanted;
     bool asks;         /* the request has begun to lock or unlock; false for a query */

@@ -11,15 +11,6 @@
  * also the shortest time between two barriers. */
 #define OPEN_MS 100u
 
-void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age)
-{
-    handle->opened_mark = age.mark;
-    if (!age.is_synced && !mount->options->nolock) {
-        handle->path = PATH_UNCHECKED;
-        timer_start(mount->path_timer, OPEN_MS);
-    }
-}
-
 void opened_path_settle(struct mount *mount, struct handle *handle)
 {
     if (handle->path == PATH_UNCHECKED) {
@@ -31,9 +22,9 @@ void opened_path_settle(struct mount *mount, struct handle *handle)
 static void barrier_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct mount *mount = arg;
-    uint64_t sent_ms = mount->path_barrier_ms;
+    uint64_t sent_ms = mount->opened_paths->barrier_ms;
     (void)answer;
-    mount->path_barrier_ms = 0;
+    mount->opened_paths->barrier_ms = 0;
     if (err != ERR_OK || mount->events_missing) {
         return; /* The timer tries again. */
     }
@@ -44,30 +35,33 @@ static void barrier_answered(void *arg, enum err err, const Wire__Answer *answer
     }
 }
 
-static void on_timer(void *arg)
+static void on_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     const struct handle *oldest = mount->handles;
     while (oldest != NULL && oldest->path != PATH_UNCHECKED) {
         oldest = oldest->all_next;
     }
     if (oldest == NULL || mount->client == NULL) {
-        timer_stop(mount->path_timer);
+        timer_stop(&mount->opened_paths->timer);
         return;
     }
     uint64_t now_ms = uv_now(mount->loop);
-    if (now_ms - oldest->opened_ms < OPEN_MS || mount->path_barrier_ms != 0 ||
+    if (now_ms - oldest->opened_ms < OPEN_MS || mount->opened_paths->barrier_ms != 0 ||
         mount_status(mount).leader == 0) {
         return;
     }
     const struct call_options options = {.done = barrier_answered, .arg = mount, .is_upkeep = true};
     enum err err = ERR_OK;
     if (client_call(mount->client, REQUEST_SYNC(), &options, &err) != NULL) {
-        mount->path_barrier_ms = now_ms;
+        mount->opened_paths->barrier_ms = now_ms;
     }
 }
 
-enum err opened_paths_new(struct mount *mount)
+void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age)
 {
-    return timer_new(mount->loop, on_timer, mount, &mount->path_timer);
+    handle->opened_mark = age.mark;
+    if (!age.is_synced && !mount->options->nolock) {
+        handle->path = PATH_UNCHECKED;
+        timer_start(mount, &mount->opened_paths->timer, OPEN_MS, on_timer);
+    }
 }

@@ -17,5 +17,8 @@ void opened_path_begin(struct mount *mount, struct handle *handle, struct path_a
  * all changes that it has missed. */
 void opened_path_settle(struct mount *mount, struct handle *handle);
 
-/* Creates mount->path_timer. Fails with ERR_MEMORY. */
-enum err opened_paths_new(struct mount *mount);
+/* mount->opened_paths. */
+struct opened_paths {
+    struct timer timer;
+    uint64_t barrier_ms; /* loop time at which the barrier in flight was sent, or 0 */
+};

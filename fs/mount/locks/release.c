@@ -2,7 +2,7 @@
  *
  * Waits for the necessary publishes, then sends each unlock as a LockOp and retries it.
  *
- * Invariant: a release stays in mount->releases from its start until the ensemble has answered, so that new lock
+ * Invariant: a release stays in mount->locks->releases from its start until the ensemble has answered, so that new lock
  * requests can wait for it. The kernel reuses owner numbers, so a late unlock could otherwise release a newer lock.
  */
 #include "fs/mount/locks/release.h"
@@ -48,7 +48,7 @@ static void release_end(struct release *release, enum err err)
     struct mount *mount = release->mount;
     struct task *task = release->task;
     /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the first has a next unless it is alone. */
-    DL_DELETE2(mount->releases, release, previous, next);
+    DL_DELETE2(mount->locks->releases, release, previous, next);
     release_free(release);
     if (task != NULL) {
         task->release = NULL;
@@ -98,17 +98,16 @@ static bool release_send(struct release *release)
     return true;
 }
 
-static void on_retry(void *arg)
+static void on_retry(struct mount *mount)
 {
-    struct mount *mount = arg;
-    timer_stop(mount->lock_timer);
-    struct release *release = mount->releases;
+    timer_stop(&mount->locks->timer);
+    struct release *release = mount->locks->releases;
     while (release != NULL) {
         bool is_ready = !release->sent && release->flush.mount == NULL;
         bool has_ended = is_ready && !release_send(release);
         /* If the release has ended, restart from the head of the list, because other releases may have ended with
          * it. */
-        release = has_ended ? mount->releases : release->next;
+        release = has_ended ? mount->locks->releases : release->next;
     }
     lock_query_tickets(mount, true /* only_due */);
     lock_resume(mount);
@@ -116,7 +115,7 @@ static void on_retry(void *arg)
 
 void release_try_later(struct mount *mount)
 {
-    timer_start(mount->lock_timer, RETRY_MS);
+    timer_start(mount, &mount->locks->timer, RETRY_MS, on_retry);
 }
 
 static void flushed(struct unlock_flush *flush)
@@ -142,7 +141,7 @@ void release_begin(struct release *release, enum release_behind behind)
     release->behind_writes = behind == RELEASE_BEHIND_WRITES;
     release->session = status.session;
     release->flush.done = flushed;
-    DL_APPEND2(mount->releases, release, previous, next);
+    DL_APPEND2(mount->locks->releases, release, previous, next);
     if (behind == RELEASE_BEHIND_WRITES) {
         waits = unlock_flush_begin(&release->flush, mount, release->lock.holder);
     } else if (behind == RELEASE_BEHIND_SENT) {
@@ -178,7 +177,7 @@ bool release_is_in_flight(const struct mount *mount, const struct inode *inode,
                           Wire__LockSpace space, uint64_t owner)
 {
     const struct release *release = NULL;
-    DL_FOREACH2(mount->releases, release, next)
+    DL_FOREACH2(mount->locks->releases, release, next)
     {
         if (release->inode == inode && release->lock.space == space &&
             release->lock.owner == owner) {
@@ -191,18 +190,13 @@ bool release_is_in_flight(const struct mount *mount, const struct inode *inode,
 bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool sent)
 {
     const struct release *release = NULL;
-    DL_FOREACH2(mount->releases, release, next)
+    DL_FOREACH2(mount->locks->releases, release, next)
     {
         if (release->inode == inode && !release->only_publishes && (sent || !release->sent)) {
             return true;
         }
     }
     return false;
-}
-
-enum err locks_new(struct mount *mount)
-{
-    return timer_new(mount->loop, on_retry, mount, &mount->lock_timer);
 }
 
 static void free_all(struct release **list)
@@ -217,7 +211,7 @@ static void free_all(struct release **list)
 
 void release_done(struct mount *mount)
 {
-    free_all(&mount->releases);
+    free_all(&mount->locks->releases);
     struct handle *handle = NULL;
     DL_FOREACH2(mount->handles, handle, all_next)
     {

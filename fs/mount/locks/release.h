@@ -45,7 +45,7 @@ enum owner_state {
 struct release {
     struct mount *mount;
     struct inode *inode;      /* one reference */
-    struct release *previous; /* in handle->locks, later in mount->releases */
+    struct release *previous; /* in handle->locks, later in mount->locks->releases */
     struct release *next;
     struct lock_wanted lock; /* the unlock to send; its type is NONE */
     enum owner_state state;  /* lock.c: valid until the release begins */
@@ -98,8 +98,13 @@ bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool
 /* Schedules a retry of the unlocks and lock queries that did not fit into the client's queue. */
 void release_try_later(struct mount *mount);
 
-/* Creates mount->lock_timer. Fails with ERR_MEMORY. */
-enum err locks_new(struct mount *mount);
+/* mount->locks. */
+struct locks {
+    struct lock_task *tasks;  /* lock requests in progress (lock.c) */
+    struct release *releases; /* unlocks in progress */
+    struct timer timer;       /* repeats calls that did not fit into the client's queue */
+    struct watched *watched;  /* processes watched for their exit, by pid (watched.c) */
+};
 
 /* Call at unmount, after all calls have ended. */
 void release_done(struct mount *mount);

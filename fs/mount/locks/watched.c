@@ -13,6 +13,7 @@
 
 #include "common/check.h"
 #include "common/table.h"
+#include "fs/mount/locks/release.h"
 
 struct watched {
     struct mount *mount;
@@ -39,7 +40,7 @@ static void leave(struct watcher *watcher)
 /* Stops polling the process, and calls the remaining watchers. */
 static void end(struct watched *watched)
 {
-    HASH_DEL(watched->mount->watched, watched);
+    HASH_DEL(watched->mount->locks->watched, watched);
     watched->ended = true;
     while (watched->watchers != NULL) { /* A callback may remove other watchers. */
         struct watcher *watcher = watched->watchers;
@@ -71,7 +72,7 @@ static enum err watched_new(struct mount *mount, struct process *process, struct
     watched->mount = mount;
     watched->process = *process;
     watched->poll.data = watched;
-    HASH_ADD(hh, mount->watched, process.tgid, sizeof watched->process.tgid, watched);
+    HASH_ADD(hh, mount->locks->watched, process.tgid, sizeof watched->process.tgid, watched);
     if (watched->hh.tbl == NULL) {
         uv_close((uv_handle_t *)&watched->poll, on_closed);
         return ERR_MEMORY;
@@ -93,7 +94,7 @@ enum err watched_join(struct mount *mount, pid_t tid, enum process_relative rela
         return ERR_LIMIT;
     }
     struct watched *watched = NULL;
-    HASH_FIND(hh, mount->watched, &process.tgid, sizeof process.tgid, watched);
+    HASH_FIND(hh, mount->locks->watched, &process.tgid, sizeof process.tgid, watched);
     if (watched != NULL && process_is_gone(&watched->process)) {
         end(watched); /* The pid has been reused. */
         watched = NULL;
@@ -135,5 +136,5 @@ pid_t watched_tgid(const struct watcher *watcher)
 
 uint64_t watched_count(const struct mount *mount)
 {
-    return HASH_COUNT(mount->watched);
+    return HASH_COUNT(mount->locks->watched);
 }

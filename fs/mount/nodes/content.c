@@ -2,8 +2,8 @@
  *
  * Holds file contents, and derives each version from the one before it.
  *
- * Invariant 1: mount->cached_bytes is the sum of the lengths of all inode->content. The idle contents, which are in
- * mount->idle_small and mount->idle_large, total at most options->cache_bytes. Every evictable content is idle.
+ * Invariant 1: mount->contents.bytes is the sum of the lengths of all inode->content. The idle contents, which are in
+ * mount->contents.idle_small and mount->contents.idle_large, total at most options->cache_bytes. Every evictable content is idle.
  * Invariant 2: contents that share a block are complete, and each is a prefix of the first block->used bytes.
  */
 #include "fs/mount/nodes/content.h"
@@ -238,22 +238,23 @@ struct content *content_after_event(struct content *old, const Wire__Event *even
 
 static struct idle_contents *idle_list_of(struct mount *mount, const struct inode *inode)
 {
-    return inode->content->len > DATA_CHUNK_BYTES ? &mount->idle_large : &mount->idle_small;
+    return inode->content->len > DATA_CHUNK_BYTES ? &mount->contents.idle_large
+                                                  : &mount->contents.idle_small;
 }
 
 static void set_idle(struct mount *mount, struct inode *inode, bool is_idle)
 {
-    if (inode->content == NULL || inode->is_content_idle == is_idle) {
+    if (inode->content == NULL || (inode->idle_previous != NULL) == is_idle) {
         return;
     }
     struct idle_contents *list = idle_list_of(mount, inode);
-    inode->is_content_idle = is_idle;
     if (is_idle) {
         list->bytes += inode->content->len;
-        DL_APPEND2(list->first, inode, content_previous, content_next);
+        DL_APPEND2(list->first, inode, idle_previous, idle_next);
     } else {
         list->bytes -= inode->content->len;
-        DL_DELETE2(list->first, inode, content_previous, content_next);
+        DL_DELETE2(list->first, inode, idle_previous, idle_next);
+        inode->idle_previous = NULL;
     }
 }
 
@@ -263,8 +264,8 @@ struct content *content_take(struct mount *mount, struct inode *inode)
     if (content == NULL) {
         return NULL;
     }
-    CHECK_OP(mount->cached_bytes, >=, content->len);
-    mount->cached_bytes -= content->len;
+    CHECK_OP(mount->contents.bytes, >=, content->len);
+    mount->contents.bytes -= content->len;
     set_idle(mount, inode, false);
     inode->content = NULL;
     inode->content_number++;
@@ -278,13 +279,13 @@ void content_drop(struct mount *mount, struct inode *inode)
 
 bool content_is_evictable(const struct inode *inode)
 {
-    return inode->refs == inode->refills + inode->prefetches && !inode->gone;
+    return inode->refs == inode->refills + inode->ahead.refs && !inode->gone;
 }
 
 void content_note_use(struct mount *mount, struct inode *inode)
 {
-    struct idle_contents *small = &mount->idle_small;
-    struct idle_contents *large = &mount->idle_large;
+    struct idle_contents *small = &mount->contents.idle_small;
+    struct idle_contents *large = &mount->contents.idle_large;
     set_idle(mount, inode, content_is_evictable(inode));
     /* The kind that takes more room gives way. So one pass over large files does not evict all configuration. */
     while (small->bytes + large->bytes > mount->options->cache_bytes) {
@@ -302,7 +303,7 @@ void content_set(struct mount *mount, struct inode *inode, struct content *conte
     content_drop(mount, inode);
     inode->content_number++;
     inode->content = content;
-    mount->cached_bytes += content->len;
+    mount->contents.bytes += content->len;
     content_note_use(mount, inode);
 }
 

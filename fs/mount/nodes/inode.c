@@ -123,7 +123,7 @@ static void inode_free(struct mount *mount, struct inode *inode)
     listing_drop(mount, inode);
     HASH_DEL(mount->inodes, inode);
     handover_node_free(mount->handover, inode->record);
-    buffer_done(&inode->xattrs);
+    buffer_done(&inode->xattrs.cached);
     free(inode->name);
     free(inode);
 }
@@ -132,7 +132,7 @@ static void free_if_unused(struct mount *mount, struct inode *inode)
 {
     if (inode->refs == 0 && !inode_has_lookups(inode)) {
         inode_free(mount, inode);
-    } else if (!inode->is_content_idle) {
+    } else if (inode->idle_previous == NULL) {
         content_note_use(mount, inode);
     }
 }

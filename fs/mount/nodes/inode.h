@@ -39,7 +39,7 @@ struct inode {
     uint32_t refills; /* those of `refs` that refill.c holds; they do not keep the content cached */
     bool promised;    /* the replica has promised to report changes of this node */
     bool gone;        /* removed from the tree */
-    bool awaits_copy; /* removed.c: the file is in mount->removed */
+    bool awaits_copy; /* removed.c: the file is in mount->removals */
     /* True if the kernel may have cached pages of the file. Pages of an old version (version.h) do not count, because
      * a change of the file leaves those pages valid. */
     bool pages;
@@ -52,27 +52,41 @@ struct inode {
         uint64_t nlookup; /* nlookup[FACE_DIR] when it began to move */
         uint64_t aliases; /* lookup count of all aliases; each is one of `refs` */
     } dentry;
-    uint64_t names_mark; /* mount->change_count when this directory's entries last changed */
-    /* Key under which this directory's names are cached, or 0 if none are (names.c). */
-    uint64_t names_number;
-    bool has_all_names;    /* all names are cached, or marked as changed (names.c) */
-    bool was_listed;       /* a program has listed or made the directory (names.c) */
-    bool has_listed_names; /* some cached names come from a listing, not from lookups (names.c) */
-    uint32_t added_names;  /* names that other hosts have added since has_all_names was set */
+    /* The cached names of a directory (names.c). */
+    struct dir_names {
+        uint64_t mark;   /* mount->change_count when they last changed */
+        uint64_t number; /* the key under which they are cached, or 0 if none are */
+        bool has_all;    /* all names are cached, or marked as changed */
+        bool has_listed; /* some come from a listing, not from lookups */
+        bool was_listed; /* a program has listed or made the directory */
+        uint32_t added;  /* names that other hosts have added since has_all was set */
+    } names;
+    /* The listings of a directory (listing.c). */
+    struct dir_listing {
+        struct listing *page; /* a page of the children, or NULL */
+        uint32_t running;     /* number of listings that the kernel has in progress */
+        uint32_t ends;        /* number of replies that ended a listing (listing_cookie) */
+        /* Until this time (CLOCK_MONOTONIC), the kernel may still store parts of an outdated listing. 0 if no name has ever
+ * changed during a listing. */
+        uint64_t changing_until_ms;
+    } listing;
 
-    struct prefetch *prefetch; /* the state of reading ahead in this directory, or NULL */
-    uint32_t prefetches;       /* those of `refs` that prefetches hold; they count like `refills` */
-    uint32_t unread_bytes;     /* length of the data fetched ahead, until the file is opened */
+    /* Reading ahead (prefetch.h). */
+    struct ahead {
+        struct prefetch *prefetch; /* the state of this directory, or NULL */
+        uint32_t refs; /* those of inode->refs that prefetches hold; they count like `refills` */
+        uint32_t unread_bytes; /* length of the data fetched ahead, until the file is opened */
+    } ahead;
 
     struct content *content; /* newest committed data known, or NULL; can lack chunks (content.h) */
     uint32_t content_number; /* counts changes of `content` */
-    bool is_content_idle;    /* the content counts toward the option cache= (content.c) */
+    /* The links in mount->contents, or NULL. Only a content in those lists counts toward the option cache=. */
+    struct inode *idle_previous;
+    struct inode *idle_next;
     /* The last byte of the data that has this mzxid. It is known even if the content is not (inval_extend). */
     uint8_t last_byte;
     uint64_t last_byte_mzxid;
-    uint64_t appended_ms; /* loop time of this host's last append (publish.c) */
-    struct inode *content_previous;
-    struct inode *content_next;
+    uint64_t appended_ms;      /* loop time of this host's last append (publish.c) */
     struct fetch *fetch;       /* the fetch of the data in progress, or NULL (fetch.c) */
     struct handle *handles;    /* open files (handle.c) */
     uint32_t dead_handles;     /* how many of them are dead */
@@ -84,21 +98,18 @@ struct inode {
     struct owned *owned;       /* set if the node's lifetime is tied to an owner (lifetime.c) */
     /* quota.c: the file may grow to this length without exceeding the quota of its directories */
     uint64_t quota_length;
-    struct buffer xattrs;    /* ops_xattr.c: cache of the stored attributes */
-    uint64_t xattrs_azxid;   /* attr.azxid when `xattrs` was cached; 0 if not cached */
-    bool showed_capability;  /* the kernel has read a file capability and not removed it */
-    struct listing *listing; /* a page of the children, or NULL (listing.c) */
-    uint32_t listings;       /* number of listings that the kernel has in progress (listing.c) */
-    uint32_t listing_ends;   /* number of replies that ended a listing (listing_cookie) */
-    /* Until this time (CLOCK_MONOTONIC), the kernel may still store parts of an outdated listing of this directory
-     * (listing.h). 0 if no name has ever changed during a listing. */
-    uint64_t listings_ms;
+    /* The stored extended attributes (ops_xattr.c). */
+    struct inode_xattrs {
+        struct buffer cached;
+        uint64_t azxid;         /* attr.azxid when they were cached; 0 if they are not */
+        bool showed_capability; /* the kernel has read a file capability and not removed it */
+    } xattrs;
 };
 
 /* The name under which a directory's own data appears as a file in that directory. */
 #define DATA_NAME ".znode-data"
 
-/* The directory in the mount's root that holds the mount's own files (own/own.h). The nodeids of those files have the
+/* The directory in the mount's root that holds the mount's own files (control/own.h). The nodeids of those files have the
  * highest bit set, unlike the nodeids of the tree. */
 #define OWN_NAME   ".quorumfs"
 #define OWN_NODEID (1ull << 63)

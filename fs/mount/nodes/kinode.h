@@ -14,7 +14,7 @@
  *
  * Most files only use slot 0. All other kinodes are "additional". An O_TMPFILE file has a temporary nodeid, which
  * becomes an additional kinode when the file gets a name. Temporary nodeids with the face of a directory belong to the
- * view of the past (view/view.h).
+ * view of the past (past/view.h).
  */
 #pragma once
 

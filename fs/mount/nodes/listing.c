@@ -64,18 +64,18 @@ enum err listing_keep(struct mount *mount, struct inode *inode, uint64_t from,
     if (answer->grant != MIRROR_GRANT) {
         mount->grant_seen = MAX(mount->grant_seen, answer->grant);
     }
-    inode->listing = listing;
+    inode->listing.page = listing;
     DL_APPEND2(mount->listings, listing, previous, next);
     return ERR_OK;
 }
 
 void listing_drop(struct mount *mount, struct inode *inode)
 {
-    struct listing *listing = inode->listing;
+    struct listing *listing = inode->listing.page;
     if (listing == NULL) {
         return;
     }
-    inode->listing = NULL;
+    inode->listing.page = NULL;
     DL_DELETE2(mount->listings, listing, previous, next);
     bool has_promises = listing->grant != 0 && listing->grant != MIRROR_GRANT;
     for (size_t i = 0; i < listing->count && has_promises && mount->client != NULL; i++) {
@@ -99,7 +99,8 @@ static bool lists_node(const struct listing *listing, uint64_t ino)
 void listing_of_child_drop(struct mount *mount, const struct inode *child)
 {
     struct inode *parent = inode_find(mount, child->attr.parent);
-    if (parent != NULL && parent->listing != NULL && lists_node(parent->listing, child->ino)) {
+    if (parent != NULL && parent->listing.page != NULL &&
+        lists_node(parent->listing.page, child->ino)) {
         listing_drop(mount, parent);
     }
 }
@@ -118,10 +119,10 @@ void listings_of_file_drop(struct mount *mount, uint64_t ino)
 
 uint64_t listing_cookie(struct inode *inode, size_t index)
 {
-    const struct listing *listing = inode->listing;
+    const struct listing *listing = inode->listing.page;
     uint64_t cookie = listing->entries[index].cookie;
     bool is_last = listing->end && index + 1 == listing->count;
-    return is_last && cookie < INT64_MAX - UINT32_MAX ? cookie + ++inode->listing_ends : cookie;
+    return is_last && cookie < INT64_MAX - UINT32_MAX ? cookie + ++inode->listing.ends : cookie;
 }
 
 bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_index)
@@ -153,25 +154,25 @@ bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_in
 
 void listing_begun(struct inode *inode)
 {
-    inode->listings++;
+    inode->listing.running++;
 }
 
 void listing_outdated(struct inode *inode)
 {
     uint64_t now_ms = clock_monotonic_ms();
-    if (inode->listings > 0 || now_ms < inode->listings_ms) {
-        inode->listings_ms = now_ms + CONSUMED_MS;
+    if (inode->listing.running > 0 || now_ms < inode->listing.changing_until_ms) {
+        inode->listing.changing_until_ms = now_ms + CONSUMED_MS;
     }
-    inode->listings = 0; /* This also forgets listings that programs have abandoned. */
+    inode->listing.running = 0; /* This also forgets listings that programs have abandoned. */
 }
 
 bool listing_ended(struct inode *inode)
 {
-    inode->listings -= inode->listings > 0 ? 1 : 0;
+    inode->listing.running -= inode->listing.running > 0 ? 1 : 0;
     return listing_is_changing(inode);
 }
 
 bool listing_is_changing(const struct inode *inode)
 {
-    return clock_monotonic_ms() < inode->listings_ms;
+    return clock_monotonic_ms() < inode->listing.changing_until_ms;
 }

@@ -2,7 +2,7 @@
  *
  * The table of cached names.
  *
- * Invariant: a name is keyed by its directory's names_number. Resetting that number forgets all names of the directory
+ * Invariant: a name is keyed by its directory's names.number. Resetting that number forgets all names of the directory
  * at once; the orphaned entries are evicted when they are the oldest.
  */
 #include "fs/mount/nodes/names.h"
@@ -15,10 +15,10 @@
 #include "common/limits.h"
 
 /* Stands for the ino of a name that has changed and must be looked up again. It is needed in a directory with
- * has_all_names, where removing the name from the cache would mean that the name does not exist. */
+ * names.has_all, where removing the name from the cache would mean that the name does not exist. */
 #define CHANGED (NAMES_NO_NODE - 1)
 
-/* A directory loses has_all_names after this many new names of other hosts, so that they cannot fill the cache. */
+/* A directory loses names.has_all after this many new names of other hosts, so that they cannot fill the cache. */
 #define ADDED_NAMES_MAX 256u
 
 struct name_key {
@@ -33,18 +33,10 @@ struct known_name {
     struct name_key key; /* allocated only up to the end of the name */
 };
 
-struct names {
-    struct known_name *table;
-    uint64_t numbers; /* the last names_number assigned */
-    /* The highest names_number among the evicted names. A directory with this number or a lower one may have lost a
-     * name, so its has_all_names cannot be trusted. */
-    uint64_t evicted;
-};
-
 static size_t key_set(struct name_key *key, const struct inode *dir, const void *name, size_t len)
 {
     CHECK(len > 0 && len <= NAME_BYTES_SHOWN);
-    key->dir_number = dir->names_number;
+    key->dir_number = dir->names.number;
     memcpy(key->name, name, len);
     return offsetof(struct name_key, name) + len;
 }
@@ -54,7 +46,7 @@ static struct known_name *name_find(const struct mount *mount, const struct inod
 {
     struct name_key key;
     struct known_name *known = NULL;
-    if (dir->names_number != 0) {
+    if (dir->names.number != 0) {
         size_t key_len = key_set(&key, dir, name, len);
         HASH_FIND(hh, mount->names->table, &key, key_len, known);
     }
@@ -71,7 +63,7 @@ static void name_drop(struct names *names, struct known_name *known)
 static bool is_in_use(struct mount *mount, const struct known_name *known)
 {
     const struct inode *dir = inode_find(mount, known->dir);
-    return dir != NULL && dir->names_number == known->key.dir_number &&
+    return dir != NULL && dir->names.number == known->key.dir_number &&
            inode_find(mount, known->ino) != NULL;
 }
 
@@ -108,18 +100,18 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
     make_room(mount);
     known = malloc(offsetof(struct known_name, key.name) + len);
     if (known == NULL) {
-        dir->has_all_names = false;
+        dir->names.has_all = false;
         return;
     }
-    if (dir->names_number == 0) {
-        dir->names_number = ++mount->names->numbers;
+    if (dir->names.number == 0) {
+        dir->names.number = ++mount->names->numbers;
     }
     known->dir = dir->ino;
     known->ino = ino;
     size_t key_len = key_set(&known->key, dir, name, len);
     HASH_ADD_KEYPTR(hh, mount->names->table, &known->key, key_len, known);
     if (known->hh.tbl == NULL) {
-        dir->has_all_names = false;
+        dir->names.has_all = false;
         free(known);
     }
 }
@@ -127,7 +119,7 @@ void names_learn(struct mount *mount, struct inode *dir, const void *name, size_
 void names_learn_removed(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
-    if (!dir->has_all_names || !dir->was_listed || len > SHORT_NAME_BYTES_MAX) {
+    if (!dir->names.has_all || !dir->names.was_listed || len > SHORT_NAME_BYTES_MAX) {
         names_learn(mount, dir, name, len, NAMES_NO_NODE);
     } else if (known != NULL) {
         name_drop(mount->names, known);
@@ -136,25 +128,25 @@ void names_learn_removed(struct mount *mount, struct inode *dir, const void *nam
 
 void names_learn_empty(struct mount *mount, struct inode *dir)
 {
-    dir->names_number = ++mount->names->numbers;
-    dir->has_all_names = true;
-    dir->was_listed = true;
+    dir->names.number = ++mount->names->numbers;
+    dir->names.has_all = true;
+    dir->names.was_listed = true;
 }
 
 uint64_t names_begin_listing(struct mount *mount, struct inode *dir)
 {
-    if (dir->names_number <= mount->names->evicted) {
+    if (dir->names.number <= mount->names->evicted) {
         names_forget_all(dir);
-        dir->names_number = ++mount->names->numbers;
+        dir->names.number = ++mount->names->numbers;
     }
-    return dir->names_number;
+    return dir->names.number;
 }
 
 bool names_learn_listed(struct mount *mount, struct inode *dir, const void *name, size_t len,
                         uint64_t ino)
 {
     const struct known_name *known = name_find(mount, dir, name, len);
-    dir->has_listed_names = dir->has_listed_names || known == NULL || known->ino != ino;
+    dir->names.has_listed = dir->names.has_listed || known == NULL || known->ino != ino;
     names_learn(mount, dir, name, len, ino);
     /* The short form of a long name is not cached (names_forget). */
     return len <= SHORT_NAME_BYTES_MAX && name_find(mount, dir, name, len) != NULL;
@@ -162,17 +154,17 @@ bool names_learn_listed(struct mount *mount, struct inode *dir, const void *name
 
 void names_end_listing(struct inode *dir)
 {
-    dir->has_listed_names = dir->has_listed_names || !dir->has_all_names;
-    dir->has_all_names = true;
-    dir->added_names = 0;
+    dir->names.has_listed = dir->names.has_listed || !dir->names.has_all;
+    dir->names.has_all = true;
+    dir->names.added = 0;
 }
 
 /* True if a name that is not cached is in no listing. If other hosts might be using the directory, that is certain only
  * while changes are reported. Otherwise a program would miss a new file, for which it could have waited. */
 static bool knows_all(const struct mount *mount, const struct inode *dir)
 {
-    bool is_shared = dir->has_listed_names || dir->added_names > 0;
-    return dir->has_all_names && dir->names_number > mount->names->evicted &&
+    bool is_shared = dir->names.has_listed || dir->names.added > 0;
+    return dir->names.has_all && dir->names.number > mount->names->evicted &&
            !(is_shared && mount->events_missing);
 }
 
@@ -181,9 +173,9 @@ bool names_find(const struct mount *mount, const struct inode *dir, const void *
 {
     const struct known_name *known = name_find(mount, dir, name, len);
     /* The replica decides whether a long name is missing or too long. */
-    bool is_known = known != NULL
-                        ? known->ino != CHANGED
-                        : dir->was_listed && knows_all(mount, dir) && len <= SHORT_NAME_BYTES_MAX;
+    bool is_known = known != NULL ? known->ino != CHANGED
+                                  : dir->names.was_listed && knows_all(mount, dir) &&
+                                        len <= SHORT_NAME_BYTES_MAX;
     if (is_known) {
         *out_ino = known != NULL ? known->ino : NAMES_NO_NODE;
     }
@@ -203,16 +195,16 @@ bool names_has_changed(const struct mount *mount, const struct inode *dir, const
     return known != NULL && known->ino == CHANGED;
 }
 
-/* Normally the name is removed from the cache. In a directory with has_all_names, that would mean that the name does
+/* Normally the name is removed from the cache. In a directory with names.has_all, that would mean that the name does
  * not exist, so the name is marked as CHANGED instead. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);
-    /* A change of a long name always clears has_all_names. Programs can also look up such a name by a shortened form.
+    /* A change of a long name always clears names.has_all. Programs can also look up such a name by a shortened form.
      * The mount cannot compute that form, so it cannot mark the form as changed. */
-    dir->has_all_names = dir->has_all_names && len <= SHORT_NAME_BYTES_MAX &&
-                         (known != NULL || ++dir->added_names <= ADDED_NAMES_MAX);
-    if (dir->has_all_names) {
+    dir->names.has_all = dir->names.has_all && len <= SHORT_NAME_BYTES_MAX &&
+                         (known != NULL || ++dir->names.added <= ADDED_NAMES_MAX);
+    if (dir->names.has_all) {
         names_learn(mount, dir, name, len, CHANGED);
     } else if (known != NULL) {
         name_drop(mount->names, known);
@@ -221,21 +213,14 @@ void names_forget(struct mount *mount, struct inode *dir, const void *name, size
 
 void names_forget_all(struct inode *dir)
 {
-    dir->names_number = 0;
-    dir->has_all_names = false;
-    dir->has_listed_names = false;
+    dir->names.number = 0;
+    dir->names.has_all = false;
+    dir->names.has_listed = false;
 }
 
-enum err names_new(struct mount *mount)
-{
-    mount->names = calloc(1, sizeof *mount->names);
-    return mount->names != NULL ? ERR_OK : ERR_MEMORY;
-}
-
-void names_free(struct names *names)
+void names_done(struct names *names)
 {
     while (names->table != NULL) {
         name_drop(names, names->table);
     }
-    free(names);
 }

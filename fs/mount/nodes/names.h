@@ -25,8 +25,8 @@ void names_learn_removed(struct mount *mount, struct inode *dir, const void *nam
 void names_learn_empty(struct mount *mount, struct inode *dir);
 
 /* These functions cache the names of a listing. Call names_end_listing only if the directory has not changed since the
- * first page, if dir->names_number is still the result of names_begin_listing, and if names_learn_listed has returned
- * true for all names. Lookups of other names then need no request, but only if dir->was_listed is set. Reading ahead must
+ * first page, if dir->names.number is still the result of names_begin_listing, and if names_learn_listed has returned
+ * true for all names. Lookups of other names then need no request, but only if dir->names.was_listed is set. Reading ahead must
  * not make a program miss a new file that it has been told about. */
 uint64_t names_begin_listing(struct mount *mount, struct inode *dir);
 bool names_learn_listed(struct mount *mount, struct inode *dir, const void *name, size_t len,
@@ -49,5 +49,13 @@ bool names_has_changed(const struct mount *mount, const struct inode *dir, const
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len);
 void names_forget_all(struct inode *dir);
 
-enum err names_new(struct mount *mount); /* Fails with ERR_MEMORY. */
-void names_free(struct names *names);
+/* mount->names. */
+struct names {
+    struct known_name *table;
+    uint64_t numbers; /* the last names.number assigned */
+    /* The highest names.number among the evicted names. A directory with this number or a lower one may have lost a
+     * name, so its has_all_names cannot be trusted. */
+    uint64_t evicted;
+};
+
+void names_done(struct names *names);

@@ -120,7 +120,7 @@ void prefetch_note_found(struct mount *mount, struct inode *dir, const struct in
                          struct caller *caller)
 {
     /* Directories do not count, because a single path can lead through many. */
-    if (dir->prefetch != NULL && !inode_has_lookups(child) &&
+    if (dir->ahead.prefetch != NULL && !inode_has_lookups(child) &&
         inode_face(&child->attr) == FACE_FILE) {
         count_use(prefetch_of(mount, dir, caller), CHILD_DIR);
     }
@@ -136,7 +136,7 @@ void prefetch_note_listing(struct mount *mount, struct inode *dir, struct caller
 
 void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller *caller, bool reads)
 {
-    bool is_ahead = inode->unread_bytes != 0;
+    bool is_ahead = inode->ahead.unread_bytes != 0;
     if (is_ahead && inode->publish == NULL && !caller_may(caller, &inode->attr, R_OK)) {
         content_drop(mount, inode);
     }
@@ -162,5 +162,5 @@ void prefetch_note_open(struct mount *mount, struct inode *inode, struct caller 
 
 bool prefetch_may_serve(const struct inode *dir, const struct caller *caller, int access)
 {
-    return !dir->has_listed_names || caller_may(caller, &dir->attr, access);
+    return !dir->names.has_listed || caller_may(caller, &dir->attr, access);
 }

@@ -16,6 +16,7 @@
 #pragma once
 
 #include "fs/mount/base/caller.h"
+#include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/inode.h"
 
 /* Call when a lookup in `dir` has to ask the replica. `has_changed` is true if only a change of that name is the
@@ -47,5 +48,16 @@ bool prefetch_may_serve(const struct inode *dir, const struct caller *caller, in
  * replica, as they would have without reading ahead. */
 void prefetches_drop(struct mount *mount);
 
-enum err prefetches_new(struct mount *mount); /* Fails with ERR_MEMORY. */
-void prefetches_free(struct prefetches *prefetches);
+/* mount->prefetches. */
+struct prefetches {
+    struct prefetch *all;    /* the oldest first */
+    struct prefetch *queued; /* those that have something to request, the most urgent first */
+    struct timer run_timer;
+    struct timer drop_timer;
+    size_t held;           /* the sum of all inode->ahead.refs */
+    uint64_t guessed;      /* children of directories that were listed ahead and not walked yet */
+    uint64_t unread_bytes; /* the sum of all inode->ahead.unread_bytes */
+    unsigned calls;        /* in flight */
+    uint64_t call_bytes;   /* the expected size of their answers */
+    uint64_t window_bytes; /* the limit for call_bytes, set when the first prefetch is made */
+};

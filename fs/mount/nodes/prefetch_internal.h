@@ -50,19 +50,6 @@ struct prefetch {
     bool is_listed;         /* the last page has arrived, or the listing has failed */
 };
 
-struct prefetches {
-    struct prefetch *all;    /* the oldest first */
-    struct prefetch *queued; /* those that have something to request, the most urgent first */
-    struct timer *run_timer;
-    struct timer *drop_timer;
-    size_t held;           /* the sum of all inode->prefetches */
-    uint64_t guessed;      /* children of directories that were listed ahead and not walked yet */
-    uint64_t unread_bytes; /* the sum of all inode->unread_bytes */
-    unsigned calls;        /* in flight */
-    uint64_t call_bytes;   /* the expected size of their answers */
-    uint64_t window_bytes; /* the limit for call_bytes */
-};
-
 /* Returns the prefetch of `dir`, which is made if necessary. Its requests are made for `caller` from now on. Returns
  * NULL if `dir` is NULL, if nothing may be fetched ahead there, or if memory runs out. */
 struct prefetch *prefetch_of(struct mount *mount, struct inode *dir, struct caller *caller);

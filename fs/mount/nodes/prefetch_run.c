@@ -3,7 +3,7 @@
  * Fetches what prefetch.c wants, within the limits, and keeps it for a while.
  *
  * Invariant 1: only the two timers and prefetches_drop free a prefetch.
- * Invariant 2: inode->unread_bytes is 0 unless a prefetch holds the inode.
+ * Invariant 2: inode->ahead.unread_bytes is 0 unless a prefetch holds the inode.
  */
 #include "fs/mount/nodes/prefetch_internal.h"
 
@@ -60,10 +60,12 @@ static struct inode **child_at(const struct buffer *children, size_t index)
 
 /* ---- the queue ---- */
 
-static void run_soon(struct prefetches *prefetches)
+static void on_run_timer(struct mount *mount);
+
+static void run_soon(struct mount *mount)
 {
-    if (prefetches->queued != NULL) {
-        timer_start(prefetches->run_timer, 0);
+    if (mount->prefetches->queued != NULL) {
+        timer_start(mount, &mount->prefetches->run_timer, 0, on_run_timer);
     }
 }
 
@@ -85,7 +87,7 @@ static void enqueue(struct prefetch *prefetch)
     } else if (prefetch->queued_prev == NULL) {
         DL_APPEND2(prefetches->queued, prefetch, queued_prev, queued_next);
     }
-    run_soon(prefetches);
+    run_soon(prefetch->mount);
 }
 
 /* ---- keeping and dropping ---- */
@@ -93,19 +95,19 @@ static void enqueue(struct prefetch *prefetch)
 static void hold(struct mount *mount, struct inode *inode)
 {
     inode_ref(inode);
-    inode->prefetches++;
+    inode->ahead.refs++;
     mount->prefetches->held++;
 }
 
 static void release(struct mount *mount, struct inode *inode)
 {
-    if (inode->prefetches == 1 && inode->unread_bytes != 0) {
+    if (inode->ahead.refs == 1 && inode->ahead.unread_bytes != 0) {
         prefetch_set_read(mount, inode);
         if (content_is_evictable(inode)) {
             content_drop(mount, inode);
         }
     }
-    inode->prefetches--;
+    inode->ahead.refs--;
     mount->prefetches->held--;
     inode_unref(mount, inode);
 }
@@ -148,15 +150,14 @@ static void prefetch_free(struct prefetch *prefetch)
         listing_drop(mount, prefetch->dir);
     }
     release_children(mount, &prefetch->children);
-    prefetch->dir->prefetch = NULL;
+    prefetch->dir->ahead.prefetch = NULL;
     release(mount, prefetch->dir);
     caller_unref(prefetch->caller);
     free(prefetch);
 }
 
-static void on_drop_timer(void *arg)
+static void on_drop_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     struct prefetches *prefetches = mount->prefetches;
     struct prefetch *prefetch = NULL;
     struct prefetch *next = NULL;
@@ -169,10 +170,9 @@ static void on_drop_timer(void *arg)
         }
     }
     if (prefetches->all == NULL) {
-        prefetches->window_bytes = WINDOW_BYTES_MIN;
-        timer_stop(prefetches->drop_timer);
+        timer_stop(&prefetches->drop_timer);
     }
-    run_soon(prefetches);
+    run_soon(mount);
 }
 
 /* ---- calls in flight ---- */
@@ -202,8 +202,8 @@ static void request_end(struct request *request, enum err err)
     prefetches->calls--;
     prefetches->call_bytes -= request->bytes;
     caller_unref(request->waiter.caller);
+    run_soon(request->mount);
     free(request);
-    run_soon(prefetches);
 }
 
 /* ---- pages ---- */
@@ -229,7 +229,7 @@ static bool has_seen_all(const struct prefetch *prefetch)
 {
     const struct inode *dir = prefetch->dir;
     return prefetch->is_listed && prefetch->names_number != 0 &&
-           prefetch->names_number == dir->names_number && prefetch->azxid == dir->attr.azxid &&
+           prefetch->names_number == dir->names.number && prefetch->azxid == dir->attr.azxid &&
            child_count(&prefetch->children) == dir->attr.children;
 }
 
@@ -301,7 +301,7 @@ static void on_page(void *arg, enum err err, const Wire__Answer *answer)
     (void)inode_take(mount, answer->attr, answer->grant, false /* make */);
     if (prefetch == NULL || !take_page(prefetch, from, answer)) {
         discard_page(mount, answer);
-    } else if (from == 0 && prefetch->dir->listing == NULL) {
+    } else if (from == 0 && prefetch->dir->listing.page == NULL) {
         (void)listing_keep(mount, prefetch->dir, from, answer);
     }
 }
@@ -386,7 +386,7 @@ static bool request_data(struct prefetch *prefetch, struct inode *child)
     uint64_t bytes = child->attr.data_bytes;
     uint64_t limit = MIN(PREFETCH_BYTES_MAX, mount->options->cache_bytes / CACHE_SHARE);
     if (bytes == 0 || bytes > MIN(PREFETCH_FILE_BYTES_MAX, limit) || !child->promised ||
-        !content_is_evictable(child) || child->unread_bytes != 0 ||
+        !content_is_evictable(child) || child->ahead.unread_bytes != 0 ||
         content_current(child) != NULL || !caller_may(prefetch->caller, &child->attr, R_OK)) {
         return true;
     }
@@ -402,7 +402,7 @@ static bool request_data(struct prefetch *prefetch, struct inode *child)
         request_end(request, err);
         return true;
     }
-    child->unread_bytes = (uint32_t)bytes;
+    child->ahead.unread_bytes = (uint32_t)bytes;
     mount->prefetches->unread_bytes += bytes;
     return true;
 }
@@ -430,9 +430,8 @@ static bool request_all(struct prefetch *prefetch)
     return true;
 }
 
-static void on_run_timer(void *arg)
+static void on_run_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     struct prefetches *prefetches = mount->prefetches;
     while (prefetches->held > HELD_MAX) {
         prefetch_free(prefetches->all);
@@ -458,7 +457,7 @@ struct prefetch *prefetch_of(struct mount *mount, struct inode *dir, struct call
         !caller_may(caller, &dir->attr, R_OK | X_OK)) {
         return NULL;
     }
-    struct prefetch *prefetch = dir->prefetch;
+    struct prefetch *prefetch = dir->ahead.prefetch;
     if (prefetch == NULL) {
         prefetch = malloc(sizeof *prefetch);
         if (prefetch == NULL) {
@@ -467,9 +466,12 @@ struct prefetch *prefetch_of(struct mount *mount, struct inode *dir, struct call
         *prefetch = (struct prefetch){
             .mount = mount, .dir = dir, .until_ms = uv_now(mount->loop) + KEEP_MS};
         hold(mount, dir);
-        dir->prefetch = prefetch;
+        dir->ahead.prefetch = prefetch;
+        if (mount->prefetches->all == NULL) {
+            mount->prefetches->window_bytes = WINDOW_BYTES_MIN;
+        }
         DL_APPEND(mount->prefetches->all, prefetch);
-        timer_start(mount->prefetches->drop_timer, TICK_MS);
+        timer_start(mount, &mount->prefetches->drop_timer, TICK_MS, on_drop_timer);
     }
     struct caller *before = prefetch->caller;
     prefetch->caller = caller_ref(caller);
@@ -514,10 +516,10 @@ void prefetch_set_walked(struct prefetch *prefetch)
 
 void prefetch_set_read(struct mount *mount, struct inode *inode)
 {
-    if (inode->unread_bytes != 0) {
-        mount->prefetches->unread_bytes -= inode->unread_bytes;
-        inode->unread_bytes = 0;
-        run_soon(mount->prefetches);
+    if (inode->ahead.unread_bytes != 0) {
+        mount->prefetches->unread_bytes -= inode->ahead.unread_bytes;
+        inode->ahead.unread_bytes = 0;
+        run_soon(mount);
     }
 }
 
@@ -525,7 +527,7 @@ void prefetch_set_read(struct mount *mount, struct inode *inode)
 
 void prefetch_note_page(struct inode *dir, uint64_t from, const Wire__Answer *answer)
 {
-    struct prefetch *prefetch = dir->prefetch;
+    struct prefetch *prefetch = dir->ahead.prefetch;
     /* A program that lists a huge directory might want only the names. */
     if (prefetch != NULL && answer->grant != MIRROR_GRANT && listing_is_well_formed(answer) &&
         (from == 0 || child_count(&prefetch->children) < PREFETCH_NODES_MAX)) {
@@ -538,26 +540,4 @@ void prefetches_drop(struct mount *mount)
     while (mount->prefetches->all != NULL) {
         prefetch_free(mount->prefetches->all);
     }
-}
-
-enum err prefetches_new(struct mount *mount)
-{
-    struct prefetches *prefetches = calloc(1, sizeof *prefetches);
-    if (prefetches == NULL) {
-        return ERR_MEMORY;
-    }
-    prefetches->window_bytes = WINDOW_BYTES_MIN;
-    mount->prefetches = prefetches;
-    enum err err = timer_new(mount->loop, on_run_timer, mount, &prefetches->run_timer);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return timer_new(mount->loop, on_drop_timer, mount, &prefetches->drop_timer);
-}
-
-void prefetches_free(struct prefetches *prefetches)
-{
-    timer_free(prefetches->run_timer);
-    timer_free(prefetches->drop_timer);
-    free(prefetches);
 }

@@ -33,6 +33,8 @@ struct refill {
     struct refill_key key;
 };
 
+static void on_timer(struct mount *mount);
+
 static void release_file(struct refill *refill)
 {
     content_fetch_cancel(&refill->waiter);
@@ -54,7 +56,8 @@ static void keep_file(struct refill *refill, struct inode *inode)
 static void refill_free(struct refill *refill)
 {
     release_file(refill);
-    HASH_DEL(refill->mount->refills, refill); // NOLINT(clang-analyzer-core.NullDereference): uthash
+    HASH_DEL(refill->mount->refills->table,
+             refill); // NOLINT(clang-analyzer-core.NullDereference): uthash
     free(refill);
 }
 
@@ -69,18 +72,19 @@ static struct refill *refill_of(struct mount *mount, uint64_t dir, ProtobufCBina
         return NULL;
     }
     memcpy(key.name, name.data, name.len);
-    HASH_FIND(hh, mount->refills, &key, key_len, refill);
+    HASH_FIND(hh, mount->refills->table, &key, key_len, refill);
     if (refill != NULL || !make) {
         return refill;
     }
-    if (HASH_COUNT(mount->refills) >= REFILLS_MAX && !mount->refills->is_looked_up) {
-        refill_free(mount->refills);
+    if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX && !mount->refills->table->is_looked_up) {
+        refill_free(mount->refills->table);
     }
-    if (HASH_COUNT(mount->refills) >= REFILLS_MAX || (refill = malloc(sizeof *refill)) == NULL) {
+    if (HASH_COUNT(mount->refills->table) >= REFILLS_MAX ||
+        (refill = malloc(sizeof *refill)) == NULL) {
         return NULL;
     }
     *refill = (struct refill){.mount = mount, .name_len = name.len, .key = key};
-    HASH_ADD_KEYPTR(hh, mount->refills, &refill->key, key_len, refill);
+    HASH_ADD_KEYPTR(hh, mount->refills->table, &refill->key, key_len, refill);
     if (refill->hh.tbl == NULL) {
         free(refill);
         return NULL;
@@ -96,15 +100,15 @@ static void note_name(struct mount *mount, uint64_t dir, ProtobufCBinaryData nam
 {
     struct inode *old = inode_find(mount, old_ino);
     /* A file that was only fetched ahead is not worth following. */
-    bool was_cached =
-        old != NULL && old->content != NULL && old->unread_bytes == 0 && inode_has_lookups(old);
+    bool was_cached = old != NULL && old->content != NULL && old->ahead.unread_bytes == 0 &&
+                      inode_has_lookups(old);
     if (was_cached) {
         inode_ref(old); /* refill_of can release the last reference. */
     }
     struct refill *refill = refill_of(mount, dir, name, was_cached);
     if (refill != NULL) {
         refill->is_due = has_node;
-        timer_start(mount->refill_timer, TICK_MS);
+        timer_start(mount, &mount->refills->timer, TICK_MS, on_timer);
     }
     if (refill != NULL && was_cached && has_node) {
         keep_file(refill, old);
@@ -209,11 +213,10 @@ static void look_up(struct refill *refill)
     }
 }
 
-static void on_timer(void *arg)
+static void on_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     bool waits = false;
-    for (struct refill *refill = mount->refills; refill != NULL; refill = refill->hh.next) {
+    for (struct refill *refill = mount->refills->table; refill != NULL; refill = refill->hh.next) {
         if (refill->inode != NULL && refill->inode->gone) {
             release_file(refill);
         }
@@ -224,19 +227,14 @@ static void on_timer(void *arg)
         waits = waits || refill->is_due;
     }
     if (!waits) {
-        timer_stop(mount->refill_timer);
+        timer_stop(&mount->refills->timer);
     }
-}
-
-enum err refills_new(struct mount *mount)
-{
-    return timer_new(mount->loop, on_timer, mount, &mount->refill_timer);
 }
 
 void refills_end(struct mount *mount)
 {
-    while (mount->refills != NULL) {
-        refill_free(mount->refills);
+    while (mount->refills->table != NULL) {
+        refill_free(mount->refills->table);
     }
-    timer_stop(mount->refill_timer);
+    timer_stop(&mount->refills->timer);
 }

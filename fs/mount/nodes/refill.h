@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/inode.h"
 
 /* Call for each event, before it is applied. */
@@ -13,7 +14,11 @@ void refill_note_event(struct mount *mount, const Wire__Event *event);
 /* Call when this host has changed a name, for which it gets no event. Releases the file that had the name. */
 void refill_forget(struct mount *mount, uint64_t dir, const char *name, size_t len);
 
-/* Creates mount->refill_timer. Fails with ERR_MEMORY. */
-enum err refills_new(struct mount *mount);
 /* Call after all calls to the replica have ended. */
 void refills_end(struct mount *mount);
+
+/* mount->refills. */
+struct refills {
+    struct refill *table; /* by directory and name, the oldest first */
+    struct timer timer;
+};

@@ -33,7 +33,7 @@ static void removed_end(struct removed *removed)
 {
     struct mount *mount = removed->mount;
     struct inode *inode = removed->inode;
-    DL_DELETE2(mount->removed, removed, previous, next);
+    DL_DELETE2(mount->removals->first, removed, previous, next);
     free(removed);
     inode->awaits_copy = false;
     inode_unref(mount, inode);
@@ -60,13 +60,12 @@ static bool is_finished(const struct removed *removed, uint64_t now_ms)
            inode->publish != NULL || removed->until_ms <= now_ms;
 }
 
-static void on_timer(void *arg)
+static void on_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     uint64_t now_ms = uv_now(mount->loop);
     struct removed *removed = NULL;
     struct removed *next = NULL;
-    DL_FOREACH_SAFE2(mount->removed, removed, next, next)
+    DL_FOREACH_SAFE2(mount->removals->first, removed, next, next)
     {
         if (removed->due_ms > now_ms || removed->waiter.fetch != NULL) {
             continue;
@@ -78,8 +77,8 @@ static void on_timer(void *arg)
             (void)content_fetch(mount, removed->inode, &removed->waiter);
         }
     }
-    if (mount->removed == NULL) {
-        timer_stop(mount->removed_timer);
+    if (mount->removals->first == NULL) {
+        timer_stop(&mount->removals->timer);
     }
 }
 
@@ -118,19 +117,14 @@ void removed_note(struct mount *mount, struct inode *inode)
                                 .waiter.done = copied};
     inode->awaits_copy = true;
     inode_ref(inode);
-    DL_APPEND2(mount->removed, removed, previous, next);
-    timer_start(mount->removed_timer, PAUSE_MS);
+    DL_APPEND2(mount->removals->first, removed, previous, next);
+    timer_start(mount, &mount->removals->timer, PAUSE_MS, on_timer);
 }
 
 void removed_done(struct mount *mount)
 {
-    while (mount->removed != NULL) {
-        content_fetch_cancel(&mount->removed->waiter);
-        removed_end(mount->removed);
+    while (mount->removals->first != NULL) {
+        content_fetch_cancel(&mount->removals->first->waiter);
+        removed_end(mount->removals->first);
     }
-}
-
-enum err removals_new(struct mount *mount)
-{
-    return timer_new(mount->loop, on_timer, mount, &mount->removed_timer);
 }

@@ -9,6 +9,7 @@
  */
 #pragma once
 
+#include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/inode.h"
 
 /* Call when the node has been removed from the tree. May be called more than once. */
@@ -17,5 +18,8 @@ void removed_note(struct mount *mount, struct inode *inode);
 /* Call after all calls to the replica have ended. */
 void removed_done(struct mount *mount);
 
-/* Creates mount->removed_timer. Fails with ERR_MEMORY. */
-enum err removals_new(struct mount *mount);
+/* mount->removals. */
+struct removals {
+    struct removed *first; /* removed files that programs might still use */
+    struct timer timer;
+};

@@ -41,7 +41,7 @@ void stale_names(struct mount *mount, struct inode *dir)
 {
     listing_drop(mount, dir);
     listing_outdated(dir);
-    dir->names_mark = mount->change_count;
+    dir->names.mark = mount->change_count;
 }
 
 void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len)

@@ -9,7 +9,7 @@
  * Invariant 1: an old kinode has readers and no followers.
  * Invariant 2: the handover memory holds the length and hash of each version. So the next mount process does not serve
  * other bytes in their place.
- * Invariant 3: mount->old_versions and mount->old_version_bytes count the versions that have a content.
+ * Invariant 3: mount->old_versions.count and mount->old_versions.bytes count the versions that have a content.
  */
 #include "fs/mount/nodes/version.h"
 
@@ -22,13 +22,13 @@
 static void version_set(struct mount *mount, struct kinode *kinode, struct version version)
 {
     if (kinode->version.content != NULL) {
-        mount->old_versions--;
-        mount->old_version_bytes -= kinode->version.bytes;
+        mount->old_versions.count--;
+        mount->old_versions.bytes -= kinode->version.bytes;
         content_unref(kinode->version.content);
     }
     if (version.content != NULL) {
-        mount->old_versions++;
-        mount->old_version_bytes += version.bytes;
+        mount->old_versions.count++;
+        mount->old_versions.bytes += version.bytes;
         (void)content_ref(version.content);
     }
     kinode->version = version;

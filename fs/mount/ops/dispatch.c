@@ -2,9 +2,9 @@
  *
  * The table of operations for libfuse. Chooses the handler of each kernel request, in one place:
  *
- *   view_operations  requests in the view of the past (view/view.c)
+ *   view_operations  requests in the view of the past (past/view.c)
  *   ops_replayer     requests of a replay worker (ops_replay.c)
- *   own_files        requests about the mount's own files (own/own.c)
+ *   own_files        requests about the mount's own files (control/own.c)
  *   ops_unnamed      requests about a file that has no name yet (ops_unnamed.c)
  *   ops_OPERATION    all other requests (ops.h)
  *

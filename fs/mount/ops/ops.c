@@ -108,10 +108,10 @@ void ops_take_level(void *arg, enum err err, const Wire__Answer *answer)
 bool ops_has_level(struct mount *mount, uint32_t level)
 {
     uint64_t now_ms = uv_now(mount->loop);
-    if (mount->feature_level >= level || mount->level_due_ms > now_ms) {
+    if (mount->feature_level >= level || mount->ops->level_due_ms > now_ms) {
         return mount->feature_level >= level;
     }
-    mount->level_due_ms = now_ms + LEVEL_MS;
+    mount->ops->level_due_ms = now_ms + LEVEL_MS;
     (void)mount_ask(mount, REQUEST_STATUS(), ops_take_level, mount);
     return false;
 }
@@ -196,7 +196,7 @@ static void learn_name(struct named_task *named)
 {
     struct inode *inode = named->task.inode;
     struct inode *parent = named->parent;
-    if (named->is_data || !parent->promised || parent->names_mark > named->task.mark) {
+    if (named->is_data || !parent->promised || parent->names.mark > named->task.mark) {
         return;
     }
     names_learn(named->task.mount, parent, named->name, named->name_len,

@@ -22,6 +22,14 @@
 extern const struct fuse_lowlevel_ops ops_unnamed;
 extern const struct fuse_lowlevel_ops ops_replayer;
 
+/* mount->ops. */
+struct ops {
+    struct statvfs statfs; /* the last statistics received from the replica */
+    uint64_t statfs_ms;    /* when they arrived */
+    uint64_t level_due_ms; /* earliest time to ask for the feature level again */
+    uint64_t aliases;      /* the number of aliases made so far (ops_moved.c) */
+};
+
 /* An operation on a name in a directory. */
 struct named_task {
     struct task task;
@@ -247,6 +255,6 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
  * content (rights.h). */
 bool ops_rights_wait(struct task *task, const struct rights *wanted);
 
-/* ops_statfs.c: ops_refresh_statfs fetches mount->statfs, which serves when no replica answers a STATFS in time. */
+/* ops_statfs.c: ops_refresh_statfs fetches mount->ops->statfs, which serves when no replica answers a STATFS in time. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);
 void ops_refresh_statfs(struct mount *mount);

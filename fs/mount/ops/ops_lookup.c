@@ -87,7 +87,7 @@ static bool lookup_known(struct named_task *named)
     struct mount *mount = named->task.mount;
     const struct inode *parent = named->parent;
     uint64_t ino = 0;
-    if (!parent->promised || parent->gone || mount->reclaiming ||
+    if (!parent->promised || parent->gone || mount->reclaim != RECLAIM_NONE ||
         !prefetch_may_serve(parent, named->task.caller, X_OK) ||
         !names_find(mount, parent, named->name, named->name_len, &ino)) {
         return false;
@@ -353,8 +353,8 @@ static void undo_lookups(const struct list_task *list, size_t from, size_t to)
     struct mount *mount = list->task.mount;
     struct inode *parent = list->task.inode;
     /* Detach the page from its directory, because freeing a child would otherwise free the page. */
-    struct listing *listing = parent->listing;
-    parent->listing = NULL;
+    struct listing *listing = parent->listing.page;
+    parent->listing.page = NULL;
     for (size_t i = from; i < to; i++) {
         struct inode *inode = inode_find(mount, listing->entries[i].attr.ino);
         if (inode != NULL && may_look_up(list, &listing->entries[i])) {
@@ -362,7 +362,7 @@ static void undo_lookups(const struct list_task *list, size_t from, size_t to)
             inode_forget(mount, ops_nodeid_of_name(mount, inode, face, FOR_ANYTHING), 1);
         }
     }
-    parent->listing = listing;
+    parent->listing.page = listing;
     listing_drop(mount, parent);
 }
 
@@ -385,7 +385,7 @@ static void reply_end(struct task *task)
 static void readdir_reply(struct list_task *list, size_t from)
 {
     struct task *task = &list->task;
-    struct listing *listing = task->inode->listing;
+    struct listing *listing = task->inode->listing.page;
     struct fill fill = {.list = list,
                         .bytes = malloc(list->size),
                         .counts_lookups = list->plus && !listing_is_changing(task->inode)};
@@ -439,7 +439,7 @@ static void readdir_done(struct task *task, enum err err, const Wire__Answer *an
         err = listing_keep(task->mount, task->inode, cookie, answer);
     }
     size_t from = 0;
-    if (err == ERR_OK && !listing_find(task->inode->listing, cookie, &from)) {
+    if (err == ERR_OK && !listing_find(task->inode->listing.page, cookie, &from)) {
         err = ERR_MALFORMED;
     }
     if (err != ERR_OK) {
@@ -470,14 +470,14 @@ static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
     list->size = size;
     list->plus = plus;
     if (offset == 0) {
-        inode->was_listed = true;
+        inode->names.was_listed = true;
         prefetch_note_listing(list->task.mount, inode, list->task.caller);
     }
     if (inode->gone) {
         task_reply_ok(&list->task); /* A removed directory is empty. */
-    } else if (inode->listing != NULL && may_begin_with(inode->listing, offset) &&
+    } else if (inode->listing.page != NULL && may_begin_with(inode->listing.page, offset) &&
                prefetch_may_serve(inode, list->task.caller, R_OK) &&
-               listing_find(inode->listing, cookie, &from)) {
+               listing_find(inode->listing.page, cookie, &from)) {
         readdir_reply(list, from);
     } else {
         task_read(

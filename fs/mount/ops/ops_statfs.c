@@ -39,11 +39,11 @@ static void statfs_limit(struct statvfs *out, const Wire__Quota *quota)
 static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct mount *mount = arg;
-    struct statvfs *out = &mount->statfs;
+    struct statvfs *out = &mount->ops->statfs;
     if (err != ERR_OK || answer == NULL) {
         return;
     }
-    mount->statfs_ms = uv_now(mount->loop);
+    mount->ops->statfs_ms = uv_now(mount->loop);
     out->f_blocks = answer->disk_bytes_total / STATFS_BLOCK;
     out->f_bfree = answer->disk_bytes_free / STATFS_BLOCK;
     out->f_bavail = out->f_bfree;
@@ -59,9 +59,9 @@ static void statfs_done(void *arg, enum err err, const Wire__Answer *answer)
 
 void ops_refresh_statfs(struct mount *mount)
 {
-    mount->statfs.f_bsize = STATFS_BLOCK;
-    mount->statfs.f_frsize = STATFS_BLOCK;
-    mount->statfs.f_namemax = MAX(mount->statfs.f_namemax, NAME_BYTES_OLD);
+    mount->ops->statfs.f_bsize = STATFS_BLOCK;
+    mount->ops->statfs.f_frsize = STATFS_BLOCK;
+    mount->ops->statfs.f_namemax = MAX(mount->ops->statfs.f_namemax, NAME_BYTES_OLD);
     (void)mount_ask(mount, REQUEST_STATFS(AT_INO(mount->root_ino)), statfs_done, mount);
 }
 
@@ -73,7 +73,7 @@ static void statfs_reply(struct task *task, enum err err, const Wire__Answer *an
     if (err == ERR_TIMEOUT) {
         ops_refresh_statfs(mount);
     }
-    (void)fuse_reply_statfs(task->req, &mount->statfs);
+    (void)fuse_reply_statfs(task->req, &mount->ops->statfs);
     task_end(task);
 }
 
@@ -85,9 +85,9 @@ void ops_statfs(fuse_req_t req, fuse_ino_t nodeid)
     if (dir != NULL && face == FACE_DIR) {
         recognized_note_statfs(mount, dir, fuse_req_ctx(req)->pid);
     }
-    if (uv_now(mount->loop) - mount->statfs_ms < STATFS_AGE_MS ||
+    if (uv_now(mount->loop) - mount->ops->statfs_ms < STATFS_AGE_MS ||
         mount_status(mount).state != CLIENT_READY) {
-        (void)fuse_reply_statfs(req, &mount->statfs);
+        (void)fuse_reply_statfs(req, &mount->ops->statfs);
         return;
     }
     struct task *task = task_new(req, /* inode */ NULL, sizeof *task);

@@ -102,11 +102,11 @@ static void virtual_answered(struct task *task, enum err err, const Wire__Answer
     }
 }
 
-/* ---- stored attributes: inode->xattrs holds names and values, each prefixed by its be32 length ---- */
+/* ---- stored attributes: inode->xattrs.cached holds names and values, each prefixed by its be32 length ---- */
 
 static bool are_cached(const struct inode *inode)
 {
-    return inode->promised && inode->xattrs_azxid != 0 && inode->xattrs_azxid == inode->attr.azxid;
+    return inode->promised && inode->xattrs.azxid != 0 && inode->xattrs.azxid == inode->attr.azxid;
 }
 
 static ProtobufCBinaryData next_bytes(const struct buffer *xattrs, size_t *at)
@@ -140,7 +140,8 @@ static void reply_stored(struct task *task, const struct buffer *xattrs)
         if (wanted.len == 0) {
             err = xattr_list_add(task->req, &names, name.data, name.len);
         } else if (name.len == wanted.len && memcmp(name.data, wanted.data, name.len) == 0) {
-            task->inode->showed_capability = task->inode->showed_capability || is_capability(task);
+            task->inode->xattrs.showed_capability =
+                task->inode->xattrs.showed_capability || is_capability(task);
             reply_bytes(task, value.data, value.len);
             return;
         }
@@ -151,12 +152,12 @@ static void reply_stored(struct task *task, const struct buffer *xattrs)
 static enum err take_stored(struct inode *inode, const Wire__Answer *answer)
 {
     enum err err = ERR_OK;
-    inode->xattrs_azxid = 0;
-    buffer_clear(&inode->xattrs);
+    inode->xattrs.azxid = 0;
+    buffer_clear(&inode->xattrs.cached);
     for (size_t i = 0; i < answer->n_xattrs && err == ERR_OK; i++) {
-        err = append_bytes(&inode->xattrs, &answer->xattrs[i]->name);
+        err = append_bytes(&inode->xattrs.cached, &answer->xattrs[i]->name);
         if (err == ERR_OK) {
-            err = append_bytes(&inode->xattrs, &answer->xattrs[i]->value);
+            err = append_bytes(&inode->xattrs.cached, &answer->xattrs[i]->value);
         }
     }
     return err;
@@ -172,16 +173,17 @@ static void stored_answered(struct task *task, enum err err, const Wire__Answer 
     inode_ref(inode);
     err = take_stored(inode, answer);
     /* Do not cache an answer that was made for a particular user, because the cache serves all users. */
-    if (err == ERR_OK && inode->xattrs.len <= CACHED_XATTRS_BYTES_MAX && task->caller == NULL) {
-        inode->xattrs_azxid = answer->attr->azxid;
+    if (err == ERR_OK && inode->xattrs.cached.len <= CACHED_XATTRS_BYTES_MAX &&
+        task->caller == NULL) {
+        inode->xattrs.azxid = answer->attr->azxid;
     }
     if (err == ERR_OK) {
-        reply_stored(task, &task->inode->xattrs);
+        reply_stored(task, &task->inode->xattrs.cached);
     } else {
         task_fail(task, err);
     }
-    if (inode->xattrs_azxid == 0) {
-        buffer_done(&inode->xattrs);
+    if (inode->xattrs.azxid == 0) {
+        buffer_done(&inode->xattrs.cached);
     }
     inode_unref(mount, inode);
 }
@@ -220,7 +222,7 @@ static void get_stored(struct task *task)
     if ((task->inode->publish != NULL && is_capability(task)) || !has_stored(task)) {
         reply_stored(task, &none);
     } else if (are_cached(task->inode)) {
-        reply_stored(task, &task->inode->xattrs);
+        reply_stored(task, &task->inode->xattrs.cached);
     } else {
         task_read(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), stored_answered);
     }
@@ -283,10 +285,11 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
  * ignored, because it would make write(2) fail. */
 static void removed(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (err == ERR_XATTR_NONE && is_capability(task) && task->inode->showed_capability) {
+    if (err == ERR_XATTR_NONE && is_capability(task) && task->inode->xattrs.showed_capability) {
         err = ERR_OK;
     }
-    task->inode->showed_capability = task->inode->showed_capability && !is_capability(task);
+    task->inode->xattrs.showed_capability =
+        task->inode->xattrs.showed_capability && !is_capability(task);
     changed(task, err, answer);
 }
 

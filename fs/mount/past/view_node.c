@@ -27,14 +27,6 @@ _Static_assert(offsetof(struct view_node, text) ==
  * set. */
 #define ST_INO_BITS (3ull << 62)
 
-struct view_nodes {
-    struct view_node *by_nodeid;
-    struct view_node *by_key;
-    struct view_node *unreferenced; /* the least recently used first */
-    size_t bytes;
-    uint32_t generation;
-};
-
 static size_t bytes_of(const struct view_node *node)
 {
     return sizeof *node + (size_t)(node->path - node->text) + strlen(node->path) + 1;
@@ -118,17 +110,7 @@ static bool add(struct mount *mount, struct view_node *node)
     return true;
 }
 
-enum err view_nodes_new(struct mount *mount)
-{
-    mount->view_nodes = calloc(1, sizeof *mount->view_nodes);
-    if (mount->view_nodes == NULL) {
-        return ERR_MEMORY;
-    }
-    mount->view_nodes->generation = (uint32_t)clock_realtime_ns();
-    return ERR_OK;
-}
-
-void view_nodes_free(struct view_nodes *nodes)
+void view_nodes_done(struct view_nodes *nodes)
 {
     struct view_node *node = nodes->by_nodeid;
     HASH_CLEAR(by_key, nodes->by_key);
@@ -138,7 +120,6 @@ void view_nodes_free(struct view_nodes *nodes)
         free(node);
         node = next;
     }
-    free(nodes);
 }
 
 struct view_node *view_node_look_up(struct mount *mount, const struct view_key *key,
@@ -208,9 +189,4 @@ uint64_t view_node_st_ino(const struct view_node *node, uint64_t ino, enum face 
     uint8_t bytes[8];
     put_be64(bytes, ino << 1 | (uint64_t)face);
     return XXH3_64bits_withSeed(bytes, sizeof bytes, node->seed) | ST_INO_BITS;
-}
-
-uint32_t view_node_generation(const struct mount *mount)
-{
-    return mount->view_nodes->generation;
 }

@@ -52,8 +52,17 @@ static inline bool view_has(uint64_t nodeid)
     return kinode_is_temporary(nodeid) && (nodeid & 1) != 0;
 }
 
-enum err view_nodes_new(struct mount *mount); /* Fails with ERR_MEMORY. */
-void view_nodes_free(struct view_nodes *nodes);
+/* mount->view_nodes. */
+struct view_nodes {
+    struct view_node *by_nodeid;
+    struct view_node *by_key;
+    struct view_node *unreferenced; /* the least recently used first */
+    size_t bytes;
+    /* The inode generation of all entries. It makes NFS file handles from an earlier FUSE connection fail with ESTALE. */
+    uint32_t generation;
+};
+
+void view_nodes_done(struct view_nodes *nodes);
 
 /* Finds or adds a node and raises its lookup count. If the parent is in the view, the caller must hold a reference to
  * the parent. Returns NULL if memory runs out, or if the table is full of referenced nodes. */
@@ -74,7 +83,3 @@ void view_node_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 /* Returns the st_ino for the node `ino` at the same point in time as `node`. The result differs from the st_ino of
  * every node in the live tree and at other points in time. It is the same for all names of a file and on all hosts. */
 uint64_t view_node_st_ino(const struct view_node *node, uint64_t ino, enum face face);
-
-/* Returns the inode generation that all entries of the view have. The generation makes NFS file handles from an earlier
- * FUSE connection fail with ESTALE. */
-uint32_t view_node_generation(const struct mount *mount);

@@ -108,7 +108,7 @@ bool view_fill_entry(struct view_task *view, const struct view_key *key, const c
     /* DATA_NAME, the file that shows a directory's data, does not share the directory's extended attributes. */
     node->has_xattrs = attr != NULL && attr->has_xattrs && strcmp(name, DATA_NAME) != 0;
     *out = (struct fuse_entry_param){.ino = node->nodeid,
-                                     .generation = view_node_generation(mount),
+                                     .generation = mount->view_nodes->generation,
                                      .attr = view_stat(mount, node, attr),
                                      .attr_timeout = VIEW_CACHE_SECONDS,
                                      .entry_timeout = VIEW_CACHE_SECONDS};

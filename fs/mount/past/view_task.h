@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tasks for kernel requests in the view of the past, and the helpers that their handlers share. Private to view/.
+ * Tasks for kernel requests in the view of the past, and the helpers that their handlers share. Private to past/.
  *
  * The mount caches nothing of the past, and the replica reports no changes for it. So no reply waits for invalidations.
  */

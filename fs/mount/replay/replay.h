@@ -65,9 +65,8 @@ enum err replay_open(struct mount *mount, int control);
  * interrupted at the position of the previous process. */
 void replay_begin(struct mount *mount, dev_t device, bool is_takeover);
 
-/* Drops the queue and disconnects the worker processes. `closed` is called later from the event loop, or at once on a
- * mount without replay. */
-void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg);
+/* Drops the queue and disconnects the worker processes. */
+void replay_close(struct mount *mount);
 
 /* The state of an event's nodes before the event, as far as known. */
 struct replay_before {

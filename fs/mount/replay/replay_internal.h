@@ -57,9 +57,9 @@ enum replay_source {
 
 struct replay {
     struct mount *mount;
-    int control;
+    int control; /* the socket to the zygote */
+    bool has_zygote;
     dev_t device; /* 0 until the filesystem is mounted */
-    uv_poll_t poll;
     uv_timer_t timer;
     struct worker *worker[REPLAY_WORKERS]; /* NULL in an empty slot */
     struct process abandoned[REPLAY_ABANDONED_MAX];
@@ -80,9 +80,6 @@ struct replay {
     struct copy *former; /* the state that a mirror showed at the interruption, or NULL; owned */
     struct replay_stats stats;
     bool is_closing;
-    unsigned handles; /* libuv handles not yet closed */
-    void (*closed)(void *arg);
-    void *closed_arg;
 };
 
 /* ---- replay.c ---- */

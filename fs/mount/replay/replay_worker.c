@@ -25,27 +25,9 @@
 #define WATCH_TICK_MS 1000u
 #define GREETING_NAME "worker-%016" PRIx64
 
-/* Call when a libuv handle has closed. The last one completes replay_close. */
-static void handle_closed(struct replay *replay)
+static void free_owner(uv_handle_t *handle)
 {
-    CHECK(replay->handles > 0);
-    if (--replay->handles == 0 && replay->is_closing) {
-        void (*closed)(void *arg) = replay->closed;
-        void *arg = replay->closed_arg;
-        (void)close(replay->control);
-        free(replay);
-        closed(arg);
-    }
-}
-
-static void on_worker_closed(uv_handle_t *handle)
-{
-    struct worker *worker = handle->data;
-    struct replay *replay = worker->replay;
-    (void)close(worker->fd);
-    process_close(&worker->process);
-    free(worker);
-    handle_closed(replay);
+    free(handle->data);
 }
 
 /* Disconnects the worker; the timer starts a replacement. */
@@ -59,7 +41,9 @@ static void worker_end(struct worker *worker)
         }
     }
     worker->op = NULL;
-    uv_close((uv_handle_t *)&worker->poll, on_worker_closed);
+    uv_close((uv_handle_t *)&worker->poll, free_owner);
+    (void)close(worker->fd);
+    process_close(&worker->process);
     if (op != NULL) {
         replay_answered(replay, op, EIO);
     }
@@ -112,19 +96,21 @@ static void worker_request(struct replay *replay, size_t slot)
         free(worker);
         return;
     }
-    if (!replayer_send(replay->control, ends[1]) ||
-        uv_poll_init(replay->mount->loop, &worker->poll, ends[0]) != 0) {
+    bool is_sent = replayer_send(replay->control, ends[1]);
+    if (!is_sent && errno == EPIPE) {
+        log_error("replay", "zygote_gone", "%s", "no more events are replayed");
+        replay->has_zygote = false;
+    }
+    (void)close(ends[1]);
+    if (!is_sent || uv_poll_init(replay->mount->loop, &worker->poll, ends[0]) != 0) {
         (void)close(ends[0]);
-        (void)close(ends[1]);
         free(worker);
         return;
     }
-    (void)close(ends[1]);
     worker->replay = replay;
     worker->fd = ends[0];
     worker->process.pidfd = -1;
     worker->poll.data = worker;
-    replay->handles++;
     replay->worker[slot] = worker;
     CHECK(uv_poll_start(&worker->poll, UV_READABLE, on_result) == 0);
 }
@@ -164,14 +150,6 @@ static void worker_abandon(struct worker *worker)
     worker_end(worker);
 }
 
-/* The zygote never writes, so a readable socket means that it has exited. */
-static void on_control(uv_poll_t *poll, int status, int events)
-{
-    (void)status, (void)events;
-    log_error("replay", "zygote_gone", "%s", "no more events are replayed");
-    CHECK(uv_poll_stop(poll) == 0);
-}
-
 static void on_timer(uv_timer_t *timer)
 {
     struct replay *replay = timer->data;
@@ -187,7 +165,7 @@ static void on_timer(uv_timer_t *timer)
             /* The worker's first lookup did not reach the mount, so request it again. */
             worker->greeting = 0;
         }
-        if (replay->worker[i] == NULL) {
+        if (replay->worker[i] == NULL && replay->has_zygote) {
             worker_request(replay, i);
         }
     }
@@ -287,38 +265,25 @@ enum err replay_open(struct mount *mount, int control)
         (void)close(control);
         return ERR_MEMORY;
     }
-    *replay = (struct replay){.mount = mount,
-                              .control = control,
-                              .poll.data = replay,
-                              .timer.data = replay,
-                              .handles = 2};
+    *replay = (struct replay){
+        .mount = mount, .control = control, .has_zygote = true, .timer.data = replay};
     const struct handover_head *head = mount->handover->head;
     if (head->replayed.session == head->session) {
         replay->position = head->replayed;
     }
     mount->replay = replay;
-    CHECK(uv_poll_init(mount->loop, &replay->poll, control) == 0);
-    CHECK(uv_poll_start(&replay->poll, UV_READABLE, on_control) == 0);
     CHECK(uv_timer_init(mount->loop, &replay->timer) == 0);
     CHECK(uv_timer_start(&replay->timer, on_timer, 0, WATCH_TICK_MS) == 0);
     return ERR_OK;
 }
 
-static void on_closed(uv_handle_t *handle)
-{
-    handle_closed(handle->data);
-}
-
-void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg)
+void replay_close(struct mount *mount)
 {
     struct replay *replay = mount->replay;
     if (replay == NULL) {
-        closed(arg);
         return;
     }
     replay->is_closing = true;
-    replay->closed = closed;
-    replay->closed_arg = arg;
     for (size_t i = 0; i < REPLAY_WORKERS; i++) {
         if (replay->worker[i] != NULL) {
             worker_end(replay->worker[i]);
@@ -327,8 +292,8 @@ void replay_close(struct mount *mount, void (*closed)(void *arg), void *arg)
     for (size_t i = 0; i < replay->abandoned_count; i++) {
         process_close(&replay->abandoned[i]);
     }
-    uv_close((uv_handle_t *)&replay->poll, on_closed);
-    uv_close((uv_handle_t *)&replay->timer, on_closed);
+    (void)close(replay->control);
+    uv_close((uv_handle_t *)&replay->timer, free_owner);
     while (replay->queue != NULL) {
         replay_op_drop(replay, replay->queue, "closing");
     }

@@ -42,12 +42,13 @@ void retry_free_walk(struct walk *walk)
 struct walk *retry_find_walk(struct mount *mount, pid_t tid)
 {
     struct walk *walk = NULL;
-    while ((walk = mount->walks) != NULL && (walk->used_ms + WALK_MS <= uv_now(mount->loop) ||
-                                             HASH_COUNT(mount->walks) > WALKS_MAX)) {
-        HASH_DEL(mount->walks, walk);
+    while ((walk = mount->tasks->walks) != NULL &&
+           (walk->used_ms + WALK_MS <= uv_now(mount->loop) ||
+            HASH_COUNT(mount->tasks->walks) > WALKS_MAX)) {
+        HASH_DEL(mount->tasks->walks, walk);
         retry_free_walk(walk);
     }
-    HASH_FIND(hh, mount->walks, &tid, sizeof tid, walk);
+    HASH_FIND(hh, mount->tasks->walks, &tid, sizeof tid, walk);
     return walk;
 }
 
@@ -60,13 +61,13 @@ static struct walk *use_walk(struct mount *mount, pid_t tid)
         return walk;
     }
     if (walk != NULL) {
-        HASH_DEL(mount->walks, walk);
+        HASH_DEL(mount->tasks->walks, walk);
     } else if (tid == 0 || (walk = calloc(1, sizeof *walk)) == NULL) {
         return NULL;
     }
     walk->tid = tid;
     walk->used_ms = uv_now(mount->loop);
-    HASH_ADD(hh, mount->walks, tid, sizeof walk->tid, walk);
+    HASH_ADD(hh, mount->tasks->walks, tid, sizeof walk->tid, walk);
     if (walk->hh.tbl == NULL) {
         retry_free_walk(walk);
         return NULL;
@@ -182,7 +183,7 @@ enum attempt retry_take(struct task *task)
     }
     enum attempt attempt = walk != NULL ? walk->attempt : ATTEMPT_FIRST;
     if (walk != NULL) {
-        HASH_DEL(task->mount->walks, walk);
+        HASH_DEL(task->mount->tasks->walks, walk);
     }
     task->walk = walk;
     task->path = attempt > ATTEMPT_UNASKED ? walk->path
@@ -219,7 +220,7 @@ static bool has_changed(struct mount *mount, const struct walk_step *step)
     /* After a reconnect the mount knows only that the directory has changed, and has forgotten its names. */
     const struct inode *dir = inode_parent(mount, node);
     uint64_t ino = 0;
-    return dir != NULL && dir->names_mark > step->mark && node->name != NULL &&
+    return dir != NULL && dir->names.mark > step->mark && node->name != NULL &&
            !names_find(mount, dir, node->name, strlen(node->name), &ino);
 }
 
@@ -354,9 +355,9 @@ void retries_adopt(struct mount *mount)
 
 void retries_free(struct mount *mount)
 {
-    while (mount->walks != NULL) {
-        struct walk *walk = mount->walks;
-        HASH_DEL(mount->walks, walk);
+    while (mount->tasks->walks != NULL) {
+        struct walk *walk = mount->tasks->walks;
+        HASH_DEL(mount->tasks->walks, walk);
         free(walk); /* Its record stays, for the next mount process. */
     }
 }

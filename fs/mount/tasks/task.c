@@ -29,6 +29,8 @@
 
 #define PAUSE_MS 1u
 
+static void on_timer(struct mount *mount);
+
 /* Runs inside a libfuse call, so it only records the signal. */
 static void on_interrupt(fuse_req_t req, void *arg)
 {
@@ -37,7 +39,7 @@ static void on_interrupt(fuse_req_t req, void *arg)
     if (task->signalled_ms == 0) {
         task->signalled_ms = uv_now(task->mount->loop);
         task->interrupted_ms = task->signalled_ms + INTERRUPT_GRACE_MS;
-        timer_start(task->mount->tasks->timer, INTERRUPT_GRACE_MS);
+        timer_start(task->mount, &task->mount->tasks->timer, INTERRUPT_GRACE_MS, on_timer);
     }
 }
 
@@ -389,16 +391,9 @@ void task_barrier(struct task *task, void (*then)(struct task *task))
 
 /* ---- pauses ---- */
 
-void task_pause(struct task *task, void (*then)(struct task *task))
+static void on_pause_timer(struct mount *mount)
 {
-    task->then = then;
-    DL_APPEND2(task->mount->tasks->paused, task, paused_previous, paused_next);
-    timer_start(task->mount->tasks->pause_timer, PAUSE_MS);
-}
-
-static void on_pause_timer(void *arg)
-{
-    struct tasks *tasks = arg;
+    struct tasks *tasks = mount->tasks;
     struct task *task = NULL;
     size_t count = 0;
     DL_COUNT2(tasks->paused, task, count, paused_next);
@@ -408,8 +403,15 @@ static void on_pause_timer(void *arg)
         task->then(task);
     }
     if (tasks->paused == NULL) {
-        timer_stop(tasks->pause_timer);
+        timer_stop(&tasks->pause_timer);
     }
+}
+
+void task_pause(struct task *task, void (*then)(struct task *task))
+{
+    task->then = then;
+    DL_APPEND2(task->mount->tasks->paused, task, paused_previous, paused_next);
+    timer_start(task->mount, &task->mount->tasks->pause_timer, PAUSE_MS, on_pause_timer);
 }
 
 /* ---- fetch and publish ---- */
@@ -463,7 +465,7 @@ void task_limit_wait(struct task *task)
     struct mount *mount = task->mount;
     if (!mount->options->hard) {
         task->deadline_ms = uv_now(mount->loop) + mount->options->timeo_ms + DEADLINE_SLACK_MS;
-        timer_start(mount->tasks->timer, INTERRUPT_GRACE_MS);
+        timer_start(mount, &mount->tasks->timer, INTERRUPT_GRACE_MS, on_timer);
     }
 }
 
@@ -568,9 +570,8 @@ static struct task *task_due(const struct mount *mount, uint64_t now_ms)
     return task;
 }
 
-static void on_timer(void *arg)
+static void on_timer(struct mount *mount)
 {
-    struct mount *mount = arg;
     uint64_t now_ms = uv_now(mount->loop);
     struct task *task = NULL;
     /* Search again each time, because ending one task may end others. */
@@ -589,7 +590,7 @@ static void on_timer(void *arg)
         }
     }
     if (task_due(mount, UINT64_MAX) == NULL) { /* No task has a signal or a deadline. */
-        timer_stop(mount->tasks->timer);
+        timer_stop(&mount->tasks->timer);
     }
 }
 
@@ -605,24 +606,4 @@ void task_fail_all(struct mount *mount)
         order_leave(&task->turn);
         task_fail(task, ERR_CLOSED);
     }
-}
-
-enum err tasks_new(struct mount *mount)
-{
-    mount->tasks = calloc(1, sizeof *mount->tasks);
-    if (mount->tasks == NULL) {
-        return ERR_MEMORY;
-    }
-    enum err err = timer_new(mount->loop, on_timer, mount, &mount->tasks->timer);
-    if (err != ERR_OK) {
-        return err;
-    }
-    return timer_new(mount->loop, on_pause_timer, mount->tasks, &mount->tasks->pause_timer);
-}
-
-void tasks_free(struct tasks *tasks)
-{
-    timer_free(tasks->timer);
-    timer_free(tasks->pause_timer);
-    free(tasks);
 }

@@ -16,6 +16,7 @@
 #include <fuse_lowlevel.h>
 
 #include "common/limits.h"
+#include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
@@ -97,9 +98,10 @@ struct task {
 /* mount->tasks. */
 struct tasks {
     struct task *first; /* list of the kernel requests that are waiting */
-    struct timer *timer;
+    struct timer timer;
     struct task *paused;
-    struct timer *pause_timer;
+    struct timer pause_timer;
+    struct walk *walks;                   /* the system calls of threads (retry.c) */
     struct author author;                 /* author of the last change */
     void (*free_walk)(struct walk *walk); /* set by modules.c */
     /* True if the open file is dead (lease.h). Set by modules.c. */
@@ -206,6 +208,3 @@ struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, 
 
 /* Fails all tasks at shutdown, after their calls have ended. */
 void task_fail_all(struct mount *mount);
-
-enum err tasks_new(struct mount *mount); /* Fails with ERR_MEMORY. */
-void tasks_free(struct tasks *tasks);

@@ -101,7 +101,7 @@ static int teardown(void **state)
 {
     (void)state;
     finish_slow();
-    inval_close(inval, on_progress, NULL);
+    inval_close(inval);
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&loop), 0);
     return 0;

@@ -28,9 +28,9 @@ TEST_F(a_new_name_invalidates_the_listing)
     deliver(CREATED, 50, "new", .parent_attr = ATTR(DIR, 1, 10, ));
     assert_int_equal(fixture_invalidations(ROOT_NODEID, NULL), 1);
     assert_false(env.pushed[0].attr_only);
-    assert_null(root->listing);
+    assert_null(root->listing.page);
     assert_int_equal(root->attr.pzxid, 10);
-    assert_int_equal(root->names_mark, mount->change_count);
+    assert_int_equal(root->names.mark, mount->change_count);
 }
 
 TEST_F(a_listing_that_began_before_a_change_is_invalidated_at_its_end)
@@ -66,7 +66,7 @@ TEST_F(changed_data_is_dropped_here_and_in_the_kernel)
     assert_int_equal(file->attr.data_bytes, 5);
     assert_int_equal(fixture_invalidations(FILE_NODEID, NULL), 1);
     assert_false(env.pushed[0].attr_only);
-    assert_null(root->listing); /* The listing showed the old length. */
+    assert_null(root->listing.page); /* The listing showed the old length. */
 }
 
 TEST_F(changed_attributes_leave_the_data_alone)
@@ -111,8 +111,8 @@ TEST_F(a_rename_changes_both_names_and_removes_the_replaced_node)
     keep_listing(dir);
     deliver(RENAMED, FILE_INO, "f", .attr = &attr, .to_parent = DIR_INO, .to_name = wire_text("g"),
             .replaced_ino = 30);
-    assert_null(dir->listing);
-    assert_null(root->listing);
+    assert_null(dir->listing.page);
+    assert_null(root->listing.page);
     assert_true(replaced->gone);
     assert_false(file->gone);
     assert_int_equal(file->attr.parent, DIR_INO);
@@ -134,18 +134,18 @@ TEST_F(a_resync_invalidates_all_that_the_kernel_has_cached_of_the_node)
     keep_listing(dir);
     deliver(RESYNC, DIR_INO, "", .attr = ATTR(DIR, DIR_INO, 10, ));
     assert_int_equal(fixture_invalidations(DIR_NODEID, NULL), 1);
-    assert_null(dir->listing);
-    assert_int_equal(dir->names_mark, mount->change_count);
+    assert_null(dir->listing.page);
+    assert_int_equal(dir->names.mark, mount->change_count);
 }
 
 /* After a restore, the ensemble uses the same zxids again for different changes. */
 TEST_F(a_restore_makes_all_cached_numbers_invalid)
 {
     file_cache("old");
-    file->xattrs_azxid = file->attr.azxid;
+    file->xattrs.azxid = file->attr.azxid;
     changes_restored(mount);
     assert_null(file->content);
-    assert_int_equal(file->xattrs_azxid, 0);
+    assert_int_equal(file->xattrs.azxid, 0);
 }
 
 TEST_F(a_resync_without_attributes_means_that_the_node_is_gone)
@@ -177,23 +177,23 @@ TEST_F(an_attach_reclaims_every_promise_with_its_cached_state)
         assert_int_equal(promise->zxid, promise->ino == 1 ? 1 : 2);
     }
     assert_int_equal(mount->grant_seen, 0);
-    assert_true(mount->reclaiming && mount->events_missing);
+    assert_true(mount->reclaim != RECLAIM_NONE && mount->events_missing);
     env.reclaim_done(env.reclaim_arg, ERR_OK);
-    assert_true(!mount->reclaiming && !mount->events_missing);
+    assert_true(mount->reclaim == RECLAIM_NONE && !mount->events_missing);
 }
 
 TEST_F(an_interrupted_reclaim_releases_answers_but_events_stay_missing)
 {
     changes_attached(mount);
     env.reclaim_done(env.reclaim_arg, ERR_CLOSED);
-    assert_true(!mount->reclaiming && mount->events_missing);
+    assert_true(mount->reclaim == RECLAIM_NONE && mount->events_missing);
 }
 
 TEST_F(a_mount_without_a_leader_reclaims_nothing_and_delays_no_answer)
 {
     env.reclaim_err = ERR_CLOSED;
     changes_attached(mount);
-    assert_true(!mount->reclaiming && mount->events_missing);
+    assert_true(mount->reclaim == RECLAIM_NONE && mount->events_missing);
 }
 
 TEST_F(an_answer_that_shows_a_missed_change_invalidates_the_node)

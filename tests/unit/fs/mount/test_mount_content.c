@@ -144,10 +144,10 @@ TEST_F(open_files_do_not_count_toward_the_cache_until_they_are_closed)
     const struct inode *first = cache_file(20, 5);
     struct handle *handle = file_open(O_RDONLY, 0);
     const struct inode *second = cache_file(21, 60);
-    assert_int_equal(mount->cached_bytes, 155);
+    assert_int_equal(mount->contents.bytes, 155);
     handle_close(mount, handle);
     assert_true(first->content == NULL && second->content == NULL);
-    assert_int_equal(mount->cached_bytes, 90);
+    assert_int_equal(mount->contents.bytes, 90);
 }
 
 TEST_F(large_files_leave_half_of_the_cache_to_small_ones)

@@ -116,7 +116,7 @@ TEST_F(a_file_that_was_refused_a_lock_lives_on)
     assert_false(lease_is_dead(mount, locker));
     assert_true(publish_is_pending(file));
     owner_release_handle(locker);
-    assert_null(mount->releases);
+    assert_null(mount->locks->releases);
 }
 
 TEST_F(a_file_lives_on_if_no_program_was_told_of_its_lock)

@@ -19,7 +19,7 @@ static void keep(uint64_t from, uint64_t grant, bool end)
 static size_t find(uint64_t cookie)
 {
     size_t index = 99;
-    return listing_find(root->listing, cookie, &index) ? index : NOT_FOUND;
+    return listing_find(root->listing.page, cookie, &index) ? index : NOT_FOUND;
 }
 
 static bool was_forgotten(uint64_t ino, uint64_t grant)
@@ -74,7 +74,7 @@ TEST_F(a_dropped_page_returns_the_promises_that_no_inode_needs)
     (void)fixture_file(11, 5);
     keep(0, 7, true);
     listing_drop(mount, root);
-    assert_null(root->listing);
+    assert_null(root->listing.page);
     assert_true(was_forgotten(10, 7));
     assert_false(was_forgotten(11, 7)); /* The kernel still references this inode. */
     assert_true(was_forgotten(12, 7));
@@ -94,7 +94,7 @@ TEST_F(the_next_page_takes_the_place_of_the_one_before)
     keep(0, 7, false);
     keep(18, 8, true);
     assert_true(was_forgotten(10, 7));
-    assert_int_equal(root->listing->from, 18);
+    assert_int_equal(root->listing.page->from, 18);
     assert_int_equal(find(0), NOT_FOUND);
 }
 
@@ -105,7 +105,7 @@ TEST_F(a_child_that_returns_its_promise_drops_the_page)
     inode_forget(mount, inode_nodeid(mount, child->ino, FACE_FILE), 1);
     /* The page must be dropped. Otherwise it would show the child again, although the replica no longer reports the
      * child's changes. */
-    assert_null(root->listing);
+    assert_null(root->listing.page);
     assert_true(was_forgotten(11, 7));
 }
 
@@ -114,7 +114,7 @@ TEST_F(another_node_of_the_directory_leaves_the_page_alone)
     const struct inode *child = fixture_file(50, 5);
     keep(0, 7, true);
     inode_forget(mount, inode_nodeid(mount, child->ino, FACE_FILE), 1);
-    assert_non_null(root->listing);
+    assert_non_null(root->listing.page);
 }
 
 TEST_F(an_entry_brings_a_known_node_up_to_date)
@@ -134,5 +134,5 @@ TEST_F(an_entry_without_attributes_or_name_is_refused)
     page = fixture_page(ENTRIES, 7, true);
     page->entries[1]->name.len = 0;
     assert_int_equal(listing_keep(mount, root, 0, page), ERR_MALFORMED);
-    assert_null(root->listing);
+    assert_null(root->listing.page);
 }

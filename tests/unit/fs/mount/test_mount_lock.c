@@ -24,7 +24,7 @@ static void time_out(void)
 static void lose_leader(void)
 {
     env.status.leader = 0;
-    mount->no_leader = true;
+    mount->outage = OUTAGE_NO_LEADER;
 }
 
 /* ---- Unlocking ---- */
@@ -40,7 +40,7 @@ TEST_F(an_unlock_continues_after_its_caller_is_gone)
     locks_wait();
     /* The second unlock is sent because the lease has ended. */
     expect_events("unlock; F_UNLCK -> EIO");
-    assert_non_null(mount->releases);
+    assert_non_null(mount->locks->releases);
     locks_answer("unlock");
 }
 
@@ -76,7 +76,7 @@ TEST_F(an_unlock_that_finds_the_client_full_is_sent_later)
     locks_wait();
     expect_events("unlock");
     locks_answer("unlock");
-    assert_null(mount->releases);
+    assert_null(mount->locks->releases);
 }
 
 TEST_F(no_program_waits_for_an_unlock_without_a_leader)
@@ -86,7 +86,7 @@ TEST_F(no_program_waits_for_an_unlock_without_a_leader)
     locks_unlock();
     expect_events("F_UNLCK -> ETIMEDOUT; unlock");
     locks_answer("unlock");
-    assert_null(mount->releases);
+    assert_null(mount->locks->releases);
 }
 
 TEST_F(an_owner_requests_a_lock_again_after_its_unlock_is_done)
@@ -368,7 +368,7 @@ TEST_F(a_lock_of_a_lost_session_is_not_released_in_another)
     env.status.session = LOCKS_SESSION + 1;
     answer_error("write", ERR_SESSION_EXPIRED);
     expect_events("write 0:x fence=90");
-    assert_null(mount->releases);
+    assert_null(mount->locks->releases);
 }
 
 /* The mount records the range of the failed write. If the program writes that range again, nothing is missing any

@@ -57,10 +57,10 @@ TEST_F(an_answer_that_holds_pages_waits_for_no_invalidation)
 {
     order_inode(mount, 4, false);
     tasks[0].holds_pages = true;
-    mount->reclaiming = true;
+    mount->reclaim = RECLAIM_RUNS;
     reply(0);
     expect_events("0 -> OK");
-    mount->reclaiming = false;
+    mount->reclaim = RECLAIM_NONE;
 }
 
 TEST_F(delayed_answers_keep_their_order)
@@ -78,11 +78,11 @@ TEST_F(delayed_answers_keep_their_order)
 
 TEST_F(answers_wait_while_promises_are_reclaimed)
 {
-    mount->reclaiming = true;
+    mount->reclaim = RECLAIM_RUNS;
     reply(0);
     order_progress(mount);
     expect_events("");
-    mount->reclaiming = false;
+    mount->reclaim = RECLAIM_NONE;
     order_progress(mount);
     expect_events("0 -> OK");
 }

@@ -9,6 +9,7 @@
 #include "fs/mount/changes.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
+#include "fs/mount/nodes/refill.h"
 #include "tests/lib/mount_fixture.h"
 
 #define CHILDREN_MAX 280u
@@ -55,9 +56,9 @@ static size_t miss_until_listed(uint64_t children, bool has_changed)
     dir->attr.children = children;
     do {
         prefetch_note_miss(mount, dir, NULL, has_changed);
-        dir->prefetch->missed_ms = uv_now(&env.loop);
+        dir->ahead.prefetch->missed_ms = uv_now(&env.loop);
         misses++;
-    } while (!dir->prefetch->wants_listing);
+    } while (!dir->ahead.prefetch->wants_listing);
     assert_int_equal(run(), 1);
     return misses;
 }
@@ -119,7 +120,7 @@ TEST_F(the_first_miss_lists_a_small_directory)
     expect_events("children");
     assert_int_equal(known("2"), FIRST_INO + 2);
     assert_int_equal(known("missing"), 0); /* No program has asked for the listing. */
-    assert_int_equal(dir->listing->count, 3);
+    assert_int_equal(dir->listing.page->count, 3);
 }
 
 TEST_F(a_large_directory_needs_more_misses)
@@ -136,7 +137,7 @@ TEST_F(a_replaced_file_does_not_make_a_host_list_its_directory)
 
 TEST_F(missing_names_are_known_only_after_the_last_page)
 {
-    dir->was_listed = true;
+    dir->names.was_listed = true;
     (void)miss_until_listed(4, false /* has_changed */);
     answer_page(0, 2, ATTR(FILE, 0, 2, ));
     assert_int_equal(known("3"), 0);
@@ -148,7 +149,7 @@ TEST_F(missing_names_are_known_only_after_the_last_page)
 
 TEST_F(a_name_that_is_made_between_two_pages_is_not_taken_for_missing)
 {
-    dir->was_listed = true;
+    dir->names.was_listed = true;
     (void)miss_until_listed(4, false /* has_changed */);
     answer_page(0, 2, ATTR(FILE, 0, 2, ));
     assert_int_equal(run(), 1);
@@ -160,12 +161,12 @@ TEST_F(a_name_that_is_made_between_two_pages_is_not_taken_for_missing)
 
 TEST_F(a_name_that_is_made_after_the_listing_is_looked_up)
 {
-    dir->was_listed = true;
+    dir->names.was_listed = true;
     list_dir(3, ATTR(FILE, 0, 2, ));
     create_elsewhere("late");
     assert_int_equal(known("late"), 0);
     assert_int_equal(known("missing"), NAMES_NO_NODE);
-    assert_null(dir->listing);
+    assert_null(dir->listing.page);
 }
 
 TEST_F(a_page_that_comes_too_late_is_dropped_with_its_promises)
@@ -216,7 +217,7 @@ TEST_F(unused_nodes_and_data_are_dropped_after_a_while)
     for (struct prefetch *at = mount->prefetches->all; at != NULL; at = at->next) {
         at->until_ms = 0;
     }
-    RUN_UNTIL(dir->prefetch == NULL);
+    RUN_UNTIL(dir->ahead.prefetch == NULL);
     assert_non_null(content_current(child(0)));
     assert_null(content_current(child(1)));
     assert_null(child(2));
@@ -235,7 +236,7 @@ TEST_F(data_that_changes_after_it_was_read_ahead_is_neither_shown_nor_followed)
                   EVENT(DATA, .parent = DIR_INO, .name = wire_text("1"), .ino = FIRST_INO + 1,
                         .attr = ATTR(FILE, FIRST_INO + 1, 9, .data_bytes = 5000)));
     assert_null(content_current(child(1)));
-    assert_null(mount->refills);
+    assert_null(mount->refills->table);
 }
 
 TEST_F(unread_data_takes_a_part_of_the_cache_and_each_read_makes_room)
@@ -273,7 +274,9 @@ TEST_F(more_data_is_in_flight_only_if_the_answers_are_prompt)
     size_t sent = run();
     for (unsigned round = 0; round < 3; round++) {
         assert_in_range(sent - answered, 15, 18);
-        timer_start(mount->prefetches->run_timer, 0); /* It must not be dated by the wrong time. */
+        timer_start(
+            mount, &mount->prefetches->run_timer, 0,
+            mount->prefetches->run_timer.fired); /* It must not be dated by the wrong time. */
         env.loop.time += 1000;
         while (answered < sent) {
             answer_data(answered++);
@@ -296,11 +299,13 @@ TEST_F(a_second_subdirectory_brings_the_tree_up_to_the_limit_of_nodes)
     assert_int_equal(run(), 0);
     prefetch_note_listing(mount, child(1), NULL);
     assert_true(run() > 0);
-    assert_null(child(2)->prefetch);
-    assert_true(child(5)->prefetch->wants_listing && !child(6)->prefetch->wants_listing);
+    assert_null(child(2)->ahead.prefetch);
+    assert_true(child(5)->ahead.prefetch->wants_listing &&
+                !child(6)->ahead.prefetch->wants_listing);
     prefetch_note_listing(mount, child(3), NULL);
     (void)run();
-    assert_true(child(6)->prefetch->wants_listing && !child(7)->prefetch->wants_listing);
+    assert_true(child(6)->ahead.prefetch->wants_listing &&
+                !child(7)->ahead.prefetch->wants_listing);
     fail_calls();
 }
 

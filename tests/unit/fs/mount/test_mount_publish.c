@@ -470,8 +470,8 @@ TEST_F(a_condition_does_not_hold_for_changes_that_others_have_begun)
 static void pass_time(struct publish *publish, uint64_t ms)
 {
     publish->pending.new_since_ms -= ms;
-    timer_stop(mount->publishes->late_timer);
-    timer_start(mount->publishes->late_timer, 1);
+    timer_stop(&mount->publishes->late_timer);
+    timer_start(mount, &mount->publishes->late_timer, 1, mount->publishes->late_timer.fired);
     uv_sleep(2);
     (void)uv_run(&env.loop, UV_RUN_NOWAIT);
 }

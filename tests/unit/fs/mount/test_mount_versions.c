@@ -90,11 +90,11 @@ TEST_F(a_reader_keeps_a_replaced_content_and_the_name_leads_to_another_kinode)
     assert_int_equal(size_at(newest->nodeid), 5);
     assert_int_equal(size_at(FILE_NODEID), 3);
     assert_memory_equal(file->kinode.version.content->data, "old", 3);
-    assert_int_equal(mount->old_version_bytes, 3);
+    assert_int_equal(mount->old_versions.bytes, 3);
     replace("third!");
     /* No program reads the newest kinode, so it is reused. */
     assert_ptr_equal(look_up(FOR_ANYTHING), newest);
-    assert_int_equal(mount->old_versions, 1);
+    assert_int_equal(mount->old_versions.count, 1);
 }
 
 TEST_F(a_version_is_invalidated_once_for_many_replacements)
@@ -121,7 +121,7 @@ TEST_F(a_change_in_place_moves_readers_on_and_they_keep_the_next_content_that_wa
     replace("newer");
     change_in_place("newest");
     assert_int_equal(size_at(FILE_NODEID), 6);
-    assert_int_equal(mount->old_versions, 0);
+    assert_int_equal(mount->old_versions.count, 0);
     fetch("newest");
     replace("x");
     assert_int_equal(size_at(FILE_NODEID), 6);
@@ -175,7 +175,7 @@ TEST_F(a_kinode_shows_the_file_again_when_its_last_reader_has_left)
     handle_close(mount, second);
     assert_int_equal(size_at(FILE_NODEID), 5);
     assert_false(env.pushed[env.pushed_count - 1].attr_only);
-    assert_int_equal(mount->old_version_bytes, 0);
+    assert_int_equal(mount->old_versions.bytes, 0);
 }
 
 TEST_F(a_file_that_nobody_reads_keeps_its_kinode)
