@@ -19,6 +19,7 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/locks/opened_path.h"
 #include "fs/mount/mirror/answers.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
@@ -249,6 +250,7 @@ static void link_count_changed(struct mount *mount, const Wire__Event *event)
 void changes_event(struct mount *mount, const Wire__Event *event)
 {
     const struct replay_before before = replay_before(mount, event);
+    opened_paths_note_event(mount, event);
     mount->change_count++;
     link_count_changed(mount, event);
     refill_note_event(mount, event);

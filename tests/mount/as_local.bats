@@ -125,19 +125,18 @@ assert [(lock['pid'], lock['program']) for lock in locks] == [(os.getpid(), 'my-
 PYTHON
 }
 
-@test "a file that another host replaces after the open can be locked" {
+@test "a file can be locked if another host replaces, moves or removes it just after the open" {
     python <<'PYTHON'
-def locks_replaced_file():
-    write(f'{A}/f', 'old')
+moves = (lambda d: os.rename(f'{d}/other', f'{d}/f'), lambda d: os.rename(f'{d}/f', f'{d}/g'),
+         lambda d: os.unlink(f'{d}/f'), lambda d: os.rename(d, f'{d}.moved'))
+for round, move in enumerate(moves * 5):
+    os.mkdir(f'{A}/{round}')
+    write(f'{A}/{round}/f', 'old')
+    write(f'{A}/{round}/other', 'new')
     sync(B)
-    with open(f'{B}/f') as file:
-        time.sleep(0.3)  # A busy mount needs longer to confirm the path; then the next round decides.
-        write(f'{A}/new', 'new')
-        os.rename(f'{A}/new', f'{A}/f')
-        sync(B)
-        return error_of(fcntl.flock, file, LOCK_SH) == 0
-
-wait_until(locks_replaced_file)
+    with open(f'{B}/{round}/f') as file:
+        move(f'{A}/{round}')
+        fcntl.flock(file, LOCK_SH)
 PYTHON
 }
 

@@ -148,7 +148,7 @@ class Descriptor:
     def __init__(self, process, file, flags):
         self.key, self.process, self.file, self.flags = len(trace), process, file, flags
         self.shows = {CURRENT}  # the contents that the rules allow
-        self.is_dirty = self.has_written = self.is_unread = self.was_moved = False
+        self.is_dirty = self.has_written = self.is_unread = False
 
     def call(self, *call):
         return self.process.does('call', self.key, *call)
@@ -296,8 +296,6 @@ def do_truncate():
 
 
 def do_lock(descriptor):
-    if descriptor.was_moved:
-        return  # The mount might not know whether the open came before another host's rename, and would give ESTALE.
     publish_all()  # An unlock publishes, too.
     if descriptor.call('flock', chance.choice([LOCK_SH, LOCK_EX]) | LOCK_NB) is not None:
         return
@@ -323,8 +321,6 @@ def do_rename():
         return
     publish_all()
     chance.choice(processes).does('rename', name, to)
-    for descriptor in files[name].descriptors() + (files[to].descriptors() if to in files else []):
-        descriptor.was_moved = HOSTS == 2 and descriptor.flags == O_RDONLY
     files[to] = files.pop(name)
     files[to].name = to
     sync(A, B)

@@ -45,6 +45,7 @@ struct handle {
     int flags;             /* open(2) flags */
     uint64_t opened_ms;    /* loop time of the open */
     uint64_t opened_mark;  /* path_age.mark of the open */
+    int64_t opened_ns;     /* date of the open (opened_path.c) */
     uint64_t opened_mzxid; /* the file's mzxid at the open */
     /* True if this open created the file and readers on other hosts may be waiting for its content (unfinished.h). */
     bool owes_finish;

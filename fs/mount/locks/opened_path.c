@@ -4,18 +4,42 @@
  */
 #include "fs/mount/locks/opened_path.h"
 
-#include "fs/mount/base/timer.h"
+#include <sys/param.h>
+
+#include "common/clock.h"
 #include "fs/mount/nodes/moved.h"
 
 /* A file gets a barrier once it has been open for this long. Most files are closed sooner, and cost no request. This is
  * also the shortest time between two barriers. */
 #define OPEN_MS 100u
 
+/* The later of the two clocks, because a late date of an open can only refuse a lock. */
+static int64_t now_ns(const struct mount *mount)
+{
+    return MAX(mount_time_ns(mount), clock_realtime_ns());
+}
+
 void opened_path_settle(struct mount *mount, struct handle *handle)
 {
     if (handle->path == PATH_UNCHECKED) {
         bool has_moved = moved_since(mount, handle->inode, handle->opened_mark);
         handle->path = has_moved ? PATH_DOUBTFUL : PATH_CONFIRMED;
+    }
+}
+
+void opened_paths_note_event(struct mount *mount, const Wire__Event *event)
+{
+    bool is_move = event->kind == WIRE__EVENT_KIND__EVENT_RENAMED ||
+                   event->kind == WIRE__EVENT_KIND__EVENT_REMOVED;
+    /* A date in the future would prove that this host's clock is behind. */
+    if (!is_move || event->parent_attr == NULL || mount->events_missing ||
+        event->parent_attr->ctime_ns > now_ns(mount)) {
+        return;
+    }
+    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
+        if (handle->opened_ns < event->parent_attr->ctime_ns) {
+            opened_path_settle(mount, handle);
+        }
     }
 }
 
@@ -60,6 +84,7 @@ static void on_timer(struct mount *mount)
 void opened_path_begin(struct mount *mount, struct handle *handle, struct path_age age)
 {
     handle->opened_mark = age.mark;
+    handle->opened_ns = now_ns(mount);
     if (!age.is_synced && !mount->options->nolock) {
         handle->path = PATH_UNCHECKED;
         timer_start(mount, &mount->opened_paths->timer, OPEN_MS, on_timer);

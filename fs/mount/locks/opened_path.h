@@ -5,6 +5,9 @@
  *
  * A read barrier after the open shows every move that preceded the open. If the mount has seen no move by then, the
  * path was current, and later moves do not matter. If it has seen one, it cannot know which came first.
+ *
+ * An event with a later date than the open does the work of that barrier, because events come in the order of their
+ * dates. So a move just after an open does not count against it.
  */
 #pragma once
 
@@ -16,6 +19,9 @@ void opened_path_begin(struct mount *mount, struct handle *handle, struct path_a
 /* Settles a path that is PATH_UNCHECKED. Call after a barrier that began after the open, and only if the mount knows
  * all changes that it has missed. */
 void opened_path_settle(struct mount *mount, struct handle *handle);
+
+/* Call for each event, before it is applied. Settles the paths of the files that were opened before its date. */
+void opened_paths_note_event(struct mount *mount, const Wire__Event *event);
 
 /* mount->opened_paths. */
 struct opened_paths {

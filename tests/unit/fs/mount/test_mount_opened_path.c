@@ -48,6 +48,38 @@ TEST_F(a_rename_that_arrives_before_the_barrier_ends_refuses_locks_for_good)
     expect_events("fcntl -> Stale file handle; fcntl -> Stale file handle");
 }
 
+static void learn_of_rename_dated(int64_t date_ns)
+{
+    opened_paths_note_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RENAMED,
+                                        .parent_attr = WIRE(Attr, attr, .ctime_ns = date_ns)));
+    learn_of_rename_over_file();
+}
+
+TEST_F(a_rename_with_a_later_date_than_the_open_does_not_matter)
+{
+    open_without_barrier(locker);
+    learn_of_rename_dated(locker->opened_ns + 1);
+    locks_take_flock();
+}
+
+TEST_F(a_date_proves_nothing_if_it_is_earlier_or_in_the_future_or_events_are_missing)
+{
+    open_without_barrier(locker);
+    learn_of_rename_dated(locker->opened_ns - 1);
+    learn_of_rename_dated(INT64_MAX);
+    mount->events_missing = true;
+    learn_of_rename_dated(locker->opened_ns + 1);
+    assert_int_equal(locker->path, PATH_UNCHECKED);
+}
+
+TEST_F(a_later_date_does_not_excuse_an_earlier_rename)
+{
+    open_without_barrier(locker);
+    learn_of_rename_dated(locker->opened_ns - 1);
+    learn_of_rename_dated(locker->opened_ns + 1);
+    assert_int_equal(locker->path, PATH_DOUBTFUL);
+}
+
 TEST_F(a_barrier_settles_only_earlier_opens_and_only_if_no_event_is_missing)
 {
     open_without_barrier(locker);
