@@ -100,6 +100,26 @@ PYTHON
     has "$B/log" before after
 }
 
+@test "a working directory below a directory that another host has moved outlasts a reload" {
+    mkdir -p "$A/outer/inner" "$A/outer/below"
+    echo text >"$A/outer/below/f"
+    mount_with c "$(servers)" -o inotify=off
+    (
+        cd "$T/c/outer/inner"
+        mv "$A/outer/inner" "$A/inner"
+        mv "$A/outer" "$A/inner/outer"
+        sync "$T/c"
+        # The kernel still has `outer` above `inner` and cannot move it, so this path leads through aliases.
+        cd -P outer/below
+        kill -HUP "${HOLDERS[c]}"
+        wait_for 10 grep -q event=renewed "$T/c.log"
+        has f text
+        echo new >g
+    )
+    sync "$A"
+    has "$A/inner/outer/below/g" new
+}
+
 @test "an unmount, or SIGTERM to either process, ends the mount for good" {
     local how
     for how in "umount $T/c" 'kill "${HOLDERS[c]}"' 'kill "${MOUNT_PIDS[c]}"'; do

@@ -23,7 +23,8 @@ _Static_assert(sizeof(struct handover_head) <= HEAD_BYTES, "the head has a page 
 #define VERSIONS_BYTES (NODES_MAX * sizeof(struct handover_version))
 #define STATE_BYTES    (HEAD_BYTES + NODES_BYTES + FILES_BYTES + VERSIONS_BYTES)
 #define CONTENTS_AT    (STATE_BYTES + (uint64_t)MIB)
-#define ALL_BYTES      (CONTENTS_AT + NODES_MAX * sizeof(struct handover_content))
+#define ALIASES_AT     (CONTENTS_AT + NODES_MAX * sizeof(struct handover_content))
+#define ALL_BYTES      (ALIASES_AT + NODES_MAX * sizeof(uint64_t))
 
 _Static_assert(sizeof(struct handover_access) <= CONTENTS_AT - STATE_BYTES,
                "it comes between them");
@@ -48,7 +49,8 @@ static void find_free(struct handover *handover)
 {
     for (uint64_t i = 0; i < handover->head->node_count; i++) {
         struct handover_node *node = &handover->nodes[i];
-        if (node->ino == 0 || (node->nlookup[0] == 0 && node->nlookup[1] == 0)) {
+        if (node->ino == 0 ||
+            (node->nlookup[0] == 0 && node->nlookup[1] == 0 && handover->aliases[i] == 0)) {
             handover_node_free(handover, node);
         }
     }
@@ -87,6 +89,7 @@ struct handover *handover_open(int fd)
     handover->versions = (void *)((char *)memory + HEAD_BYTES + NODES_BYTES + FILES_BYTES);
     handover->access = (void *)((char *)memory + STATE_BYTES);
     handover->contents = (void *)((char *)memory + CONTENTS_AT);
+    handover->aliases = (void *)((char *)memory + ALIASES_AT);
     handover->fd = fd;
     if (handover->head->layout == 3) {
         convert_layout_3(handover);
@@ -120,6 +123,7 @@ struct handover_node *handover_node_new(struct handover *handover, uint64_t ino)
         return NULL;
     }
     *node = (struct handover_node){.ino = ino};
+    handover->aliases[node - handover->nodes] = 0;
     return node;
 }
 

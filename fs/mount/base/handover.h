@@ -101,6 +101,7 @@ struct handover_head {
     /* An older program does not keep this field current. So it is valid only if its session is `session`. */
     struct handover_position replayed;
     struct handover_retry retries[HANDOVER_RETRIES_MAX];
+    uint64_t aliases; /* aliases of directories issued so far (ops_moved.c) */
 };
 
 /* A new process reaches the replicas with this data if the key file or the name server fails. */
@@ -116,6 +117,8 @@ struct handover {
     struct handover_version *versions;
     struct handover_access *access;
     struct handover_content *contents;
+    /* The lookup count of all aliases of a directory, at the index of its handover_node. An older program cuts it off. */
+    uint64_t *aliases;
     int fd;
     /* The heads of the two free lists: the index of the first free record + 1, or 0 if the list is empty. A free record
      * links to the next one in the same way, through nlookup[0] or handle_address. */

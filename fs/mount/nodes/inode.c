@@ -94,6 +94,7 @@ static struct inode *inode_new(struct mount *mount, const Wire__Attr *attr,
     inode->attr = *attr;
     inode->record = record;
     inode->nlookup = record->nlookup;
+    inode->dentry.aliases = &mount->handover->aliases[record - mount->handover->nodes];
     inode->kinode = (struct kinode){.nodeid = inode->ino << 1, .record = record};
     HASH_ADD(hh, mount->inodes, ino, sizeof inode->ino, inode);
     if (inode->hh.tbl == NULL) {
@@ -130,7 +131,7 @@ static void inode_free(struct mount *mount, struct inode *inode)
 
 static void free_if_unused(struct mount *mount, struct inode *inode)
 {
-    if (inode->refs == 0 && !inode_has_lookups(inode)) {
+    if (inode->refs == 0 && !inode_has_lookups(inode) && *inode->dentry.aliases == 0) {
         inode_free(mount, inode);
     } else if (inode->idle_previous == NULL) {
         content_note_use(mount, inode);
@@ -258,7 +259,9 @@ bool inode_is_named(const struct inode *inode, uint64_t parent, const void *name
 
 void inode_add_lookup(struct inode *inode, uint64_t nodeid)
 {
-    if ((nodeid & 1) != 0) {
+    if (inode_is_alias(nodeid)) {
+        ++*inode->dentry.aliases;
+    } else if ((nodeid & 1) != 0) {
         inode->nlookup[FACE_DIR]++;
     } else {
         kinode_add_lookup(inode, kinode_find(inode, nodeid));
@@ -275,6 +278,8 @@ void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
     struct kinode *kinode = kinode_find(inode, nodeid);
     if (kinode != NULL) {
         kinode_forget(mount, inode, kinode, count);
+    } else if (inode_is_alias(nodeid)) {
+        *inode->dentry.aliases -= MIN(count, *inode->dentry.aliases);
     } else if (face == FACE_DIR) {
         CHECK_OP(inode->nlookup[face], >=, count);
         inode->nlookup[face] -= count;

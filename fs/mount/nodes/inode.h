@@ -21,7 +21,7 @@ enum face {
     FACE_DIR = 1,
 };
 
-/* An inode lives as long as the kernel references it, as a file or as a directory, or `refs` is not zero. */
+/* An inode lives as long as the kernel references it, as a file, a directory or an alias, or `refs` is not zero. */
 struct inode {
     uint64_t ino;
     UT_hash_handle hh;
@@ -47,10 +47,10 @@ struct inode {
     uint64_t moved_mark;  /* mount->change_count when another host last removed a name (moved.h) */
     /* The dentry of a directory (ops_moved.c). */
     struct dentry {
-        uint64_t parent;  /* the nodeid in which the kernel has it, or was last asked to put it */
-        bool is_moving;   /* the kernel may have failed to put it there */
-        uint64_t nlookup; /* nlookup[FACE_DIR] when it began to move */
-        uint64_t aliases; /* lookup count of all aliases; each is one of `refs` */
+        uint64_t parent;   /* the nodeid in which the kernel has it, or was last asked to put it */
+        bool is_moving;    /* the kernel may have failed to put it there */
+        uint64_t nlookup;  /* nlookup[FACE_DIR] when it began to move */
+        uint64_t *aliases; /* the lookup count of all aliases; points into the handover memory */
     } dentry;
     /* The cached names of a directory (names.c). */
     struct dir_names {
@@ -176,7 +176,7 @@ void inode_lose_name(struct inode *inode, uint64_t parent, const void *name, siz
 bool inode_is_named(const struct inode *inode, uint64_t parent, const void *name, size_t name_len);
 
 /* inode_add_lookup raises the kernel's lookup count of a nodeid by one, and inode_forget lowers it by `count`. The
- * nodeid is that of a directory or of a kinode. */
+ * nodeid is that of a directory, an alias or a kinode. */
 void inode_add_lookup(struct inode *inode, uint64_t nodeid);
 void inode_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 

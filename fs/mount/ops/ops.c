@@ -121,7 +121,7 @@ void ops_name_changed(struct mount *mount, struct inode *parent, const char *nam
     stale_name(mount, parent, name, len);
     refill_forget(mount, parent->ino, name, len);
     replay_touch(mount, parent->ino, name, len);
-    if (parent->dentry.aliases > 0) {
+    if (*parent->dentry.aliases > 0) {
         replay_rescan_dir(mount, parent); /* The kernel may report the change only to the alias. */
     }
 }
@@ -168,12 +168,7 @@ void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
                          struct fuse_entry_param *out)
 {
     const struct kinode *kinode = kinode_find(inode, nodeid);
-    if (inode_is_alias(nodeid)) {
-        inode->dentry.aliases++;
-        inode_ref(inode);
-    } else {
-        inode_add_lookup(inode, nodeid);
-    }
+    inode_add_lookup(inode, nodeid);
     *out = (struct fuse_entry_param){.ino = nodeid};
     out->attr_timeout = shown_attr(mount, inode, nodeid, &out->attr);
     if (kinode != NULL) {

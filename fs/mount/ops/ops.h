@@ -27,7 +27,6 @@ struct ops {
     struct statvfs statfs; /* the last statistics received from the replica */
     uint64_t statfs_ms;    /* when they arrived */
     uint64_t level_due_ms; /* earliest time to ask for the feature level again */
-    uint64_t aliases;      /* the number of aliases made so far (ops_moved.c) */
 };
 
 /* An operation on a name in a directory. */
@@ -158,8 +157,6 @@ void ops_moved_offer(struct inode *dir, uint64_t parent);
 void ops_moved_renamed(struct inode *dir, uint64_t parent);
 /* Call for each request about a directory. */
 void ops_moved_note_request(fuse_req_t req, struct inode *dir, uint64_t nodeid);
-/* Lowers the lookup count of an alias. */
-void ops_moved_forget(struct mount *mount, uint64_t nodeid, uint64_t count);
 
 /* ops_make.c */
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev);

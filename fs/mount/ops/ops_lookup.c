@@ -204,12 +204,15 @@ void ops_forget_nodeid(struct mount *mount, uint64_t nodeid, uint64_t count)
 {
     if (view_has(nodeid)) {
         view_node_forget(mount, nodeid, count);
-    } else if (!inode_is_own(nodeid) && inode_is_alias(nodeid)) {
-        ops_moved_forget(mount, nodeid, count);
-    } else {
-        inode_forget(mount, nodeid, count);
-        unnamed_forgotten(mount, nodeid);
+        return;
     }
+    enum face face = FACE_FILE;
+    struct inode *dir = inode_is_alias(nodeid) ? inode_of_nodeid(mount, nodeid, &face) : NULL;
+    if (dir != NULL) {
+        replay_rescan_dir(mount, dir); /* Its watchers got no events through the alias. */
+    }
+    inode_forget(mount, nodeid, count);
+    unnamed_forgotten(mount, nodeid);
 }
 
 void ops_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t count)

@@ -79,7 +79,7 @@ static bool is_above(struct mount *mount, const struct inode *dir, const struct 
 static bool has_returned_offer(const struct mount *mount, const struct walk *walk,
                                const struct inode *dir)
 {
-    return walk->aliases == mount->ops->aliases &&
+    return walk->aliases == mount->handover->head->aliases &&
            dir->nlookup[FACE_DIR] <= (dir->dentry.is_moving ? dir->dentry.nlookup : 0);
 }
 
@@ -87,7 +87,7 @@ static void reply_alias(struct named_task *named)
 {
     struct task *task = &named->task;
     struct mount *mount = task->mount;
-    uint64_t slot = mount->ops->aliases++ % ALIAS_SLOTS + 1;
+    uint64_t slot = mount->handover->head->aliases++ % ALIAS_SLOTS + 1;
     ops_reply_nodeid(named,
                      inode_nodeid(mount, task->inode->ino, FACE_DIR) + slot * NODEID_SLOT_ONE);
 }
@@ -111,7 +111,7 @@ static void reply_moved(struct task *task)
     if (walk != NULL && (is_elsewhere || walk->offered == nodeid)) {
         walk->offered = is_elsewhere && !needs_alias ? nodeid : 0;
         walk->offered_parent = named->parent_nodeid;
-        walk->aliases = task->mount->ops->aliases;
+        walk->aliases = task->mount->handover->head->aliases;
     }
     if (needs_alias) {
         dir->dentry.nlookup = dir->nlookup[FACE_DIR];
@@ -136,17 +136,4 @@ void ops_moved_reply(struct named_task *named)
     } else {
         reply_moved(task);
     }
-}
-
-void ops_moved_forget(struct mount *mount, uint64_t nodeid, uint64_t count)
-{
-    struct inode *dir = inode_find(mount, kinode_ino(mount, nodeid));
-    if (dir == NULL || dir->dentry.aliases < count) {
-        return; /* The previous mount process made the alias. */
-    }
-    dir->dentry.aliases -= count;
-    /* Watchers of the real nodeid get no events for what programs do through an alias. */
-    replay_rescan_dir(mount, dir);
-    dir->refs -= (uint32_t)count - 1;
-    inode_unref(mount, dir);
 }

@@ -188,7 +188,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
         inode->gone = false;
-        if (inode->dentry.aliases == 0 && rename->to_parent->dentry.aliases == 0) {
+        if (*inode->dentry.aliases == 0 && *rename->to_parent->dentry.aliases == 0) {
             ops_moved_renamed(inode, inode_nodeid(mount, rename->to_parent->ino, FACE_DIR));
         }
         notify_other_kinodes(mount, inode, REPLAY_RENAME);

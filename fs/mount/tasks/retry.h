@@ -40,7 +40,7 @@ struct walk {
     uint64_t
         offered; /* a moved directory that the thread has not entered yet (ops_moved.c), or 0 */
     uint64_t offered_parent; /* the nodeid in which the thread has found it */
-    uint64_t aliases;        /* mount->ops->aliases at that time */
+    uint64_t aliases;        /* handover_head.aliases at that time */
     size_t count;
     struct walk_step {
         uint64_t ino;

@@ -175,8 +175,9 @@ TEST_F(only_the_second_try_gets_an_alias_of_a_moved_directory)
     assert_int_equal(look_up_dir(), DIR_NODEID);
     uint64_t alias = look_up_dir();
     assert_int_equal(alias, DIR_NODEID + NODEID_SLOT_ONE);
+    assert_int_equal(*dir->dentry.aliases, 1);
     ops_forget_nodeid(mount, alias, 1);
-    assert_int_equal(dir->refs, 0);
+    assert_int_equal(*dir->dentry.aliases, 0);
 }
 
 TEST_F(a_moved_directory_that_a_thread_has_entered_needs_no_alias)
