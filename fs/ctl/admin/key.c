@@ -57,9 +57,7 @@ static enum err print_key(const struct ctl *ctl, const char *name, const uint8_t
 static enum err remove_key(struct ctl *ctl, const char *name)
 {
     return ctl_ask(
-        ctl,
-        REQUEST_OP(KEY, key,
-                   WIRE(KeyOp, key_op, .name = wire_bytes(name, strlen(name)), .remove = true)),
+        ctl, REQUEST_OP(KEY, key, WIRE(KeyOp, key_op, .name = wire_text(name), .remove = true)),
         NULL);
 }
 
@@ -85,15 +83,16 @@ static enum ctl_exit choose_secret(const struct ctl *ctl, const char *name, uint
     return code;
 }
 
-static enum ctl_exit add_key(struct ctl *ctl, const char *name)
+/* Adds a key, or gives an existing one a new secret. */
+static enum ctl_exit set_secret(struct ctl *ctl, const char *name)
 {
-    const char *path = ctl->given[PATH] ? ctl->value[PATH] : "/";
+    bool replaces = strcmp(ctl->argv[0], "replace") == 0;
     uint8_t secret[KEY_SECRET_BYTES];
     Wire__KeyOp *key =
-        WIRE(KeyOp, key_op, .name = wire_bytes(name, strlen(name)),
-             .path = wire_bytes(ctl->path.data, ctl->path.len), .read_only = ctl->given[READ_ONLY],
-             .no_root = ctl->given[NO_ROOT], .admin = ctl->given[ADMIN],
-             .secret = wire_bytes(secret, sizeof secret));
+        WIRE(KeyOp, key_op, .name = wire_text(name), .replace = replaces,
+             .path = wire_bytes(ctl->path.data, replaces ? 0 : ctl->path.len),
+             .read_only = ctl->given[READ_ONLY], .no_root = ctl->given[NO_ROOT],
+             .admin = ctl->given[ADMIN], .secret = wire_bytes(secret, sizeof secret));
 
     enum ctl_exit code = choose_secret(ctl, name, secret);
     if (code != CTL_OK) {
@@ -102,33 +101,14 @@ static enum ctl_exit add_key(struct ctl *ctl, const char *name)
     enum err err = ctl_ask(ctl, REQUEST_OP(KEY, key, key), NULL);
     if (err == ERR_OK && !ctl->given[GIVEN_FILE]) {
         err = print_key(ctl, name, secret);
-        if (err != ERR_OK) {
-            /* Remove the key again, because nobody has received its secret. */
+        /* Nobody has received the secret. That makes a new key useless, but a replaced one keeps its old secret. */
+        if (err != ERR_OK && !replaces) {
             (void)remove_key(ctl, name);
         }
     }
     explicit_bzero(secret, sizeof secret);
     bool is_about_path = err == ERR_NO_NODE || err == ERR_NOT_DIR || err == ERR_BAD_NAME;
-    return ctl_end(ctl, is_about_path ? path : name, err);
-}
-
-/* The old secret goes on working, so a new one that nobody has received does no harm. */
-static enum ctl_exit replace_key(struct ctl *ctl, const char *name)
-{
-    uint8_t secret[KEY_SECRET_BYTES];
-    Wire__KeyOp *key = WIRE(KeyOp, key_op, .name = wire_text(name), .replace = true,
-                            .secret = wire_bytes(secret, sizeof secret));
-
-    enum ctl_exit code = choose_secret(ctl, name, secret);
-    if (code != CTL_OK) {
-        return code;
-    }
-    enum err err = ctl_ask(ctl, REQUEST_OP(KEY, key, key), NULL);
-    if (err == ERR_OK && !ctl->given[GIVEN_FILE]) {
-        err = print_key(ctl, name, secret);
-    }
-    explicit_bzero(secret, sizeof secret);
-    return ctl_end(ctl, name, err);
+    return ctl_end(ctl, is_about_path && ctl->given[PATH] ? ctl->value[PATH] : name, err);
 }
 
 static enum ctl_exit retire_key(struct ctl *ctl, const char *name)
@@ -208,9 +188,9 @@ static const struct action {
     bool takes_file;
     bool takes_limits;
 } actions[] = {
-    {"add", add_key, FEATURE_KEYS, .has_name = true, .takes_file = true, .takes_limits = true},
+    {"add", set_secret, FEATURE_KEYS, .has_name = true, .takes_file = true, .takes_limits = true},
     {"ls", list_keys, FEATURE_KEYS, .has_name = false},
-    {"replace", replace_key, FEATURE_NEW_SECRETS, .has_name = true, .takes_file = true},
+    {"replace", set_secret, FEATURE_NEW_SECRETS, .has_name = true, .takes_file = true},
     {"retire", retire_key, FEATURE_NEW_SECRETS, .has_name = true},
     {"rm", rm_key, FEATURE_KEYS, .has_name = true},
 };
