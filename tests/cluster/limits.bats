@@ -55,6 +55,14 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     end_load a
 }
 
+@test "top on a terminal redraws, sorts by the key pressed, fits the screen, and gives the terminal back" {
+    start_ctl 1 run -r /one -- sleep 1000
+    start_ctl 1 run -r /two -r /three -- sleep 1000
+    start_ctl 1 lock /lock -- sleep 1000
+    wait_for 10 gives '[.[] | [.locks, .ephemerals]] | sort == [[0, 1], [0, 2], [1, 0]]' ctl 1 --json session ls
+    python3 -S "$BATS_TEST_DIRNAME/top_screen.py" quorumctl --server "unix:$T/1/sock" top -d 100ms
+}
+
 @test "session kill removes the session's nodes in one entry, and reports an unknown session" {
     ctl_any create --dir /svc
     under create -e /svc/a

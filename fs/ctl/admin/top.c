@@ -18,7 +18,8 @@
 #define DELAY_MS_MAX     3600000u
 #define BYTES_PER_NODE   4096 /* this many bytes cause about as much work as one node */
 #define DIRECTORY_WIDTH  20
-#define HEAD_LINES       3 /* number of header lines above the sessions */
+#define HEAD_LINES       2u
+#define LINE_WIDTH       132u /* enough for the head, and for a session with usual names */
 
 /* A session and its rates. */
 struct load {
@@ -178,16 +179,18 @@ static void print_json(const struct sample *sample)
     ctl_json_print(list);
 }
 
-/* The number of sessions to show: as many as fit in a terminal, else all. */
+/* The number of sessions to show: as many as fit in a terminal, else all. Lines wrap in a narrow terminal, and the cursor
+ * needs the last row. */
 static size_t line_count(const struct top *top, const struct sample *sample)
 {
     struct winsize size = {.ws_row = 0};
 
-    if (top->is_terminal && ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 &&
-        size.ws_row > HEAD_LINES && sample->count > (size_t)size.ws_row - HEAD_LINES) {
-        return (size_t)size.ws_row - HEAD_LINES;
+    if (!top->is_terminal || ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_row == 0 ||
+        size.ws_col == 0) {
+        return sample->count;
     }
-    return sample->count;
+    size_t lines = (size.ws_row - 1u) / howmany(LINE_WIDTH, size.ws_col);
+    return MIN(sample->count, MAX(lines, HEAD_LINES + 1) - HEAD_LINES);
 }
 
 static void print_text(const struct top *top, const struct sample *sample)
@@ -209,7 +212,7 @@ static void print_text(const struct top *top, const struct sample *sample)
     }
     (void)printf("%10s %10s %6s %10s %10s %10s  %-*s  %s\n", "CHANGES/S", "READS/S", "LOCKS",
                  "EPHEMERALS", "NODES/S", "BYTES/S", DIRECTORY_WIDTH, "DIRECTORY", "CLIENT");
-    for (size_t i = 0; i < line_count(top, sample); i++) {
+    for (size_t i = 0, count = line_count(top, sample); i < count; i++) {
         const struct load *load = &sample->loads[i];
         (void)printf("%10.1f ", load->changes);
         if (load->session->is_here) {
