@@ -8,6 +8,7 @@
 enum err read_rollout(struct read *read)
 {
     struct tree_rollout_reader reader = {.who = read->who,
+                                         .session = read->client->session,
                                          .is_bound = read->client->origin.is_bound};
     struct tree_rollout_page *page = NULL;
 

@@ -75,7 +75,7 @@ is_unpinned() { gives '[.paths[].pin] == [null]' q --json rollout status /config
 newest() { q --json log -n 1 /config/app | jq '.changes[-1].zxid'; }
 
 # Ends the session of the last deploy, as its timeout would.
-expire() { q session kill "$(q --json session ls | jq '[.[] | select(.host | test("^(web|undo)") | not)][0].id')"; }
+expire() { q session kill "$(q --json session ls | jq '[.[] | select(.host | test("^(web|undo|above)") | not)][0].id')"; }
 
 @test "a folder goes to the canary and then to all, and the log says who deployed it and why" {
     two_hosts
@@ -199,14 +199,20 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     installed web2 v1 v3
 }
 
-@test "a refused first deploy removes the path again" {
+@test "a refused first deploy removes the path again, and a killed one is undone around the files of others" {
     q rm -r /config/app
     host web1
     host web2
     wait_for 10 gives '.paths[0].applied == 2' q --json rollout status /config/app
     fails 3 '*Undone*' deploy bad --canary web1
     fails 1 '*(NO_NODE)' q stat /config/app
-    deploy v2 --canary web1
+    stall web1 v1 --canary web1
+    kill -KILL "$DEPLOY"
+    expire
+    rm "$T/web1.slow"
+    q create /config/app/mine text
+    deploy v2 --canary web1 --exclude mine
+    prints text q get /config/app/mine
     installed web2 v2
 }
 
@@ -255,6 +261,78 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     is_unpinned
 }
 
+@test "a deploy with a key for its path alone waits for a watch above, also in a new session and in another history" {
+    q key add ci --path /config/app >"$T/ci.key"
+    q() { if [ "$1" = deploy ]; then remote --key "$T/ci.key" "$@"; else ctl 1 "$@"; fi; }
+    two_hosts
+    q create /config/secret x
+    start_ctl 1 watch -r -d 0 --name above /config --exec '! grep not-above "$QUORUMFS_DIR/app/conf"' >"$T/above.log" 2>&1
+    wait_for 10 gives '.paths[0] | .path == "/config" and .applied == 1' q --json rollout status /config
+    q rollout only '*' /config/secret
+    gives '.result == "refused" and .undo.result == "done" and (tostring | test("secret|above") | not)' \
+        deploy not-above -w 20 --json
+    q rollout all /config/secret
+    prints '*3 hosts run*' deploy v2 -w 20
+    gives '[.paths[].path] == ["/config/app"]' remote --key "$T/ci.key" --json rollout status /config/app
+
+    stall web1 not-above --canary web1
+    expire
+    rm "$T/web1.slow"
+    ends_with 3 not-above '*above refused*Undone*3 hosts run*'
+
+    q history --keep 1d /config/app
+    q set /config/app/conf v3
+    wait_for 10 gives '[.paths[].applied] == [1, 2]' q --json rollout status /config
+    fails 3 '*- refused /config *Undone*3 hosts run*' deploy not-above -w 20
+    prints '*3 hosts run*' deploy v4 -w 20
+}
+
+@test "the deploy after a killed one keeps the changes of others, except those that build on the killed one" {
+    two_hosts
+    q create /config/app/old x
+    q rollout wait -w 20 /config/app
+    : >"$T/web1.slow"
+    mkdir -p "$T/killed/dir"
+    echo v2 | tee "$T/killed/"{conf,dir/untested} >/dev/null
+    printf x >"$T/killed/old"
+    start_ctl 1 deploy --canary web1 "$T/killed" /config/app >"$T/killed.log" 2>&1
+    DEPLOY=$!
+    wait_for 10 grep -x v2 "$T/web1"
+    kill -KILL "$DEPLOY"
+    expire
+    rm "$T/web1.slow"
+    q create -p /config/app/certs/key mine
+    q create /config/app/dir/added mine
+    q rm /config/app/old
+    q set /config/app/conf v2-edited
+    edit=$(newest)
+
+    fails 3 "*also undoing zxid $edit by*Undid an unfinished deploy*web1 refused*" deploy bad --canary web1
+    prints $'certs\nconf\ndir' q ls /config/app
+    prints added q ls /config/app/dir
+    prints v1 q get /config/app/conf
+    deploy v3 --canary web1 --exclude certs
+    prints mine q get /config/app/certs/key
+    not grep v2 "$T/web2"
+}
+
+@test "a change after a deploy that was killed after its release is kept, also if the key hides its writer" {
+    q key add ci --path /config/app >"$T/ci.key"
+    ci=(quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" --key "$T/ci.key" deploy --canary web1 --exclude mine "$T/new" /config/app)
+    two_hosts
+    : >"$T/web2.slow"
+    echo v2 >"$T/new/conf"
+    in_background "${ci[@]}"
+    DEPLOY=$!
+    wait_for 10 grep -x v2 "$T/web2"
+    kill -KILL "$DEPLOY"
+    expire
+    rm "$T/web2.slow"
+    q create /config/app/mine text
+    "${ci[@]}"
+    prints text q get /config/app/mine
+}
+
 @test "a deploy that only switches a link waits for the watches behind it" {
     mkdir "$T/new/"{a,b,c}
     echo v1 >"$T/new/a/conf"
@@ -271,6 +349,20 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     installed web2 v1
     ln -sfn c "$T/new/current"
     deploy v1 --canary web1 -w 20
+    installed web2 v1 v3
+
+    # One of two canaries dies with the switch.
+    host web3 /config/app/current
+    canary=$!
+    q rollout wait -w 20 -n 3 /config/app
+    : >"$T/web3.slow"
+    ln -sfn a "$T/new/current"
+    start_ctl 1 deploy --canary web1,web3 "$T/new" /config/app >"$T/switch.log" 2>&1
+    DEPLOY=$!
+    wait_for 10 grep -x v1 "$T/web3"
+    kill -KILL "$canary"
+    q session kill "$(q --json session ls | jq '.[] | select(.host == "web3").id')"
+    ends_with 4 switch '*web3 has gone away*Undone*'
     installed web2 v1 v3
 }
 

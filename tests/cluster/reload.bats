@@ -334,6 +334,19 @@ says_why() { ctl 1 rollout status /config | grep -A 1 "^$1 is waiting with" | gr
     ran file one
 }
 
+@test "--back waits for its temporary folder, and then goes back" {
+    keep_history
+    ctl 1 create /config/a v1
+    # The first failure takes the folder away.
+    watch web --back /config/a --exec "$FILE"' || { [ -e "$T/moved" ] || mv "$TMPDIR" "$T/moved"; false; }'
+    applied_by 1
+    ctl 1 set /config/a bad
+    wait_for 20 says_why web 'cannot write to the temporary folder'
+    mkdir "$TMPDIR"
+    refused
+    ran web v1,bad,bad,v1
+}
+
 @test "--retry repeats a failed command, and refuses only when its time is over" {
     keep_history
     ctl 1 create /config/a one
@@ -436,6 +449,16 @@ link()
     has_run other same
     ctl 1 rollout all /config
     ran other same,new
+}
+
+@test "rollout wait in the command of a watch on a link does not wait for that watch" {
+    keep_history
+    ctl 1 create -p /config/v1/conf one
+    link current v1
+    watch other -r /config/current --exec true
+    applied_by 1
+    watch waiter -r /config/current --exec "quorumctl --server $(servers) rollout wait -w 5 /config"
+    applied_by 2
 }
 
 @test "wrong options name the cause" {

@@ -4,13 +4,11 @@
  */
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/text.h"
 #include "common/version.h"
 #include "fs/ctl/core/ctl.h"
 
-#define WIDTH_MAX    40u /* of a column; a longer text shifts the rest of its line */
 #define ROW          "%-*s  %-*s  %-*s  %6s  %7s  %s"
 #define STATE_WIDTH  32 /* of "unused since" and a time */
 #define MIRROR_CELLS "%*s  %-7s  %s"
@@ -85,11 +83,6 @@ static const char *cell(ProtobufCBinaryData text)
     return text.len != 0 ? ESCAPED(text) : "-";
 }
 
-static int widen(int width, ProtobufCBinaryData text)
-{
-    return text.len <= WIDTH_MAX ? MAX(width, (int)text.len) : width;
-}
-
 static const char *state_of(const Wire__Host *row)
 {
     if (is_unused_key(row)) {
@@ -105,9 +98,9 @@ static void print_table(const struct list *list)
     int version_width = (int)strlen("VERSION");
 
     for (size_t i = 0; i < list->count; i++) {
-        name_width = widen(name_width, list->rows[i]->name);
-        key_width = widen(key_width, list->rows[i]->key);
-        version_width = widen(version_width, list->rows[i]->version);
+        name_width = ctl_widen(name_width, list->rows[i]->name.len);
+        key_width = ctl_widen(key_width, list->rows[i]->key.len);
+        version_width = ctl_widen(version_width, list->rows[i]->version.len);
     }
     (void)printf(ROW, name_width, "HOST", key_width, "KEY", version_width, "VERSION", "MOUNTS",
                  "WATCHES", "STATE (UTC)");

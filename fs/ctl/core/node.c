@@ -28,7 +28,7 @@ static ProtobufCBinaryData holder(char text[HOLDER_TEXT_BYTES])
 
     (void)gethostname(host, sizeof host - 1);
     (void)snprintf(text, HOLDER_TEXT_BYTES, "%s %ld quorumctl", host, (long)getpid());
-    return wire_bytes(text, strlen(text));
+    return wire_text(text);
 }
 
 #define REQUEST_MAKE(at, node, holder_)                                                       \

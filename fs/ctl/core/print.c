@@ -15,6 +15,7 @@
 #include "common/word.h"
 
 #define NS_PER_S    1000000000
+#define COLUMN_MAX  48u
 #define ESCAPED_MAX 4u /* results of ctl_escape that are valid at once */
 #define PROGRESS_MS 200u
 #define CLEAR_LINE  "\r\033[K"
@@ -173,6 +174,11 @@ struct ctl_text ctl_time_text(int64_t time_ns)
     }
     (void)snprintf(out.text, sizeof out.text, "%s.%09u UTC", date, (unsigned)rest_ns);
     return out;
+}
+
+int ctl_widen(int width, size_t len)
+{
+    return len <= COLUMN_MAX && (int)len > width ? (int)len : width;
 }
 
 void ctl_row(const char *label, const char *format, ...)

@@ -31,6 +31,10 @@ struct ctl_text ctl_mode_text(const Wire__Attr *attr);
 /* Formats a time as in "2026-01-31 12:00:00.123456789 UTC". "%.19s" prints it without fraction and zone. */
 struct ctl_text ctl_time_text(int64_t time_ns);
 
+/* Returns the width of a column that also holds a text of this length. A very long text shifts the rest of its line
+ * instead. */
+int ctl_widen(int width, size_t len);
+
 /* Prints one line of a list with two columns. */
 void ctl_row(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void ctl_row_number(const char *label, uint64_t value);

@@ -107,6 +107,11 @@ bool subtree_excludes(const struct subtree *subtree, const char *path, bool is_d
     return false;
 }
 
+static bool is_skipped(const struct subtree *subtree, const char *path)
+{
+    return subtree->skipped != NULL && omap_get(subtree->skipped, path, strlen(path)) != NULL;
+}
+
 /* ---- reading in rounds ---- */
 
 /* One request. */
@@ -150,7 +155,7 @@ static bool mark(const struct subtree *subtree, struct subtree_node *node)
                                                        : strcmp(subtree->top, "/zookeeper") == 0;
 
     node->is_unrecorded = node->attr.owner != 0 || is_zookeeper ||
-                          (subtree->keeps_others && !is_local) ||
+                          (subtree->keeps_others && !is_local) || is_skipped(subtree, node->path) ||
                           subtree_excludes(subtree, node->path, subtree_is_dir(node));
     return !node->is_unrecorded && !is_local && node->path[0] != '\0' && subtree_is_dir(node);
 }
@@ -225,7 +230,10 @@ static enum err take_children(struct reader *reader, struct step step, const Wir
     }
     for (size_t i = 0; err == ERR_OK && i < page->n_entries; i++) {
         err = add_child(subtree, dir, page->entries[i]);
-        if (err == ERR_OK) {
+        if (err == ERR_OK && !subtree->marks_unrecorded &&
+            is_skipped(subtree, subtree->nodes[subtree->count - 1].path)) {
+            free(subtree->nodes[--subtree->count].path);
+        } else if (err == ERR_OK) {
             err = visit(reader, subtree->count - 1);
         }
     }

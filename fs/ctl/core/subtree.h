@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "common/omap.h"
 #include "fs/ctl/core/ctl.h"
 
 #define SUBTREE_NONE      SIZE_MAX      /* no index */
@@ -44,6 +45,8 @@ struct subtree {
     bool keeps_others;
     /* NULL, or a NULL-terminated list of patterns (subtree_excludes). Nodes that match are marked as unrecorded. */
     const char *const *excludes;
+    /* NULL, or a set of paths below the top. These nodes are marked as unrecorded, or left out without marks_unrecorded. */
+    const struct omap *skipped;
     size_t nodes_max;           /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
     struct subtree_node *nodes; /* in the order of subtree_order; nodes[0] is the top */
     size_t count;

@@ -35,7 +35,7 @@ static bool is_new_content(const Wire__LoggedChange *rename)
  * recorded under the old path. */
 static enum err follow_rename(struct journal *journal, const Wire__LoggedChange *logged)
 {
-    ProtobufCBinaryData scope = wire_bytes(journal->scope, strlen(journal->scope));
+    ProtobufCBinaryData scope = wire_text(journal->scope);
     ProtobufCBinaryData from = logged->path;
     ProtobufCBinaryData to = logged->to_path;
     bool is_same_entry = journal->rename != NULL && journal->rename->zxid == logged->zxid;
@@ -171,6 +171,20 @@ enum err journal_read(struct journal *journal, size_t count)
     if (journal->rename != NULL && (err == ERR_ACCESS || err == ERR_NO_HISTORY)) {
         journal->is_complete = true;
         return ERR_OK;
+    }
+    return err;
+}
+
+enum err journal_read_since(struct journal *journal, uint64_t zxid, size_t *out_count)
+{
+    enum err err = ERR_OK;
+
+    *out_count = 0;
+    while (err == ERR_OK && *out_count == journal->count && !journal->is_complete) {
+        err = journal_read(journal, journal->count + 1);
+        while (*out_count < journal->count && journal->changes[*out_count].logged->zxid > zxid) {
+            ++*out_count;
+        }
     }
     return err;
 }

@@ -35,6 +35,9 @@ struct journal {
 
 /* Reads until the journal has at least `count` changes or is complete. Call it again to read more changes. */
 enum err journal_read(struct journal *journal, size_t count);
+
+/* Reads at least the changes after `zxid`, and sets *out_count to their number. */
+enum err journal_read_since(struct journal *journal, uint64_t zxid, size_t *out_count);
 void journal_done(struct journal *journal);
 
 /* True if `path` is the directory `dir` or is below it. */

@@ -10,7 +10,6 @@
 #include "fs/ctl/history/journal.h"
 
 #define LINES_DEFAULT 100u
-#define WIDTH_MAX     40 /* maximum column width; longer texts shift the rest of their line */
 
 static const char *const words[] = {
     [LOG_LINE_CREATED] = "created",     [LOG_LINE_CHANGED] = "changed",
@@ -134,13 +133,6 @@ static void print_what(struct log *log, const struct log_line *line)
     }
 }
 
-static int widen(int width, const char *text)
-{
-    size_t len = strlen(text);
-
-    return len <= WIDTH_MAX && (int)len > width ? (int)len : width;
-}
-
 /* Prints the note of a transaction below its last line. */
 static void print_note(const struct log *log, size_t index, int indent)
 {
@@ -155,13 +147,13 @@ static void print_note(const struct log *log, size_t index, int indent)
 static void print_table(struct log *log)
 {
     int zxid_width = snprintf(NULL, 0, "%4" PRIu64, log->lines[log->count - 1].last->zxid);
-    int writer_width = widen(0, "WHO");
+    int writer_width = (int)strlen("WHO");
     int path_width = 0;
 
     for (size_t i = log->first; i < log->count; i++) {
         const struct log_line *line = &log->lines[i];
-        writer_width = widen(writer_width, writer_cell(line));
-        path_width = widen(path_width, path_cell(log, line, line->path));
+        writer_width = ctl_widen(writer_width, strlen(writer_cell(line)));
+        path_width = ctl_widen(path_width, strlen(path_cell(log, line, line->path)));
     }
     (void)printf("%-*s  %-*s  %-*s  WHAT\n", zxid_width, "ZXID", WHEN_DATE_BYTES,
                  when_is_utc() ? "TIME (UTC)" : "TIME (LOCAL)", writer_width, "WHO");

@@ -195,11 +195,10 @@ void plan_create(struct plan *plan, size_t index)
     const char *target = past->target != NULL ? past->target : "";
 
     predict_rights(plan, past, node);
-    Wire__CreateOp *op =
-        WIRE(CreateOp, create_op, .at = PLAN_AT(plan, index, 0), .kind = attr->kind,
-             .mode = node->mode, .uid = node->uid, .gid = node->gid, .rdev = attr->rdev,
-             .data = wire_bytes(target, strlen(target)), .container = attr->container,
-             .ttl_ms = attr->ttl_ms, .null_data = attr->null_data);
+    Wire__CreateOp *op = WIRE(
+        CreateOp, create_op, .at = PLAN_AT(plan, index, 0), .kind = attr->kind, .mode = node->mode,
+        .uid = node->uid, .gid = node->gid, .rdev = attr->rdev, .data = wire_text(target),
+        .container = attr->container, .ttl_ms = attr->ttl_ms, .null_data = attr->null_data);
     if (plan->is_old) {
         add_old_create(plan, index, *op);
     } else if (is_created_with_data(plan, past)) {

@@ -42,14 +42,8 @@ static enum err is_unseen(struct ctl *ctl, const char *path, uint64_t zxid, bool
 {
     struct journal journal = {.ctl = ctl, .scope = path};
     size_t later = 0; /* number of changes after `zxid` */
-    enum err err = ERR_OK;
+    enum err err = journal_read_since(&journal, zxid, &later);
 
-    while (err == ERR_OK && later == journal.count && !journal.is_complete) {
-        err = journal_read(&journal, journal.count + 1);
-        while (later < journal.count && journal.changes[later].logged->zxid > zxid) {
-            later++;
-        }
-    }
     if (err == ERR_OK) {
         const char *then = later < journal.count ? journal.changes[later].scope : journal.scope;
         err = ctl_ask(ctl, REQUEST_LOOKUP(AT_PAST(then, strlen(then), zxid)), NULL);
@@ -237,11 +231,12 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
                                       const char *from, const char *to)
 {
     struct ctl *ctl = restore->ctl;
+    const struct omap *kept = restore->request != NULL ? restore->request->kept : NULL;
 
-    restore->past =
-        (struct subtree){.ctl = ctl, .top = from, .zxid = restore->moment.zxid, .reads_acls = true};
-    restore->today =
-        (struct subtree){.ctl = ctl, .top = to, .marks_unrecorded = true, .reads_acls = true};
+    restore->past = (struct subtree){
+        .ctl = ctl, .top = from, .zxid = restore->moment.zxid, .reads_acls = true, .skipped = kept};
+    restore->today = (struct subtree){
+        .ctl = ctl, .top = to, .marks_unrecorded = true, .reads_acls = true, .skipped = kept};
     enum err err = subtree_read(&restore->past);
     if (err != ERR_OK) {
         return subtree_fail(&restore->past, err);

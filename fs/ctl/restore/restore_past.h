@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "common/omap.h"
 #include "fs/ctl/core/ctl.h"
 
 /* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace) and -f
@@ -17,6 +18,7 @@ struct restore_request {
     const char *program;      /* program name that the history records for the restore */
     const char *note;         /* see MultiOp.note; may be NULL */
     Wire__CheckOp *condition; /* see struct plan; may be NULL */
+    const struct omap *kept;  /* the paths that stay as they are (subtree.skipped); may be NULL */
     bool may_remove; /* if the path did not exist at at_zxid, remove it instead of failing */
     /* May be NULL. Called after each read of the current state. If it returns false, nothing is restored. */
     bool (*may_restore)(struct ctl *ctl, void *arg);

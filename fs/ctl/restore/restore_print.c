@@ -8,7 +8,6 @@
 #include "fs/ctl/restore/restore_plan.h"
 
 /* maximum width of the name column; longer names shift the rest of their line */
-#define WIDTH_MAX 40
 
 struct row {
     const char *path;
@@ -68,19 +67,18 @@ enum err plan_print(const struct plan *plan, size_t *out_count)
 {
     struct row *rows = make_rows(plan, out_count);
     struct buffer name = {0};
-    size_t width = 0;
+    int width = 0;
 
     if (rows == NULL) {
         return ERR_MEMORY;
     }
     for (size_t i = 0; i < *out_count; i++) {
         name_row(plan, &rows[i], &name);
-        width = name.len > width && name.len <= WIDTH_MAX ? name.len : width;
+        width = ctl_widen(width, name.len);
     }
     for (size_t i = 0; i < *out_count; i++) {
         name_row(plan, &rows[i], &name);
-        (void)printf("%-*.*s  %s\n", (int)width, (int)name.len, (const char *)name.data,
-                     rows[i].why);
+        (void)printf("%-*.*s  %s\n", width, (int)name.len, (const char *)name.data, rows[i].why);
     }
     buffer_done(&name);
     free(rows);

@@ -226,10 +226,10 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
     }
     multi.must_fit_history = !options->is_forced && !plan->is_old;
     if (options->note != NULL) {
-        multi.note = wire_bytes(options->note, strlen(options->note));
+        multi.note = wire_text(options->note);
     }
     if (options->program != NULL) {
-        request->program = wire_bytes(options->program, strlen(options->program));
+        request->program = wire_text(options->program);
         request->program_uid = geteuid();
     }
     ctl->timeout_ms += timeout_ms != 0 ? (uint32_t)count * PART_MS : 0;

@@ -32,8 +32,6 @@
 #define EXCLUDE  2
 #define NO_HOSTS 3
 
-#define PROGRAM "quorumctl deploy" /* program name that the history records */
-
 /* The condition of invariant 1, for a transaction. */
 #define CONDITION(deploy)                                                           \
     WIRE(CheckOp, check_op, .at = AT_TARGET((deploy)->ctl), .turn = (deploy)->turn, \
@@ -62,13 +60,6 @@ static enum deploy_result result_of(struct deploy *deploy, enum err err)
 
 /* ---- the pin ---- */
 
-/* The hosts that get a change at once. */
-static ProtobufCBinaryData first_hosts(const struct deploy *deploy)
-{
-    return deploy->canaries.len != 0 ? wire_bytes(deploy->canaries.data, deploy->canaries.len)
-                                     : wire_text("*");
-}
-
 /* Sends an operation under the deploy's turn. The turn outlasts a lost session, unless another deploy takes it. */
 static enum err send_pin(struct deploy *deploy, Wire__RolloutOp *op)
 {
@@ -91,7 +82,7 @@ static enum err send_pin(struct deploy *deploy, Wire__RolloutOp *op)
 /* Lets all hosts take the present state, and no later one. */
 static enum err advance_pin(struct deploy *deploy)
 {
-    enum err err = send_pin(deploy, WIRE(RolloutOp, rollout_op, .only = first_hosts(deploy),
+    enum err err = send_pin(deploy, WIRE(RolloutOp, rollout_op, .only = deploy_first_hosts(deploy),
                                          .change_zxid = deploy->state_zxid, .advances = true));
 
     deploy->is_untested = deploy->is_untested && err != ERR_OK;
@@ -136,8 +127,10 @@ static enum err read_base(struct deploy *deploy, bool *out_is_kept)
 /* ---- going back ---- */
 
 /* Gives the path the state of deploy->base_zxid, and lets all hosts take it. Sets *out_zxid to the transaction, or to 0 if
- * the path already has that state. In that case, and only then, it succeeds even after the changes of others. */
-static enum err restore_base(struct deploy *deploy, const char *note, uint64_t *out_zxid)
+ * the path already has that state. In that case, and only then, it succeeds even after the changes of others.
+ * `kept` is as in a restore_request. */
+static enum err restore_base(struct deploy *deploy, const char *note, const struct omap *kept,
+                             uint64_t *out_zxid)
 {
     struct ctl *ctl = deploy->ctl;
     uint64_t seen_zxid = client_zxid_seen(ctl->client);
@@ -146,6 +139,7 @@ static enum err restore_base(struct deploy *deploy, const char *note, uint64_t *
                                       .program = ROLLOUT_UNDO_PROGRAM,
                                       .note = note,
                                       .condition = CONDITION(deploy),
+                                      .kept = kept,
                                       .may_remove = true};
 
     if (restore_past_path(ctl, &request) != CTL_OK) {
@@ -192,10 +186,10 @@ static void undo(struct deploy *deploy)
     uint64_t zxid = 0;
 
     (void)snprintf(note, sizeof note, "undoes the deploy of zxid %" PRIu64, deploy->change_zxid);
-    enum err err = restore_base(deploy, note, &zxid);
+    enum err err = restore_base(deploy, note, /* kept */ NULL, &zxid);
     if (err == ERR_SUPERSEDED || err == ERR_SESSION_EXPIRED) {
         /* The undo service, or our own request, might just have brought that state back. */
-        err = restore_base(deploy, note, &zxid);
+        err = restore_base(deploy, note, /* kept */ NULL, &zxid);
     }
     if (err == ERR_OK) {
         note_undo(deploy, zxid);
@@ -248,7 +242,7 @@ static ProtobufCBinaryData name_deployer(const struct ctl *ctl,
     (void)snprintf(text, DEPLOYER_BYTES_MAX, "%.64s@%s (pid %ld%s%s)",
                    user != NULL ? user->pw_name : uid, host, (long)getpid(),
                    ctl->given['m'] ? ": " : "", ctl->given['m'] ? ctl->value['m'] : "");
-    return wire_bytes(text, strlen(text));
+    return wire_text(text);
 }
 
 static enum deploy_result take_turn(struct deploy *deploy)
@@ -256,10 +250,11 @@ static enum deploy_result take_turn(struct deploy *deploy)
     struct ctl *ctl = deploy->ctl;
     char deployer[DEPLOYER_BYTES_MAX];
     Wire__RolloutOp *op =
-        WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = first_hosts(deploy),
+        WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = deploy_first_hosts(deploy),
              .deployer = name_deployer(ctl, deployer));
     enum err err = rollout_change_pin(ctl, op, deploy->wait_ms, &deploy->turn);
 
+    deploy->session = deploy_session(deploy);
     deploy->state_zxid = deploy->turn;
     deploy->is_untested = true; /* until read_base knows better */
     if (err == ERR_PINNED) {
@@ -272,28 +267,45 @@ static enum deploy_result take_turn(struct deploy *deploy)
     return err == ERR_BUSY ? DEPLOY_INCOMPLETE : result_of(deploy, err);
 }
 
-/* Takes back what an earlier deploy has left untested, so that the canaries of neither see the other's folder. If the
- * history has lost the state to go back to, the hosts stay pinned until this deploy is accepted. */
-static enum err end_earlier_deploy(struct deploy *deploy)
+static enum err undo_earlier_deploy(struct deploy *deploy, bool has_own_key)
 {
-    bool is_kept = false;
+    struct omap *kept = omap_new();
     uint64_t zxid = 0;
-    enum err err = read_base(deploy, &is_kept);
+    enum err err = kept != NULL ? deploy_find_kept(deploy, has_own_key, kept) : ERR_MEMORY;
 
-    if (err != ERR_OK || !deploy->is_untested) {
-        return err;
+    if (err == ERR_OK) {
+        err = restore_base(deploy, "undoes an unfinished deploy", kept, &zxid);
+    } else if (!plan_is_overruled(err)) {
+        (void)ctl_fail(deploy->ctl, deploy->argument, err);
     }
-    if (!is_kept) {
-        return deploy->canaries.len != 0
-                   ? send_pin(deploy, WIRE(RolloutOp, rollout_op, .only = first_hosts(deploy)))
-                   : ERR_OK;
-    }
-    err = restore_base(deploy, "undoes an unfinished deploy", &zxid);
+    omap_free(kept);
     if (zxid != 0) {
         deploy_say(deploy, "Undid an unfinished deploy, as zxid %" PRIu64 ".", zxid);
     }
     deploy->base_zxid = err == ERR_OK ? deploy->state_zxid : deploy->base_zxid;
     return err;
+}
+
+/* Takes back what an earlier deploy has left untested, so that the canaries of neither see the other's folder. If the
+ * history has lost the state to go back to, the hosts stay pinned until this deploy is accepted. */
+static enum err end_earlier_deploy(struct deploy *deploy)
+{
+    /* This table is from before the turn. It hides the deployer if that has used another key. */
+    const Wire__Rollout *row = rollout_table_find(&deploy->table, path_of(deploy));
+    uint64_t own_pin_zxid =
+        row != NULL && !ctl_is_equal(row->deployer, wire_text("-")) ? row->only_zxid : 0;
+    bool is_kept = false;
+    enum err err = read_base(deploy, &is_kept);
+
+    if (err != ERR_OK || !deploy->is_untested) {
+        return err;
+    }
+    if (is_kept) {
+        return undo_earlier_deploy(deploy, /* has_own_key */ own_pin_zxid == deploy->base_zxid);
+    }
+    return deploy->canaries.len != 0
+               ? send_pin(deploy, WIRE(RolloutOp, rollout_op, .only = deploy_first_hosts(deploy)))
+               : ERR_OK;
 }
 
 /* ---- the steps ---- */
@@ -311,7 +323,7 @@ static void print_changes(const struct deploy *deploy, const struct put *put)
 static enum err send_folder(struct deploy *deploy, struct put *put)
 {
     const struct ctl *ctl = deploy->ctl;
-    const struct plan_options options = {.program = PROGRAM, .note = ctl->value['m']};
+    const struct plan_options options = {.program = DEPLOY_PROGRAM, .note = ctl->value['m']};
     bool was_untested = deploy->is_untested;
     enum err err = put_send(put, &options, CONDITION(deploy), &deploy->change_zxid);
     bool is_unknown = err == ERR_TIMEOUT || err == ERR_SESSION_EXPIRED;

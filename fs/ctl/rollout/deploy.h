@@ -4,7 +4,10 @@
  */
 #pragma once
 
+#include "common/omap.h"
 #include "fs/ctl/rollout/rollout.h"
+
+#define DEPLOY_PROGRAM "quorumctl deploy" /* program name that the history records */
 
 /* The hosts that a deploy waits for. */
 enum deploy_phase {
@@ -31,6 +34,7 @@ struct deploy {
     bool has_hosts;         /* a running host watches the path */
     json_t *json;           /* with --json: the result so far; else NULL */
     uint64_t turn;          /* 0 until the deploy has its turn */
+    uint64_t session;       /* the session that last took or renewed the turn */
     uint64_t base_zxid;     /* the state from before */
     uint64_t
         state_zxid; /* the path is as the deploy has left it, unless it has changed after this entry */
@@ -42,6 +46,9 @@ struct deploy {
 
 /* ---- deploy_hosts.c ---- */
 
+/* The patterns of the hosts that get a change at once. */
+ProtobufCBinaryData deploy_first_hosts(const struct deploy *deploy);
+
 /* Reads deploy->table, and checks that the path has a history and hosts, and that each canary matches a host. Sets
  * deploy->has_hosts. `expects_none` allows a path without hosts. On failure, prints an error and returns false. */
 bool deploy_check_hosts(struct deploy *deploy, bool expects_none);
@@ -49,9 +56,19 @@ bool deploy_check_hosts(struct deploy *deploy, bool expects_none);
 /* True if the host matches a pattern of deploy->canaries. */
 bool deploy_is_canary(const struct deploy *deploy, ProtobufCBinaryData host);
 
+/* The client's present session. */
+uint64_t deploy_session(const struct deploy *deploy);
+
 /* Waits until the hosts run the state of deploy->state_zxid, or until more time would not help. Unless the connection has
  * failed, deploy->table then has the reports of all hosts. */
 enum deploy_result deploy_wait(struct deploy *deploy, enum deploy_phase phase);
+
+/* ---- deploy_earlier.c ---- */
+
+/* Sorts the changes since deploy->base_zxid into those of an unfinished deploy and those of others. Adds the paths that
+ * only others have changed to `kept`, in the form of subtree.skipped. Warns of each change of others that cannot be kept.
+ * `has_own_key` says that the unfinished deploy is known to have used the key of this one. */
+enum err deploy_find_kept(const struct deploy *deploy, bool has_own_key, struct omap *kept);
 
 /* ---- deploy_print.c ---- */
 

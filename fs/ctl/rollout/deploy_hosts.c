@@ -7,6 +7,7 @@
  *
  * The replicas judge a host by the newest change of the path that it watches. That is not the deploy's change for a watch
  * above the deploy's path, nor for a watch behind a link that the deploy switches. These are judged here, by their reports.
+ * Only the session that has the turn sees the watches above, so a table counts only if that session has read it.
  */
 #include <fnmatch.h>
 #include <string.h>
@@ -20,11 +21,17 @@ struct wait {
     struct deploy *deploy;
     enum deploy_phase phase;
     uint64_t began_ms;
-    size_t top_len; /* the polls read this prefix of the path: the highest directory with a watch */
+    bool has_watch_above;
     bool switches_link; /* the deploy's state has changed a symbolic link */
 };
 
 /* ---- before the deploy ---- */
+
+ProtobufCBinaryData deploy_first_hosts(const struct deploy *deploy)
+{
+    return deploy->canaries.len != 0 ? wire_bytes(deploy->canaries.data, deploy->canaries.len)
+                                     : wire_text("*");
+}
 
 /* Returns the length of the pattern that begins at this offset. */
 static size_t pattern_len(const struct buffer *patterns, size_t at)
@@ -126,49 +133,30 @@ bool deploy_check_hosts(struct deploy *deploy, bool expects_none)
 
 /* ---- watches above the path, and behind links ---- */
 
+uint64_t deploy_session(const struct deploy *deploy)
+{
+    struct client_status status;
+
+    client_status(deploy->ctl->client, &status);
+    return status.session;
+}
+
 static bool is_above(const struct ctl *ctl, ProtobufCBinaryData path)
 {
     return path.len != 0 && path.len < ctl->path.len &&
            path_is_within(ctl->path.data, ctl->path.len, path.data, path.len);
 }
 
-static bool is_beside(const struct ctl *ctl, ProtobufCBinaryData path)
+/* Passes the turn to the present session. Like any change of the pin, this makes all hosts report. */
+static enum err renew_pin(struct deploy *deploy)
 {
-    return !is_above(ctl, path) &&
-           !path_is_within(path.data, path.len, ctl->path.data, ctl->path.len);
-}
+    struct ctl *ctl = deploy->ctl;
+    Wire__RolloutOp *op = WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .turn = deploy->turn,
+                               .only = deploy_first_hosts(deploy));
+    enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
 
-/* Reads the table of the first `len` bytes of the path. */
-static enum err read_prefix(struct deploy *deploy, size_t len, bool all_reports)
-{
-    struct buffer *path = &deploy->ctl->path;
-    size_t whole_len = path->len;
-
-    path->len = len;
-    enum err err = rollout_read(deploy->ctl, deploy->state_zxid, all_reports, &deploy->table);
-    path->len = whole_len;
+    deploy->session = err == ERR_OK ? deploy_session(deploy) : deploy->session;
     return err;
-}
-
-/* Looks for watches from the highest directory on that the client may read. */
-static enum err find_top(struct wait *wait)
-{
-    const struct ctl *ctl = wait->deploy->ctl;
-    const struct rollout_table *table = &wait->deploy->table;
-    enum err err = ERR_ACCESS;
-
-    wait->top_len = ctl->path.len;
-    for (size_t len = 1; len < ctl->path.len && err == ERR_ACCESS; len++) {
-        if (len == 1 || ctl->path.data[len] == '/') {
-            err = read_prefix(wait->deploy, len, /* all_reports */ false);
-        }
-    }
-    for (size_t i = 0; err == ERR_OK && i < table->row_count; i++) {
-        if (is_above(ctl, table->rows[i]->path) && table->rows[i]->path.len < wait->top_len) {
-            wait->top_len = table->rows[i]->path.len;
-        }
-    }
-    return err == ERR_ACCESS || err == ERR_NO_HISTORY ? ERR_OK : err;
 }
 
 static enum err find_switch(struct wait *wait)
@@ -187,20 +175,15 @@ static enum err find_switch(struct wait *wait)
     return err;
 }
 
-/* Nobody knows which watches lead through a link, so all must answer after a switch. Any change of the pin makes them
- * report. Only the wait for the canaries does not begin with one. */
+/* Nobody knows which watches lead through a link, so all must answer after a switch. Only the wait for the canaries does
+ * not begin with a change of the pin. */
 static enum err prepare(struct wait *wait)
 {
-    const struct deploy *deploy = wait->deploy;
-    struct ctl *ctl = deploy->ctl;
-    Wire__RolloutOp *op = WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .turn = deploy->turn,
-                               .only = wire_bytes(deploy->canaries.data, deploy->canaries.len));
     enum err err = find_switch(wait);
 
-    if (err == ERR_OK && wait->switches_link && wait->phase == PHASE_CANARIES) {
-        err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
-    }
-    return err == ERR_OK ? find_top(wait) : err;
+    return err == ERR_OK && wait->switches_link && wait->phase == PHASE_CANARIES
+               ? renew_pin(wait->deploy)
+               : err;
 }
 
 /* The undo service reports a state, but runs none. */
@@ -259,25 +242,17 @@ static void await_switch(const struct wait *wait, Wire__Rollout *row, Wire__Host
     row->waiting++;
 }
 
-/* Drops the rows that the deploy does not concern, and empties those above its path for count_above. A row above with an
- * older change belongs to another history. */
-static void select_rows(struct deploy *deploy)
+/* Empties the rows above the deploy's path, for count_above. */
+static void empty_rows_above(struct deploy *deploy)
 {
-    struct rollout_table *table = &deploy->table;
-    size_t count = 0;
-
-    for (size_t i = 0; i < table->row_count; i++) {
-        Wire__Rollout *row = table->rows[i];
-        if (is_above(deploy->ctl, row->path) && row->zxid >= deploy->last.zxid) {
+    for (size_t i = 0; i < deploy->table.row_count; i++) {
+        Wire__Rollout *row = deploy->table.rows[i];
+        if (is_above(deploy->ctl, row->path)) {
             row->zxid = deploy->last.zxid;
             row->applied = row->undoers = row->refused = row->waiting = 0;
             row->stuck = row->pinned = row->away = row->missed = 0;
-        } else if (is_above(deploy->ctl, row->path) || is_beside(deploy->ctl, row->path)) {
-            continue;
         }
-        table->rows[count++] = row;
     }
-    table->row_count = count;
 }
 
 /* Makes a table with all reports count the hosts for the deploy's change. */
@@ -287,7 +262,7 @@ static void recount(const struct wait *wait)
     struct rollout_table *table = &deploy->table;
     size_t count = 0;
 
-    select_rows(deploy);
+    empty_rows_above(deploy);
     for (size_t i = 0; i < table->report_count; i++) {
         Wire__HostReport *report = table->reports[i];
         Wire__Rollout *row = (Wire__Rollout *)(uintptr_t)rollout_table_find(table, report->path);
@@ -332,17 +307,35 @@ static enum deploy_result judge(const struct deploy *deploy, enum deploy_phase p
     return DEPLOY_INCOMPLETE;
 }
 
-static enum err poll_once(const struct wait *wait, bool all_reports)
+/* Fails with ERR_SESSION_EXPIRED if it must be called again. */
+static enum err read_table(struct wait *wait, bool all_reports)
+{
+    struct deploy *deploy = wait->deploy;
+    const struct rollout_table *table = &deploy->table;
+    bool reads_all = all_reports || wait->has_watch_above || wait->switches_link;
+    enum err err = rollout_read(deploy->ctl, deploy->state_zxid, reads_all, &deploy->table);
+
+    wait->has_watch_above = table->row_count != 0 && is_above(deploy->ctl, table->rows[0]->path);
+    if (err == ERR_OK && wait->has_watch_above && !reads_all) {
+        err = rollout_read(deploy->ctl, deploy->state_zxid, /* all_reports */ true, &deploy->table);
+    }
+    if (err == ERR_OK && deploy_session(deploy) != deploy->session) {
+        err = renew_pin(deploy);
+        return err == ERR_OK ? ERR_SESSION_EXPIRED : err;
+    }
+    return err;
+}
+
+static enum err poll_once(struct wait *wait, bool all_reports)
 {
     struct deploy *deploy = wait->deploy;
     struct ctl *ctl = deploy->ctl;
-    bool recounts = wait->top_len != ctl->path.len || wait->switches_link;
-    enum err err = read_prefix(deploy, wait->top_len, all_reports || recounts);
+    enum err err = read_table(wait, all_reports);
 
     if (err == ERR_OK) {
         err = moment_last_change(ctl, wire_bytes(ctl->path.data, ctl->path.len), 0, &deploy->last);
     }
-    if (err == ERR_OK && recounts) {
+    if (err == ERR_OK && (wait->has_watch_above || wait->switches_link)) {
         recount(wait);
     }
     return err;
@@ -372,9 +365,6 @@ enum deploy_result deploy_wait(struct deploy *deploy, enum deploy_phase phase)
     while (!ctl->interrupted && err == ERR_SESSION_EXPIRED) {
         err = prepare(&wait);
     }
-    if (err == ERR_LOCK_LOST) {
-        return DEPLOY_SUPERSEDED;
-    }
     while (!ctl->interrupted && (err == ERR_OK || err == ERR_SESSION_EXPIRED)) {
         if ((err = poll_once(&wait, /* all_reports */ is_last)) != ERR_OK) {
             continue;
@@ -395,6 +385,9 @@ enum deploy_result deploy_wait(struct deploy *deploy, enum deploy_phase phase)
     ctl_progress_end();
     if (ctl->interrupted) {
         return DEPLOY_INTERRUPTED;
+    }
+    if (err == ERR_LOCK_LOST) {
+        return DEPLOY_SUPERSEDED;
     }
     (void)ctl_fail(ctl, deploy->argument, err);
     return DEPLOY_FAILED;

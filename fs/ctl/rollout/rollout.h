@@ -35,9 +35,6 @@ uint64_t rollout_change_name(struct ctl *ctl, ProtobufCBinaryData path, uint64_t
  * "$(cat canaries)". On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
 bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer *out);
 
-/* Returns a row with the pin of a running deploy, or NULL. */
-const Wire__Rollout *rollout_find_deploy(const struct rollout_table *table);
-
 /* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys have their turns, and names each.
  * Fails with ERR_BUSY if one of them takes longer than `wait_ms` plus the time to notice that it was killed. */
 enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
@@ -95,6 +92,9 @@ void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table);
 json_t *rollout_json(const struct rollout_table *table);
 
 /* ---- rollout_undo.c ---- */
+
+/* True if the writer of a logged change is this program. */
+bool rollout_is_by(ProtobufCBinaryData writer, const char *program);
 
 /* True if `rollout wait --undo` or a deploy has made this change to undo another. */
 bool rollout_is_undo(const struct last_change *change);

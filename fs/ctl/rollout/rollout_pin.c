@@ -45,7 +45,8 @@ bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer
     return true;
 }
 
-const Wire__Rollout *rollout_find_deploy(const struct rollout_table *table)
+/* Returns a row with the pin of a running deploy, or NULL. */
+static const Wire__Rollout *find_deploy(const struct rollout_table *table)
 {
     for (size_t i = 0; i < table->row_count; i++) {
         if (table->rows[i]->turn != 0 && !table->rows[i]->is_abandoned) {
@@ -79,7 +80,7 @@ static enum err await_end(struct ctl *ctl, uint64_t wait_ms, struct holder *hold
 
     for (unsigned polls = 0; err == ERR_OK; polls++) {
         err = rollout_read(ctl, 0, /* all_reports */ false, &table);
-        const Wire__Rollout *row = err == ERR_OK ? rollout_find_deploy(&table) : NULL;
+        const Wire__Rollout *row = err == ERR_OK ? find_deploy(&table) : NULL;
         bool was_shown = holder->turn != 0 && holder->turn != UINT64_MAX;
         meet(ctl, row, wait_ms, holder);
         if (err != ERR_OK || (row == NULL && (was_shown || polls >= BLIND_PAUSES))) {

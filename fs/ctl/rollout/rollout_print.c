@@ -8,7 +8,6 @@
 #include "fs/ctl/rollout/rollout.h"
 
 #define HOSTS_SHOWN 10u /* without --long */
-#define COLUMN_MAX  48  /* maximum column width; a longer name shifts the rest of its line */
 
 static const char *state_name(Wire__HostState state)
 {
@@ -22,11 +21,6 @@ static const char *state_name(Wire__HostState state)
 }
 
 /* ---- as text ---- */
-
-static int wider(int width, ProtobufCBinaryData name)
-{
-    return name.len <= COLUMN_MAX && (int)name.len > width ? (int)name.len : width;
-}
 
 /* Prints a name as one word, padded to `width`. The name is empty if the user is not allowed to see it. */
 static void print_word(ProtobufCBinaryData name, int width)
@@ -44,7 +38,7 @@ static void print_counts(const struct rollout_table *table)
     int width = (int)strlen("PATH");
 
     for (size_t i = 0; i < table->row_count; i++) {
-        width = wider(width, table->rows[i]->path);
+        width = ctl_widen(width, table->rows[i]->path.len);
     }
     (void)printf("%-*s  %10s  APPLIED  REFUSED  WAITING  PINNED   AWAY\n", width, "PATH", "ZXID");
     for (size_t i = 0; i < table->row_count; i++) {
@@ -103,8 +97,8 @@ static void print_hosts(const struct rollout_table *table)
     int path_width = (int)strlen("PATH");
 
     for (size_t i = 0; i < table->report_count; i++) {
-        host_width = wider(host_width, table->reports[i]->host);
-        path_width = wider(path_width, table->reports[i]->path);
+        host_width = ctl_widen(host_width, table->reports[i]->host.len);
+        path_width = ctl_widen(path_width, table->reports[i]->path.len);
     }
     (void)printf("\n%-*s  %-*s  STATE    %10s  %10s  REPORTED (UTC)\n", host_width, "HOST",
                  path_width, "PATH", "READ", "RUNS");

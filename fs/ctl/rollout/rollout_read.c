@@ -20,10 +20,13 @@ static ProtobufCBinaryData variable(const char *name)
 enum err rollout_read(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
                       struct rollout_table *table)
 {
+    /* A watch of release 0.2.0 sets no target, and reports on its path. */
+    const char *own_path = getenv("QUORUMFS_TARGET") != NULL ? "QUORUMFS_TARGET" : "QUORUMFS_PATH";
+
     return rollout_table_read(ctl,
                               WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
                                    .all_reports = all_reports, .begin_zxid = begin_zxid,
-                                   .except_path = variable("QUORUMFS_PATH"),
+                                   .except_path = variable(own_path),
                                    .except_host = variable("QUORUMFS_HOST")),
                               table);
 }

@@ -63,13 +63,16 @@ static uint64_t running_zxid(const struct rollout_table *table, const Wire__Roll
     return zxid;
 }
 
+bool rollout_is_by(ProtobufCBinaryData writer, const char *program)
+{
+    size_t len = strlen(program);
+
+    return writer.len > len && memcmp(writer.data + writer.len - len, program, len) == 0;
+}
+
 bool rollout_is_undo(const struct last_change *change)
 {
-    size_t len = strlen(change->writer);
-    size_t program_len = strlen(ROLLOUT_UNDO_PROGRAM);
-
-    return len > program_len &&
-           strcmp(change->writer + len - program_len, ROLLOUT_UNDO_PROGRAM) == 0;
+    return rollout_is_by(wire_text(change->writer), ROLLOUT_UNDO_PROGRAM);
 }
 
 /* Returns false if the path has changed since the wait began, or if its last change is an undo. A write after this
@@ -80,7 +83,7 @@ static bool may_restore(struct ctl *ctl, void *arg)
     struct undo *undo = arg;
     const char *path = undo->request.path;
     struct last_change last;
-    enum err err = moment_last_change(ctl, wire_bytes(path, strlen(path)), 0, &last);
+    enum err err = moment_last_change(ctl, wire_text(path), 0, &last);
 
     if (ctl_end(ctl, path, err) != CTL_OK) {
         undo->outcome = UNDO_FAILED;
@@ -142,7 +145,7 @@ static void undo_path(struct ctl *ctl, struct undo *undo)
 static void print_outcome(struct ctl *ctl, const struct undo *undo)
 {
     const struct restore_request *request = &undo->request;
-    ProtobufCBinaryData name = wire_bytes(request->path, strlen(request->path));
+    ProtobufCBinaryData name = wire_text(request->path);
     const char *path = ESCAPED(name);
 
     if (undo->outcome == UNDO_RESTORED) {
@@ -157,7 +160,7 @@ static json_t *outcome_json(const struct undo *undo)
 {
     const struct restore_request *request = &undo->request;
 
-    return OBJECT(FIELD("path", wire_bytes(request->path, strlen(request->path))),
+    return OBJECT(FIELD("path", wire_text(request->path)),
                   FIELD("result", outcomes[undo->outcome].name), FIELD("at_zxid", request->at_zxid),
                   FIELD("zxid", request->zxid));
 }

@@ -89,11 +89,6 @@ struct rounds {
         retry_until_ms; /* the end of --retry; 0 until the command fails for the newest change */
 };
 
-static bool is_missing(enum err err)
-{
-    return err == ERR_NO_NODE || err == ERR_NOT_DIR;
-}
-
 /* ---- reports ---- */
 
 static void send_as_host(struct rounds *rounds, struct report *report)
@@ -171,6 +166,11 @@ static void report_refusal(struct rounds *rounds, int status, const uint8_t *tex
 
 /* ---- reading ---- */
 
+static bool is_missing(enum err err)
+{
+    return err == ERR_NO_NODE || err == ERR_NOT_DIR;
+}
+
 static void take_rollout(struct rounds *rounds, const Wire__Answer *answer)
 {
     const Wire__HostReport *own =
@@ -197,8 +197,8 @@ static enum err ask_rollout(struct rounds *rounds)
 {
     struct ctl *ctl = rounds->ctl;
     const char *host = rounds->options->host;
-    Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
-                                   .host = wire_bytes(host, strlen(host)));
+    Wire__RolloutRead *read =
+        WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl), .host = wire_text(host));
     Wire__Answer *answer = NULL;
     /* Check the feature level first, because an older replica closes the connection on a request that it does not
      * know. */
@@ -448,14 +448,19 @@ static bool find_running(struct rounds *rounds)
     return is_found;
 }
 
-static void go_back(struct rounds *rounds, const struct state *failed)
+static enum round go_back(struct rounds *rounds, const struct state *failed)
 {
     struct state *running = &rounds->running;
 
-    if (!find_running(rounds) || !state_export(rounds->path, running)) {
+    running->local_errno = 0;
+    if (!find_running(rounds) || !state_export(rounds->ctl, rounds->path, running)) {
+        if (is_trouble(running)) {
+            rounds->refused_version = 0;
+            return wait_for_room(rounds, running);
+        }
         print_status(rounds, failed, "the command", rounds->status,
                      "there is no earlier state to go back to");
-        return;
+        return ROUND_RAN;
     }
     print_status(rounds, failed, "the command", rounds->status,
                  "the command runs again with the last state that worked");
@@ -467,6 +472,7 @@ static void go_back(struct rounds *rounds, const struct state *failed)
         print_status(rounds, running, "the command", status,
                      "going back to the last working state has failed too");
     }
+    return ROUND_RAN;
 }
 
 /* Records that the host runs this state. With --back, moves the state into rounds->running. */
@@ -536,11 +542,10 @@ static enum round run_commands(struct rounds *rounds, struct state *state)
     }
     rounds->refused_version = rounds->has_history ? state->version : 0;
     if (options->goes_back) {
-        go_back(rounds, state);
-    } else {
-        print_status(rounds, state, "the command", rounds->status,
-                     "the command runs again at the next change");
+        return go_back(rounds, state);
     }
+    print_status(rounds, state, "the command", rounds->status,
+                 "the command runs again at the next change");
     return ROUND_RAN;
 }
 
@@ -565,8 +570,8 @@ static enum round take_state(struct rounds *rounds, struct state *state)
         adopt(rounds, state);
         return ROUND_RAN;
     }
-    return state_export(rounds->path, state) ? run_commands(rounds, state)
-                                             : wait_for_room(rounds, state);
+    return state_export(rounds->ctl, rounds->path, state) ? run_commands(rounds, state)
+                                                          : wait_for_room(rounds, state);
 }
 
 /* Handles a round that has no state to apply. `err` is the reason. The host continues to run its current state. */

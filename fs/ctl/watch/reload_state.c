@@ -223,12 +223,13 @@ static void set_number(const char *name, uint64_t value)
     set_text(name, text);
 }
 
-bool state_export(const char *path, struct state *state)
+bool state_export(const struct ctl *ctl, const char *path, struct state *state)
 {
     if (has_data(state) && !make_file(state)) {
         return false;
     }
     set_text("QUORUMFS_PATH", path);
+    set_text("QUORUMFS_TARGET", ctl->path.data);
     set_number("QUORUMFS_ZXID", state->zxid);
     set_number("QUORUMFS_VERSION", state->attr.version);
     set_text("QUORUMFS_FILE", has_data(state) ? state->file.data : NULL);

@@ -36,7 +36,7 @@ bool state_is_intact(const struct state *state);
 
 /* Writes the private file and sets the environment variables. `path` is for QUORUMFS_PATH. On failure, prints an
  * error and returns false. */
-bool state_export(const char *path, struct state *state);
+bool state_export(const struct ctl *ctl, const char *path, struct state *state);
 
 /* Removes the private file that state_export has written. */
 void state_unexport(struct state *state);

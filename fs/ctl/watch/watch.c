@@ -244,7 +244,6 @@ static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MA
 
 static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_options *out)
 {
-
     *out = (struct reload_options){.exec = ctl->value['e'],
                                    .check = ctl->value['c'],
                                    .debounce_ms = DEBOUNCE_MS_DEFAULT,
@@ -327,8 +326,9 @@ const struct command command_watch = {
             "      --name NAME        report under this name (default: the host name)\n"
             "      --no-copy          with -r, make no copy for QUORUMFS_DIR\n"
             "\n"
-            "The commands get the variables QUORUMFS_PATH, QUORUMFS_ZXID, QUORUMFS_VERSION\n"
-            "and QUORUMFS_HOST. QUORUMFS_FILE names a private file with the data (not for a\n"
+            "The commands get the variables QUORUMFS_PATH, QUORUMFS_TARGET (that path with\n"
+            "its links resolved), QUORUMFS_ZXID, QUORUMFS_VERSION and QUORUMFS_HOST.\n"
+            "QUORUMFS_FILE names a private file with the data (not for a\n"
             "directory). With -r, QUORUMFS_DIR names a private copy of the directory as of\n"
             "one moment; without a copy, it names a path that cannot exist. With --once\n"
             "--exec the exit status is that of the command.\n"

@@ -50,6 +50,7 @@ struct page {
     const Wire__RolloutRead *read;
     const struct tree_rollout_reader *reader;
     struct node_name path; /* the path that the read asks for */
+    bool is_deploy;        /* the reader has the turn of a deploy at that path */
     size_t work;
     struct obstack memory; /* holds the groups, the reports and their names */
     struct pins pins;
@@ -108,6 +109,12 @@ static bool may_read(const struct page *page, struct node_name path)
 {
     return !page->reader->reads_nothing &&
            watched_path_check(page->tree, path, &page->reader->who, ACCESS_READ) == ERR_OK;
+}
+
+/* True if the reader deploys a path below this one. */
+static bool is_above_deploy(const struct page *page, struct node_name path)
+{
+    return page->is_deploy && is_within(page->path, path);
 }
 
 static bool is_of_other_key(const struct page *page, uint64_t key)
@@ -235,7 +242,10 @@ static void show_pin(struct page *page, struct group *group)
     }
     const struct pin *pin = &page->pins.pin[oldest];
     struct node_name path = page->pin_paths[oldest];
-    bool is_shown = group->is_readable && (path.len <= group->path.len || may_read(page, path));
+    /* Only a watch above a deploy can have a pin beside the path, which might be outside the key's directory. */
+    bool is_beside = !is_within(path, page->path) && !is_within(page->path, path);
+    bool is_shown = group->is_readable && !(is_beside && page->reader->is_bound) &&
+                    (path.len <= group->path.len || may_read(page, path));
     group->rollout.only_zxid = pin->zxid;
     group->rollout.only_ns = pin->time_ns;
     group->rollout.only_path = is_shown ? to_wire(path) : wire_bytes(NULL, 0);
@@ -290,7 +300,7 @@ static void examine(struct page *page, struct group *group)
     if (group->has_moved && !watched_get(page->tree, &group->at, &group->watched)) {
         return;
     }
-    group->is_readable = may_read(page, group->path);
+    group->is_readable = is_above_deploy(page, group->path) || may_read(page, group->path);
     group->is_counted = group->is_readable || page->reader->counts_all;
     if (!group->is_counted) {
         return;
@@ -322,7 +332,8 @@ static struct group *group_of(struct page *page, const struct watched_path *at)
     CHECK_OP(page->group_count, <, GROUPS_PAGE_MAX);
     page->groups[page->group_count++] = group;
     page->work += WORK_GROUP;
-    if (group->path.len != 0 && is_within(group->path, page->path)) {
+    if (group->path.len != 0 &&
+        (is_within(group->path, page->path) || is_above_deploy(page, group->path))) {
         examine(page, group);
     }
     return group;
@@ -371,6 +382,10 @@ static bool is_lost(const struct page *page, const struct group *group, const st
     }
     if (report->zxid < zxid) {
         return !report->pinned || report->left_zxid > group->watched.pin_zxid;
+    }
+    /* The switch of a link changes no watched path, so a deploy needs a report on its own state from each host. */
+    if (page->is_deploy && has_left_in_wait && report->zxid < begin_zxid && !report->pinned) {
+        return true;
     }
     /* A session that is younger than the change belongs to a watch that comes and goes, as with --once. */
     return has_left_in_wait && report->session < zxid;
@@ -584,7 +599,12 @@ static struct page *page_new(struct tree *tree, const Wire__RolloutRead *read,
     obstack_init(&page->memory);
     pins_load(tree, &page->pins);
     for (size_t i = 0; i < page->pins.count; i++) {
-        page->pin_paths[i] = absolute(page, &page->pins.pin[i].at);
+        const struct pin *pin = &page->pins.pin[i];
+        page->pin_paths[i] = absolute(page, &pin->at);
+        if (pin->turn != 0 && pin->session == reader->session &&
+            name_equals(page->pin_paths[i], page->path)) {
+            page->is_deploy = true;
+        }
     }
     return page;
 }

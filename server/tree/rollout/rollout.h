@@ -6,6 +6,9 @@
  * A reader sees only the paths that it may read. A report's output is restricted further, because the output of a
  * failed check can quote any file below the path. To see the output, the reader needs read permission on all these
  * files, and none may have changed since the host read them. The exception is a report that was sent with the reader's own key and uid.
+ *
+ * The session that has the turn of a deploy at the path also sees the watched ancestors of the path, even without
+ * permission. Its pin holds their hosts back, and its result depends on them.
  */
 #pragma once
 
@@ -13,6 +16,7 @@
 
 struct tree_rollout_reader {
     struct tree_identity who; /* includes the reader's key */
+    uint64_t session;         /* the reader's session, or 0 */
     /* True if the reader's key is bound to a directory. Such a reader sees no host name or output in reports that were
      * sent with a different key. */
     bool is_bound;
