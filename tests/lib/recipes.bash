@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Reads the commands and settings of docs/using/recipes.md: `load ../lib/recipes` after ../lib/mounts.
+# Reads the commands and settings of docs/using/recipes.md, or of the page $PAGE: `load ../lib/recipes` after ../lib/mounts.
 
 # recipe SECTION N [MOUNT]: prints the N-th code block of that section, or fails. The paths in the block are rewritten:
 # it uses MOUNT, and finds /etc, /run and /var below $ROOT or $T.
@@ -10,7 +10,7 @@ recipe()
     awk -v section="## $1" -v wanted="$2" '
         /^## / { is_here = $0 == section }
         is_here && /^    / { count += !in_block; if (count == wanted) print substr($0, 5) }
-        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/using/recipes.md" |
+        { in_block = /^    / }' "$BATS_TEST_DIRNAME/../../docs/using/${PAGE:-recipes}.md" |
         sed "s|/mnt/q|${3:-$A}|g; s, /\(etc\|run\|var\)/, ${ROOT:-$T}/\1/,g" | grep .
 }
 

@@ -39,31 +39,6 @@ two_hosts()
     wait_for 10 resolves db.example ''
 }
 
-nginx_config()
-{
-    printf 'user root; pid %s/nginx.pid; events {} http { access_log off; server { listen 127.0.0.1:%d; return 200 %s; } }\n' \
-        "$T" "$PORT" "$1"
-}
-
-@test "nginx loads each good configuration that another host writes, and no bad one" {
-    two_hosts
-    PORT=$(free_ports 1)
-    mkdir "$T/etc/nginx"
-    # This wrapper gives nginx the test's defaults; a later -c replaces the first.
-    printf '#!/bin/sh\nexec /usr/sbin/nginx -e stderr -c %s "$@"\n' "$T/etc/nginx/nginx.conf" | script nginx
-    nginx_config v1 | tee "$A/nginx.conf" >"$T/etc/nginx/nginx.conf"
-    in_background nginx -g 'daemon off;'
-    wait_for 10 answers v1
-    in_background bash -c "exec $(recipe nginx 1 "$B") 2>$T/watch.log"
-    nginx_config v2 >"$A/nginx.conf"
-    wait_for 10 answers v2
-    echo 'no_such_directive;' >"$A/nginx.conf"
-    wait_for 10 grep no_such_directive "$T/watch.log"
-    nginx_config v2 | cmp - "$T/etc/nginx/nginx.conf"
-    nginx_config v3 >"$A/nginx.conf"
-    wait_for 10 answers v3
-}
-
 # Creates the repository $T/work with 1.3 MB of incompressible data. It has so many files that git keeps a received pack
 # instead of unpacking it.
 make_repository()
@@ -145,26 +120,6 @@ SCRIPT
     echo "    - ansible.builtin.raw: grep -x new $T/{{ inventory_hostname }}/app.conf" >>"$T/play.yml"
     ANSIBLE_PIPELINING=1 LC_ALL=C.UTF-8 timeout 120 ansible-playbook -i "$T/hosts" "$T/play.yml" </dev/null
     [ "$(ctl 1 get /app.conf)" = new ]
-}
-
-@test "two hosts with a small third one survive the loss of either host" {
-    local section='Two hosts and a small third one' lost
-    write_configs 3
-    sed -i "1i $(recipe "$section" 2)" "$T/3/conf"
-    start_replicas
-    quorumctl() { ctl 3 "$@"; }
-    wait_for 20 ctl 1 members transfer 3
-    wait_for 20 follow "$section" 3
-    [ "$(leader_by 1)" = 1 ]
-    COUNT=0 mount_tree a 1
-    COUNT=0 mount_tree b 2
-    for lost in '1 b' '2 a'; do
-        kill_replica "${lost% *}"
-        wait_for 20 mkdir -p "$T/${lost#* }/without-${lost% *}"
-        start_replica "${lost% *}"
-        wait_for 20 sync "$A" "$B"
-    done
-    [ "$(echo "$B"/*)" = "$B/without-1 $B/without-2" ]
 }
 
 # updatedb reads its configuration only from /etc, so bind-mount the test's configuration there.

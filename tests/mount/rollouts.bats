@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Tests the recipes of docs/using/recipes.md in which hosts report the result of a rollout. The commands and scripts are
-# read from that page. Each host has a folder $T/webN for its /etc, /run and /var.
+# read from that page, and for nginx from deploying.md. Each host has a folder $T/webN for its /etc, /run and /var.
 
 load ../lib/mounts
 load ../lib/netns
@@ -45,6 +45,15 @@ start_watch()
 # watch_as N SECTION: runs, as host N, the watch command from that section of the recipes.
 watch_as() { start_watch "$1" "$(ROOT=$T/web$1 recipe "$2" 1)"; }
 
+# watch_nginx N: does on host N what quorumfs-watch@.service does with the file of docs/using/deploying.md.
+watch_nginx()
+{
+    local settings
+    mapfile -t settings < <(ROOT=$T/web$1 PAGE=deploying recipe 'On each host' 1)
+    start_watch "$1" "env ${settings[*]@Q} sh -c \
+        'exec quorumctl --mount \"\$MOUNTPOINT\" watch -r \$OPTIONS --check \"\$CHECK\" --exec \"\$EXEC\" \"\$WATCH\"'"
+}
+
 # hosts_have N PATH: waits until N hosts have installed the current state of PATH.
 hosts_have() { ctl 1 rollout wait -n "$1" -w 30 "$2"; }
 
@@ -64,7 +73,7 @@ start_host()
     wait_for 10 prints "$2" at_host "$1" curl -s http://127.0.0.1/
     in_background "${network[@]}" python3 -S "$BATS_TEST_DIRNAME/http_load.py" "$REQUEST_RATE" >>"$T/answers$1"
     LOADS[$1]=$!
-    watch_as "$1" 'nginx with includes'
+    watch_nginx "$1"
 }
 
 stop_host()
@@ -75,7 +84,7 @@ stop_host()
     unset "WATCHERS[$1]"
 }
 
-roll_out() { follow 'nginx with includes' 2; }
+roll_out() { PAGE=deploying follow 'Each deploy' 4; }
 
 two_run_and_one_refuses()
 {
@@ -170,7 +179,7 @@ SCRIPT
     start_host 1 v1
     start_host 2 v1
     rm -r "$T/web3/var/log/nginx" # The check fails without this folder.
-    watch_as 3 'nginx with includes'
+    watch_nginx 3
     wait_for 20 two_run_and_one_refuses
 
     nginx_site v2 | tee "$T/good/sites/main.conf" >"$site"
