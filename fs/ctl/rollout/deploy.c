@@ -254,7 +254,7 @@ static enum deploy_result take_turn(struct deploy *deploy)
              .deployer = name_deployer(ctl, deployer));
     enum err err = rollout_change_pin(ctl, op, deploy->wait_ms, &deploy->turn);
 
-    deploy->session = deploy_session(deploy);
+    deploy_note_session(deploy);
     deploy->state_zxid = deploy->turn;
     deploy->is_untested = true; /* until read_base knows better */
     if (err == ERR_PINNED) {

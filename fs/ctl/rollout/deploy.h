@@ -35,6 +35,7 @@ struct deploy {
     json_t *json;           /* with --json: the result so far; else NULL */
     uint64_t turn;          /* 0 until the deploy has its turn */
     uint64_t session;       /* the session that last took or renewed the turn */
+    uint64_t epoch;         /* its epoch at that time */
     uint64_t base_zxid;     /* the state from before */
     uint64_t
         state_zxid; /* the path is as the deploy has left it, unless it has changed after this entry */
@@ -56,8 +57,8 @@ bool deploy_check_hosts(struct deploy *deploy, bool expects_none);
 /* True if the host matches a pattern of deploy->canaries. */
 bool deploy_is_canary(const struct deploy *deploy, ProtobufCBinaryData host);
 
-/* The client's present session. */
-uint64_t deploy_session(const struct deploy *deploy);
+/* Records that the client's present session has the turn. */
+void deploy_note_session(struct deploy *deploy);
 
 /* Waits until the hosts run the state of deploy->state_zxid, or until more time would not help. Unless the connection has
  * failed, deploy->table then has the reports of all hosts. */

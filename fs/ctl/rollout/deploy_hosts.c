@@ -7,7 +7,7 @@
  *
  * The replicas judge a host by the newest change of the path that it watches. That is not the deploy's change for a watch
  * above the deploy's path, nor for a watch behind a link that the deploy switches. These are judged here, by their reports.
- * Only the session that has the turn sees the watches above, so a table counts only if that session has read it.
+ * Only the session that has the turn sees the watches above, so a wait is done only if that session has read the table.
  */
 #include <fnmatch.h>
 #include <string.h>
@@ -133,12 +133,22 @@ bool deploy_check_hosts(struct deploy *deploy, bool expects_none)
 
 /* ---- watches above the path, and behind links ---- */
 
-uint64_t deploy_session(const struct deploy *deploy)
+void deploy_note_session(struct deploy *deploy)
 {
     struct client_status status;
 
     client_status(deploy->ctl->client, &status);
-    return status.session;
+    deploy->session = status.session;
+    deploy->epoch = status.epoch;
+}
+
+/* True if all reads since deploy_note_session have used that session. Without a leader, a client reads unattached. */
+static bool has_kept_session(const struct deploy *deploy)
+{
+    struct client_status status;
+
+    client_status(deploy->ctl->client, &status);
+    return status.is_attached && status.session == deploy->session && status.epoch == deploy->epoch;
 }
 
 static bool is_above(const struct ctl *ctl, ProtobufCBinaryData path)
@@ -155,7 +165,9 @@ static enum err renew_pin(struct deploy *deploy)
                                .only = deploy_first_hosts(deploy));
     enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
 
-    deploy->session = err == ERR_OK ? deploy_session(deploy) : deploy->session;
+    if (err == ERR_OK) {
+        deploy_note_session(deploy);
+    }
     return err;
 }
 
@@ -307,7 +319,7 @@ static enum deploy_result judge(const struct deploy *deploy, enum deploy_phase p
     return DEPLOY_INCOMPLETE;
 }
 
-/* Fails with ERR_SESSION_EXPIRED if it must be called again. */
+/* `recount` needs all reports. */
 static enum err read_table(struct wait *wait, bool all_reports)
 {
     struct deploy *deploy = wait->deploy;
@@ -318,10 +330,6 @@ static enum err read_table(struct wait *wait, bool all_reports)
     wait->has_watch_above = table->row_count != 0 && is_above(deploy->ctl, table->rows[0]->path);
     if (err == ERR_OK && wait->has_watch_above && !reads_all) {
         err = rollout_read(deploy->ctl, deploy->state_zxid, /* all_reports */ true, &deploy->table);
-    }
-    if (err == ERR_OK && deploy_session(deploy) != deploy->session) {
-        err = renew_pin(deploy);
-        return err == ERR_OK ? ERR_SESSION_EXPIRED : err;
     }
     return err;
 }
@@ -371,6 +379,10 @@ enum deploy_result deploy_wait(struct deploy *deploy, enum deploy_phase phase)
         }
         bool is_final = false;
         result = judge(deploy, phase, &is_final);
+        if (result == DEPLOY_DONE && !has_kept_session(deploy)) {
+            err = renew_pin(deploy);
+            continue;
+        }
         is_final = is_final || clock_monotonic_ms() >= until_ms;
         if (is_final && is_last) {
             ctl_progress_end();
