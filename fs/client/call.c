@@ -4,7 +4,7 @@
  * resends calls after a reconnect and matches answers to calls. It also converts requests for older replicas, which a
  * client meets during an upgrade.
  *
- * Invariants: see struct client.
+ * Invariants: see struct calls.
  */
 #include <stdlib.h>
 #include <unistd.h>
@@ -25,7 +25,7 @@
 
 static struct call **call_bucket(struct client *client, uint64_t id)
 {
-    return &client->bucket[id % CALL_BUCKETS];
+    return &client->calls.bucket[id % CALL_BUCKETS];
 }
 
 struct call *call_find(struct client *client, uint64_t id)
@@ -44,8 +44,8 @@ void call_enter(struct client *client, struct call *call)
 
     call->bucket_next = *bucket;
     *bucket = call;
-    client->call_count++;
-    client->call_bytes += call->frame.len;
+    client->calls.count++;
+    client->calls.bytes += call->frame.len;
 }
 
 void call_leave(struct client *client, struct call *call)
@@ -57,9 +57,9 @@ void call_leave(struct client *client, struct call *call)
         at = &(*at)->bucket_next;
     }
     *at = call->bucket_next;
-    CHECK(client->call_count > 0 && client->call_bytes >= call->frame.len);
-    client->call_count--;
-    client->call_bytes -= call->frame.len;
+    CHECK(client->calls.count > 0 && client->calls.bytes >= call->frame.len);
+    client->calls.count--;
+    client->calls.bytes -= call->frame.len;
 }
 
 void call_free(struct call *call)
@@ -72,13 +72,13 @@ static struct call **call_list(struct client *client, const struct call *call)
 {
     switch (call->state) {
     case CALL_WAITING:
-        return call->write ? &client->waiting_writes : &client->waiting_reads;
+        return call->write ? &client->calls.waiting_writes : &client->calls.waiting_reads;
     case CALL_SENT:
-        return call->write ? &client->sent_writes : &client->sent_reads;
+        return call->write ? &client->calls.sent_writes : &client->calls.sent_reads;
     case CALL_ENDING:
         break;
     }
-    return &client->ending;
+    return &client->calls.ending;
 }
 
 void call_end(struct client *client, struct call *call, enum err err)
@@ -94,7 +94,7 @@ void call_end(struct client *client, struct call *call, enum err err)
     }
     call->state = CALL_ENDING;
     call->end_err = err;
-    DL_APPEND(client->ending, call);
+    DL_APPEND(client->calls.ending, call);
 }
 
 void call_finish(struct client *client, struct call *call, enum err err, const Wire__Answer *answer)
@@ -111,14 +111,14 @@ void call_finish(struct client *client, struct call *call, enum err err, const W
 
 void call_wake(struct client *client, uint64_t at_ms)
 {
-    client->calls_wake_ms = MIN(client->calls_wake_ms, at_ms);
+    client->calls.wake_ms = MIN(client->calls.wake_ms, at_ms);
 }
 
 /* ---- older replicas ---- */
 
 enum err client_downgrade_identity(const struct client *client, Wire__Identity *identity)
 {
-    return wire_downgrade_identity(identity, client->replica_level);
+    return wire_downgrade_identity(identity, client->replica.level);
 }
 
 /* Converts a request to the feature level of the connected replica. Fails with ERR_OLD_REPLICAS if that is impossible.
@@ -128,8 +128,8 @@ static enum err downgrade(const struct client *client, Wire__Request *request)
 {
     /* The release of level 4 reports no level, and the next release has level 10. A replica reports a level in between
      * only if its setting `feature_level` says so. It then still serves the reads of level 10, such as Save. */
-    uint32_t level = client->replica_level == 0 ? FEATURE_ZOOKEEPER
-                                                : MAX(client->replica_level, FEATURE_CANCELS);
+    uint32_t level = client->replica.level == 0 ? FEATURE_ZOOKEEPER
+                                                : MAX(client->replica.level, FEATURE_CANCELS);
 
     if (request->identity != NULL &&
         client_downgrade_identity(client, request->identity) != ERR_OK) {
@@ -142,23 +142,25 @@ static enum err downgrade(const struct client *client, Wire__Request *request)
 
 static uint64_t answered_below(const struct client *client)
 {
-    return client->sent_writes != NULL ? client->sent_writes->sequence : client->next_sequence;
+    return client->calls.sent_writes != NULL ? client->calls.sent_writes->sequence
+                                             : client->calls.next_sequence;
 }
 
 /* True if the next write can be sent without exceeding the session's window of unanswered writes. Ordinary writes may
  * fill only half of the window, so that there is always room to cancel each of them. */
 static bool call_window_is_open(const struct client *client)
 {
-    bool is_cancel = client->waiting_writes != NULL && client->waiting_writes->target != NULL;
+    bool is_cancel =
+        client->calls.waiting_writes != NULL && client->calls.waiting_writes->target != NULL;
     uint64_t window = is_cancel ? SESSION_WINDOW : WRITES_IN_FLIGHT_MAX;
 
-    return client->next_sequence < answered_below(client) + window;
+    return client->calls.next_sequence < answered_below(client) + window;
 }
 
 /* True if the next write, or the next read, can be sent now. */
 static bool may_send(const struct client *client, bool write)
 {
-    if (client->phase < PHASE_WELCOMED || client->closing || link_is_full(client->link)) {
+    if (client->phase < PHASE_WELCOMED || client_is_closing(client) || link_is_full(client->link)) {
         return false;
     }
     if (write) {
@@ -201,7 +203,7 @@ static enum err call_repack(struct client *client, struct call *call)
         err = call_pack(client, call, request);
     }
     if (err == ERR_OK) {
-        client->call_bytes = client->call_bytes - before.len + call->frame.len;
+        client->calls.bytes = client->calls.bytes - before.len + call->frame.len;
         buffer_done(&before);
     } else {
         buffer_done(&call->frame);
@@ -218,7 +220,7 @@ static enum err call_number(struct client *client, struct call *call)
 {
     struct call **list = call_list(client, call);
 
-    call->sequence = call->write ? client->next_sequence : 0;
+    call->sequence = call->write ? client->calls.next_sequence : 0;
     enum err err = call_repack(client, call);
     if (err == ERR_OLD_REPLICAS) {
         call_end(client, call, err);
@@ -233,7 +235,7 @@ static enum err call_number(struct client *client, struct call *call)
     call->state = CALL_SENT;
     list = call_list(client, call);
     DL_APPEND(*list, call);
-    client->next_sequence += call->write ? 1 : 0;
+    client->calls.next_sequence += call->write ? 1 : 0;
     return ERR_OK;
 }
 
@@ -255,8 +257,8 @@ static bool send_waiting(struct client *client, struct call **list)
 
 void calls_send(struct client *client)
 {
-    if (send_waiting(client, &client->waiting_reads)) {
-        (void)send_waiting(client, &client->waiting_writes);
+    if (send_waiting(client, &client->calls.waiting_reads)) {
+        (void)send_waiting(client, &client->calls.waiting_writes);
     }
 }
 
@@ -266,20 +268,21 @@ void calls_resend(struct client *client)
 
     /* The new replica might be older than the previous one. Convert the sent writes to its feature level. Cancel each
      * write that cannot be converted. */
-    DL_FOREACH(client->sent_writes, call)
+    DL_FOREACH(client->calls.sent_writes, call)
     {
-        if (client->replica_level < FEATURE_LEVEL_MAX && call->cancel == NULL &&
+        if (client->replica.level < FEATURE_LEVEL_MAX && call->cancel == NULL &&
             call->target == NULL && call_repack(client, call) == ERR_OLD_REPLICAS) {
             giveup_write(client, call, ERR_OLD_REPLICAS);
         }
     }
     /* Mark the waiting cancel requests as sent first, so that the loop below does not resend the canceled writes. If
      * such a write has not reached the ensemble yet, it is then never applied. */
-    while (client->waiting_writes != NULL && client->waiting_writes->target != NULL &&
-           call_window_is_open(client) && call_number(client, client->waiting_writes) == ERR_OK) {
+    while (client->calls.waiting_writes != NULL && client->calls.waiting_writes->target != NULL &&
+           call_window_is_open(client) &&
+           call_number(client, client->calls.waiting_writes) == ERR_OK) {
     }
     /* Resend these writes even if the link becomes full, because they must precede any new write. */
-    DL_FOREACH(client->sent_writes, call)
+    DL_FOREACH(client->calls.sent_writes, call)
     {
         if (call->cancel == NULL || call->cancel->state != CALL_SENT) {
             link_send_frame(client->link, &call->frame);
@@ -291,19 +294,19 @@ void calls_detached(struct client *client)
 {
     struct call *call = NULL;
 
-    DL_FOREACH(client->sent_writes, call)
+    DL_FOREACH(client->calls.sent_writes, call)
     {
         hold_end(client, call);
     }
-    DL_FOREACH(client->sent_reads, call)
+    DL_FOREACH(client->calls.sent_reads, call)
     {
         hold_end(client, call);
         call->state = CALL_WAITING;
     }
     /* Sent reads go in front of the waiting reads, because they are older. */
-    DL_CONCAT(client->sent_reads, client->waiting_reads);
-    client->waiting_reads = client->sent_reads;
-    client->sent_reads = NULL;
+    DL_CONCAT(client->calls.sent_reads, client->calls.waiting_reads);
+    client->calls.waiting_reads = client->calls.sent_reads;
+    client->calls.sent_reads = NULL;
 }
 
 /* ---- the call ---- */
@@ -315,7 +318,7 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     if (call == NULL) {
         return NULL;
     }
-    call->id = ++client->last_call;
+    call->id = ++client->calls.last_id;
     call->write = write;
     call->made_ns = write ? clock_monotonic_ns() : 0;
     call->done = options->done;
@@ -331,13 +334,13 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
  * to the replica's feature level. */
 static enum err call_admit(const struct client *client, Wire__Request *request)
 {
-    if (client->closing) {
+    if (client_is_closing(client)) {
         return ERR_CLOSED;
     }
     if (request->body_case == WIRE__REQUEST__BODY_OP && !client->options.session) {
         return ERR_INVALID;
     }
-    if (client->call_count >= CALLS_MAX || client->call_bytes >= CALLS_BYTES_MAX) {
+    if (client->calls.count >= CALLS_MAX || client->calls.bytes >= CALLS_BYTES_MAX) {
         return ERR_LIMIT;
     }
     return downgrade(client, request);
@@ -347,11 +350,11 @@ static enum err call_admit(const struct client *client, Wire__Request *request)
  * error in the next turn of the loop. */
 static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
-    if (write && client->is_restored) {
+    if (write && client->session.is_restored) {
         /* The ensemble was restored, so an inode number in this write might now belong to a different node. */
         return ERR_SESSION_EXPIRED;
     }
-    return write && client->no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;
+    return write && client->calls.no_leader_failed && timeout_ms != 0 ? ERR_NO_LEADER : ERR_OK;
 }
 
 struct call *client_call(struct client *client, Wire__Request *request,
@@ -377,7 +380,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
     enum err early_error = call_early_error(client, write, options->timeout_ms);
     if (early_error == ERR_OK && *call_list(client, call) == NULL && may_send(client, write)) {
         call->state = CALL_SENT; /* No call waits in front of this one. */
-        call->sequence = write ? client->next_sequence : 0;
+        call->sequence = write ? client->calls.next_sequence : 0;
     }
     *out_err = call_pack(client, call, request);
     if (*out_err != ERR_OK) {
@@ -393,7 +396,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
         return call;
     }
     if (call->state == CALL_SENT) {
-        client->next_sequence += write ? 1 : 0;
+        client->calls.next_sequence += write ? 1 : 0;
         link_send_frame(client->link, &call->frame);
     }
     call_wake(client, call->deadline_ms);
@@ -414,8 +417,8 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     client->status.replica_zxid = MAX(client->status.replica_zxid, answer->zxid);
     client->status.quotas = answer->quotas;
     client->status.histories = answer->histories;
-    if (client->close_call != 0 && answer->call == client->close_call) {
-        client->close_call = 0;
+    if (client->close.call != 0 && answer->call == client->close.call) {
+        client->close.call = 0;
         return;
     }
     if (call == NULL || call->state != CALL_SENT) {
@@ -436,13 +439,13 @@ void calls_answer(struct client *client, Wire__Answer *answer)
     } else if (call->write && err == ERR_SESSION_MOVED) {
         attach_leave(client, err_text(err), LEAVE_FOR_SAME);
     } else if (call->write && err == ERR_SESSION_EXPIRED) {
-        attach_expired(client); /* This ends all writes. */
+        session_expired(client); /* This ends all writes. */
     } else if (call->target != NULL) {
         giveup_canceled(client, call, err, answer);
     } else if (giveup_may_end(client, call, err)) {
         if (call->write && err == ERR_OK) {
-            client->written_call = call->id;
-            client->written_ms = uv_now(client->loop);
+            client->calls.written_id = call->id;
+            client->calls.written_ms = uv_now(client->loop);
         }
         call_finish(client, call, err, answer);
     }
@@ -463,24 +466,24 @@ static void list_end(struct client *client, struct call *list, enum err err)
 
 void calls_expired(struct client *client)
 {
-    list_end(client, client->sent_writes, ERR_SESSION_EXPIRED);
-    list_end(client, client->waiting_writes, ERR_SESSION_EXPIRED);
-    client->next_sequence = 1;
+    list_end(client, client->calls.sent_writes, ERR_SESSION_EXPIRED);
+    list_end(client, client->calls.waiting_writes, ERR_SESSION_EXPIRED);
+    client->calls.next_sequence = 1;
 }
 
 void calls_end_all(struct client *client, enum err err)
 {
-    list_end(client, client->waiting_reads, err);
-    list_end(client, client->waiting_writes, err);
-    list_end(client, client->sent_reads, err);
-    list_end(client, client->sent_writes, err);
+    list_end(client, client->calls.waiting_reads, err);
+    list_end(client, client->calls.waiting_writes, err);
+    list_end(client, client->calls.sent_reads, err);
+    list_end(client, client->calls.sent_writes, err);
 }
 
 void calls_deliver(struct client *client)
 {
-    struct call *ending = client->ending;
+    struct call *ending = client->calls.ending;
 
-    client->ending = NULL; /* Calls that end while `done` runs wait for the next turn. */
+    client->calls.ending = NULL; /* Calls that end while `done` runs wait for the next turn. */
     while (ending != NULL) {
         struct call *call = ending;
         DL_DELETE(ending, call);

@@ -7,7 +7,8 @@
 
 #include "fs/client/client.h"
 
-#define TRY_AGAIN_MS 100u /* pause after a failed allocation */
+#define TRY_AGAIN_MS 100u  /* pause after a failed allocation */
+#define CALL_BUCKETS 4096u /* hash buckets of the table of calls */
 
 enum call_state {
     CALL_WAITING, /* not sent and not numbered yet; in the table, and in a waiting_* list */
@@ -41,6 +42,32 @@ struct call {
     void *arg;
 };
 
+/* Invariants:
+ *   1. sent_writes is ordered by sequence number. A number below next_sequence that is not in this list belongs to a
+ *      write that was answered. So answered_below, the lowest unanswered number, is found at the head of the list.
+ *   2. next_sequence <= answered_below + SESSION_WINDOW, because the ensemble stores only that many answers for a
+ *      session. Ordinary writes use at most WRITES_IN_FLIGHT_MAX of these slots, so a cancel can always be sent.
+ *   3. A write gets its sequence number only when it is first sent. Otherwise a write that fails while waiting would
+ *      leave a gap. The number stays in use until the write is answered, even after the caller got ERR_TIMEOUT.
+ */
+struct calls {
+    struct call *waiting_reads;
+    struct call *waiting_writes;
+    struct call *sent_reads;
+    struct call *sent_writes;
+    struct call *ending;
+    struct call *bucket[CALL_BUCKETS];
+    size_t count; /* of the calls in the table */
+    size_t bytes; /* of their requests */
+    uint64_t last_id;
+    uint64_t next_sequence;
+    uint64_t wake_ms;      /* time of the next deadline check; no call has an earlier deadline */
+    uint64_t written_id;   /* the last write that succeeded */
+    uint64_t written_ms;   /* when its answer arrived */
+    uint64_t piece_ms;     /* when the last piece of a long answer arrived */
+    bool no_leader_failed; /* a write has timed out, and no leader was known since */
+};
+
 /* ---- call.c ---- */
 
 /* Matches an answer to its call. */
@@ -63,8 +90,7 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
 /* Returns the call with this id, or NULL. */
 struct call *call_find(struct client *client, uint64_t id);
 
-/* call_enter adds a call to the hash table of calls by id, and call_leave removes it. Both update call_count and
- * call_bytes. */
+/* call_enter adds a call to the hash table of calls by id, and call_leave removes it. */
 void call_enter(struct client *client, struct call *call);
 void call_leave(struct client *client, struct call *call);
 void call_free(struct call *call);

@@ -22,8 +22,7 @@
 #define STALL_MS 100u
 /* After delivering messages for this long, the client lets the loop run. Otherwise a flood of events would keep it
  * from sending pings. */
-#define DELIVERY_NS   100000000u
-#define CLOCK_JUMP_NS UINT64_C(10000000000) /* the clocks of healthy replicas differ by less */
+#define DELIVERY_NS 100000000u
 
 static const struct client_timers timers_default = {
     .connect_ms = 1000,
@@ -44,16 +43,18 @@ static const struct client_timers timers_default = {
     .close_ms = 1000,
 };
 
-void client_set_timers(struct client *client, const struct client_timers *timers)
-{
-    client->timers = *timers;
-}
-
 void client_notify_state(struct client *client, enum client_state state)
 {
-    client->state = state;
-    if (client->options.state != NULL && !client->closing) {
+    client->status.state = state;
+    if (client->options.state != NULL && !client_is_closing(client)) {
         client->options.state(client->options.arg, state);
+    }
+}
+
+void client_note_stale(struct client *client)
+{
+    if (client->status.stale_since_ms == 0) {
+        client->status.stale_since_ms = clock_boottime_ms();
     }
 }
 
@@ -73,18 +74,6 @@ void client_note_time(struct client *client, int64_t time_ns, uint64_t asked_ns)
     client->status.clock_offset_ns = MIN(offset_ns, time_ns - (int64_t)asked_ns);
 }
 
-/* Smaller errors are left to the next write, because a replica's own time can
- * differ from that of the leader, which dates the entries. */
-void client_note_clock_jump(struct client *client, int64_t time_ns, uint64_t took_ms)
-{
-    uint64_t now_ns = clock_monotonic_ns();
-    uint64_t error_ns = (uint64_t)time_ns - now_ns - (uint64_t)client->status.clock_offset_ns;
-
-    if (MIN(error_ns, -error_ns) > CLOCK_JUMP_NS) {
-        client_note_time(client, time_ns, now_ns - MIN(took_ms * 1000000u, now_ns));
-    }
-}
-
 /* ---- the turn ---- */
 
 static void on_idle(uv_idle_t *idle)
@@ -96,8 +85,8 @@ static void on_idle(uv_idle_t *idle)
  * passed. */
 static bool close_is_over(const struct client *client)
 {
-    return client->ending == NULL &&
-           (client->close_call == 0 || uv_now(client->loop) >= client->close_ms);
+    return client->calls.ending == NULL &&
+           (client->close.call == 0 || uv_now(client->loop) >= client->close.deadline_ms);
 }
 
 static void on_timer(uv_timer_t *timer);
@@ -107,18 +96,18 @@ static void arm_timer(struct client *client)
     uint64_t due = attach_due_ms(client);
     uint64_t now_ms = uv_now(client->loop);
 
-    due = MIN(due, client->calls_wake_ms);
-    if (client->closing) {
-        due = MIN(due, client->close_ms);
+    due = MIN(due, client->calls.wake_ms);
+    if (client_is_closing(client)) {
+        due = MIN(due, client->close.deadline_ms);
     }
-    if (due == client->timer_ms) {
+    if (due == client->turn.timer_ms) {
         return;
     }
-    client->timer_ms = due;
+    client->turn.timer_ms = due;
     if (due == UINT64_MAX) {
-        (void)uv_timer_stop(&client->timer);
+        (void)uv_timer_stop(&client->turn.timer);
     } else {
-        (void)uv_timer_start(&client->timer, on_timer, due > now_ms ? due - now_ms : 0,
+        (void)uv_timer_start(&client->turn.timer, on_timer, due > now_ms ? due - now_ms : 0,
                              /* repeat */ 0);
     }
 }
@@ -130,27 +119,27 @@ static void on_handle_closed(uv_handle_t *handle)
 
 static void client_turn(struct client *client)
 {
-    if (client->torn_down) {
+    if (client->life == CLIENT_CLOSED) {
         return;
     }
     stream_hub_resume(&client->hub);
     calls_deliver(client);
-    if (client->closing && close_is_over(client)) {
+    if (client_is_closing(client) && close_is_over(client)) {
         attach_stop(client);
-        client->torn_down = true;
-        uv_close((uv_handle_t *)&client->timer, on_handle_closed);
-        uv_close((uv_handle_t *)&client->prepare, on_handle_closed);
-        uv_close((uv_handle_t *)&client->check, on_handle_closed);
-        uv_close((uv_handle_t *)&client->idle, on_handle_closed);
+        client->life = CLIENT_CLOSED;
+        uv_close((uv_handle_t *)&client->turn.timer, on_handle_closed);
+        uv_close((uv_handle_t *)&client->turn.prepare, on_handle_closed);
+        uv_close((uv_handle_t *)&client->turn.check, on_handle_closed);
+        uv_close((uv_handle_t *)&client->turn.idle, on_handle_closed);
         return;
     }
     calls_send(client);
     promises_send(client);
     watches_send(client);
-    if (stream_hub_flush(&client->hub) || client->ending != NULL) {
-        (void)uv_idle_start(&client->idle, on_idle);
+    if (stream_hub_flush(&client->hub) || client->calls.ending != NULL) {
+        (void)uv_idle_start(&client->turn.idle, on_idle);
     } else {
-        (void)uv_idle_stop(&client->idle);
+        (void)uv_idle_stop(&client->turn.idle);
     }
     arm_timer(client);
 }
@@ -169,15 +158,15 @@ static void on_timer(uv_timer_t *timer)
 {
     struct client *client = timer->data;
     uint64_t now_ms = uv_now(client->loop);
-    uint64_t planned_ms = client->timer_ms;
+    uint64_t planned_ms = client->turn.timer_ms;
 
-    client->timer_ms = UINT64_MAX;
+    client->turn.timer_ms = UINT64_MAX;
     if (now_ms > planned_ms + STALL_MS) {
         /* Timers run before the loop reads. So leave time to read the answers that came during the stall. */
         attach_shift(client, now_ms - planned_ms + STALL_MS);
     }
     attach_tick(client, now_ms);
-    if (now_ms >= client->calls_wake_ms) {
+    if (now_ms >= client->calls.wake_ms) {
         calls_expire(client, now_ms);
     }
 }
@@ -189,18 +178,18 @@ static void client_free(struct client *client)
     CHECK(client->watches == NULL);
     servers_done(&client->servers);
     stream_hub_done(&client->hub);
-    free(client->forgets);
+    buffer_done(&client->promises.forgets);
     free((char *)(uintptr_t)client->options.program);
-    free(client->root);
+    free(client->replica.root);
     free(client);
 }
 
 void client_handle_closed(struct client *client)
 {
     if (--client->handles == 0) {
-        CHECK(client->torn_down);
-        void (*closed)(void *arg) = client->closed;
-        void *arg = client->closed_arg;
+        CHECK(client->life == CLIENT_CLOSED);
+        void (*closed)(void *arg) = client->close.done;
+        void *arg = client->close.arg;
         client_free(client);
         if (closed != NULL) {
             closed(arg);
@@ -223,17 +212,17 @@ static void ignore_sigpipe(void)
 static void handles_start(struct client *client)
 {
     /* None of these can fail. */
-    (void)uv_timer_init(client->loop, &client->timer);
-    (void)uv_prepare_init(client->loop, &client->prepare);
-    (void)uv_check_init(client->loop, &client->check);
-    (void)uv_idle_init(client->loop, &client->idle);
-    client->timer.data = client;
-    client->prepare.data = client;
-    client->check.data = client;
-    client->idle.data = client;
+    (void)uv_timer_init(client->loop, &client->turn.timer);
+    (void)uv_prepare_init(client->loop, &client->turn.prepare);
+    (void)uv_check_init(client->loop, &client->turn.check);
+    (void)uv_idle_init(client->loop, &client->turn.idle);
+    client->turn.timer.data = client;
+    client->turn.prepare.data = client;
+    client->turn.check.data = client;
+    client->turn.idle.data = client;
     client->handles = 4;
-    (void)uv_prepare_start(&client->prepare, on_prepare);
-    (void)uv_check_start(&client->check, on_check);
+    (void)uv_prepare_start(&client->turn.prepare, on_prepare);
+    (void)uv_check_start(&client->turn.check, on_check);
 }
 
 enum err client_new(uv_loop_t *loop, const struct client_options *options, struct client **out,
@@ -245,7 +234,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
         return ERR_MEMORY;
     }
     client->loop = loop;
-    client->replica_level = FEATURE_LEVEL_MAX;
+    client->replica.level = FEATURE_LEVEL_MAX;
     client->options = *options;
     client->options.servers = NULL;
     client->options.relay = NULL;
@@ -255,8 +244,9 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
         client->options.key = &client->key;
     }
     if (options->resume != NULL) {
-        client->session = options->resume->session;
-        memcpy(client->password, options->resume->password, sizeof client->password);
+        client->session.id = options->resume->session;
+        memcpy(client->session.password, options->resume->password,
+               sizeof client->session.password);
     }
     client->options.program = strdup(options->program);
     enum err err = client->options.program != NULL ? ERR_OK : ERR_MEMORY;
@@ -281,11 +271,11 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     ignore_sigpipe();
     uv_update_time(loop);
     client->timers = timers_default;
-    client->timer_ms = UINT64_MAX;
-    client->calls_wake_ms = UINT64_MAX;
-    client->next_sequence = 1;
+    client->turn.timer_ms = UINT64_MAX;
+    client->calls.wake_ms = UINT64_MAX;
+    client->calls.next_sequence = 1;
     client->zxid_seen = options->zxid_seen;
-    client->stale_since_ms = clock_boottime_ms();
+    client->status.stale_since_ms = clock_boottime_ms();
     handles_start(client);
     *out = client;
     return ERR_OK;
@@ -293,17 +283,18 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
 
 void client_close(struct client *client, void (*done)(void *arg), void *arg)
 {
-    CHECK(!client->closing);
-    client->closing = true;
-    client->closed = done;
-    client->closed_arg = arg;
-    client->close_ms = uv_now(client->loop) + client->timers.close_ms;
+    CHECK(!client_is_closing(client));
+    client->life = CLIENT_CLOSING;
+    client->close.done = done;
+    client->close.arg = arg;
+    client->close.deadline_ms = uv_now(client->loop) + client->timers.close_ms;
     calls_end_all(client, ERR_CLOSED);
     if (client->phase == PHASE_OPENED && client->leader != 0) {
         /* This request needs no sequence number, because closing a session is not one of the session's numbered
          * writes. */
-        Wire__Request *request = REQUEST_SESSION_CLOSE(client->session, .epoch = client->epoch);
-        client->close_call = request->call = ++client->last_call;
+        Wire__Request *request =
+            REQUEST_SESSION_CLOSE(client->session.id, .epoch = client->status.epoch);
+        client->close.call = request->call = ++client->calls.last_id;
         link_send(client->link, TO_REPLICA(REQUEST, request, request));
     }
 }
@@ -311,23 +302,19 @@ void client_close(struct client *client, void (*done)(void *arg), void *arg)
 void client_status(const struct client *client, struct client_status *out)
 {
     *out = client->status;
-    out->state = client->state;
-    out->session = client->session;
+    out->session = client->session.id;
     out->is_attached = client->phase == PHASE_OPENED;
-    out->epoch = client->epoch;
-    out->replica = client->replica;
     out->leader = client->leader;
     out->zxid_seen = client->zxid_seen;
-    out->reconnects = client->reconnects;
-    out->lease_until_ms = client->lease_until_ms;
-    out->timeout_ms = client->timeout_ms;
-    out->stale_since_ms = client->stale_since_ms;
-    out->lease_valid = client->session != 0 && clock_boottime_ms() < client->lease_until_ms;
+    out->lease_until_ms = client->session.lease_until_ms;
+    out->timeout_ms = client->session.timeout_ms;
+    out->lease_valid =
+        client->session.id != 0 && clock_boottime_ms() < client->session.lease_until_ms;
     out->server =
         client->phase >= PHASE_WELCOMED ? client->servers.list[client->server].address : "";
-    out->root = client->root != NULL ? client->root : "/";
-    out->ensemble = client->ensemble;
-    out->failed_rounds = client->failures / client->servers.count;
+    out->root = client->replica.root != NULL ? client->replica.root : "/";
+    out->ensemble = client->attach.ensemble;
+    out->failed_rounds = client->attach.failures / client->servers.count;
     out->is_reached = client->link != NULL && stream_is_reached(client->link->stream);
 }
 
@@ -343,8 +330,8 @@ void client_note_seen(struct client *client, uint64_t zxid)
 
 void client_report_mirror(struct client *client, Wire__MirrorHealth health, uint64_t age_ms)
 {
-    client->mirror_health = health;
-    client->mirror_age_ms = age_ms;
+    client->pings.mirror_health = health;
+    client->pings.mirror_age_ms = age_ms;
 }
 
 void client_explain(const struct client *client, struct buffer *out)
@@ -354,6 +341,6 @@ void client_explain(const struct client *client, struct buffer *out)
 
 void client_get_key(const struct client *client, struct client_key *out)
 {
-    *out = (struct client_key){.session = client->session};
-    memcpy(out->password, client->password, sizeof out->password);
+    *out = (struct client_key){.session = client->session.id};
+    memcpy(out->password, client->session.password, sizeof out->password);
 }

@@ -35,7 +35,7 @@ static enum err cancel_start(struct client *client, struct call *call)
     cancel->target = call;
     call->cancel = cancel;
     call_enter(client, cancel);
-    DL_PREPEND(client->waiting_writes, cancel);
+    DL_PREPEND(client->calls.waiting_writes, cancel);
     return ERR_OK;
 }
 
@@ -116,14 +116,14 @@ static void end_with_timeout(struct client *client, struct call *call)
     copy->deadline_ms = UINT64_MAX;
     copy->cancel->target = copy;
     call_enter(client, copy);
-    DL_REPLACE_ELEM(client->sent_writes, call, copy);
+    DL_REPLACE_ELEM(client->calls.sent_writes, call, copy);
     call->frame = (struct buffer){0};
     call->cancel = NULL;
     call->state = CALL_ENDING;
     call->end_err = ERR_TIMEOUT;
-    DL_APPEND(client->ending, call);
+    DL_APPEND(client->calls.ending, call);
     if (client->leader == 0) {
-        client->no_leader_failed = true;
+        client->calls.no_leader_failed = true;
     }
 }
 
@@ -135,7 +135,7 @@ static void deadline_passed(struct client *client, struct call *call)
         /* If no leader can be reached, make further writes fail at once. A client whose session is not attached cannot
          * reach a leader either. */
         if (client->leader == 0 || client->phase != PHASE_OPENED) {
-            client->no_leader_failed = true;
+            client->calls.no_leader_failed = true;
         }
         call_end(client, call, ERR_NO_LEADER);
     } else if (call->give_up == ERR_OK) {
@@ -149,23 +149,23 @@ static void deadline_passed(struct client *client, struct call *call)
  * again with each of their answers. Likewise, a read is not stuck while the pieces of an answer arrive. */
 static void postpone_if_queued(const struct client *client, struct call *call)
 {
-    if (call->write && call->give_up == ERR_OK && client->written_call < call->id) {
-        call->deadline_ms = MAX(call->deadline_ms, client->written_ms + call->timeout_ms);
+    if (call->write && call->give_up == ERR_OK && client->calls.written_id < call->id) {
+        call->deadline_ms = MAX(call->deadline_ms, client->calls.written_ms + call->timeout_ms);
     } else if (!call->write) {
-        call->deadline_ms = MAX(call->deadline_ms, client->piece_ms + call->timeout_ms);
+        call->deadline_ms = MAX(call->deadline_ms, client->calls.piece_ms + call->timeout_ms);
     }
 }
 
 void calls_expire(struct client *client, uint64_t now_ms)
 {
-    struct call *lists[] = {client->waiting_reads, client->waiting_writes, client->sent_reads,
-                            client->sent_writes};
+    struct call *lists[] = {client->calls.waiting_reads, client->calls.waiting_writes,
+                            client->calls.sent_reads, client->calls.sent_writes};
     struct call *call = NULL;
     struct call *after = NULL;
 
-    /* Recompute calls_wake_ms from scratch. The loop below lowers the value for each remaining deadline.
+    /* Recompute wake_ms from scratch. The loop below lowers the value for each remaining deadline.
      * deadline_passed lowers it for each new deadline. */
-    client->calls_wake_ms = UINT64_MAX;
+    client->calls.wake_ms = UINT64_MAX;
     for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
         DL_FOREACH_SAFE(lists[i], call, after)
         {

@@ -20,7 +20,8 @@ bool hold_offer(struct client *client, Wire__ToClient *message)
 {
     Wire__ToClient__BodyCase kind = message->body_case;
 
-    if (client->options.holds == NULL || client->phase < PHASE_WELCOMED || client->closing) {
+    if (client->options.holds == NULL || client->phase < PHASE_WELCOMED ||
+        client_is_closing(client)) {
         return false;
     }
     if (kind == WIRE__TO_CLIENT__BODY_ANSWER) {

@@ -47,11 +47,11 @@ static void on_read(uv_work_t *work, int status)
         memcmp(renewal->key.secret, client->key.secret, KEY_SECRET_BYTES) != 0) {
         log_info("client", "key_renewed", "key=%s", client->key.name);
         client->key = renewal->key;
-        client->key_refused_ms = 0;
+        client->renewal.refused_ms = 0;
         client->status.is_key_refused = false;
-        client->retry_ms = uv_now(client->loop);
+        client->attach.retry_ms = uv_now(client->loop);
     }
-    client->is_reading_key = false;
+    client->renewal.is_reading = false;
     explicit_bzero(renewal, sizeof *renewal);
     free(renewal);
     client_handle_closed(client);
@@ -63,7 +63,7 @@ static void renew(struct client *client)
 
     if (renewal != NULL) {
         *renewal = (struct renewal){.work.data = renewal, .client = client};
-        client->is_reading_key = true;
+        client->renewal.is_reading = true;
         client->handles++;
         CHECK(uv_queue_work(client->loop, &renewal->work, read_key, on_read) == 0);
     }
@@ -74,16 +74,16 @@ void key_refused(struct client *client)
 {
     uint64_t now_ms = uv_now(client->loop);
 
-    if (client->is_reading_key) {
+    if (client->renewal.is_reading) {
         return;
     }
     if (client->options.key_file != NULL) {
         renew(client);
     }
-    if (client->key_refused_ms == 0) {
-        client->key_refused_ms = now_ms;
+    if (client->renewal.refused_ms == 0) {
+        client->renewal.refused_ms = now_ms;
     }
-    if (!client->status.is_key_refused && now_ms - client->key_refused_ms >= KEY_REFUSED_MS) {
+    if (!client->status.is_key_refused && now_ms - client->renewal.refused_ms >= KEY_REFUSED_MS) {
         client->status.is_key_refused = true;
         log_error("client", "key_refused",
                   "key=%s action=\"the key was removed or replaced; give this host the file from "

@@ -10,6 +10,7 @@
 #include <sys/utsname.h>
 
 #include "common/check.h"
+#include "common/net/pieces.h"
 #include "common/version.h"
 #include "fs/client/client_internal.h"
 #include "fs/client/relay_socket.h"
@@ -26,9 +27,7 @@ static void on_connected(void *arg)
 
     if (link == link->client->link) {
         /* The replica has spent a handshake on us. In a crowd that may have taken most of the time limit. */
-        struct client *client = link->client;
-        client->deadline_ms =
-            MAX(client->deadline_ms, uv_now(client->loop) + client->timers.connect_ms);
+        attach_wait(link->client, link->client->timers.connect_ms, 0);
     }
     if (host == NULL) {
         host = uname(&names) == 0 ? names.nodename : "";
@@ -48,8 +47,8 @@ static void on_broken(void *arg, enum stream_break what, const char *reason)
     struct link *link = arg;
     struct client *client = link->client;
 
-    if (link == client->probe) {
-        server_note(&client->servers.list[client->probe_server], reason);
+    if (link == client->probe.link) {
+        server_note(&client->servers.list[client->probe.server], reason);
         probe_close(client);
     } else if (link == client->scout.link) {
         scout_failed(client);
@@ -70,65 +69,34 @@ static enum frame_state on_cut(void *arg, const uint8_t *bytes, size_t len, stru
     enum frame_state state = frame_parse(bytes, len, out);
 
     if (link == link->client->link) {
-        attach_heard(link->client);
+        /* The pong may be waiting behind a large answer on a slow link. */
+        link->client->pings.silent_since_ms = uv_now(link->client->loop);
         /* A long answer comes whole from an older replica, and through a unix socket that may lead to another host. */
         if (state == FRAME_PARTIAL && len > SMALL_DATA_BYTES_MAX) {
-            link->client->piece_ms = uv_now(link->client->loop);
+            link->client->calls.piece_ms = uv_now(link->client->loop);
         }
     }
     return state;
 }
 
-/* Returns NULL, and ends the link, if the message is malformed or there is no memory. */
-static Wire__ToClient *unpack(struct link *link, const struct frame *frame)
-{
-    ProtobufCMessage *message = NULL;
-    enum err err =
-        wire_unpack(&wire__to_client__descriptor, frame->message, frame->message_len, &message);
-
-    if (err != ERR_OK) {
-        on_broken(link, STREAM_MALFORMED,
-                  err == ERR_MEMORY ? "out of memory" : "malformed message");
-        return NULL;
-    }
-    return (Wire__ToClient *)message;
-}
-
-/* Adds the piece in `frame`. Returns the whole message after the last piece, and otherwise NULL. */
-static Wire__ToClient *join(struct link *link, const struct frame *frame, bool is_last)
-{
-    struct frame whole = {0};
-    enum err err = buffer_append(&link->pieces, frame->raw, frame->raw_len);
-
-    link->client->piece_ms = uv_now(link->client->loop);
-    if (err == ERR_OK && !is_last) {
-        return NULL;
-    }
-    if (err != ERR_OK || frame_parse(link->pieces.data, link->pieces.len, &whole) != FRAME_WHOLE ||
-        whole.total_len != link->pieces.len) {
-        on_broken(link, STREAM_MALFORMED,
-                  err == ERR_MEMORY ? "out of memory" : "malformed message");
-        return NULL;
-    }
-    Wire__ToClient *message = unpack(link, &whole);
-    buffer_done(&link->pieces);
-    return message;
-}
-
 static void on_frame(void *arg, const struct frame *frame)
 {
     struct link *link = arg;
-    Wire__ToClient *message = unpack(link, frame);
+    Wire__ToClient *message = NULL;
+    bool is_piece = false;
+    enum err err = pieces_take(&link->pieces, frame, &message, &is_piece);
 
-    if (message != NULL && message->body_case == WIRE__TO_CLIENT__BODY_PIECE) {
-        bool is_last = message->piece->is_last;
-        wire_free(&message->base);
-        message = join(link, frame, is_last);
+    if (is_piece) {
+        link->client->calls.piece_ms = uv_now(link->client->loop);
+    }
+    if (err != ERR_OK) {
+        on_broken(link, STREAM_MALFORMED,
+                  err == ERR_MEMORY ? "out of memory" : "malformed message");
     }
     if (message == NULL) {
         return;
     }
-    if (link == link->client->probe) {
+    if (link == link->client->probe.link) {
         probe_message(link->client, message);
     } else if (link == link->client->scout.link) {
         scout_message(link->client, message);
@@ -171,7 +139,7 @@ static struct stream *open_relay(struct client *client, const struct server *ser
 
 struct stream *client_dial(struct client *client, const struct stream_events *events, void *arg)
 {
-    bool is_connected = client->phase >= PHASE_WELCOMED && !client->closing;
+    bool is_connected = client->phase >= PHASE_WELCOMED && !client_is_closing(client);
     struct stream *stream = is_connected ? dial(client, client_server(client), events, arg) : NULL;
 
     client->handles += stream != NULL ? 1 : 0;
@@ -198,14 +166,13 @@ struct link *link_open(struct client *client, size_t server)
         return NULL;
     }
     link->client = client;
-    link->pieces.max = FRAME_HEADER_BYTES + FRAME_BYTES_MAX;
-    link->stream = (to->is_relay ? open_relay : dial)(client, to, &events, link);
+    link->stream = (to->kind == SERVER_RELAY ? open_relay : dial)(client, to, &events, link);
     if (link->stream == NULL) {
         free(link);
         return NULL;
     }
     client->handles++;
-    if (to->is_relay) {
+    if (to->kind == SERVER_RELAY) {
         on_connected(link);
     }
     return link;

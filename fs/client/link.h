@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A link is one connection of a client to one replica. The link sends the hello as soon as it is connected. The main
- * link passes incoming messages and failures to attach.c. The probe link (client->probe) passes them to probe.c. Both
+ * link passes incoming messages and failures to attach.c. Other links pass them to probe.c or scout.c. All
  * do so from the event loop, never from within a function of this header.
  */
 #pragma once

@@ -24,7 +24,7 @@ static void on_members(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct client *client = arg;
 
-    client->learn_ms = err == ERR_OK ? client->learn_ms : 0;
+    client->probe.learn_ms = err == ERR_OK ? client->probe.learn_ms : 0;
     for (size_t i = 0; err == ERR_OK && i < answer->n_members; i++) {
         const ProtobufCBinaryData *clients = &answer->members[i]->clients;
         servers_learn(&client->servers, (const char *)clients->data, clients->len);
@@ -44,9 +44,9 @@ void probe_learn_servers(struct client *client)
 
     /* A mount on the local Unix socket asks for other replicas only if it has a key. A mount without a key can be
      * identified only through a Unix socket, so the other replicas would not trust it. */
-    if (client->options.promises && uv_now(client->loop) >= client->learn_ms &&
+    if (client->options.promises && uv_now(client->loop) >= client->probe.learn_ms &&
         (!is_local || client->options.key != NULL)) {
-        client->learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;
+        client->probe.learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;
         (void)client_call(client, REQUEST_MEMBERS(), &options, &err);
     }
 }
@@ -55,8 +55,9 @@ void probe_learn_servers(struct client *client)
  * may be probing. */
 static uint64_t pause_ms(const struct client *client)
 {
-    uint64_t part =
-        client->leaderless_ms == 0 ? 0 : (uv_now(client->loop) - client->leaderless_ms) / 4;
+    uint64_t part = client->attach.leaderless_ms == 0
+                        ? 0
+                        : (uv_now(client->loop) - client->attach.leaderless_ms) / 4;
     uint64_t longest = (uint64_t)client->timers.probe_ms * LONGEST_PAUSE;
 
     return MAX(MIN(part, longest), client->timers.probe_ms);
@@ -64,12 +65,12 @@ static uint64_t pause_ms(const struct client *client)
 
 void probe_close(struct client *client)
 {
-    if (client->probe == NULL) {
+    if (client->probe.link == NULL) {
         return;
     }
-    stream_close(client->probe->stream);
-    client->probe = NULL;
-    client->probe_next_ms = uv_now(client->loop) + pause_ms(client);
+    stream_close(client->probe.link->stream);
+    client->probe.link = NULL;
+    client->probe.due_ms = uv_now(client->loop) + pause_ms(client);
 }
 
 /* Among replicas without a leader, the one with the newest state is best. A replica that is behind the client would
@@ -82,7 +83,7 @@ static bool is_better(const struct client *client, const Wire__Welcome *welcome)
 
 void probe_message(struct client *client, const Wire__ToClient *message)
 {
-    struct link *probe = client->probe;
+    struct link *probe = client->probe.link;
 
     if (message->body_case == WIRE__TO_CLIENT__BODY_HEALTH) {
         /* Ignore the health report. Keep the probe open, because the server might still send a Welcome. */
@@ -90,36 +91,37 @@ void probe_message(struct client *client, const Wire__ToClient *message)
     }
     if (message->body_case == WIRE__TO_CLIENT__BODY_WELCOME &&
         message->welcome->version == PROTOCOL_VERSION && is_better(client, message->welcome) &&
-        attach_is_ours(client, client->probe_server, message->welcome)) {
-        client->probe = NULL;
-        attach_adopt(client, probe, client->probe_server, message->welcome,
-                     client->is_pong_overdue ? "no answer to a ping"
-                                             : attach_why_no_leader(client));
+        attach_is_ours(client, client->probe.server, message->welcome)) {
+        client->probe.link = NULL;
+        attach_adopt(client, probe, client->probe.server, message->welcome,
+                     client->pings.pong == PONG_OVERDUE ? "no answer to a ping"
+                                                        : attach_why_no_leader(client));
     } else {
         probe_close(client);
     }
 }
 
-bool probe_is_wanted(const struct client *client)
+uint64_t probe_due_ms(const struct client *client)
 {
-    return client->options.session && client->servers.count > 1 &&
-           client->phase >= PHASE_WELCOMED && (client->leader == 0 || client->is_pong_overdue) &&
-           !client->closing;
+    bool may_probe = client->options.session && client->servers.count > 1 &&
+                     client->phase >= PHASE_WELCOMED && !client_is_closing(client);
+
+    return may_probe && attach_is_in_trouble(client) ? client->probe.due_ms : UINT64_MAX;
 }
 
 void probe_tick(struct client *client, uint64_t now_ms)
 {
-    if (!probe_is_wanted(client) || now_ms < client->probe_next_ms) {
+    if (now_ms < probe_due_ms(client)) {
         return;
     }
-    if (client->probe != NULL) {
+    if (client->probe.link != NULL) {
         probe_close(client); /* The probed server did not answer in time. */
         return;
     }
-    client->probe_server = (client->probe_server + 1) % client->servers.count;
-    if (client->probe_server == client->server) {
-        client->probe_server = (client->probe_server + 1) % client->servers.count;
+    client->probe.server = (client->probe.server + 1) % client->servers.count;
+    if (client->probe.server == client->server) {
+        client->probe.server = (client->probe.server + 1) % client->servers.count;
     }
-    client->probe = link_open(client, client->probe_server);
-    client->probe_next_ms = now_ms + client->timers.connect_ms;
+    client->probe.link = link_open(client, client->probe.server);
+    client->probe.due_ms = now_ms + client->timers.connect_ms;
 }

@@ -20,39 +20,32 @@
 
 void client_forget(struct client *client, uint64_t ino, uint64_t grant)
 {
-    if (client->phase != PHASE_OPENED || !client->options.promises ||
-        client->forget_count >= FORGETS_MAX) {
-        return;
+    struct buffer *forgets = &client->promises.forgets;
+    const Wire__Forget__One *one = WIRE(Forget__One, forget__one, .ino = ino, .grant = grant);
+
+    /* A dropped Forget is harmless: the replica keeps reporting changes of a node that is no longer cached. */
+    if (client->phase == PHASE_OPENED && client->options.promises &&
+        forgets->len < FORGETS_MAX * sizeof *one) {
+        (void)buffer_append(forgets, one, sizeof *one);
     }
-    if (client->forget_count == client->forget_capacity) {
-        size_t capacity = client->forget_capacity == 0 ? 64 : client->forget_capacity * 2;
-        Wire__Forget__One *forgets = realloc(client->forgets, capacity * sizeof *client->forgets);
-        if (forgets == NULL) {
-            /* Without memory, drop the Forget. That is harmless: the replica just keeps reporting changes of a node
-             * that is no longer cached. */
-            return;
-        }
-        client->forgets = forgets;
-        client->forget_capacity = capacity;
-    }
-    client->forgets[client->forget_count++] =
-        *WIRE(Forget__One, forget__one, .ino = ino, .grant = grant);
 }
 
 static void send_forgets(struct client *client)
 {
+    Wire__Forget__One *forgets = (Wire__Forget__One *)(void *)client->promises.forgets.data;
+    size_t total = client->promises.forgets.len / sizeof *forgets;
     Wire__Forget__One *nodes[NODES_PER_MESSAGE];
 
-    for (size_t sent = 0; sent < client->forget_count;) {
+    for (size_t sent = 0; sent < total;) {
         size_t count = 0;
 
-        while (count < NODES_PER_MESSAGE && sent < client->forget_count) {
-            nodes[count++] = &client->forgets[sent++];
+        while (count < NODES_PER_MESSAGE && sent < total) {
+            nodes[count++] = &forgets[sent++];
         }
         link_send(client->link, TO_REPLICA(FORGET, forget,
                                            WIRE(Forget, forget, .nodes = nodes, .n_nodes = count)));
     }
-    client->forget_count = 0;
+    buffer_clear(&client->promises.forgets);
 }
 
 /* ---- reclaims ---- */
@@ -61,13 +54,13 @@ static void send_forgets(struct client *client)
 bool client_may_reclaim(const struct client *client)
 {
     return client->phase == PHASE_OPENED ||
-           (client->phase >= PHASE_WELCOMED && client->replica_level >= FEATURE_ALONE &&
-            !client_is_ahead(client));
+           (client->phase >= PHASE_WELCOMED && client->replica.level >= FEATURE_ALONE &&
+            client->zxid_seen <= client->status.replica_zxid);
 }
 
 static void send_reclaim(struct client *client)
 {
-    struct reclaim *reclaim = &client->reclaim;
+    struct reclaim *reclaim = &client->promises.reclaim;
     Wire__Reclaim__One rows[NODES_PER_MESSAGE];
     Wire__Reclaim__One *nodes[NODES_PER_MESSAGE];
     size_t count = 0;
@@ -78,15 +71,16 @@ static void send_reclaim(struct client *client)
         nodes[count] = &rows[count];
         count++;
     }
-    link_send(client->link, TO_REPLICA(RECLAIM, reclaim,
-                                       WIRE(Reclaim, reclaim, .batch = ++client->last_batch,
-                                            .nodes = nodes, .n_nodes = count)));
+    link_send(client->link,
+              TO_REPLICA(RECLAIM, reclaim,
+                         WIRE(Reclaim, reclaim, .batch = ++client->promises.last_batch,
+                              .nodes = nodes, .n_nodes = count)));
     reclaim->unanswered++;
 }
 
 static void send_reclaims(struct client *client)
 {
-    const struct reclaim *reclaim = &client->reclaim;
+    const struct reclaim *reclaim = &client->promises.reclaim;
 
     while (reclaim->sent < reclaim->count && reclaim->unanswered < RECLAIMS_IN_FLIGHT) {
         send_reclaim(client);
@@ -96,15 +90,15 @@ static void send_reclaims(struct client *client)
 enum err client_reclaim(struct client *client, const struct client_promise *promises, size_t count,
                         void (*done)(void *arg, enum err err), void *arg)
 {
-    struct reclaim *reclaim = &client->reclaim;
+    struct reclaim *reclaim = &client->promises.reclaim;
 
-    if (!client_may_reclaim(client) || client->closing) {
+    if (!client_may_reclaim(client) || client_is_closing(client)) {
         return ERR_CLOSED;
     }
     if (!client->options.promises) {
         return ERR_INVALID;
     }
-    if (reclaim->active) {
+    if (reclaim->promises != NULL) {
         return ERR_BUSY;
     }
     struct client_promise *copy = calloc(count > 0 ? count : 1, sizeof *copy);
@@ -114,53 +108,48 @@ enum err client_reclaim(struct client *client, const struct client_promise *prom
     if (count > 0) {
         memcpy(copy, promises, count * sizeof *copy);
     }
-    *reclaim = (struct reclaim){
-        .promises = copy, .count = count, .active = true, .done = done, .arg = arg};
+    *reclaim = (struct reclaim){.promises = copy, .count = count, .done = done, .arg = arg};
     send_reclaims(client); /* Later calls are then answered after the resulting events. */
     return ERR_OK;
 }
 
 static void reclaim_end(struct client *client, enum err err)
 {
-    struct reclaim ended = client->reclaim;
+    struct reclaim ended = client->promises.reclaim;
 
-    if (!ended.active) {
+    if (ended.promises == NULL) {
         return;
     }
     /* Reset first, because `done` may start the next reclaim. */
-    client->reclaim = (struct reclaim){0};
-    client->is_restored = client->is_restored && err != ERR_OK;
+    client->promises.reclaim = (struct reclaim){0};
+    client->session.is_restored = client->session.is_restored && err != ERR_OK;
     free(ended.promises);
-    if (ended.done != NULL) {
-        ended.done(ended.arg, err);
-    }
+    ended.done(ended.arg, err);
 }
 
 void promises_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed)
 {
-    if (!client->reclaim.active || client->reclaim.unanswered == 0) {
+    if (client->promises.reclaim.unanswered == 0) {
         attach_leave(client, "unexpected answer to the list of cached nodes", LEAVE_FOR_NEXT);
         return;
     }
-    client->reclaim.unanswered--;
+    client->promises.reclaim.unanswered--;
     client->zxid_seen = MAX(client->zxid_seen, reclaimed->zxid);
 }
 
 void promises_send(struct client *client)
 {
-    struct reclaim *reclaim = &client->reclaim;
+    struct reclaim *reclaim = &client->promises.reclaim;
 
-    if (client->forget_count > 0) {
-        send_forgets(client);
-    }
+    send_forgets(client);
     send_reclaims(client);
-    if (reclaim->active && reclaim->sent == reclaim->count && reclaim->unanswered == 0) {
+    if (reclaim->promises != NULL && reclaim->sent == reclaim->count && reclaim->unanswered == 0) {
         reclaim_end(client, ERR_OK);
     }
 }
 
 void promises_detached(struct client *client)
 {
-    client->forget_count = 0;
+    buffer_clear(&client->promises.forgets);
     reclaim_end(client, ERR_CLOSED);
 }

@@ -9,8 +9,6 @@
  *
  * Invariant: a scout exists only while the client's own link exists.
  */
-#include "fs/client/scout.h"
-
 #include "fs/client/client_internal.h"
 #include "fs/client/jitter.h"
 
@@ -20,8 +18,7 @@
 
 static bool is_at_rest(const struct client *client)
 {
-    return attach_has_worked(client) && client->leader != 0 && !client->is_pong_overdue &&
-           !client->closing;
+    return attach_has_worked(client) && !attach_is_in_trouble(client) && !client_is_closing(client);
 }
 
 /* True if the client tries the server until it answers. */
@@ -94,8 +91,8 @@ static bool is_better(const struct client *client, const Wire__Welcome *welcome)
         servers_compare(&client->servers, client->scout.server, client->server);
     /* The scout itself is among the other replica's clients. An old replica reports none. */
     bool is_emptier =
-        welcome->clients != 0 && welcome->replica != client->replica &&
-        client->replica_clients > welcome->clients + welcome->clients / MARGIN_PARTS + 1;
+        welcome->clients != 0 && welcome->replica != client->status.replica &&
+        client->replica.clients > welcome->clients + welcome->clients / MARGIN_PARTS + 1;
 
     return merit == SERVER_BETTER || (is_emptier && welcome->trusted == client->status.trusted);
 }

@@ -67,8 +67,7 @@ enum err servers_parse(const char *text, struct servers *out, struct buffer *err
             servers_done(out);
             return err;
         }
-        out->list[out->count - 1].is_named = true;
-        out->list[out->count - 1].is_preferred = true;
+        out->list[out->count - 1].kind = SERVER_NAMED;
         if (text[len] == '\0') {
             return ERR_OK;
         }
@@ -86,8 +85,7 @@ enum err servers_add_relay(struct servers *servers, const char *path)
     if (address == NULL) {
         return ERR_MEMORY;
     }
-    servers->list[servers->count++] =
-        (struct server){.address = address, .is_relay = true, .is_preferred = true};
+    servers->list[servers->count++] = (struct server){.address = address, .kind = SERVER_RELAY};
     return ERR_OK;
 }
 
@@ -163,7 +161,8 @@ static bool find_untried(const struct servers *servers, size_t from, bool is_pre
 {
     for (size_t step = 1; step <= servers->count; step++) {
         size_t i = (from + step) % servers->count;
-        if (servers->list[i].is_preferred == is_preferred && !servers->list[i].is_tried) {
+        if ((servers->list[i].kind != SERVER_LEARNED) == is_preferred &&
+            !servers->list[i].is_tried) {
             *out = i;
             return true;
         }
@@ -188,7 +187,7 @@ void servers_scatter(struct servers *servers)
 {
     size_t named = 0;
 
-    while (named < servers->count && servers->list[named].is_named) {
+    while (named < servers->count && servers->list[named].kind == SERVER_NAMED) {
         named++;
     }
     if (named < servers->count) {
@@ -201,13 +200,13 @@ enum server_merit servers_compare(const struct servers *servers, size_t server, 
     const struct server *other = &servers->list[server];
     const struct server *own = &servers->list[in_use];
 
-    if (!other->is_named || own->is_relay) {
+    if (other->kind != SERVER_NAMED || own->kind == SERVER_RELAY) {
         return SERVER_WORSE;
     }
     if (server == in_use) {
         return own->is_pool ? SERVER_EQUAL : SERVER_WORSE;
     }
-    if (!own->is_named) {
+    if (own->kind != SERVER_NAMED) {
         return SERVER_BETTER;
     }
     if (other->host[0] != '/' && own->host[0] != '/' && is_here(other) == is_here(own)) {

@@ -18,17 +18,22 @@
 #define SERVER_REASON_BYTES 128u
 #define SERVER_HEALTH_BYTES 400u
 
+enum server_kind {
+    SERVER_LEARNED, /* from a replica; all other kinds are preferred */
+    SERVER_PROVEN,  /* learned, and it has worked */
+    SERVER_NAMED,   /* by the user */
+    SERVER_RELAY,   /* `address` is the path of a mount's relay file */
+};
+
 struct server {
     char *address;                /* as it was given: HOST, HOST:PORT or unix:/PATH; owned */
     char host[SERVER_HOST_BYTES]; /* a DNS name, an IP address or the path of a socket */
     uint16_t port;
-    bool is_relay;    /* `address` is the path of a mount's relay file */
+    enum server_kind kind;
     uint64_t replica; /* the replica that answered last, or 0 */
-    bool is_named;    /* by the user */
-    bool is_pool; /* different replicas have answered: a name with several addresses, or a proxy */
-    bool is_away; /* the server has failed since it last answered */
-    bool is_preferred;                /* the user has named the server, or it has worked */
-    bool is_tried;                    /* an attempt has failed in this round */
+    bool is_pool;  /* different replicas have answered: a name with several addresses, or a proxy */
+    bool is_away;  /* the server has failed since it last answered */
+    bool is_tried; /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
     char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "" if unknown */
     /* the server's own explanation of why it is not serving, or "" */

@@ -8,8 +8,7 @@
  * Invariants:
  *   1. The position (zxid, skip) separates the delivered changes from those still to come. All changes up to log entry
  *      `zxid` have been delivered. So have the first `skip` changes of log entry zxid + 1.
- *   2. `asked` is true exactly if the Watch was sent on this link.
- *   3. A batch is delivered only after client_watch_more, because the replica sends no batch until it is asked.
+ *   2. A batch is delivered only after client_watch_more, because the replica sends no batch until it is asked.
  */
 #include "fs/client/watch.h"
 
@@ -21,6 +20,14 @@
 #include "common/version.h"
 #include "fs/client/client_internal.h"
 
+/*   UNSENT ---> SENT <---> ASKED;  a new link leads back to UNSENT, and an error to FAILED for good. */
+enum watch_state {
+    WATCH_UNSENT,
+    WATCH_SENT,  /* the replica of this link has the watch */
+    WATCH_ASKED, /* WatchMore was sent too, and no batch has come since */
+    WATCH_FAILED,
+};
+
 struct client_watch {
     struct client_watch *prev;
     struct client_watch *next;
@@ -30,10 +37,8 @@ struct client_watch {
     uint64_t zxid;
     uint32_t skip;
     bool has_position;
-    bool asked;
     bool wants_more;
-    bool more_sent; /* WatchMore was sent on this link, and no batch has come since */
-    bool failed;
+    enum watch_state state;
     size_t path_len;
     char path[];
 };
@@ -43,7 +48,7 @@ enum err client_watch(struct client *client, const struct client_watch_options *
 {
     enum err err = path_check(options->path, options->path_len, NAME_BYTES_MAX);
 
-    if (options->missed && client->replica_level < FEATURE_RESUME) {
+    if (options->missed && client->replica.level < FEATURE_RESUME) {
         return ERR_OLD_REPLICAS;
     }
     if (err != ERR_OK) {
@@ -81,7 +86,7 @@ void client_watch_end(struct client_watch *watch)
 {
     struct client *client = watch->client;
 
-    if (watch->asked && !watch->failed && client->link != NULL) {
+    if ((watch->state == WATCH_SENT || watch->state == WATCH_ASKED) && client->link != NULL) {
         link_send(client->link,
                   TO_REPLICA(UNWATCH, unwatch, WIRE(Unwatch, unwatch, .watch = watch->number)));
     }
@@ -100,13 +105,13 @@ static void send_watch(struct client *client, struct client_watch *watch)
         .has_since = watch->has_position, .since_zxid = watch->zxid, .since_skip = watch->skip);
 
     link_send(client->link, TO_REPLICA(WATCH, watch, request));
-    watch->asked = true;
+    watch->state = WATCH_SENT;
 }
 
 static void fail(struct client_watch *watch, enum err err)
 {
-    watch->failed = true;
-    if (watch->options.failed != NULL && !watch->client->closing) {
+    watch->state = WATCH_FAILED;
+    if (watch->options.failed != NULL && !client_is_closing(watch->client)) {
         watch->options.failed(watch->options.arg, err); /* This callback may end the watch. */
     }
 }
@@ -115,7 +120,7 @@ static void fail(struct client_watch *watch, enum err err)
 static void fail_all(struct client *client, enum err err)
 {
     for (struct client_watch *watch = client->watches; watch != NULL;) {
-        if (watch->failed) {
+        if (watch->state == WATCH_FAILED) {
             watch = watch->next;
         } else {
             fail(watch, err);
@@ -126,27 +131,24 @@ static void fail_all(struct client *client, enum err err)
 
 void watches_send(struct client *client)
 {
-    if (client->status.is_key_refused && client->has_ensemble) {
+    if (client->status.is_key_refused && client->attach.met != MET_NO_ENSEMBLE) {
         fail_all(client, ERR_KEY_REMOVED);
     }
-    if (client->phase < PHASE_WELCOMED || client->closing) {
+    if (client->phase < PHASE_WELCOMED || client_is_closing(client)) {
         return;
     }
-    if (!client->has_watches) {
+    if (!client->replica.has_watches) {
         fail_all(client, ERR_UNSUPPORTED);
     }
     for (struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {
-        if (watch->failed) {
-            continue;
-        }
-        if (!watch->asked) {
+        if (watch->state == WATCH_UNSENT) {
             send_watch(client, watch);
         }
-        if (watch->wants_more && !watch->more_sent) {
+        if (watch->wants_more && watch->state == WATCH_SENT) {
             link_send(client->link,
                       TO_REPLICA(WATCH_MORE, watch_more,
                                  WIRE(WatchMore, watch_more, .watch = watch->number)));
-            watch->more_sent = true;
+            watch->state = WATCH_ASKED;
         }
     }
 }
@@ -156,7 +158,7 @@ uint64_t watches_oldest_zxid(const struct client *client)
     uint64_t zxid = UINT64_MAX;
 
     for (const struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {
-        zxid = watch->has_position && !watch->failed ? MIN(zxid, watch->zxid) : zxid;
+        zxid = watch->has_position && watch->state != WATCH_FAILED ? MIN(zxid, watch->zxid) : zxid;
     }
     return zxid;
 }
@@ -164,8 +166,7 @@ uint64_t watches_oldest_zxid(const struct client *client)
 void watches_detached(struct client *client)
 {
     for (struct client_watch *watch = client->watches; watch != NULL; watch = watch->next) {
-        watch->asked = false;
-        watch->more_sent = false;
+        watch->state = watch->state == WATCH_FAILED ? WATCH_FAILED : WATCH_UNSENT;
     }
 }
 
@@ -223,8 +224,8 @@ static bool is_valid(const struct client_watch *watch, const Wire__WatchChanges 
             return false;
         }
     }
-    return watch->asked && (!watch->has_position || message->zxid >= watch->zxid) &&
-           (!is_batch || watch->more_sent) && (message->n_changes == 0 || !message->gap);
+    return watch->state != WATCH_UNSENT && (!watch->has_position || message->zxid >= watch->zxid) &&
+           (!is_batch || watch->state == WATCH_ASKED) && (message->n_changes == 0 || !message->gap);
 }
 
 void watches_changes(struct client *client, const Wire__WatchChanges *message)
@@ -232,7 +233,7 @@ void watches_changes(struct client *client, const Wire__WatchChanges *message)
     struct client_watch *watch = find(client, message->watch);
     enum err err = err_from_number(message->err);
 
-    if (watch == NULL || watch->failed || client->closing) {
+    if (watch == NULL || watch->state == WATCH_FAILED || client_is_closing(client)) {
         return; /* The watch was ended while this message was on its way. */
     }
     if (err != ERR_OK) {
@@ -246,7 +247,7 @@ void watches_changes(struct client *client, const Wire__WatchChanges *message)
     move(watch, message);
     if (message->n_changes > 0 || message->gap) {
         watch->wants_more = false;
-        watch->more_sent = false;
+        watch->state = WATCH_SENT;
     }
     if (message->gap) {
         watch->options.gap(watch->options.arg, message->gap_from, message->gap_to);

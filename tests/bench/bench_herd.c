@@ -12,6 +12,9 @@
  *   watch       each host watches /config/main, and reports each state as `quorumctl watch --exec` does
  *   reported N  waits until each host has reported N times
  *   check       waits until each host is attached, and counts what the hosts have lost and where they are
+ *
+ * The hosts share one thread, so each waits while the others work. `check` prints the longest such wait as stalled_ms. A
+ * move takes five turns. So on a busy machine, stalls above a second cost leases that real hosts would keep.
  */
 #include <err.h>
 #include <inttypes.h>
@@ -26,19 +29,16 @@
 #include "common/logging.h"
 #include "common/net/stream_internal.h"
 #include "fs/client/client_internal.h"
-#include "fs/client/watch.h"
 #include "tests/lib/load.h"
+#include "tests/lib/load_watcher.h"
 
-#define HOSTS_MAX 30000u
-#define IN_LOOP_MAX \
-    64u /* few hosts share a loop, because each turn of a loop runs all its clients */
+#define HOSTS_MAX     30000u
+#define IN_LOOP_MAX   64u /* few, because each turn of a loop runs all its clients */
 #define LOOPS_MAX     (HOSTS_MAX / IN_LOOP_MAX + 2)
 #define LOCKS_IN_FILE 100u
 #define LOOK_MS       100u        /* interval of the checks of all leases and links */
 #define LINK_BYTES    (96u * KIB) /* buffer of a slow host; above a packet of the loopback */
 #define PATIENCE_MS   140000u
-#define WATCHED       "/config/main"
-#define AT_WATCHED    AT_PATH(WATCHED, sizeof WATCHED - 1)
 
 struct group {
     uv_loop_t loop;
@@ -48,7 +48,6 @@ struct group {
 struct host {
     struct group *group;
     struct client *client;
-    struct client_watch *watch;
     char name[16];
     uint64_t lock_ino;
     uint64_t fetched_bytes; /* of the current fetch */
@@ -56,7 +55,6 @@ struct host {
     uint64_t credit_ms;
     uint64_t attaches;
     bool has_lost_lease;
-    bool has_begun; /* its watch has a position */
 };
 
 static struct {
@@ -64,7 +62,8 @@ static struct {
     size_t server_count;
     char *admin_server;
     uint64_t timeout_ms;
-    uint64_t rate; /* bytes a second that each host reads while it mirrors; 0: no limit */
+    uint64_t scout_ms; /* replaces client_timers.scout_ms, unless it is 0 */
+    uint64_t rate;     /* bytes a second that each host reads while it mirrors; 0: no limit */
     struct group groups[LOOPS_MAX]; /* the first is for `admin` */
     struct pollfd wakes[LOOPS_MAX + 1];
     size_t group_count;
@@ -78,12 +77,11 @@ static struct {
     uint64_t answered;
     uint64_t attached;
     uint64_t fetched;
-    uint64_t reported;
     uint64_t moves;
     uint64_t leases_lost;
     uint64_t sessions_lost;
     uint64_t locks_lost;
-    uint64_t gaps;
+    uint64_t stalled_ms; /* the longest turn, in which some hosts did not run */
 } herd;
 
 /* ---- running ---- */
@@ -130,7 +128,7 @@ static void look(uint64_t now_ms)
 {
     for (struct host *host = herd.hosts; host < herd.hosts + herd.count; host++) {
         if (host->attaches != 0 && !host->has_lost_lease &&
-            clock_boottime_ms() >= host->client->lease_until_ms) {
+            clock_boottime_ms() >= host->client->session.lease_until_ms) {
             host->has_lost_lease = true;
             herd.leases_lost++;
         }
@@ -171,6 +169,7 @@ static bool turn(int input)
             run_group(i);
         }
     }
+    herd.stalled_ms = MAX(herd.stalled_ms, clock_monotonic_ms() - now_ms);
     if (now_ms >= herd.look_ms) {
         look(now_ms);
     }
@@ -287,6 +286,9 @@ static void boot(uint64_t count)
         host->group->due_ms = 0;
         host->client =
             load_connect(&host->group->loop, options, herd.servers, herd.server_count, herd.count);
+        if (herd.scout_ms != 0) {
+            host->client->timers.scout_ms = (uint32_t)herd.scout_ms;
+        }
     }
     run_until(&herd.attached, count, "attached");
 }
@@ -325,7 +327,7 @@ static void on_lock_tested(void *arg, enum err err, const Wire__Answer *answer)
 
     on_answer(arg, err, answer);
     if (host->lock_ino != 0 &&
-        (answer->lock == NULL || answer->lock->session != host->client->session)) {
+        (answer->lock == NULL || answer->lock->session != host->client->session.id)) {
         herd.locks_lost++;
     }
 }
@@ -347,11 +349,12 @@ static void check(uint64_t unused)
     (void)unused;
     for_all(test_lock, "tests of locks");
     for (uint64_t i = 0; i < herd.count; i++) {
-        at[MIN(herd.hosts[i].client->replica, MEMBERS_MAX)]++;
+        at[MIN(herd.hosts[i].client->status.replica, MEMBERS_MAX)]++;
     }
     (void)printf(" moves=%" PRIu64 " leases_lost=%" PRIu64 " sessions_lost=%" PRIu64
-                 " locks_lost=%" PRIu64 " gaps=%" PRIu64,
-                 herd.moves, herd.leases_lost, herd.sessions_lost, herd.locks_lost, herd.gaps);
+                 " locks_lost=%" PRIu64 " gaps=%" PRIu64 " stalled_ms=%" PRIu64,
+                 herd.moves, herd.leases_lost, herd.sessions_lost, herd.locks_lost,
+                 load_watchers.gaps, herd.stalled_ms);
     for (size_t id = 1; id <= MEMBERS_MAX; id++) {
         if (at[id] != 0) {
             (void)printf(" at%zu=%" PRIu64, id, at[id]);
@@ -405,91 +408,19 @@ static void wait_fetched(uint64_t times)
 
 /* ---- watches ---- */
 
-static void on_reported(void *arg, enum err err, const Wire__Answer *answer)
-{
-    const struct host *host = arg;
-
-    (void)answer;
-    load_check(err);
-    herd.reported++;
-    client_watch_more(host->watch);
-}
-
-static void on_loaded(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct host *host = arg;
-
-    load_check(err);
-    Wire__ReportOp *report = WIRE(ReportOp, report_op, .at = AT_WATCHED, .zxid = answer->zxid,
-                                  .host = wire_text(host->name), .running_zxid = answer->zxid);
-    ask(host, REQUEST_OP(REPORT, report, report), on_reported);
-}
-
-static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
-{
-    Wire__Address *at = AT_WATCHED;
-
-    load_check(err);
-    at->zxid = answer->zxid;
-    ask(arg, REQUEST_DATA(at, .bytes_max = FILE_BYTES_MAX), on_loaded);
-}
-
-static void reload(struct host *host)
-{
-    Wire__RolloutRead *read =
-        WIRE(RolloutRead, rollout_read, .at = AT_WATCHED, .host = wire_text(host->name));
-
-    ask(host, REQUEST(ROLLOUT, rollout, read), on_allowed);
-}
-
-static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
-{
-    (void)changes, (void)count;
-    reload(arg);
-}
-
-static void on_gap(void *arg, uint64_t from, uint64_t to)
-{
-    (void)from, (void)to;
-    herd.gaps++;
-    reload(arg);
-}
-
-static void on_progress(void *arg, uint64_t zxid)
-{
-    struct host *host = arg;
-
-    (void)zxid;
-    if (!host->has_begun) {
-        host->has_begun = true;
-        herd.answered++;
-        reload(host);
-    }
-}
-
-static void begin_watch(struct host *host)
-{
-    const struct client_watch_options options = {.path = WATCHED,
-                                                 .path_len = sizeof WATCHED - 1,
-                                                 .rollouts = true,
-                                                 .changes = on_changes,
-                                                 .gap = on_gap,
-                                                 .progress = on_progress,
-                                                 .arg = host};
-
-    load_check(client_watch(host->client, &options, &host->watch));
-    host->group->due_ms = 0;
-}
-
 static void watch(uint64_t unused)
 {
     (void)unused;
-    for_all(begin_watch, "watches");
+    for (struct host *host = herd.hosts; host < herd.hosts + herd.count; host++) {
+        load_watch(host->client, host->name);
+        host->group->due_ms = 0;
+    }
+    run_until(&load_watchers.begun, herd.count, "watches");
 }
 
 static void wait_reported(uint64_t times)
 {
-    run_until(&herd.reported, times * herd.count, "reported");
+    run_until(&load_watchers.reports, times * herd.count, "reported");
 }
 
 /* ---- the commands ---- */
@@ -530,12 +461,13 @@ int main(int argc, char **argv)
         {"server", .text = &servers},
         {"admin", .text = &herd.admin_server},
         {"timeout-ms", .number = &herd.timeout_ms, SESSION_TIMEOUT_MS_MIN, SESSION_TIMEOUT_MS_MAX},
+        {"scout-ms", .number = &herd.scout_ms, 1, UINT32_MAX},
         {"rate", .number = &herd.rate, 0, UINT32_MAX},
         {0}};
 
     (void)load_options(argc, argv, options, 0,
                        "Usage: bench_herd --server ADDR,... --admin unix:PATH [--timeout-ms N] "
-                       "[--rate BYTES]\n");
+                       "[--scout-ms N] [--rate BYTES]\n");
     herd.server_count = load_split(servers, herd.servers, MEMBERS_MAX);
     if (herd.server_count == 0 || herd.admin_server == NULL) {
         errx(2, "--server and --admin are needed");

@@ -3,8 +3,7 @@
  * The two loads of tests/bench/rollout.sh. Both run until they are killed.
  *
  *   bench_rollout hosts KEY N ADDRESS...    N hosts, web0 and so on, watch /config/main. Each has its own connection and
- *                                           session. Like `quorumctl watch --exec`, it reads which state it may install,
- *                                           reads the data, and sends a report. Prints "ready" when all have reported.
+ *                                           session. Prints "ready" when all have reported.
  *   bench_rollout writes KEY RATE ADDRESS   writes /other RATE times a second, without waiting for the answers. Prints
  *                                           for each write when it was due (us since 1970) and how long it took (us).
  */
@@ -17,111 +16,27 @@
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/logging.h"
-#include "fs/client/watch.h"
 #include "tests/lib/load.h"
+#include "tests/lib/load_watcher.h"
 
 #define HOSTS_MAX 20000u
 /* Most clients per event loop. The number is limited because each turn of a loop runs all its clients. */
 #define IN_LOOP_MAX 250u
 #define LOOPS_MAX   (HOSTS_MAX / IN_LOOP_MAX)
 #define COMING_MAX  200u /* most hosts that start at the same time */
-#define WATCHED     "/config/main"
-#define AT_WATCHED  AT_PATH(WATCHED, sizeof WATCHED - 1)
-
-struct host {
-    struct client *client;
-    struct client_watch *watch;
-    char name[16];
-    bool has_started;
-    bool has_reported;
-};
 
 static const struct tls_psk *key;
-static uint64_t ready_count;
 
 /* ---- hosts ---- */
 
-static void on_reported(void *arg, enum err err, const Wire__Answer *answer)
+static void host_start(size_t number, uv_loop_t *loop, char **servers, size_t count)
 {
-    struct host *host = arg;
+    static char names[HOSTS_MAX][16];
+    const struct client_options options = {.host = names[number], .key = key};
 
-    (void)answer;
-    load_check(err);
-    ready_count += host->has_reported ? 0 : 1;
-    host->has_reported = true;
-    client_watch_more(host->watch);
-}
-
-static void on_data(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct host *host = arg;
-
-    load_check(err);
-    Wire__ReportOp *report = WIRE(ReportOp, report_op, .at = AT_WATCHED,
-                                  .host = wire_bytes(host->name, strlen(host->name)),
-                                  .zxid = answer->zxid, .running_zxid = answer->zxid);
-    load_call(host->client, REQUEST_OP(REPORT, report, report), on_reported, host);
-}
-
-static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct host *host = arg;
-    Wire__Address *at = AT_WATCHED;
-
-    load_check(err);
-    at->zxid = answer->zxid;
-    load_call(host->client, REQUEST_DATA(at, .bytes_max = FILE_BYTES_MAX), on_data, host);
-}
-
-static void begin_round(struct host *host)
-{
-    Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_WATCHED,
-                                   .host = wire_bytes(host->name, strlen(host->name)));
-
-    load_call(host->client, REQUEST(ROLLOUT, rollout, read), on_allowed, host);
-}
-
-static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
-{
-    (void)changes;
-    (void)count;
-    begin_round(arg);
-}
-
-static void on_gap(void *arg, uint64_t from, uint64_t to)
-{
-    (void)from;
-    (void)to;
-    begin_round(arg);
-}
-
-static void on_progress(void *arg, uint64_t zxid)
-{
-    struct host *host = arg;
-
-    (void)zxid;
-    if (!host->has_started) {
-        host->has_started = true;
-        begin_round(host);
-    }
-}
-
-static void host_start(struct host *host, size_t number, uv_loop_t *loop, char **servers,
-                       size_t count)
-{
-    const struct client_watch_options options = {.path = WATCHED,
-                                                 .path_len = sizeof WATCHED - 1,
-                                                 .rollouts = true,
-                                                 .changes = on_changes,
-                                                 .gap = on_gap,
-                                                 .progress = on_progress,
-                                                 .arg = host};
-
-    (void)snprintf(host->name, sizeof host->name, "web%u", (unsigned)number);
+    (void)snprintf(names[number], sizeof names[number], "web%u", (unsigned)number);
     /* A client with only one address would reconnect as soon as a pong is late. */
-    host->client = load_connect(loop, (struct client_options){.host = host->name, .key = key},
-                                servers, count, number);
-    load_check(client_watch(host->client, &options, &host->watch));
+    load_watch(load_connect(loop, options, servers, count, number), names[number]);
 }
 
 /* Waits for input, and runs each loop that has input or a due timer. */
@@ -144,16 +59,15 @@ static void turn(uv_loop_t *loops, size_t count)
 static void run_hosts(size_t count, char **servers, size_t server_count)
 {
     static uv_loop_t loops[LOOPS_MAX];
-    static struct host hosts[HOSTS_MAX];
     size_t loop_count = 0;
 
     for (size_t i = 0; i < count; i++) {
         if (i % IN_LOOP_MAX == 0) {
             CHECK(uv_loop_init(&loops[loop_count++]) == 0);
         }
-        host_start(&hosts[i], i, &loops[loop_count - 1], servers, server_count);
+        host_start(i, &loops[loop_count - 1], servers, server_count);
         (void)uv_run(&loops[loop_count - 1], UV_RUN_NOWAIT);
-        while (ready_count + (i + 1 < count ? COMING_MAX : 0) <= i) {
+        while (load_watchers.ready + (i + 1 < count ? COMING_MAX : 0) <= i) {
             turn(loops, loop_count);
         }
     }

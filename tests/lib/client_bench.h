@@ -154,7 +154,7 @@ static inline void bench_start(size_t count)
     options.promises = options.session;
     bench.closed = false;
     assert_int_equal(client_new(&bench.loop, &options, &bench.client, &error), ERR_OK);
-    client_set_timers(bench.client, &bench.timers);
+    bench.client->timers = bench.timers;
     buffer_done(&servers);
     buffer_done(&error);
 }

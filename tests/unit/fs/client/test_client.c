@@ -64,7 +64,7 @@ TEST_F(the_error_says_why_each_server_cannot_be_used)
     second->leader = 0;
     third->ensemble = 9;
     bench_start(3);
-    RUN_UNTIL(bench.client->other_ensemble_logged);
+    RUN_UNTIL(bench.client->attach.met == MET_OTHER_ENSEMBLE);
     client_explain(bench.client, &text);
     assert_int_equal(buffer_printf(&wanted,
                                    "unix:%s: no answer; unix:%s: the replica has no leader; "
@@ -95,7 +95,7 @@ TEST_F(replicas_that_refuse_a_client_are_retried_slowly)
     second->hello_err = 0;
     wait_ready(1);
     bench.timers.refused_min_ms = bench.timers.refused_max_ms = BENCH_LIMIT_MS;
-    client_set_timers(bench.client, &bench.timers);
+    bench.client->timers = bench.timers;
     second->mute = true;
     fake_break(second);
     RUN_UNTIL(second->hellos > 4);
@@ -112,6 +112,56 @@ TEST_F(replicas_that_do_not_answer_get_more_time_each_time)
     assert_true(uv_now(&bench.loop) - begin_ms >= 2 * (20 + 40 + 80));
     first->mute = second->mute = false;
     wait_ready(1);
+}
+
+/* Each move counts as a failure, and three of them make the client eight times as patient. The times are a hundred times
+ * the real ones, so that none passes by itself. */
+static void attach_and_move_three_times(void)
+{
+    bench.timers.good_ms = UINT32_MAX;
+    bench.timers.connect_ms = bench.timers.open_ms = 100000;
+    first->timeout_ms = second->timeout_ms = third->timeout_ms = 1000000;
+    bench_attach(3);
+    for (size_t i = 0; i < 3; i++) {
+        fake_break(&bench.fake[i]);
+        wait_ready(i + 2);
+    }
+}
+
+/* The time until the client gives up its present attempt. */
+static uint64_t patience_ms(void)
+{
+    return bench.client->attach.deadline_ms - uv_now(&bench.loop);
+}
+
+TEST_F(after_a_rolling_restart_a_replica_that_sends_no_welcome_does_not_use_up_the_lease)
+{
+    attach_and_move_three_times();
+    second->mute = true;
+    fake_break(first);
+    RUN_UNTIL(second->hellos == 2);
+    assert_in_range(patience_ms(), 3 * bench.timers.connect_ms, first->timeout_ms * 3 / 8);
+    attach_tick(bench.client, attach_due_ms(bench.client));
+    wait_ready(5);
+    assert_int_equal(third->opens, 2);
+}
+
+TEST_F(after_a_rolling_restart_a_replica_that_does_not_attach_does_not_use_up_the_lease)
+{
+    attach_and_move_three_times();
+    fake_break(first);
+    RUN_UNTIL(bench.client->phase == PHASE_OPENING);
+    assert_in_range(patience_ms(), 3 * bench.timers.open_ms, first->timeout_ms * 3 / 8);
+}
+
+TEST_F(a_client_whose_lease_has_ended_is_patient_again)
+{
+    attach_and_move_three_times();
+    second->mute = true;
+    bench.client->session.lease_until_ms = 1;
+    attach_leave(bench.client, "a test", LEAVE_FOR_NEXT);
+    RUN_UNTIL(second->hellos == 2);
+    assert_in_range(patience_ms(), 7 * bench.timers.connect_ms, 9 * bench.timers.connect_ms);
 }
 
 /* Returns a loopback port whose queue is full. It takes no connection, as if its host were switched off. */
@@ -138,7 +188,10 @@ TEST_F(hosts_that_do_not_answer_get_no_more_time_than_at_first)
         (struct client_options){.servers = servers, .program = "test", .state = bench_state};
     bench.timers.connect_ms = 10;
     bench_start(0);
-    RUN_UNTIL((assert_false(bench.client->is_deadline_extended), bench.client->failures == 5));
+    const struct attach *attach = &bench.client->attach;
+    RUN_UNTIL(attach->failures >= 4 && bench.client->phase == PHASE_CONNECTING);
+    assert_int_equal(attach_due_ms(bench.client),
+                     attach->deadline_ms - 7 * bench.timers.connect_ms);
     (void)close(fds[0]);
     (void)close(fds[1]);
 }
@@ -199,15 +252,15 @@ TEST_F(a_replica_that_answers_late_is_kept_if_no_other_one_answers_sooner)
     second->mute = true;
     /* The client probes the other replica meanwhile. */
     RUN_UNTIL(second->hellos == 1);
-    uint64_t until_ms = bench.client->probe_next_ms;
+    uint64_t until_ms = bench.client->probe.due_ms;
     attach_shift(bench.client, 1000); /* This process stood still: that time does not count. */
-    assert_int_equal(until_ms + 1000, bench.client->probe_next_ms);
+    assert_int_equal(until_ms + 1000, bench.client->probe.due_ms);
     first->mute = false;
     fake_pong(first);
-    RUN_UNTIL(!bench.client->is_pong_overdue);
+    RUN_UNTIL(bench.client->pings.pong != PONG_OVERDUE);
     assert_int_equal(bench.states[CLIENT_READY], 1);
-    assert_int_equal(bench.client->reconnects, 0);
-    assert_null(bench.client->probe);
+    assert_int_equal(bench.client->status.reconnects, 0);
+    assert_null(bench.client->probe.link);
 }
 
 TEST_F(the_client_leaves_a_silent_replica_before_the_session_expires)
@@ -216,9 +269,9 @@ TEST_F(the_client_leaves_a_silent_replica_before_the_session_expires)
     first->timeout_ms = 400;
     bench_attach(2);
     first->mute = second->mute = true;
-    RUN_UNTIL(bench.client->is_pong_overdue);
-    bench.client->probe_next_ms = UINT64_MAX;
-    assert_int_equal(bench.client->silent_since_ms + 200, attach_due_ms(bench.client));
+    RUN_UNTIL(bench.client->pings.pong == PONG_OVERDUE);
+    bench.client->probe.due_ms = UINT64_MAX;
+    assert_int_equal(bench.client->pings.silent_since_ms + 200, attach_due_ms(bench.client));
 }
 
 TEST_F(a_client_without_calls_pings_as_seldom_as_the_replica_asks)
@@ -226,7 +279,7 @@ TEST_F(a_client_without_calls_pings_as_seldom_as_the_replica_asks)
     first->ping_ms = BENCH_LIMIT_MS;
     first->timeout_ms = 1200; /* The client pings at least six times per timeout. */
     bench_start(1);
-    RUN_UNTIL(bench.client->asked_ping_ms != 0 && bench.states[CLIENT_READY] == 1);
+    RUN_UNTIL(bench.client->pings.asked_ms != 0 && bench.states[CLIENT_READY] == 1);
     size_t before = first->pings;
     uint64_t begin_ms = uv_now(&bench.loop);
     RUN_UNTIL(first->pings >= before + 2);
@@ -388,7 +441,7 @@ TEST_F(the_lease_grows_only_with_confirmed_pings_and_is_revived_by_an_attach)
 static void tick_in_flood(uint64_t now_ms)
 {
     attach_message(bench.client, WIRE_TO_CLIENT(EVENT, .event = WIRE(Event, event, .zxid = 5000)));
-    bench.client->silent_since_ms = now_ms;
+    bench.client->pings.silent_since_ms = now_ms;
     attach_tick(bench.client, now_ms);
 }
 
@@ -397,10 +450,10 @@ TEST_F(a_client_whose_pong_is_behind_events_attaches_again_before_its_lease_ends
     first->timeout_ms = 600000;
     bench_attach(1);
     first->mute = true;
-    RUN_UNTIL(bench.client->silent_since_ms != 0);
+    RUN_UNTIL(bench.client->pings.pong != PONG_RECEIVED);
     uint64_t lease_until_ms = status().lease_until_ms;
-    uint64_t sent_boot_ms = bench.client->ping_boot_ms[bench.client->last_ping % PING_TIMES];
-    uint64_t lease_end_ms = bench.client->ping_last_ms + lease_until_ms - sent_boot_ms;
+    uint64_t sent_boot_ms = bench.client->pings.sent_boot_ms[bench.client->pings.last % PING_TIMES];
+    uint64_t lease_end_ms = bench.client->pings.sent_ms + lease_until_ms - sent_boot_ms;
 
     tick_in_flood(lease_end_ms - first->timeout_ms / 4 - 1);
     assert_int_equal(status().reconnects, 0);
@@ -579,7 +632,7 @@ TEST_F(marks_are_learned_only_while_attached)
 {
     bench_attach(1);
     first->mark = 5;
-    RUN_UNTIL(bench.client->mark == 5);
+    RUN_UNTIL(bench.client->session.mark == 5);
     first->mark = 6;
     first->leader = 0;
     fake_break(first);
@@ -589,7 +642,7 @@ TEST_F(marks_are_learned_only_while_attached)
     first->leader = 3; /* The next pong reports the leader. */
     RUN_UNTIL(first->opens == 2);
     assert_int_equal(first->open_mark, 5);
-    RUN_UNTIL(bench.client->mark == 6);
+    RUN_UNTIL(bench.client->session.mark == 6);
 }
 
 TEST_F(events_are_delivered_in_order_and_advance_zxid_seen)

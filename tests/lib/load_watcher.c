@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The steps of a simulated watcher, from the last to the first.
+ */
+#include "tests/lib/load_watcher.h"
+
+#include <stdlib.h>
+
+#include "common/check.h"
+#include "tests/lib/load.h"
+
+#define WATCHED    "/config/main"
+#define AT_WATCHED AT_PATH(WATCHED, sizeof WATCHED - 1)
+
+struct watcher {
+    struct client *client;
+    struct client_watch *watch;
+    const char *host;
+    enum {
+        WATCHER_NEW,
+        WATCHER_BEGUN,
+        WATCHER_READY
+    } state;
+};
+
+struct load_watchers load_watchers;
+
+static void on_reported(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct watcher *watcher = arg;
+
+    (void)answer;
+    load_check(err);
+    load_watchers.reports++;
+    load_watchers.ready += watcher->state == WATCHER_READY ? 0 : 1;
+    watcher->state = WATCHER_READY;
+    client_watch_more(watcher->watch);
+}
+
+static void on_data(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct watcher *watcher = arg;
+
+    load_check(err);
+    Wire__ReportOp *report = WIRE(ReportOp, report_op, .at = AT_WATCHED, .zxid = answer->zxid,
+                                  .host = wire_text(watcher->host), .running_zxid = answer->zxid);
+    load_call(watcher->client, REQUEST_OP(REPORT, report, report), on_reported, watcher);
+}
+
+static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct watcher *watcher = arg;
+    Wire__Address *at = AT_WATCHED;
+
+    load_check(err);
+    at->zxid = answer->zxid;
+    load_call(watcher->client, REQUEST_DATA(at, .bytes_max = FILE_BYTES_MAX), on_data, watcher);
+}
+
+static void reload(struct watcher *watcher)
+{
+    Wire__RolloutRead *read =
+        WIRE(RolloutRead, rollout_read, .at = AT_WATCHED, .host = wire_text(watcher->host));
+
+    load_call(watcher->client, REQUEST(ROLLOUT, rollout, read), on_allowed, watcher);
+}
+
+static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
+{
+    (void)changes, (void)count;
+    reload(arg);
+}
+
+static void on_gap(void *arg, uint64_t from, uint64_t to)
+{
+    (void)from, (void)to;
+    load_watchers.gaps++;
+    reload(arg);
+}
+
+static void on_progress(void *arg, uint64_t zxid)
+{
+    struct watcher *watcher = arg;
+
+    (void)zxid;
+    if (watcher->state == WATCHER_NEW) {
+        watcher->state = WATCHER_BEGUN;
+        load_watchers.begun++;
+        reload(watcher);
+    }
+}
+
+void load_watch(struct client *client, const char *host)
+{
+    struct watcher *watcher = malloc(sizeof *watcher);
+    const struct client_watch_options options = {.path = WATCHED,
+                                                 .path_len = sizeof WATCHED - 1,
+                                                 .rollouts = true,
+                                                 .changes = on_changes,
+                                                 .gap = on_gap,
+                                                 .progress = on_progress,
+                                                 .arg = watcher};
+
+    CHECK(watcher != NULL);
+    *watcher = (struct watcher){.client = client, .host = host};
+    load_check(client_watch(client, &options, &watcher->watch));
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A simulated `quorumctl watch --exec /config/main` for the benchmarks. At its start and after each change, it reads which
+ * state it may install, reads the data, and sends a report. Any error ends the program.
+ */
+#pragma once
+
+#include "fs/client/watch.h"
+
+/* The sums over all watchers of the process. */
+extern struct load_watchers {
+    uint64_t begun; /* watchers that have a position, so that they miss no later change */
+    uint64_t ready; /* watchers that have reported at least once */
+    uint64_t reports;
+    uint64_t gaps;
+} load_watchers;
+
+/* Starts a watcher that runs until the program ends. `host` is the name in its reports, and is not copied. */
+void load_watch(struct client *client, const char *host);
