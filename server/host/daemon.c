@@ -393,7 +393,6 @@ static void note_hup(int number)
 static void stop(struct daemon *daemon)
 {
     replica_stopping(daemon->replica);
-    (void)stream_hub_flush(&daemon->hub);
     client_conns_close(daemon->clients);
     snapshots_stop(daemon->snapshots);
     peer_conns_close(daemon->peers);

@@ -563,6 +563,17 @@ bool feeds_turn(struct replica *replica)
     return feeds->work == 0;
 }
 
+void feeds_stopping(struct replica *replica, struct client *client)
+{
+    struct feed *feed = NULL;
+
+    LIST_FOREACH(feed, &native_of(client)->feeds, in_client)
+    {
+        replica->feeds->work = TURN_WORK_MAX;
+        (void)feed_turn(replica, feed, /* progress_ms */ 0);
+    }
+}
+
 uint64_t feeds_deadline_ms(const struct replica *replica)
 {
     return replica->feeds->paced_left > 0 ? replica->now_ms + 1 : UINT64_MAX;

@@ -203,7 +203,11 @@ void native_stopping(struct replica *replica)
     struct client *client = NULL;
     LIST_FOREACH(client, &replica->clients->all, link)
     {
-        if (is_native(client) && client->phase == CLIENT_ATTACHED && native_of(client)->promises) {
+        if (!is_native(client)) {
+            continue;
+        }
+        feeds_stopping(replica, client);
+        if (client->phase == CLIENT_ATTACHED && native_of(client)->promises) {
             send_pong(replica, client);
         }
     }

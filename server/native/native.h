@@ -72,8 +72,8 @@ void native_sending(struct replica *replica, struct client *client);
 /* Call when a leader is found or lost. Reports the new state to each client that does not know it yet. So clients need
  * not poll during an election. */
 void native_leader_changed(struct replica *replica);
-/* Call before a planned stop. Tells each mount that it has all events up to the applied index. The list of recent
- * changes begins there after the restart, so the mount can resume without a gap. */
+/* Call before a planned stop. Tells each mount and watch that it has all events up to the applied index. The list of
+ * recent changes begins there after the restart, so they can resume without a gap. */
 void native_stopping(struct replica *replica);
 
 /* ---- request.c ---- */

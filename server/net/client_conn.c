@@ -31,6 +31,8 @@
 #define SILENT_MS  10000u /* a connection that has sent nothing is closed after this */
 #define STALLED_MS 30000u /* a client that reads nothing for this long is closed */
 #define LEFT_MS    10000u /* time allowed to close the session of a disconnected client */
+/* Time for writing the last messages before a stop. The budget of a turn would serve only a few hundred clients. */
+#define LAST_FLUSH_NS 2000000000u
 /* limit on the bytes read from a client that is refused as unencrypted */
 #define PLAIN_BYTES_MAX 1024u
 /* While LARGE_ANSWERS_BYTES_MAX is reached, a client that reads nothing of a large answer is closed after this. */
@@ -600,6 +602,8 @@ void client_conns_close(struct client_conns *conns)
 {
     struct client_conn *conn = NULL;
 
+    conns->hub->turn_ns = LAST_FLUSH_NS;
+    (void)stream_hub_flush(conns->hub);
     LIST_FOREACH(conn, &conns->all, link)
     {
         drop(conn);

@@ -21,7 +21,7 @@ struct client_conns *client_conns_new(struct stream_hub *hub, struct replica *re
                                       bool plain_everywhere,
                                       const struct tls_certificates *certificates);
 
-/* Starts to close all connections. `conns` can be freed once client_conns_count returns 0. */
+/* Writes the pending output, and starts to close all connections. `conns` can be freed once client_conns_count returns 0. */
 void client_conns_close(struct client_conns *conns);
 size_t client_conns_count(const struct client_conns *conns);
 void client_conns_free(struct client_conns *conns);

@@ -8,8 +8,8 @@
 #   boot      5,000 hosts boot at the same moment against one replica, which has 200 others
 #   failover  a follower dies under 4,000 hosts that hold locks
 #   download  2,000 mirrors fetch a changed file of 5 MiB at 2 Mbit/s each
-#   restart   3,000 hosts spread again after a rolling restart, within SETTLE (300) seconds
-#   observer  25,000 hosts boot against one observer, get one change and report it; a tenth of them first
+#   restart   3,000 hosts with locks and watches spread again after a rolling restart, within SETTLE (300) seconds
+#   observer  25,000 hosts boot against one observer, get one change and report it; 2,500 first
 #
 # The first two also run against Apache ZooKeeper, if it is installed and ZOOKEEPER=0 is not set. Its sessions use no
 # TLS. The number of hosts is cut to what the hard limit of open files allows.
@@ -156,12 +156,9 @@ scene_restart()
     herd keys "$HOSTS"
     herd boot "$HOSTS"
     herd lock
-    for i in 1 2 3; do
-        stop_replica $i
-        herd check
-        start_replica $i
-        wait_for 20 takes_changes $i
-    done
+    make_watched_file
+    herd watch
+    restart_under_herd
     echo "$HOSTS hosts after a rolling restart"
     end=$((SECONDS + ${SETTLE:-300}))
     for ((i = 0; SECONDS <= end; i += 30)); do
@@ -181,9 +178,7 @@ observe()
     start_ensemble 4
     wait_for 20 ctl 1 members demote 4
     wait_for 20 is_observer 4
-    ctl 1 create --dir /config >/dev/null
-    ctl 1 create /config/main 0 >/dev/null
-    ctl 1 history --keep 30d /config >/dev/null
+    make_watched_file
     start_herd 1 4 --timeout-ms 60000
     herd keys "$HOSTS"
     catches_up 4 1
@@ -202,7 +197,7 @@ observe()
 
 scene_observer()
 {
-    HOSTS=$((HOSTS / 10)) observe
+    HOSTS=$((HOSTS < 2500 ? HOSTS : 2500)) observe
     start_over
     observe
 }

@@ -48,3 +48,20 @@ teardown() { cluster_teardown; }
     herd_has_lost_nothing
     [ -n "${QUORUMFS_SAN:-}" ] || [ $(($(memory_kib "${PIDS[1]}" VmHWM) - before)) -lt $((150 * 1024 / 3)) ]
 }
+
+is_spread() { herd check && ((${FIGURE[at1]:-0} <= $1 && ${FIGURE[at2]:-0} <= $1 && ${FIGURE[at3]:-0} <= $1)); }
+
+@test "hosts keep their locks and get each change during a rolling restart, and then spread again" {
+    start_ensemble 3
+    make_watched_file
+    start_herd 1 "1 2 3" --timeout-ms 120000 --scout-ms 2000
+    herd keys 60
+    herd boot 60
+    herd lock
+    herd watch
+    restart_under_herd
+    wait_for 60 is_spread 30
+    ctl 1 set /config/main last
+    herd reported 3
+    herd_has_lost_nothing
+}

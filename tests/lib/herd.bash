@@ -40,3 +40,29 @@ herd_has_lost_nothing()
 
 # status_of I NAME: prints a number of `quorumctl status`, such as "term".
 status_of() { [[ $(ctl "$1" status) =~ $'\n'$2\ +([0-9]+) ]] && echo "${BASH_REMATCH[1]}"; }
+
+# Creates the file that the hosts watch, with the history that their reports need.
+make_watched_file()
+{
+    ctl 1 create --dir /config
+    ctl 1 create /config/main 0
+    ctl 1 history --keep 30d /config
+} >/dev/null
+
+# Restarts three replicas in turn under watching hosts. They get one change, while the last replica is down. An earlier
+# change would bring the positions of their watches up to date, and so hide a gap.
+restart_under_herd()
+{
+    local i
+    herd reported 1
+    for i in 1 2 3; do
+        stop_replica $i
+        herd check
+        if [ $i = 3 ]; then
+            ctl 1 --timeout 20 set /config/main 1 >/dev/null
+            herd reported 2
+        fi
+        start_replica $i
+        wait_for 20 takes_changes $i
+    done
+}
