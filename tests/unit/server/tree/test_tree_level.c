@@ -9,6 +9,8 @@
 
 #define AT_ROOT AT_INO(ROOT_INO)
 
+#define OLD_FLEET_LIMIT 65536u /* Released replicas have it, so it must not change. */
+
 #define expect_level(level) assert_int_equal(tree_feature_level(TREE), level)
 
 TREE_FIXTURE(FEATURE_BASE, NULL);
@@ -160,4 +162,49 @@ TEST_F(the_old_limit_of_data_applies_at_the_first_level)
     assert_err(apply_as(1, write), ERR_FILE_TOO_BIG);
     assert_err(apply_as(1, write), ERR_FILE_TOO_BIG);
     assert_true(RESULT.replayed);
+}
+
+TEST_F(more_sessions_are_opened_only_from_the_level_of_fleets_on)
+{
+    start_tree(FEATURE_FLEETS - 1);
+    for (uint32_t i = 1; i < OLD_FLEET_LIMIT; i++) { /* The fixture has one session. */
+        assert_ok(open_numbered_session(i, /* in_order */ false));
+    }
+    assert_err(open_numbered_session(OLD_FLEET_LIMIT, false), ERR_LIMIT);
+    raise_level(FEATURE_FLEETS);
+    assert_ok(open_numbered_session(OLD_FLEET_LIMIT, false));
+    assert_int_equal(tree_fleet_limit(TREE, SESSIONS_MAX), 4 * OLD_FLEET_LIMIT);
+}
+
+static enum err add_key(const char *name)
+{
+    const uint8_t secret[KEY_SECRET_BYTES] = {1};
+    Wire__KeyOp *op = WIRE(KeyOp, key_op, .name = wire_text(name), .path = wire_text("/"),
+                           .secret = wire_bytes(secret, sizeof(secret)));
+
+    return apply(REQUEST_OP(KEY, key, op));
+}
+
+/* Sets the row that counts the keys, because adding that many would take seconds. */
+static void set_key_count(uint64_t count)
+{
+    uint8_t row[8];
+
+    put_be64(row, count);
+    assert_ok(omap_put(tested->rows, "U", 1, row, sizeof(row)));
+    reopen();
+}
+
+TEST_F(more_keys_are_added_only_from_the_level_of_fleets_on)
+{
+    start_tree(FEATURE_FLEETS - 1);
+    set_key_count(OLD_FLEET_LIMIT - 1);
+    assert_ok(add_key("a"));
+    assert_err(add_key("b"), ERR_LIMIT);
+    raise_level(FEATURE_FLEETS);
+    assert_ok(add_key("b"));
+    set_key_count(4 * OLD_FLEET_LIMIT - 1);
+    assert_ok(add_key("c"));
+    assert_err(add_key("d"), ERR_LIMIT);
+    set_key_count(3);
 }

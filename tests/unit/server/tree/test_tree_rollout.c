@@ -357,19 +357,42 @@ TEST_F(later_reports_remove_hosts_that_were_away_as_long_as_the_history_lasts)
     assert_int_equal(count_tree_rows("Yn"), 3);
 }
 
-/* The test sets the count of reports, because that many sessions would take seconds. */
-TEST_F(a_host_that_keeps_changing_its_name_cannot_fill_the_disk)
+/* Sets the count of reports, because that many sessions would take seconds. */
+static void set_report_count(uint64_t count)
 {
     uint8_t counter[16] = {0};
 
-    put_be64(counter, tree_fleet_limit(TREE, REPORTS_KEPT_MAX) - 10);
+    put_be64(counter, count);
     assert_ok(omap_put(tested->rows, "Ys", 2, counter, sizeof(counter)));
-    add_host("good", "/config", "");
-    for (size_t i = 0; i < 300; i++) {
-        assert_ok(close_session(add_host(formatted("name%zu", i), "/config", "")));
+}
+
+static void add_absent_hosts(const char *prefix, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        assert_ok(close_session(add_host(formatted("%s%zu", prefix, i), "/config", "")));
     }
+}
+
+TEST_F(a_host_that_keeps_changing_its_name_cannot_fill_the_disk)
+{
+    set_report_count(REPORTS_KEPT_MAX - 10);
+    add_host("good", "/config", "");
+    add_absent_hosts("name", 300);
     assert_in_range(count_tree_rows("Yr"), 9, 12);
     assert_int_equal(read_all("/config").applied, 1);
+}
+
+TEST_F(more_reports_are_kept_only_from_the_level_of_fleets_on)
+{
+    start_tree(FEATURE_FLEETS - 1);
+    prepare();
+    set_report_count(65536 - 10); /* Released replicas have this limit, so it must not change. */
+    add_absent_hosts("before", 100);
+    size_t kept = count_tree_rows("Yr");
+    assert_in_range(kept, 9, 12);
+    raise_level(FEATURE_FLEETS);
+    add_absent_hosts("after", 100);
+    assert_int_equal(count_tree_rows("Yr"), kept + 100);
 }
 
 TEST_F(reports_and_pins_are_removed_with_their_history)
