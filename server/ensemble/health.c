@@ -119,20 +119,24 @@ static void check_member(const struct replica *replica, const struct raft_member
                          struct health_member *out)
 {
     const struct peer *peer = peers_find(replica->peers, member->id);
-    const char *role = member->voter ? "follower" : "learner";
     struct progress progress = reports_progress(replica, member->id);
 
     *out = (struct health_member){.id = member->id,
                                   .address = member->address,
-                                  .role = member->id == replica->leader ? "leader" : role,
+                                  .role = member->voter ? "voter" : "learner",
                                   .is_voter = member->voter,
-                                  .is_self = member->id == replica->identity.id,
-                                  .has_lag = progress.has_lag,
-                                  .lag_entries = progress.lag_entries};
+                                  .is_self = member->id == replica->identity.id};
     check_connection(replica, peer, &progress, out);
     if (out->has[RISK_UNREACHABLE]) {
         return;
     }
+    if (member->id == replica->leader) {
+        out->role = "leader";
+    } else if (member->voter) {
+        out->role = "follower";
+    }
+    out->has_lag = progress.has_lag;
+    out->lag_entries = progress.lag_entries;
     check_disk(replica, peer, out);
     out->has_clock =
         agreed_time_ahead(replica->agreed_time, member->id, replica->now_ms, &out->clock_ahead_ms);

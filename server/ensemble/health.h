@@ -30,7 +30,7 @@ enum health_risk {
 struct health_member {
     uint64_t id;
     const char *address;
-    const char *role; /* leader, follower, learner */
+    const char *role; /* leader, follower or learner; an unreachable voter is a "voter" */
     bool is_voter;
     bool is_self;
     bool has[HEALTH_RISKS];

@@ -59,7 +59,14 @@ says()
     shows 2 '.members[0] | .is_up == false and .version == null and now - .unreachable_since_s < 60'
     has_metric 2 'member_risk\{member="1",reason="unreachable"\} 1'
     get 2 /metrics | promtool check metrics
-    ctl 2 status
+    # A dead member follows nobody, and its lag is unknown. One of the two that are asked is the leader.
+    for i in 2 3; do
+        wait_for 10 shows "$i" '.leader > 1 and (.members[0] | .is_up == false and .role == "voter" and .lag == null)'
+        ctl "$i" status | grep -E '^ *1 +voter +down +- +- +- +- +127'
+        get "$i" /status | jq -e '.members[0] | .role == "voter" and .lag == -1'
+        wait_for 10 has_metric "$i" 'member_lag_entries\{member="3"\} [0-9]+'
+        run -1 has_metric "$i" 'member_lag_entries\{member="1"\} .*'
+    done
     [ "$(get 2 /ready)" = ok ]
     logs 2 'level=warn .*event=health state=at_risk .*member 1 has been unreachable'
     kill_replica 3
