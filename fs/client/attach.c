@@ -384,15 +384,15 @@ void attach_message(struct client *client, Wire__ToClient *message)
 /* ---- time ---- */
 
 /* Returns the deadline for the Welcome or the Opened. A host that has accepted the connection might only be overloaded,
- * but a dead host is not worth waiting for. */
+ * but a dead host is not worth waiting for. A replica in trouble is left when a probe finds a better one. */
 static uint64_t answer_due_ms(const struct client *client)
 {
     if (client->phase == PHASE_CONNECTING) {
         return stream_is_reached(client->link->stream) ? client->attach.deadline_ms
                                                        : client->attach.reach_ms;
     }
-    return client->phase == PHASE_OPENING && client->leader != 0 ? client->attach.deadline_ms
-                                                                 : UINT64_MAX;
+    bool is_awaited = client->phase == PHASE_OPENING && !attach_is_in_trouble(client);
+    return is_awaited ? client->attach.deadline_ms : UINT64_MAX;
 }
 
 void attach_tick(struct client *client, uint64_t now_ms)

@@ -150,9 +150,8 @@ static uint64_t answered_below(const struct client *client)
  * fill only half of the window, so that there is always room to cancel each of them. */
 static bool call_window_is_open(const struct client *client)
 {
-    bool is_cancel =
-        client->calls.waiting_writes != NULL && client->calls.waiting_writes->target != NULL;
-    uint64_t window = is_cancel ? SESSION_WINDOW : WRITES_IN_FLIGHT_MAX;
+    const struct call *next = client->calls.waiting_writes;
+    uint64_t window = next != NULL && next->target != NULL ? SESSION_WINDOW : WRITES_IN_FLIGHT_MAX;
 
     return client->calls.next_sequence < answered_below(client) + window;
 }

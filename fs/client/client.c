@@ -93,13 +93,14 @@ static void on_timer(uv_timer_t *timer);
 
 static void arm_timer(struct client *client)
 {
-    uint64_t due = attach_due_ms(client);
+    uint64_t due = MIN(attach_due_ms(client), client->calls.wake_ms);
     uint64_t now_ms = uv_now(client->loop);
 
-    due = MIN(due, client->calls.wake_ms);
     if (client_is_closing(client)) {
         due = MIN(due, client->close.deadline_ms);
     }
+    /* on_timer takes a time in the past for a stall, so only a timer that is late keeps one. */
+    due = MAX(due, MIN(now_ms, client->turn.timer_ms));
     if (due == client->turn.timer_ms) {
         return;
     }
@@ -107,7 +108,7 @@ static void arm_timer(struct client *client)
     if (due == UINT64_MAX) {
         (void)uv_timer_stop(&client->turn.timer);
     } else {
-        (void)uv_timer_start(&client->turn.timer, on_timer, due > now_ms ? due - now_ms : 0,
+        (void)uv_timer_start(&client->turn.timer, on_timer, due - MIN(due, now_ms),
                              /* repeat */ 0);
     }
 }

@@ -108,6 +108,9 @@ static void take_open(struct fake_replica *fake, const Wire__OpenSession *open)
     fake->open_session = open->session;
     fake->open_zxid_seen = open->zxid_seen;
     fake->open_mark = open->mark;
+    if (fake->ignores_opens) {
+        return;
+    }
     opened.err = fake->open_err;
     if (open->session == 0) {
         opened.err = 0; /* Only an attach can be refused here. */

@@ -31,6 +31,7 @@ struct fake_replica {
     /* Behaviour, set by the test. */
     bool mute;              /* answers nothing at all */
     bool answering;         /* answers requests with OK */
+    bool ignores_opens;     /* does not answer OpenSession */
     bool confirming;        /* pongs confirm their ping */
     bool old;               /* knows neither watches nor feature level 7 */
     uint32_t levels_behind; /* unless `old`, it reports FEATURE_LEVEL_MAX minus this */

@@ -140,7 +140,7 @@ TEST_F(after_a_rolling_restart_a_replica_that_sends_no_welcome_does_not_use_up_t
     second->mute = true;
     fake_break(first);
     RUN_UNTIL(second->hellos == 2);
-    assert_in_range(patience_ms(), 3 * bench.timers.connect_ms, first->timeout_ms * 3 / 8);
+    assert_in_range(patience_ms(), 3 * bench.timers.connect_ms, 4 * bench.timers.connect_ms);
     attach_tick(bench.client, attach_due_ms(bench.client));
     wait_ready(5);
     assert_int_equal(third->opens, 2);
@@ -149,9 +149,11 @@ TEST_F(after_a_rolling_restart_a_replica_that_sends_no_welcome_does_not_use_up_t
 TEST_F(after_a_rolling_restart_a_replica_that_does_not_attach_does_not_use_up_the_lease)
 {
     attach_and_move_three_times();
+    second->ignores_opens = true;
+    size_t pings = second->pings;
     fake_break(first);
-    RUN_UNTIL(bench.client->phase == PHASE_OPENING);
-    assert_in_range(patience_ms(), 3 * bench.timers.open_ms, first->timeout_ms * 3 / 8);
+    RUN_UNTIL(second->opens == 2 && second->pings > pings + 2);
+    assert_in_range(patience_ms(), 3 * bench.timers.open_ms, 4 * bench.timers.open_ms);
 }
 
 TEST_F(a_client_whose_lease_has_ended_is_patient_again)
@@ -230,6 +232,14 @@ TEST_F(the_client_leaves_a_replica_that_does_not_answer_the_hello)
     bench_attach(2);
     assert_int_equal(first->hellos, 1);
     assert_int_equal(second->opens, 1);
+}
+
+TEST_F(the_client_leaves_a_replica_that_answers_pings_but_does_not_open_the_session)
+{
+    bench.timers.open_ms = 300;
+    first->ignores_opens = true;
+    bench_attach(2);
+    assert_true(first->opens > 0 && second->opens > 0);
 }
 
 TEST_F(the_client_leaves_a_silent_replica_after_the_pong_limit)
