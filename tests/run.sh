@@ -9,14 +9,11 @@
 # although all its tests passed, runs fewer tests than it planned, or exceeds its time limit. Skipped tests are listed,
 # and count neither as passed nor as failed.
 #
-# Files run in parallel. Tests with the tag `timed` depend on timing, so they run after all others, one at a time,
-# as `FILE+timed`.
+# Files run in parallel. A test with the tag `timed` needs the programs to beat one of their own timeouts, so such tests
+# run after all others, one at a time, as `FILE+timed`. No test runs twice: a rare failure may be a rare loss of data.
 #
-# If timed tests fail, they run once more at the end, because a busy machine can make them late. If they pass then, the
-# next-to-last line says `unstable: NAME...`. No other test runs twice: a rare failure may be a rare loss of data.
-#
-# `make soak` sets SOAK=1. An unstable file then counts as a failure, tests run in their longer forms, and timed tests
-# get no allowance for a busy machine (BUSY_MS=0), unless sanitizers or an emulator slow them down.
+# `make soak` sets SOAK=1. Tests then run in their longer forms, and timed tests get no allowance for a busy machine
+# (BUSY_MS=0), unless sanitizers or an emulator slow them down.
 #
 # The kind `kernel` runs some mount tests on Debian 12's kernel.
 #
@@ -29,13 +26,10 @@ cd "$(dirname "$0")/.." || exit 1
 : "${BUILD:=build/release}"
 kinds=${*:-unit raft fuzz kernel sim promises clients cluster mount tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
-# These files start first, so that no long one runs alone at the end.
-longest='kernel/debian tidy promises/ cluster/boot cluster/containers cluster/packages clients/differential clients/import mount/posix
-    mount/programs. mount/reading mount/remote cluster/turns mount/recipes mount/rollouts mount/failover mount/files. cluster/health
-    mount/removed cluster/replica mount/lifetimes mount/inotify cluster/network cluster/members
-    mount/large. cluster/watch cluster/reload clients/words mount/counted mount/replay mount/locks cluster/lock. clients/kazoo
-    cluster/freeze cluster/disk cluster/damage mount/rights mount/examples clients/pipeline mount/mapped mount/publish
-    mount/faces clients/config cluster/ensemble cluster/recover mount/recover cluster/faults mount/xattr sim/sim'
+# These files start first, so that no long one runs alone at the end. The others follow by their size.
+longest='kernel/debian cluster/packages cluster/containers tidy clients/differential clients/import clients/words
+    clients/kazoo cluster/boot cluster/units cluster/page mount/posix mount/recipes mount/programs. promises/ cluster/turns
+    cluster/network cluster/freeze cluster/faults cluster/slow. clients/pipeline sim/sim'
 
 # Sanitizers and emulators make programs several times slower: fewer files run at once, and time limits are longer.
 if [ -n "${QUORUMFS_SAN:-}${QUORUMFS_EMULATOR:-}" ]; then
@@ -111,7 +105,7 @@ count_tests='
     END { printf "%d %d %d %d %.1f", passed, failed, skipped, planned, seconds }'
 
 # judge NAME FILE STATUS SECONDS: prints one line for the test file, and all its output if something failed. Writes the
-# counts, the processor seconds and the file name into $name.count.
+# counts and the processor seconds into $name.count.
 judge()
 {
     tap=$results/$1.tap
@@ -131,7 +125,7 @@ COUNTS
     if [ -n "$why" ]; then
         failed=$((failed + 1))
     fi
-    echo "$passed $failed $skipped $processor $2" >"$results/$1.count"
+    echo "$passed $failed $skipped $processor" >"$results/$1.count"
     printf '%-40s %3d passed %3d failed' "${2#"$BUILD"/}" "$passed" "$failed"
     if [ "$skipped" -ne 0 ]; then
         printf ' %3d skipped' "$skipped"
@@ -213,15 +207,17 @@ export UBSAN_OPTIONS="${UBSAN_OPTIONS:-print_stacktrace=1}"
 # Some tests preload a library into a replica, which AddressSanitizer refuses by default.
 export ASAN_OPTIONS="verify_asan_link_order=0:${ASAN_OPTIONS:-}"
 
-# Sorts test files: first those in $longest, in that order, then the others.
+# Sorts test files: first those in $longest, in that order, then the bats files with the most lines.
 longest_first()
 {
     awk -v longest="$longest" '
         BEGIN { count = split(longest, words, " ") }
         {
             for (place = 1; place <= count && !index($0, words[place]); place++) { }
-            print place, $0
-        }' | sort -s -n -k 1,1 | cut -d ' ' -f 2-
+            for (size = 0; /[.]bats$/ && (getline line <$0) > 0; size++) { }
+            close($0)
+            print place, size, $0
+        }' | sort -s -k 1,1n -k 2,2nr | cut -d ' ' -f 3-
 }
 
 # files_of_all KIND...: prints the test files of all these kinds.
@@ -249,20 +245,9 @@ done
 grep -v '+timed$' "$results/files" | run_files "$jobs"
 grep '+timed$' "$results/files" | run_files 1
 
-unstable=
-for count in "$results"/*+timed.count; do
-    [ -e "$count" ] || continue
-    read -r _ failed _ _ file <"$count" || continue
-    [ "$failed" -ne 0 ] || continue
-    echo "once more: $file"
-    "$0" --file "$results" "$file"
-    read -r _ failed _ <"$count"
-    [ "$failed" -ne 0 ] || unstable="$unstable ${file#"$BUILD"/}"
-done
-
 # A test file that produced no count has failed too, for example because the disk was full.
 lost=$(($(wc -l <"$results/files") - $(find "$results" -name '*.count' | wc -l)))
-counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" -v unstable="$unstable" -v soak="${SOAK:-}" '
+counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" '
     { passed += $1; failed += $2; skipped += $3; seconds += $4 }
     END {
         if (passed + failed == 0) {
@@ -273,10 +258,6 @@ counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" -v unstable=
             print skipped " skipped"
         }
         printf "processor: %d s\n", seconds
-        if (unstable != "") {
-            print "unstable:" unstable
-            failed += soak ? split(unstable, names, " ") : 0
-        }
         print passed + 0 " passed, " failed + 0 " failed"
     }')
 echo "$counts"

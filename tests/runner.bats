@@ -15,35 +15,12 @@ setup()
 # add_test FILE TAGS COMMANDS: appends a test to tests/mount/FILE.bats.
 add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"tests/mount/$1.bats"; }
 
-# add_unstable_test FILE TAGS: appends a test that fails only at its first run.
-add_unstable_test() { add_test "$1" "$2" "[ -e $1.ran ] || { touch $1.ran; false; }"; }
-
-@test "a test without the tag timed fails the run, and does not run again" {
-    add_test a '' 'echo ran >>runs; [ "$(wc -l <runs)" -gt 1 ]'
-    add_unstable_test a timed
+@test "a failed test fails the run and does not run again, with the tag timed or without" {
+    add_test a '' '[ -e other.ran ] || { touch other.ran; false; }'
+    add_test a timed '[ -e timed.ran ] || { touch timed.ran; false; }'
+    add_test b '' true
     run -1 tests/run.sh mount
-    [ "${lines[-2]}" = "unstable: tests/mount/a.bats+timed" ]
-    [ "${lines[-1]}" = "1 passed, 1 failed" ]
-    [ "$(<runs)" = ran ]
-}
-
-@test "timed tests that pass only at their second run are named in the last line but one" {
-    add_unstable_test a timed
-    add_unstable_test b timed
-    add_test c '' true
-    run -0 tests/run.sh mount
-    [ "${lines[-2]}" = "unstable: tests/mount/a.bats+timed tests/mount/b.bats+timed" ]
-    [ "${lines[-1]}" = "3 passed, 0 failed" ]
-    run -0 tests/run.sh mount
-    [[ $output != *unstable* ]]
-}
-
-@test "a timed test that passes only at its second run is a failure of make soak" {
-    add_unstable_test a timed
-    SOAK=1 run -1 tests/run.sh mount
-    [ "${lines[-2]}" = "unstable: tests/mount/a.bats+timed" ]
-    [ "${lines[-1]}" = "1 passed, 1 failed" ]
-    SOAK=1 run -0 tests/run.sh mount
+    [ "${lines[-1]}" = "1 passed, 2 failed" ]
 }
 
 @test "make soak gives timed tests no allowance for a busy machine, except under sanitizers" {
@@ -55,17 +32,10 @@ add_unstable_test() { add_test "$1" "$2" "[ -e $1.ran ] || { touch $1.ran; false
     [ "$(xargs <busy)" = "other=default timed=default other=default timed=0 other=default timed=default" ]
 }
 
-@test "a timed test that fails twice is a failure and is not called unstable" {
-    add_test a timed false
-    run -1 tests/run.sh mount
-    [[ $output != *unstable* ]]
-    [ "${lines[-1]}" = "0 passed, 1 failed" ]
-}
-
 @test "timed tests run one at a time, after all other tests" {
-    local timed='echo in >>order; sleep 0.1; echo out >>order'
+    local timed='echo in >>order; sleep 0.1; echo out >>order' # duration: lets another test overlap
     add_test a timed "$timed"
-    add_test a '' 'sleep 0.2; echo other >>order'
+    add_test a '' 'sleep 0.2; echo other >>order' # duration: lets a timed test overtake
     add_test b uml,timed "$timed"
     add_test c uml 'echo other >>order'
     run -0 tests/run.sh mount
