@@ -75,7 +75,9 @@ echo o >/proc/sysrq-trigger
 INIT
 chmod +x "$work/init"
 mkdir "$work/tmp"
-TMPDIR=$work/tmp HOME=$work "$kernel" mem=2G rootfstype=hostfs rootflags=/ ro init="$work/init" \
+# Each system call inside switches between two processes outside, which is cheaper if both use the same processor.
+processor=$(cut -d ' ' -f 39 /proc/self/stat)
+TMPDIR=$work/tmp HOME=$work taskset -c "$processor" "$kernel" mem=2G rootfstype=hostfs rootflags=/ ro init="$work/init" \
     con=null con0=null,fd:1 ssl=null quiet </dev/null >"$work/console" 2>&1 &
 machine=$!
 trap 'kill "$machine" 2>/dev/null || true; rm -rf "$work"' EXIT
