@@ -554,6 +554,6 @@ async function keepFresh() {
 }
 
 byId('host-filter').addEventListener('input', showFleet);
-window.addEventListener('hashchange', browse);
+window.addEventListener('hashchange', () => browse().catch(() => {})); // The next refresh tries again.
 window.addEventListener('resize', () => shown && showActivity(shown));
 keepFresh();

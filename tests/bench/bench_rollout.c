@@ -32,7 +32,8 @@ static const struct tls_psk *key;
 static void host_start(size_t number, uv_loop_t *loop, char **servers, size_t count)
 {
     static char names[HOSTS_MAX][16];
-    const struct client_options options = {.host = names[number], .key = key};
+    /* One process plays all hosts, so it can be late with their pings on a busy machine. */
+    const struct client_options options = {.host = names[number], .key = key, .timeout_ms = 120000};
 
     (void)snprintf(names[number], sizeof names[number], "web%u", (unsigned)number);
     /* A client with only one address would reconnect as soon as a pong is late. */
