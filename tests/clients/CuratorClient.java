@@ -41,7 +41,7 @@ public final class CuratorClient {
         long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(WAIT_S);
         while (!condition.call()) {
             check(System.nanoTime() < end, "timed out waiting for: " + what);
-            Thread.sleep(10);
+            Thread.sleep(10); // poll
         }
     }
 

@@ -95,7 +95,7 @@ class Run:
         except Closed:
             if tries and len(self.addresses) > 1 and 0 < arguments.get('zxid', 0) < steps.AHEAD:
                 session.connection.close()
-                time.sleep(0.01)
+                time.sleep(0.01)  # poll
                 return self.handshake(session, tries - 1, **arguments)  # this server lags; try the next
             return self.end(session, 'closed')
         except TimeoutError:
@@ -292,7 +292,7 @@ class Run:
             if not answers or answers[-1][2].get('err') != 'ok':
                 self.output(session.name, 'gone', err=answers and answers[-1][2].get('err'))
                 return
-            time.sleep(0.05)
+            time.sleep(0.05)  # poll
         self.output(session.name, 'still there')
 
     def step_gone(self, step):

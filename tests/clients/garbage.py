@@ -105,7 +105,7 @@ def write_slowly():
     for _ in rounds():
         for byte in frame(jute.request(1, 'getData', ('/', False))):
             connection.send_raw(bytes([byte]))
-            time.sleep(0.01)
+            time.sleep(0.01)  # duration: the bytes must arrive one by one
         assert connection.receive()[0]['err'] == 0
 
 

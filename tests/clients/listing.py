@@ -20,6 +20,10 @@ READERS = 8
 GROWTH_MAX = 20 << 20  # of memory; the answers to all readers have 45 MB
 
 
+def connect():
+    return Session(ADDRESS, timeout_ms=600000)  # The sessions send no pings.
+
+
 def create_all(names, flags=PERSISTENT):
     for at in range(0, len(names), 1000):
         session.ask('multi', *(create(f'{FOLDER}/{name}', flags=flags) for name in names[at:at + 1000]))
@@ -56,7 +60,7 @@ def change():
 
 def list_at_once():
     """The unsent data for clients that do not read is bounded, and they get all of it when they read."""
-    readers = [Session(ADDRESS) for _ in range(READERS)]
+    readers = [connect() for _ in range(READERS)]
     before = most = memory_of(PID)
     for reader in readers:
         reader.send(LIST)
@@ -81,7 +85,7 @@ def list_ephemerals():
         session.success()
 
 
-session, other, done = Session(ADDRESS), Session(ADDRESS), threading.Event()
+session, other, done = connect(), connect(), threading.Event()
 there = {f'child-{i}{NAME_END}' for i in range(COUNT)}
 session.create(FOLDER)
 create_all(sorted(there))
@@ -89,5 +93,5 @@ assert children() == there
 in_parallel(list_repeatedly, change)
 assert children() == there
 list_at_once()
-session, other = Session(ADDRESS), Session(ADDRESS)
+session, other = connect(), connect()
 list_ephemerals()

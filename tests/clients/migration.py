@@ -54,7 +54,7 @@ def build(address):
     zk.ask_all([create('/app/election/c-', flags=EPHEMERAL_SEQUENTIAL)] * 3)
     print('built', flush=True)
     while zk.ask('ping'):
-        time.sleep(2)
+        time.sleep(2)  # pace
 
 
 def special(address):

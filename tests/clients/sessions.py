@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # sessions.py TEST HOSTS: tests of when a session ends. TEST is leave, read_slowly or close_with_many_ephemerals.
+import select
 import socket
 import sys
 import time
@@ -18,7 +19,7 @@ def nothing(session, path):
 def unread_answers(session, path):
     """The kernel resets a connection with unread data instead of closing it."""
     session.send(*[('getData', (path, False))] * 5)
-    time.sleep(0.2)
+    assert select.select([session.connection.socket], [], [], 20)[0]
 
 
 def pending_writes(session, path):
@@ -57,7 +58,7 @@ def read_slowly():
         data = session.connection.socket.recv(reads * size // seconds // 50)
         assert data, 'the server has closed the connection'
         received += len(data)
-        time.sleep(max(0, begin + seconds * received / (reads * size) - time.monotonic()))
+        time.sleep(max(0, begin + seconds * received / (reads * size) - time.monotonic()))  # duration: a slow link
         if time.monotonic() - begin > pings + 1:
             session.send(('ping', ()))
             pings += 1

@@ -28,7 +28,7 @@ def wait_until(condition, seconds=WAIT_S):
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, 'timed out'
-        time.sleep(0.01)
+        time.sleep(0.01)  # poll
 
 
 def in_parallel(*functions):

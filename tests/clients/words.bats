@@ -76,6 +76,9 @@ STEADY=('election_min_ms = 1500' 'election_max_ms = 3000')
     [ -z "$(four_letters "$(address 1)" abcd)" ]
 }
 
+# For clients that send no pings.
+LONG_SESSIONS='zk_timeout_ms_max = 600000'
+
 # connect MODE N: opens N connections (words.py); $! is the pid of the client, and $T/held has the number accepted.
 connect()
 {
@@ -95,7 +98,7 @@ connect()
 }
 
 @test "an answer that takes several turns is whole" {
-    start_with 1 'zk_words = cons' 'zk_connections_max = 0'
+    start_with 1 'zk_words = cons' 'zk_connections_max = 0' "$LONG_SESSIONS"
     ulimit -n 4096
     connect hold 1500
     [ "$(<"$T/held") $(four_letters "$SERVERS" cons | grep -c queued)" = "1500 1501" ]
@@ -120,6 +123,6 @@ with_few_files() { echo prlimit --nofile=700:700; }
 }
 
 @test "a listing larger than a packet is complete, consistent, and not held in memory" {
-    start_with 1 'file_bytes_max = 1M'
+    start_with 1 'file_bytes_max = 1M' "$LONG_SESSIONS"
     py listing "$SERVERS" "${PIDS[1]}" 30000
 }

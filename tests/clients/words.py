@@ -82,7 +82,7 @@ def hold(address, count):
     for _ in range(int(count)):  # without waiting for answers, so that the server syncs many sessions at once
         connections.append(jute.Connection(address))
         with contextlib.suppress(jute.Closed):
-            connections[-1].send_frame(jute.encode(jute.CONNECT, (0, 0, 30000, 0, bytes(16))) + b'\0')
+            connections[-1].send_frame(jute.encode(jute.CONNECT, (0, 0, 600000, 0, bytes(16))) + b'\0')
     for connection in connections:
         with contextlib.suppress(jute.Closed):
             accepted += len(connection.frame()) > 0

@@ -17,6 +17,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     stop_replica 3
     "$QUORUMFS_TESTS/cluster/diverge" "$T/3/data/store"
     start_replica 3
+    fill_tree 1100 # Replicas compare their digests only every 1,024 entries.
     exits_with 1 3
     has_logged 3 "event=state_diverged"
     goes_on x 50
@@ -34,12 +35,12 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
 
 @test "the feature level rises when all replicas support it; a replica that does not support it cannot start" {
     write_configs 3
-    configure 2 feature_level 1
+    configure 2 feature_level 2
     start_replicas
+    wait_for 20 has_level 1 2
     ctl 1 create /a x
-    sleep 2.5 # the feature level is checked once a second
-    [ "$(level 1)" = 1 ]
-    [ "$(level 2)" = 1 ]
+    ctl 2 sync
+    [ "$(level 1) $(level 2)" = "2 2" ]
     # Upgrade replica 2: now all replicas support the level.
     stop_replica 2
     configure 2 feature_level

@@ -78,7 +78,7 @@ def lines():
 def expect_lines(count, what):
     deadline = time.time() + 5
     while lines() < count and time.time() < deadline:
-        time.sleep(0.01)
+        time.sleep(0.01)  # poll
     if lines() != count:
         sys.exit(f'{what}: {lines() - count:+d} log lines')
 

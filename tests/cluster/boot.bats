@@ -33,8 +33,9 @@ SCRIPT
 add_last_words()
 {
     on_disk "$1" <<'SCRIPT'
+slow='sleep 2' # duration: lets the mount stop first if the order is wrong
 printf '%s\n' '[Unit]' 'After=remote-fs.target' '[Service]' 'RemainAfterExit=yes' 'ExecStart=true' \
-    'ExecStop=sleep 2' 'ExecStop=touch /mnt/q/stopped-%H' '[Install]' 'WantedBy=multi-user.target' >/etc/systemd/system/last.service
+    "ExecStop=$slow" 'ExecStop=touch /mnt/q/stopped-%H' '[Install]' 'WantedBy=multi-user.target' >/etc/systemd/system/last.service
 systemctl enable last
 SCRIPT
 }

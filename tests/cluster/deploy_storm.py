@@ -138,7 +138,7 @@ def await_hosts():
         live = {session['host'] for session in json.loads(ctl('--json', 'session', 'ls'))}
         if live >= set(HOSTS) and sorted(r['host'] for r in reports if r['state'] != 'away' and 'stuck' not in r) == [*HOSTS]:
             return
-        time.sleep(0.05)
+        time.sleep(0.05)  # poll
     raise AssertionError(f'the hosts have not come: {reports}')
 
 
@@ -146,7 +146,7 @@ def storm():
     faults = signal_deploy, kill_deploy, expire_deploy, kill_host, kill_replica
     for number in range(DEPLOYS):
         Deploy(f'd{number}' + dice.choice(['', '', f'-bad-{CANARY}', f'-bad-{CANARY}', '-bad-web3']))
-        time.sleep(dice.uniform(0, 0.4))  # chooses the step at which the fault strikes
+        time.sleep(dice.uniform(0, 0.4))  # duration: chooses the step at which the fault strikes
         fault = dice.choice(faults + (None, None))
         if fault is not None:
             print(fault.__name__, flush=True)

@@ -107,8 +107,10 @@ make_leader()
     logs 2 "event=disk_low "
     kill_replica 2
     goes_on x 75
+    : >"$T/2/log"
     start_replica 2
-    sleep 2
+    logs 2 "event=leader_change .* leader=1"
+    goes_on x 75
     kill -0 "${PIDS[2]}"
     make_room 2
     wait_for 20 serves 2
@@ -180,8 +182,7 @@ make_leader()
     fsfreeze --freeze "$T/disk1"
     wait_for 5 has_leader_but 1
     has_logged 1 "event=disk_slow "
-    goes_on x 75
-    sleep 1
+    goes_on x 150
     fsfreeze --unfreeze "$T/disk1"
     catches_up 1 2
     end_load x

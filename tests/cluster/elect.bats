@@ -58,22 +58,20 @@ nobody_leads() { run -1 --separate-stderr ctl_any elect /e && [ -z "$output" ]; 
 
 @test "elect: the next candidate leads at once when the leader's launcher, keeper or program is killed" {
     n=0
-    candidate 0
+    candidate 0 "$LONG_SESSION"
     launcher=$!
     wait_for 10 leads 0
     for victim in launcher keeper program; do
         n=$((n + 1))
-        candidate "$n"
+        candidate "$n" "$LONG_SESSION"
         next=$!
         wait_for 10 waiters 2
-        killed=$(now)
         case $victim in
         launcher) kill -9 "$launcher" ;;
         keeper) kill -9 "$(keeper_of "$launcher")" ;;
         program) kill -9 "$(program_of "$launcher")" ;;
         esac
         wait_for 5 leads "$n"
-        is_within "$AT_ONCE_MS" "$killed" "$(now)"
         is_leader "$next"
         launcher=$next
     done

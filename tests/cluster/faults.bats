@@ -24,12 +24,12 @@ history_with()
 
 random_replica() { echo $((RANDOM % COUNT + 1)); }
 
-pause() { sleep "$((RANDOM % 2)).$((RANDOM % 10))"; }
+linger() { pause "$((RANDOM % 2)).$((RANDOM % 10))"; } # duration: of a fault, or of the time between two
 
 kill_or_freeze()
 {
     local i
-    pause
+    linger
     case $((RANDOM % 4)) in
     0) i=$(leader || random_replica) ;;
     3) i=all ;;
@@ -43,11 +43,11 @@ kill_or_freeze()
         done
     elif [ $((RANDOM % 2)) -eq 0 ]; then
         kill_replica "$i"
-        pause
+        linger
         start_replica "$i"
     else
         kill -STOP "${PIDS[i]}"
-        pause
+        linger
         kill -CONT "${PIDS[i]}"
     fi
     for i in $(seq "$COUNT"); do
@@ -63,7 +63,7 @@ kill_or_freeze()
 part()
 {
     local i j
-    pause
+    linger
     i=$(random_replica)
     j=$((i % COUNT + 1))
     case $((RANDOM % 4)) in
@@ -75,7 +75,7 @@ part()
         lose_from "$j" "$i" 20
         ;;
     esac
-    pause
+    linger
     heal
 }
 
@@ -88,10 +88,10 @@ part_and_kill()
 {
     local i
     isolate "$(random_replica)"
-    pause
+    linger
     i=$(random_replica)
     kill_replica "$i"
-    pause
+    linger
     heal
     revive "$i"
 }

@@ -99,16 +99,14 @@ make_node()
     find_roles
     ctl "$OTHER" create --dir /set
     in_background "$QUORUMFS_TESTS/bench/bench_native" set --server "$(servers "$OTHER")" --folder /set \
-        --nodes 100 --bytes 16384 --outstanding 128 --seconds $((FLOOD_SECONDS + 1)) >"$T/bench.log" 2>&1
+        --nodes 100 --bytes 16384 --outstanding 128 --seconds 600 >"$T/bench.log" 2>&1
     bench=$!
-    sleep 1
+    moves_on "$LEADER" 300
     kill -STOP "${PIDS[FOLLOWER]}"
-    before=$(applied "$LEADER")
-    wait "$bench"
-    cat "$T/bench.log"
-    behind=$(($(applied "$LEADER") - before))
-    echo "# $behind entries of 16 KiB behind" >&3
-    [ "$behind" -ge 100 ]
+    for ((i = 0; i < FLOOD_SECONDS; i++)); do
+        moves_on "$LEADER" 2000
+    done
+    kill "$bench"
     kill -CONT "${PIDS[FOLLOWER]}"
     catches_up "$FOLLOWER" "$LEADER"
     peaks_below "$(own_mib)" "frozen follower"

@@ -18,7 +18,7 @@ load ../lib/programs
     before=$(leaderships)
     kill -STOP "${PIDS[FOLLOWER]}"
     goes_on x 50 # The client's session has moved to another replica.
-    sleep 4
+    pause 4 # duration: longer than the session timeout
     kill -CONT "${PIDS[FOLLOWER]}"
     wait_for 10 leader_by "$FOLLOWER"
     catches_up "$FOLLOWER" "$LEADER"
@@ -38,10 +38,12 @@ load ../lib/programs
     old=$(leader)
     kill -STOP "${PIDS[old]}"
     wait_for 5 others_follow_another "$old"
-    sleep 4
+    pause 4 # duration: longer than the session timeout
     kill -CONT "${PIDS[old]}"
     wait_for 10 leader_by "$old"
-    sleep 1 # The old leader must not expire sessions when it resumes.
+    # The old leader must not expire sessions when it resumes.
+    catches_up "$old" $((old % 3 + 1))
+    moves_on "$old" 20
     stop_history
     no_gap 2500
 }
@@ -50,7 +52,7 @@ load ../lib/programs
     start_ensemble 3
     start_history 8 --timeout 3000
     kill -STOP "${PIDS[@]}"
-    sleep 5
+    pause 5 # duration: longer than the session timeout
     kill -CONT "${PIDS[@]}"
     wait_for 10 leader
     end_history
@@ -61,10 +63,11 @@ load ../lib/programs
     hold "$T/in" run --register /frozen --session-timeout 5 --
     keeper=$(keeper_of $!)
     start_history 60
+    ctl 2 sync
+    start_timer
     kill -STOP "$keeper"
-    sleep 1
-    ctl 2 stat /frozen
     wait_for 24 not ctl 2 stat /frozen
+    [ "$(timer_ms)" -ge 1000 ]
     kill -CONT "$keeper"
     stop_history
     grep "unknown=0 failed=0 unread=0" "$T/history"

@@ -179,7 +179,7 @@ has_locks() { gives "[.sessions[] | select(.locks == 1)] | length == $1" get 1 /
         ctl 1 create "/$i"
     done
     for i in 1 2 3; do
-        start_ctl 1 lock "/$i" -- sleep 60
+        start_ctl 1 lock "/$i" -- sleep 1000
     done
     wait_for 10 waiters 3
     wait_for 10 has_locks 3

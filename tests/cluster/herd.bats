@@ -33,6 +33,7 @@ teardown() { cluster_teardown; }
     [ "$(status_of $((victim % 3 + 1)) connections)" -gt $((HOSTS / 4)) ]
 }
 
+# The slow links leave little of the leases.
 # bats test_tags=timed
 @test "slow hosts that fetch the same file share its memory, and keep leases that are shorter than one answer" {
     start_ensemble 1

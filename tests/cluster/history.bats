@@ -370,7 +370,7 @@ END
     q create --dir /config/own
     q history --keep 1d /config/own
     start_ctl 1 run --register /config/pid=new \
-        --register /config/new/web=1 -- sleep 60
+        --register /config/new/web=1 -- sleep 1000
     wait_for 5 q stat /config/new/web
     diff - <(q restore --at "$before" /config | sed '$d') <<'END'
 new/       stays: it contains nodes that the history does not cover

@@ -7,7 +7,8 @@
  *             [--timeout MS]
  *
  * Prints `began` when all clients have a session. Each client starts with a different address. --timeout is the session
- * timeout. SIGTERM ends the run early. tests/lib/pace.h describes when the clients pause.
+ * timeout. SIGTERM ends the run early. A run with fewer than OPS_MIN operations goes on until it has them, because it
+ * would prove nothing. tests/lib/pace.h describes when the clients pause.
  *
  * Exits with status 1 and a message if the history is invalid. Prints one line of key=value pairs, including:
  *
@@ -39,6 +40,8 @@
 #define REGISTERS_MAX   64u
 #define WRITE_MS        5000u
 #define READ_MS         5000u
+#define OPS_MIN         100u
+#define APPENDS_MIN     3u
 #define SETTLE_MS       30000u /* longest wait for pending requests at the end */
 #define APPENDS_MAX     60000u /* lines of the log, which must fit into one node */
 #define APPEND_PER_CENT 10
@@ -254,9 +257,19 @@ static void send_write(struct worker *worker)
         WRITE_MS, on_answer);
 }
 
+static bool has_enough(void)
+{
+    return history.count >= OPS_MIN && history.appends >= APPENDS_MIN;
+}
+
+static bool is_over(void)
+{
+    return uv_hrtime() >= history.end_ns + (has_enough() ? 0 : SETTLE_MS * UINT64_C(1000000));
+}
+
 static void next(struct worker *worker)
 {
-    if (uv_hrtime() >= history.end_ns || !pace_ask()) {
+    if (is_over() || !pace_ask()) {
         return;
     }
     worker->begin = uv_hrtime();
@@ -477,7 +490,10 @@ static bool finish(void)
         (void)fputs("history: some operations never ended\n", stderr);
         return false;
     }
-    good = check_registers() && check_log();
+    if (!has_enough()) {
+        (void)fputs("history: too few operations have succeeded\n", stderr);
+    }
+    good = check_registers() && check_log() && has_enough();
     (void)printf("ops=%zu appends=%zu unknown=%" PRIu64 " failed=%" PRIu64 " unread=%" PRIu64
                  " lost=%" PRIu64 " gap_ms=%" PRIu64 "\n",
                  history.count, history.appends, history.unknown, history.failed, history.unread,
@@ -567,7 +583,7 @@ int main(int argc, char **argv)
     history.end_ns = uv_hrtime() + history.seconds * UINT64_C(1000000000);
     CHECK(uv_timer_init(&history.loop, &history.turn) == 0);
     CHECK(uv_timer_start(&history.turn, on_turn, 0, PACE_LOOK_MS) == 0);
-    while (uv_hrtime() < history.end_ns) {
+    while (!is_over()) {
         (void)uv_run(&history.loop, UV_RUN_ONCE);
     }
     return finish() ? 0 : 1;

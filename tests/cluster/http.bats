@@ -72,7 +72,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     [ "$(value cache_hits_total create)" -eq 0 ]
     [ "$(value cache_hits_total lookup)" -lt "$(value request_seconds_count lookup)" ]
     # A waiting request shows in the gauge until it ends.
-    in_background flock "$T/a/file" sleep 30
+    in_background flock --no-fork "$T/a/file" sleep 1000
     wait_for 10 not flock -n "$T/a/file" true
     in_background flock "$T/a/file" true
     waiter=$!
@@ -115,7 +115,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     responds '403 *' '/tree?path=/closed/below'
     shows '/tree?path=/closed' '.is_readable == false and .children == []'
     shows '/tree?path=/mine' '.data == null'
-    start_ctl 1 lock /closed/lock -- sleep 30
+    start_ctl 1 lock /closed/lock -- sleep 1000
     wait_for 10 shows /status '.sessions | length > 0'
     not grep -e closed -e secret "$T/body"
 }
@@ -185,7 +185,7 @@ import socket, sys, time
 host, port = sys.argv[1].split(":")
 silent = [socket.create_connection((host, int(port))) for i in range(200)]
 open(sys.argv[2], "w").close()
-time.sleep(60)' "${HTTP[1]}" "$T/connected"
+time.sleep(1000)' "${HTTP[1]}" "$T/connected"
     wait_for 10 test -e "$T/connected"
     responds '200 *' /health -m 5
 }

@@ -116,13 +116,16 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
 }
 
 @test "create --ttl: the node is removed after its time to live passes without a change" {
-    ctl_any create --ttl 5000 /t data
-    ctl_any create --ttl 600000 --dir /long
-    [ "$(of /t kind) $(of /t ttl_ms) $(of /long kind)" = "plain 5000 dir" ]
-    ctl_any stat /t | grep -q '^time to live  *5000 ms$'
-    [ "$(ctl_any get /t)" = data ]
-    wait_for 15 is_not_there /t
-    ctl_any stat /long
+    ctl_any create --ttl 600000 /long data
+    ctl_any create --ttl 600000 --dir /dir
+    [ "$(of /long kind) $(of /long ttl_ms) $(of /dir kind)" = "plain 600000 dir" ]
+    prints '*time to live * 600000 ms*' ctl_any stat /long
+    start_timer
+    ctl_any create --ttl 2000 /short
+    wait_for 15 is_not_there /short
+    [ "$(timer_ms)" -ge 1900 ] # The ensemble's clock may differ a little from this one.
+    prints data ctl_any get /long
+    ctl_any stat /dir
 }
 
 @test "quota shows usage and limits, refuses growth above them with QUOTA, and can be removed" {

@@ -110,12 +110,15 @@ lock() { ctl_any lock "$@"; }
 
 @test "lock --slots: at most N holders run at once, and all N slots are used" {
     launchers=()
-    turn='echo "in $QUORUMFS_FENCE" >>"$0"
-        until [ "$(grep -c ^in "$0")" -ge 3 ]; do sleep 0.02; done; sleep 0.3; echo out >>"$0"'
+    turn='echo "in $QUORUMFS_FENCE" >>"$0"; until [ -e "$1" ]; do sleep 0.1; done; echo out >>"$0"'
     for i in 1 2 3 4 5 6 7 8; do
-        under lock -n 3 /sem -- sh -c "$turn" "$T/turns"
+        under lock -n 3 /sem -- sh -c "$turn" "$T/turns" "$T/end"
         launchers+=($!)
     done
+    wait_for 10 has_lines "$T/turns" 3
+    wait_for 10 waiters 8
+    run -122 lock -n 3 --nowait /sem -- true
+    : >"$T/end"
     wait "${launchers[@]}"
     [ "$(max_inside "$T/turns")" -eq 3 ]
     [ "$(grep -c ^in "$T/turns")" -eq 8 ]
@@ -127,14 +130,17 @@ lock() { ctl_any lock "$@"; }
 @test "lock: removing the node while others wait does not admit two holders" {
     hold "$T/in" lock /l --
     old=$!
-    under lock /l -- sh -c 'echo "in" >>"$0"; sleep 0.3; echo out >>"$0"' "$T/turns"
+    turn='echo "in" >>"$0"; until [ -e "$1" ]; do sleep 0.05; done; echo out >>"$0"'
+    under lock /l -- sh -c "$turn" "$T/turns" "$T/end"
     waiter=$!
     wait_for 5 waiters 2
     ctl_any rm /l
-    under lock /l -- sh -c 'echo "in" >>"$0"; sleep 0.6; echo out >>"$0"' "$T/turns"
+    under lock /l -- sh -c "$turn" "$T/turns" "$T/end"
     new=$!
     wait_for 5 test -s "$T/turns"
     kill "$old"
+    wait_for 10 gives '.locks | length == 2' ctl_any --json locks /l # The waiter has moved to the new node.
+    : >"$T/end"
     wait "$waiter" "$new"
     [ "$(max_inside "$T/turns")" -eq 1 ]
     [ "$(grep -c ^in "$T/turns")" -eq 2 ]
@@ -167,7 +173,7 @@ lock() { ctl_any lock "$@"; }
 
 @test "lock: signals reach the program, which decides" {
     under lock /l -- bash -c 'trap "echo usr1 >>\"\$0\"" USR1; trap "exit 9" TERM
-        echo ready >"$0"; while :; do sleep 1 & wait $!; done' "$T/said"
+        echo ready >"$0"; sleep 1000 & while :; do wait; done' "$T/said"
     launcher=$!
     wait_for 5 test -s "$T/said"
     kill -USR1 "$launcher"
@@ -262,7 +268,7 @@ PYTHON
 begin_family()
 {
     : >"$1"
-    under lock /l -- sh -c 'file=$0
+    under lock "$LONG_SESSION" /l -- sh -c 'file=$0
         sh -c "echo \$\$ >>$file; exec sleep 1000" &
         setsid sh -c "echo \$\$ >>$file; exec sleep 1000" &
         while [ "$(wc -l <"$file")" -lt 2 ]; do sleep 0.02; done
@@ -272,41 +278,34 @@ begin_family()
     wait_for 10 test -e "$1.ready"
 }
 
-# check_next FILE KILLED: checks that the next holder gets the lock soon after the time KILLED, and that all pids in
-# FILE are dead by then.
+# check_next FILE: the next holder gets the lock before the session could expire, and all pids in FILE are dead by then.
 check_next()
 {
-    lock -w 8 /l -- sh -c 'date +%s%N
-        while read -r pid; do if kill -0 "$pid" 2>/dev/null; then echo "$pid lives"; fi; done <"$0"' \
-        "$1" >"$T/next"
-    is_within "$AT_ONCE_MS" "$2" "$(head -n 1 "$T/next")"
-    [ "$(wc -l <"$T/next")" -eq 1 ]
+    prints '' lock -w 20 /l -- sh -c \
+        'while read -r pid; do if kill -0 "$pid" 2>/dev/null; then echo "$pid lives"; fi; done <"$0"' "$1"
 }
 
 @test "lock: when the launcher is killed, the lock passes on as soon as all of the program's processes are gone" {
     begin_family "$T/family"
     # Select this test's processes that a search for "quorumctl" finds. The keeper must not be among them.
     pids=$(pgrep -f quorumctl | grep -x -e "$!" -e "$(keeper_of $!)")
-    killed=$(now)
     kill -9 $pids
-    check_next "$T/family" "$killed"
+    check_next "$T/family"
 }
 
 @test "lock: when the keeper is killed, the lock passes on as soon as all of the program's processes are gone" {
     begin_family "$T/family"
     launcher=$!
-    killed=$(now)
     kill -9 "$(keeper_of "$launcher")"
-    check_next "$T/family" "$killed"
+    check_next "$T/family"
     ends_with 125 "$launcher"
 }
 
 @test "lock: when the program is killed, the lock passes on as soon as its children are gone" {
     begin_family "$T/family"
     launcher=$!
-    killed=$(now)
     kill -9 "$(tail -n 1 "$T/family")"
-    check_next "$T/family" "$killed"
+    check_next "$T/family"
     ends_with 137 "$launcher"
 }
 
@@ -348,15 +347,13 @@ check_next()
 }
 
 @test "lock: if the program ends while there is no leader, the lock is released after the election" {
-    under lock /l -- sh -c 'echo $$ >"$0"; until [ -e "$1" ]; do sleep 0.02; done' "$T/in" "$T/end"
+    under lock "$LONG_SESSION" /l -- sh -c 'echo $$ >"$0"; until [ -e "$1" ]; do sleep 0.02; done' "$T/in" "$T/end"
     launcher=$!
     wait_for 5 test -s "$T/in"
     old=$(leader)
     kill_replica "$old"
     : >"$T/end"
-    killed=$(now)
-    lock -w 8 /l -- date +%s%N >"$T/next"
-    is_within $((5000 + BUSY_MS)) "$killed" "$(cat "$T/next")"
+    lock -w 20 /l -- true
     ends_with 0 "$launcher"
 }
 
@@ -404,21 +401,15 @@ check_next()
     is_gone "$program"
 }
 
-# bats test_tags=timed
 @test "lock: without answers, the program gets TERM when the lease ends and KILL before the session expires" {
-    under lock --session-timeout 8 /l -- bash -c \
-        'trap "date +%s%N >\"\$1\"" TERM; echo $$ >"$0"; while :; do : >"$2"; sleep 0.01; done' \
-        "$T/in" "$T/term" "$T/alive"
+    start_ctl 1 lock --session-timeout 8 /l -- bash -c \
+        'trap ": >\"\$1\"" TERM; echo $$ >"$0"; exec 9<> <(:); while :; do read -r -t 1 -u 9; done' "$T/in" "$T/term"
     launcher=$!
     wait_for 5 test -s "$T/in"
-    kill -STOP "${PIDS[@]}"
-    begun=$(now)
+    kill -STOP "${PIDS[1]}"
+    quorumctl --server "$(servers 2)" lock -w 30 /l -- test -e "$T/term" -a ! -e "/proc/$(<"$T/in")"
     ends_with 123 "$launcher"
-    kill -CONT "${PIDS[@]}"
-    is_gone "$(cat "$T/in")"
-    [ -s "$T/term" ]
-    is_within 8000 "$begun" "$(cat "$T/term")" # 6,000 ms, plus one lease check and the shell's delay
-    is_within 8000 "$begun" "$(date -r "$T/alive" +%s%N)"
+    kill -CONT "${PIDS[1]}"
 }
 
 @test "lock: if one replica is silent, the holder moves to another and keeps the lock" {

@@ -32,7 +32,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     stop_replica 1
     wipe 3
     start_replica 3
-    sleep 2 # long enough for several elections
+    pause 2 # duration: long enough for several elections
     run -1 ctl 2 --timeout 1 set /a lost
     [ "$(ctl 2 get /a)" = x ]
     start_replica 1
@@ -207,7 +207,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     wipe 3
     for i in 0.02 0.3 0.33 0.36 0.4 0.45 0.5 0.2 0.1 0.05; do
         start_replica 3
-        sleep $i
+        pause $i # duration: chooses the step at which the replica dies
         kill_replica 3
     done
     revive 3

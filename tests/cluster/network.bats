@@ -12,7 +12,7 @@ load ../lib/history
     SLOW_NET=1 start_netns_ensemble 3
     delay 20 20
     before=$(leaderships)
-    start_history 5 --clients 12 # Six clients complete too few operations at this speed.
+    start_history 5 --clients 12
     end_history
     [ "$(leaderships)" -le "$before" ]
     # Prove that the delay was in effect: a write takes at least one round trip.
@@ -41,7 +41,7 @@ load ../lib/history
         old=$(leader)
         "$block" "$old"
         wait_for 5 others_follow_another "$old"
-        sleep 1
+        moves_on $((old % 3 + 1)) 20
         heal
         wait_for 10 leader_by "$old"
     done
@@ -56,7 +56,7 @@ load ../lib/history
     before=$(leaderships)
     for block in block_input block_output; do
         "$block" "$FOLLOWER"
-        sleep 2
+        pause 2 # duration: several election timeouts
         heal
         wait_for 10 leader_by "$FOLLOWER"
     done
@@ -71,7 +71,7 @@ load ../lib/history
     start_history 60
     isolate "$old"
     wait_for 5 others_follow_another "$old"
-    sleep 2
+    pause 2 # duration: longer than clients stay with a replica that has no leader
     heal
     wait_for 10 leader_by "$old"
     stop_history
@@ -85,12 +85,12 @@ load ../lib/history
     # A cut between the followers must have no effect.
     before=$(leaderships)
     cut_between "$FOLLOWER" "$OTHER"
-    sleep 2
+    pause 2 # duration: several election timeouts
     [ "$(leaderships)" -le "$before" ]
     heal
     # A cut between the leader and a follower may change the leader, but not repeatedly.
     cut_between "$LEADER" "$FOLLOWER"
-    sleep 3
+    pause 3 # duration: several election timeouts
     [ $(($(leaderships) - before)) -le 2 ]
     heal
     stop_history

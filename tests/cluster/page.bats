@@ -68,7 +68,7 @@ own_network() { echo "nsenter --net=/proc/$NETWORK/ns/net"; }
 
 @test "the page names keys only on the loopback interface" {
     unshare -n true || skip "needs a network namespace"
-    in_background unshare -n sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && : >"$1" && exec sleep 600' - "$T/up"
+    in_background unshare -n sh -c 'ip link set lo up && ip address add 192.0.2.1/32 dev lo && : >"$1" && exec sleep 1000' - "$T/up"
     NETWORK=$!
     wait_for 10 test -e "$T/up"
     HTTP=(none 0.0.0.0:8080)

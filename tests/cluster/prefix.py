@@ -81,7 +81,7 @@ def write(address):
             session.send(*change(number))
         for _ in range(AT_ONCE):
             session.receive('setData')
-        time.sleep(max(0, begun + number / PER_SECOND - time.time()))
+        time.sleep(max(0, begun + number / PER_SECOND - time.time()))  # pace
     print(f'{number / (time.time() - begun):.0f} changes a second', flush=True)
 
 

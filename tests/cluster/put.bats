@@ -116,7 +116,7 @@ END
     q acl --set world:anyone:r /config/app/a
     q create -p /config/app/ssl/key secret
     q history --none /config/app/ssl
-    start_ctl 1 run --register /config/app/pid=1 -- sleep 60
+    start_ctl 1 run --register /config/app/pid=1 -- sleep 1000
     wait_for 10 q stat /config/app/pid
     : >"$T/new/a"
     put

@@ -73,7 +73,7 @@ copies_are_of_one_moment()
 import os, sys, time
 for i in range(150):
     os.rename(f'{sys.argv[1]}/{"az"[i % 2]}/token', f'{sys.argv[1]}/{"za"[i % 2]}/token')
-    time.sleep(0.03 if i % 10 == 0 else 0)
+    time.sleep(0.03 if i % 10 == 0 else 0)  # pace
 PYTHON
     wait_for 10 has_lines "$T/web.runs" 2
     end_watch
@@ -140,7 +140,7 @@ PYTHON
     keep_history
     ctl 1 create /config/a bad
     # The background process keeps the pipes open.
-    watch web /config/a --exec 'sleep 60 & echo $! >"$T/pid"; echo "error in $QUORUMFS_FILE" >&2; seq 20000; exit 7'
+    watch web /config/a --exec 'sleep 1000 & echo $! >"$T/pid"; echo "error in $QUORUMFS_FILE" >&2; seq 20000; exit 7'
     wait_for 10 test -s "$T/pid"
     OTHERS+=("$(cat "$T/pid")")
     refused
@@ -296,7 +296,7 @@ PYTHON
     ctl 1 set /config/own/o o2
     ctl 1 mv /config/d /config/e
     ctl 1 set /config/e/keys/k k3
-    start_ctl 1 run --register /config/service=80 -- sleep 600
+    start_ctl 1 run --register /config/service=80 -- sleep 1000
     ran web1 'a:v2 e/keys/k:k3 own/o:o2 service:80'
     ran web2 'a:v1 d/keys/k:k3 own/o:o1 service:80'
 }
@@ -363,7 +363,7 @@ says_why() { ctl 1 rollout status /config | grep -A 1 "^$1 is waiting with" | gr
 }
 
 # Hangs if the data is "hang", in a child that ignores SIGTERM.
-HANGS='if grep -q hang "$QUORUMFS_FILE"; then (trap "" TERM; exec sleep 600) & echo $! >"$T/child"; wait; fi; '$FILE
+HANGS='if grep -q hang "$QUORUMFS_FILE"; then (trap "" TERM; exec sleep 1000) & echo $! >"$T/child"; wait; fi; '$FILE
 
 @test "--command-timeout ends a command with its children, and the next change is applied" {
     keep_history

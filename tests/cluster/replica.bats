@@ -214,15 +214,14 @@ copy_whole()
     ctl 1 create /after
 }
 
-@test "a replica with 100,000 nodes serves in less than a second after its start" {
+@test "a replica with 100,000 nodes needs less than a second of processor time for its start" {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers are slow"
     start_ensemble 1
     fill_tree 100000
     for end in stop_replica kill_replica; do
         "$end" 1
-        start_timer
         revive 1
-        took_at_most 1000
+        [ "$(processor_ms "${PIDS[1]}")" -lt 1000 ]
         [ "$(ctl 1 get /fill/000099/000999 | wc -c)" -eq 100 ]
     done
     gives '.nodes >= 100000' ctl 1 status --json

@@ -21,7 +21,7 @@ start_on_slow_disks()
 
 static void delay(void)
 {
-    for (int ms = -1; ms < 0; usleep(ms < 0 ? 50000 : ms * 1000)) {
+    for (int ms = -1; ms < 0; usleep(ms < 0 ? 50000 : ms * 1000)) { /* duration: of a sync */
         char text[16] = "";
         ms = readlink(getenv("SYNC_MS"), text, sizeof text - 1) > 0 ? atoi(text) : 0;
     }
@@ -75,6 +75,7 @@ term() { field term ctl "$1" --json status; }
     not grep "timed out while opening" "$T/a.log"
 }
 
+# The slow syncs leave little of the election timeout.
 # bats test_tags=timed
 @test "members transfer hands over only once, although the election takes more than three seconds" {
     start_on_slow_disks
@@ -128,6 +129,7 @@ term() { field term ctl "$1" --json status; }
     wait_for 60 passes_to_3
 }
 
+# The slow links leave little of the lease.
 # bats test_tags=timed
 @test "a file of 1 MiB crosses slow links between replicas without an election or a lost lock" {
     start_netns_ensemble 3
@@ -140,6 +142,7 @@ term() { field term ctl "$1" --json status; }
     [ "$(term "$LEADER")" = "$before" ]
 }
 
+# The slow link leaves little of the time that a mount waits for a pong.
 # bats test_tags=timed
 @test "a mount writes and reads a file of 1 MiB on a slow link, and stays with its replica" {
     HOSTS=1 start_netns_ensemble 2

@@ -4,14 +4,18 @@
 # A slow disk delays only the clients that read from it.
 
 load ../lib/cluster
+load ../lib/zookeeper # four_letters, PYTHON
 
-# Builds a library that simulates a slow disk: once $T/slow exists, the first read of each page of the tree takes 0.5 s.
+# Builds a library that simulates a slow disk: once $T/reads exists, each page of the tree is first read from the disk.
+# That file gets a line for each such read: `loop` if the event loop has made it, else `thread`. The reads of threads
+# last as long as $T/hangs exists.
 write_slow_library()
 {
     cc -shared -fPIC -o "$T/slow.so" -x c - <<'SOURCE'
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,14 +32,19 @@ static int is_slow(int fd, off_t at)
 {
     char link[64], path[512] = "";
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return access(getenv("SLOW"), F_OK) == 0 && readlink(link, path, sizeof path - 1) > 0 && strstr(path, ".sst") &&
+    return access(getenv("READS"), F_OK) == 0 && readlink(link, path, sizeof path - 1) > 0 && strstr(path, ".sst") &&
            !*place(fd, at);
 }
 
 ssize_t pread64(int fd, void *bytes, size_t len, off_t at)
 {
     if (is_slow(fd, at)) {
-        usleep(500000);
+        int reads = open64(getenv("READS"), O_WRONLY | O_APPEND);
+        dprintf(reads, gettid() == getpid() ? "loop\n" : "thread\n");
+        close(reads);
+        while (gettid() != getpid() && access(getenv("HANGS"), F_OK) == 0) {
+            usleep(20000); /* poll */
+        }
         *place(fd, at) = 1;
     }
     return NEXT(pread64)(fd, bytes, len, at);
@@ -53,66 +62,59 @@ ssize_t preadv2(int fd, const struct iovec *to, int count, off_t at, int flags)
 }
 SOURCE
 }
-with_slow_disk() { echo "env LD_PRELOAD=$T/slow.so SLOW=$T/slow"; }
+with_slow_disk() { echo "env LD_PRELOAD=$T/slow.so READS=$T/reads HANGS=$T/hangs"; }
 
-start_on_slow_disk()
+# Starts a replica whose rows are all on the disk.
+setup()
 {
+    ensemble_setup
     [ -z "${QUORUMFS_SAN:-}" ] || skip "the library of the test must come first"
     write_slow_library
     PREFIX=with_slow_disk
     SETTINGS="cache_bytes_max = 1M" start_ensemble 1
-    ADDRESS=127.0.0.1:${CLIENT_PORTS[1]}
-}
-
-# others_are_served COUNT: at least COUNT of six requests are answered before the disk has read a page.
-others_are_served()
-{
-    local i quick=0 took
-    for ((i = 0; i < 6; i++)); do
-        start_timer
-        exec 4<>"/dev/tcp/127.0.0.1/${CLIENT_PORTS[1]}"
-        printf srvr >&4
-        grep -q Zxid <&4
-        exec 4>&-
-        took=$(timer_ms)
-        echo "answered after $took ms"
-        [ "$took" -ge 400 ] || quick=$((quick + 1))
-        sleep 0.2
+    "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "127.0.0.1:${CLIENT_PORTS[1]}" --nodes 5000 --bytes 3000 fill
+    for i in {1..50}; do
+        ctl 1 create -p "/few/$i" >/dev/null
     done
-    [ "$quick" -ge "$1" ]
+    restart_replica 1
 }
 
-# bats test_tags=timed
+# others_are_served_during COMMAND...: the replica answers others while the disk does not answer the command's read.
+others_are_served_during()
+{
+    touch "$T/hangs" "$T/reads"
+    in_background "$@" >"$T/output"
+    wait_for 20 grep -qx thread "$T/reads"
+    prints '*Zxid*' four_letters "127.0.0.1:${CLIENT_PORTS[1]}" srvr
+    ctl 1 status
+    not has_ended $!
+    rm "$T/hangs"
+    wait $!
+    sort "$T/reads" | uniq -c
+}
+
+reads_of() { grep -cx "$1" "$T/reads"; }
+
 @test "while one client reads from a slow disk, others are served" {
-    start_on_slow_disk
-    "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$ADDRESS" --nodes 100000 fill
-    "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$ADDRESS" --nodes 100000 --sessions 4 --seconds 4 get >"$T/load" &
-    load=$!
-    sleep 1
-    touch "$T/slow"
-    others_are_served 4 # the first disk read may block the event loop
-    wait "$load"
-    cat "$T/load"
+    read_many()
+    {
+        PYTHONPATH=$BATS_TEST_DIRNAME/../clients "$PYTHON" -SB - "127.0.0.1:${CLIENT_PORTS[1]}" <<'PYTHON'
+import jute, sys
+session = jute.Session(sys.argv[1], timeout_ms=40000)
+for number in range(1000, 5000, 100):
+    assert len(session.ask('getData', f'/bench/n{number}', False)['data']) == 3000
+PYTHON
+    }
+    others_are_served_during read_many
+    [ "$(reads_of thread)" -ge 20 ]
+    [ "$(reads_of loop)" -le 2 ] # The first row shows the replica that the disk is needed.
 }
 
-# bats test_tags=timed
 @test "while a mount reads from a slow disk, others are served" {
-    start_on_slow_disk
-    "$QUORUMFS_TESTS/bench/bench_zookeeper" --server "$ADDRESS" --nodes 5000 --bytes 3000 fill
-    mount_tree a 1
-    mkdir "$T/a/few"
-    touch "$T/a/few/"{1..50}
-    umount "$T/a"
-    stop_replica 1 # flushes all rows to disk
-    start_replica 1
-    wait_for 20 takes_changes 1
     mount_tree m 1
-    touch "$T/slow"
-    begin=${EPOCHREALTIME/./}
-    { ls "$T/m/few" && cat "$T/m/bench/n1000" "$T/m/bench/n3000"; } >"$T/read" &
-    reads=$!
-    others_are_served 6
-    wait "$reads"
-    [ "$(stat -c %s "$T/read")" -eq 6141 ]
-    [ $((${EPOCHREALTIME/./} - begin)) -ge 1500000 ] # proves that the disk was slow
+    read_some() { ls "$T/m/few" && cat "$T/m/bench/n1000" "$T/m/bench/n3000"; }
+    others_are_served_during read_some
+    [ "$(stat -c %s "$T/output")" -eq 6141 ]
+    [ "$(reads_of thread)" -ge 3 ]
+    [ "$(reads_of loop)" -eq 0 ]
 }

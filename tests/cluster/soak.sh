@@ -71,10 +71,10 @@ draw_replicas()
 }
 
 # Sleeps for a random time of up to two seconds.
-pause()
+linger()
 {
     draw 20
-    sleep "$((DRAWN / 10)).$((DRAWN % 10))"
+    sleep "$((DRAWN / 10)).$((DRAWN % 10))" # duration: of a fault, or of the time between two
 }
 
 in_netns_with_clock()
@@ -123,7 +123,7 @@ short_fault()
     0)
         say "kill -9 of $ONE"
         kill_replica "$ONE"
-        pause
+        linger
         start_replica "$ONE"
         ;;
     1)
@@ -142,13 +142,13 @@ short_fault()
     3)
         say "$ONE is frozen"
         kill -STOP "${PIDS[ONE]}"
-        pause
+        linger
         kill -CONT "${PIDS[ONE]}"
         ;;
     4)
         say "$ONE and $TWO are frozen"
         kill -STOP "${PIDS[ONE]}" "${PIDS[TWO]}"
-        pause
+        linger
         kill -CONT "${PIDS[ONE]}" "${PIDS[TWO]}"
         ;;
     5)
@@ -261,7 +261,7 @@ round()
         lose_disk
         ;;
     esac
-    pause
+    linger
     all_is_well
     ROUNDS=$((ROUNDS + 1))
 }

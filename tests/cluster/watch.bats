@@ -251,11 +251,12 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
         --exec 'echo begin >>"$LOADED"; while [ -e "$HOLD" ]; do sleep 0.05; done; cat "$QUORUMFS_FILE" >>"$LOADED"; echo >>"$LOADED"; echo end >>"$LOADED"'
     wait_for 5 loaded end
     # Changes that arrive less than 50 ms apart must not postpone the command forever.
-    for i in $(seq 1 50); do
-        ctl 1 set /conf "$i"
-        sleep 0.01
+    for ((i = 1000; i > 0; i--)); do
+        ctl 1 set /conf "early $i"
+        ! has_lines "$T/loaded" 5 || break
     done
     [ "$(grep -c begin "$T/loaded")" -ge 2 ]
+    ctl 1 set /conf 50
     wait_for 5 loaded 50
     # Changes during a run of the command cause one more run, with the newest data.
     touch "$HOLD"
@@ -276,7 +277,8 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     start_ensemble 1
     export LOADED=$T/loaded
     ctl 1 create /conf 0
-    watch exec 1 --exec 'echo begin >>"$LOADED"; sleep 0.5; echo end >>"$LOADED"' --debounce 1 /conf
+    slow='echo begin >>"$LOADED"; sleep 0.5; echo end >>"$LOADED"' # duration: a watcher that does not wait ends earlier
+    watch exec 1 --exec "$slow" --debounce 1 /conf
     wait_for 5 loaded begin
     end_watch
     loaded end
@@ -347,7 +349,8 @@ serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
             cat "$T/next" >"$T/a/conf.new"
             mv "$T/a/conf.new" "$T/a/conf"
         fi
-        [ $((i % 10)) -ne 0 ] || sleep 0.2
+        [ "$i" -ne 10 ] || wait_for 10 grep "this version is skipped" "$T/exec.err"
+        [ $((i % 12)) -ne 0 ] || wait_for 10 grep -x "good $i" "$T/seen"
     done
     wait_for 10 serves_text "good 40"
     wait_for 10 grep -x "good 40" "$T/seen"

@@ -68,7 +68,7 @@ class Browser:
         end = time.monotonic() + WAIT_S
         while (value := self.value(script)) is None or not is_right(value):
             assert time.monotonic() < end, f'{script} is still {value!r}; {self.problems}'
-            time.sleep(0.1)
+            time.sleep(0.1)  # poll
         return value
 
     def resize(self, width, height=900):

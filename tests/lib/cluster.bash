@@ -172,6 +172,9 @@ restart_replica()
     revive "$1"
 }
 
+# moves_on I COUNT: waits until replica I has applied COUNT more entries.
+moves_on() { wait_for 60 has_applied "$1" $(($(applied "$1") + $2)); }
+
 # wipe I: kills the replica and removes its data folder.
 wipe()
 {

@@ -22,6 +22,9 @@ export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 # A descriptor that never has data: `read -t` on it sleeps without starting a process.
 exec {IDLE}<> <(:)
 
+# pause SECONDS: sleeps without starting a process.
+pause() { read -r -t "$1" -u "$IDLE" || true; }
+
 ensemble_setup()
 {
     T=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-test.XXXXXX")
@@ -68,6 +71,15 @@ has_ended()
     done
 }
 
+# processor_ms PID: prints the processor time of the process so far.
+processor_ms()
+{
+    local stat fields
+    read -r stat <"/proc/$1/stat"
+    read -ra fields <<<"${stat##*) }"
+    echo $(((fields[11] + fields[12]) * 10))
+}
+
 # Sends SIGTERM, then SIGKILL after 5 s, and reaps the process if it is a child.
 end_process()
 {
@@ -76,7 +88,7 @@ end_process()
     kill -CONT "$pid" 2>/dev/null || true
     while kill -0 "$pid" 2>/dev/null && [ $tries -lt 100 ]; do
         tries=$((tries + 1))
-        read -r -t 0.05 -u "$IDLE" || true
+        pause "0.0$((tries < 5 ? 1 : 5))" # poll
     done
     kill -9 "$pid" 2>/dev/null || true
     wait "$pid" 2>/dev/null || true
@@ -107,7 +119,7 @@ wait_for()
             return 1
         fi
         tries=$((tries + 1))
-        read -r -t "0.$((tries < 8 ? 0 : tries < 24 ? 1 : 2))2" -u "$IDLE" || true
+        pause "0.$((tries < 8 ? 0 : tries < 24 ? 1 : 2))2" # poll
     done
 }
 
@@ -249,7 +261,7 @@ leader()
         for i in "${!PIDS[@]}"; do
             leader_by "$i" && return 0
         done
-        read -r -t 0.1 -u "$IDLE" || true
+        pause 0.1 # poll
     done
     return 1
 }

@@ -124,9 +124,6 @@ wait_all()
     done
 }
 
-# pause SECONDS: sleeps without starting a process.
-pause() { read -r -t "$1" -u "$IDLE" || true; }
-
 # watch DIRECTORY OUTPUT ARGUMENT...: starts inotifywait in the directory and waits until it watches; $! is its pid.
 # Each event becomes a line `EVENT PATH`.
 watch()
@@ -155,7 +152,7 @@ while not os.path.exists(f'{T}/done'):
     if changes >= 6 and not os.path.exists(f'{T}/seen'):
         changes = 0
         tell('seen')
-    time.sleep(0.0005 + len(data) / 2e8)
+    time.sleep(0.0005 + len(data) / 2e8)  # pace
 PYTHON
     reader=$!
     for function in "${@:3}"; do
@@ -253,6 +250,9 @@ lists()
 
 # is_figure MOUNT NAME VALUE
 is_figure() { read_figure "$1" "$2" && equals "$REPLY" "$3"; }
+
+# is_blocked PID: the process waits in a system call for the answer of a mount.
+is_blocked() { grep -qE 'fuse|request_wait_answer' "/proc/$1/wchan"; }
 
 # is_locked [-s] FILE: a new process cannot get the lock now.
 is_locked() { ! flock -n "$@" true; }

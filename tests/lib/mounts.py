@@ -71,7 +71,7 @@ def wait_until(condition, *arguments, seconds=PATIENCE):
     end, interval = time.monotonic() + seconds, 0.001
     while not condition(*arguments):
         assert time.monotonic() < end, ('timed out', condition, arguments)
-        time.sleep(interval)
+        time.sleep(interval)  # poll
         interval = min(interval * 1.2, 0.05)
 
 
@@ -82,6 +82,19 @@ def tell(name):
 
 def wait_to_be_told(name):
     wait_until(os.path.exists, f'{T}/{name}', seconds=10 * PATIENCE)
+
+
+def is_blocked(pid):
+    """True if the process waits in a system call for the answer of a mount."""
+    place = read(f'/proc/{pid}/wchan')
+    return b'fuse' in place or place == b'request_wait_answer'
+
+
+def wait_for_call(mount, function, *arguments):
+    """Runs the function, and waits until the mount has made a call to its replica."""
+    before = figure(mount, 'calls')
+    function(*arguments)
+    wait_until(lambda: figure(mount, 'calls') > before)
 
 
 def fork(function, *arguments):

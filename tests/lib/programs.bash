@@ -6,10 +6,9 @@
 #   under lock /l -- sh -c 'touch "$0"; exec sleep 1000' "$T/in";  launcher=$!
 #   wait_for 5 test -e "$T/in";  kill -9 "$(keeper_of "$launcher")";  ends_with 137 "$launcher"
 
-# The limit for an action that must happen "at once". It normally takes some hundredths of a second; one second is
-# promised.
+# An option for tests of what must happen at once, and not only when the session expires. It outlasts every wait_for.
 # shellcheck disable=SC2034 # for the bats files
-AT_ONCE_MS=$((1000 + BUSY_MS))
+LONG_SESSION=--session-timeout=600
 
 # under COMMAND ARGUMENT...: runs quorumctl in the background; $! is the launcher. Signals that nohup or bash would
 # ignore get their default action, as at a terminal.
@@ -46,20 +45,9 @@ hold()
     wait_for 10 test -s "$file"
 }
 
-# now: nanoseconds since 1970.
-now() { echo "${EPOCHREALTIME/./}000"; }
-
-# A program that appends the value of `now` to a file a hundred times a second, without starting a process each time.
+# A program that appends the nanoseconds since 1970 to a file a hundred times a second, without starting a process each time.
 # Example: under lock /l "${BEATS[@]}" FILE
-BEATS=(bash -c 'exec 9<> <(:); while :; do echo "${EPOCHREALTIME/./}000" >>"$0"; read -r -t 0.01 -u 9; done')
-
-# is_within MS FROM TO: TO is at most MS milliseconds after FROM. Both times come from `now`.
-is_within()
-{
-    [ $((($3 - $2) / 1000000)) -le "$1" ] && return 0
-    echo "took $((($3 - $2) / 1000000)) ms, not $1" >&2
-    return 1
-}
+BEATS=(bash -c 'exec 9<> <(:); while :; do echo "${EPOCHREALTIME/./}000" >>"$0"; read -r -t 0.01 -u 9; done') # pace
 
 # waiters N [I]: replica I counts N held and waiting locks over all sessions.
 waiters()

@@ -63,7 +63,7 @@ start_zookeeper()
         start_zookeeper_server "$i"
     done
     for ((i = 1; i <= n; i++)); do
-        if ! wait_for 60 zookeeper_serves "127.0.0.1:${ports[i - 1]}"; then
+        if ! wait_for 180 zookeeper_serves "127.0.0.1:${ports[i - 1]}"; then
             cat "$T/zookeeper$i/log" >&2
             return 1
         fi

@@ -3,6 +3,7 @@
 # Reading ahead: how many round trips a distant host needs, and what it must not fetch or show.
 
 load ../lib/mounts
+load ../lib/slow_clock
 
 : "${REPLICAS:=1}"
 
@@ -13,7 +14,8 @@ setup()
     OPTIONS="-o inotify=off" mount_tree a
 }
 
-# Mounts $B with empty caches, behind the counter of round trips.
+# Mounts $B with empty caches, behind the counter of round trips. Its clock is slow, because a mount reads further ahead
+# if answers are prompt, and defers a change of owner and mode only for 100 ms.
 mount_distant()
 {
     if [ -S "$T/distant" ]; then
@@ -22,7 +24,7 @@ mount_distant()
         in_background python3 -SP "$BATS_TEST_DIRNAME/distant.py" "$T/distant" "$T/1/sock" "$T/control"
         wait_for 10 test -S "$T/distant"
     fi
-    mount_with b -o session_timeout=60,timeo=60 "unix:$T/distant"
+    with_slow_clock mount_with b -o session_timeout=600 "unix:$T/distant"
 }
 
 # costs_at_most ROUND_TRIPS LINE: this line of shell succeeds, and waits at most this often for the replica.
@@ -39,10 +41,11 @@ sys.exit(status != 0 or round_trips > int(sys.argv[1]))
 PYTHON
 }
 
-is_cheap_when_cold() { mount_distant && costs_at_most "$@"; }
-
-# A busy machine can add round trips, because the mount keeps nothing unused for more than 10 s.
-cold_costs_at_most() { wait_for 60 is_cheap_when_cold "$@"; }
+cold_costs_at_most()
+{
+    mount_distant
+    costs_at_most "$@"
+}
 
 # make_sites SITES PARTS FILES: creates tree/siteN/partN/N, with 1,000 bytes in each file.
 make_sites()
@@ -66,8 +69,6 @@ make_sites()
     done
 }
 
-# The counter holds back pongs too, so the walk must end before the mount gives up its replica.
-# bats test_tags=timed
 @test "a tree of 1,000 files is listed in 12 round trips, and read in 20" {
     make_sites 5 10 20
     cold_costs_at_most 12 "exec ls -lR $B/tree >$T/found"
@@ -79,7 +80,6 @@ make_sites()
     cold_costs_at_most 20 "exec stat \$(cat $T/paths)"
 }
 
-# bats test_tags=timed
 @test "a large directory, and a tree with one file in each directory, are read ahead too" {
     make_sites 1 1 500
     cold_costs_at_most 14 "exec grep -r 0 $B/tree/site0/part0"
@@ -95,7 +95,6 @@ make_sites()
     [ "$(figure "$B" content_bytes)" -lt 4000 ]
 }
 
-# The mount defers owner and mode only for 100 ms, which a busy machine can exceed.
 @test "in a listed directory a new file costs 2 round trips, and sed -i costs 3" {
     echo old >"$A/conf"
     mount_distant
@@ -109,9 +108,9 @@ make_sites()
     rm "$B/new"
     costs_at_most 2 "echo again >$B/new"
     chown 1000:1001 "$B/conf"
-    wait_for 20 costs_at_most 3 "exec sed -i s/old/new/ $B/conf"
+    costs_at_most 3 "exec sed -i s/old/new/ $B/conf"
     # The kernel forgets the closed file, which costs a lookup.
-    wait_for 20 costs_at_most 4 "exec sed -i s/new$/newest/ $B/conf"
+    costs_at_most 4 "exec sed -i s/new$/newest/ $B/conf"
     sync "$A"
     has "$A/conf" newest
     prints "644 1000 1001" stat -c '%a %u %g' "$A/conf"

@@ -155,7 +155,7 @@ for round in range(20):
     try:
         put()
     finally:
-        threading.Timer(0.01, os.kill, (int(ARGS[0]), signal.SIGCONT)).start()
+        threading.Timer(0.01, os.kill, (int(ARGS[0]), signal.SIGCONT)).start()  # duration: a late host
     with open(f'{B}/f') as file:
         if error_of(fcntl.flock, file, LOCK_EX) == 0:
             assert os.fstat(file.fileno()).st_ino == os.stat(f'{A}/f').st_ino, round

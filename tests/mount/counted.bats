@@ -30,8 +30,7 @@ def content(path):
 def cost(code, name="requests"):
     """Returns the number of requests that the code causes, without those that read the count."""
     def count():
-        time.sleep(0.1)  # The kernel sends RELEASE in the background.
-        return figure(B, name)
+        return figure(B, name)  # The kernel has queued the RELEASE of each earlier close before this read.
     first, before = count(), count()
     exec(code, globals())
     return count() - before - (before - first)

@@ -108,7 +108,7 @@ static void pause_ns(uint64_t ns)
 {
     const struct timespec pause = {.tv_sec = (time_t)(ns / 1000000000u),
                                    .tv_nsec = (long)(ns % 1000000000u)};
-    (void)nanosleep(&pause, NULL);
+    (void)nanosleep(&pause, NULL); /* pace */
 }
 
 /* ---- one round ---- */

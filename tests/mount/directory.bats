@@ -12,7 +12,7 @@ children() { ctl 1 --json stat "$1" | sed -n 's/.*"children": *\([0-9]*\).*/\1/p
 # kilobytes PID FIELD: prints a memory figure from /proc/PID/status.
 kilobytes() { awk -v field="$2:" '$1 == field { print $2 }' "/proc/$1/status"; }
 
-@test "a directory of very many entries is listed whole in bounded memory, and renamed at once" {
+@test "a directory of very many entries is listed whole in bounded memory, and renamed as a whole" {
     start_ensemble 1
     mount_tree a
     mkdir "$A/d"
@@ -31,9 +31,9 @@ kilobytes() { awk -v field="$2:" '$1 == field { print $2 }' "/proc/$1/status"; }
     cut -d ' ' -f 1 "$T/made" | sort >"$T/expected"
     grep -v '^\.\.*$' "$T/listed" | sort | diff -q "$T/expected" - >/dev/null
     mkdir "$A/e"
-    begin=$(date +%s%N)
+    index=$(applied 1)
     mv "$A/d" "$A/e/f"
-    [ $((($(date +%s%N) - begin) / 1000000)) -lt $((1000 + BUSY_MS)) ]
+    [ $(($(applied 1) - index)) -le 5 ] # The replica makes a few entries of its own.
     [ "$(find "$A/e/f" -maxdepth 1 -name 'n-77-*' | wc -l)" -eq 1 ]
     echo "entries $entries, mount: $before kB before the listing, $after kB after it" >&8
 }

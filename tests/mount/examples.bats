@@ -67,7 +67,8 @@ kill_tree()
     roll()
     {
         PATIENCE=1 rolling-restart.sh "$MOUNT/restart/web" 2 'echo in >>"$T/turns"
-            until [ "$(grep -c in "$T/turns")" -ge 2 ]; do sleep 0.02; done; sleep 0.2' \
+            until [ "$(grep -c in "$T/turns")" -ge 2 ]; do sleep 0.02; done
+            sleep 0.2 # duration: lets a third host begin, if it can' \
             'echo out >>"$T/turns"'
     }
     run_all 6 roll

@@ -231,8 +231,8 @@ poll = select.poll()
 poll.register(fd, select.POLLIN)
 assert poll.poll(200) == []
 may_fail((EAGAIN,), os.read, fd, 100)
-threading.Timer(0.2, os.mkdir, [f'{B}/made']).start()
-assert poll.poll(5000) == [(fd, select.POLLIN)]
+threading.Timer(0.2, os.mkdir, [f'{B}/made']).start()  # duration: lets the poll begin
+assert poll.poll(1000 * PATIENCE) == [(fd, select.POLLIN)]
 assert b' created /made 0\n' in os.read(fd, 1000)
 # The first write sets the starting zxid.
 fd = os.open(events, O_RDWR)

@@ -23,7 +23,7 @@ def make(mount):
 pids = [fork(make, mount) for mount in [A, B] * 25]
 os.write(opener, bytes(50))
 for replica in ARGS:
-    time.sleep(os.urandom(1)[0] / 50000)
+    time.sleep(os.urandom(1)[0] / 50000)  # duration: chooses the step at which the replica dies
     os.kill(int(replica), 9)
 errors = [os.waitpid(pid, 0)[1] >> 8 for pid in pids]
 assert errors.count(0) == 1, errors
@@ -93,15 +93,16 @@ kill_in_turn()
 def count_up(mount):
     for _ in range(int(ARGS[0])):
         while error_of(os.mkdir, f'{mount}/lock'):
-            time.sleep(0.01)
+            time.sleep(0.01)  # poll
         write(f'{mount}/state', str(int(read(f'{mount}/state')) + 1))
-        time.sleep(0.03)  # The count lasts longer than the first change of the leader.
+        time.sleep(0.03)  # duration: the count lasts longer than the first change of the leader.
         os.rmdir(f'{mount}/lock')
 join(*[fork(count_up, mount) for mount in (A, B, A, B)])
 PYTHON
     local counters=$!
+    has_counted() { [ "$(<"$A/state")" -ge "$1" ]; }
     for round in 1 2; do
-        pause 0.3
+        wait_for 60 has_counted $((round * COUNTS / 2))
         change_leader
     done
     wait "$counters"
@@ -127,7 +128,7 @@ while not os.path.exists(f'{T}/stop'):
         print(number, int((time.monotonic() - begin) * 1000), flush=True)
     except OSError as error:
         print(error, file=sys.stderr)
-    time.sleep(0.04)
+    time.sleep(0.04)  # pace
 PYTHON
 }
 
@@ -148,7 +149,9 @@ check_acked()
     start_writer x "$A"
     start_writer y "$B"
     for round in 1 2 3; do
-        pause 0.5
+        for name in x y; do
+            wait_for 30 has_lines "$T/$name.acked" $(($(wc -l <"$T/$name.acked") + 3))
+        done
         old=$(leader)
         change_leader
     done
@@ -176,29 +179,31 @@ check_acked()
     check_acked x "$B"
 }
 
-# within MS COMMAND...: the command succeeds within this time.
-within()
+# at_once COMMAND...: the command succeeds without waiting for the mount's `timeo` of 3 s. Five runs make the
+# difference larger than any delay of a busy machine.
+at_once()
 {
-    local begin=${EPOCHREALTIME/./}
-    "${@:2}"
-    [ $(((${EPOCHREALTIME/./} - begin) / 1000)) -lt "$1" ]
+    local end=$((SECONDS + 5 * 3 - 1)) _
+    for _ in 1 2 3 4 5; do
+        "$@"
+    done
+    [ "$SECONDS" -lt "$end" ]
 }
-
-# at_once COMMAND...: checks that the command ends before the mount's `timeo` of 3 s.
-at_once() { within 2900 "$@"; }
 
 # put TEXT FILE: writes TEXT to FILE from a child shell, so that a failed redirection does not end the test.
 put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
 
-# bats test_tags=timed
 @test "without a majority reads work at once and writes fail with EROFS, first after timeo and then at once" {
     OPTIONS="-o timeo=3" mount_tree a 3 1 2
     echo before >"$A/f"
     mkdir "$A/d"
     ls "$A"
+    OPTIONS="-o hard" mount_tree b 3
+    sync "$B"
     kill_replica 1
     kill_replica 2
-    at_once prints before cat "$A/f"
+    prints before timeout 20 cat "$B/f" # A hard mount would wait for ever.
+    has "$A/f" before
     run ! put lost "$A/f"
     at_once fails_with "Read-only file system" mkdir "$A/new"
     at_once run ! put lost "$A/f"
@@ -213,10 +218,10 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
     kill_replica 3
     at_once df "$A"
     # Without any replica the mount answers from its cache or fails in time; it never hangs.
-    within 5000 run ls -l "$A"
+    run timeout 20 ls -l "$A"
+    [ "$status" -ne 124 ]
 }
 
-# bats test_tags=timed
 @test "without replicas cached reads work at once, writes get EROFS, lookups wait in parallel" {
     # A mount that has made a directory, or listed it, knows all its names and never asks a replica.
     ctl 1 create --dir /d
@@ -231,10 +236,12 @@ put() { sh -c 'echo "$1" >"$2"' sh "$@"; }
     stat "$A/unknown"
     kill -STOP "${PIDS[@]}"
     # Lookups of uncached names wait, but not for each other.
-    for i in 1 2 3 4; do
+    local end=$((SECONDS + 8 * 3 - 1))
+    for i in {1..8}; do
         in_background run ! stat "$A/unknown/other$i"
     done
-    within 9000 wait_all "${OTHERS[@]: -4}"
+    wait_all "${OTHERS[@]: -8}"
+    [ "$SECONDS" -lt "$end" ]
     at_once stat "$A/d/f"
     at_once cat "$A/d/f" "$A/d/link"
     at_once ls -l "$A/d"
@@ -260,7 +267,7 @@ fd = 4
 os.write(fd, b'lost')
 # A signal ends the waiting process, and the mount keeps working.
 child = subprocess.Popen(['sync', f'{A}/f'])
-time.sleep(0.3)
+wait_until(lambda: is_blocked(child.pid) or child.poll() is not None)
 begin = time.monotonic()
 kill(child.pid)
 assert time.monotonic() - begin < 4, 'not ended by a signal'
@@ -304,7 +311,7 @@ PYTHON
     in_background mkdir "$A/waits"
     local waits=$!
     ! timeout -s INT -k 5 0.5 mkdir "$A/given-up" || false # `run` would wait for the output of a blocked mkdir.
-    pause 2
+    pause 2 # duration: longer than timeo
     kill -0 "$waits"
     start_replica 1
     wait "$waits"
@@ -325,13 +332,16 @@ PYTHON
     wait_for 20 is_figure "$A" state ok
 }
 
-@test "without a majority a write to ctl ends in time, and a signal ends it at once" {
-    OPTIONS="-o timeo=20" mount_tree a 3
+@test "without a majority a signal ends a write to ctl long before timeo" {
+    OPTIONS="-o timeo=600" mount_tree a 3
     mount_tree b
     kill_replica 1
     kill_replica 2
     exec 7<>"$A/.quorumfs/ctl"
-    within 10000 run ! timeout -s INT 1 sh -c 'echo "create /y" >&7'
+    in_background sh -c 'echo "create /y" >&7'
+    wait_for 10 is_blocked $!
+    kill $!
+    wait_for 20 has_ended $!
     exec 7>&-
     start_replica 1
     start_replica 2

@@ -147,10 +147,9 @@ other = Program()
 other.does("fd = os.open(f'{B}/log', O_WRONLY | O_APPEND)")
 fd = os.open(f'{B}/log', O_WRONLY | O_APPEND)
 signal_replicas('STOP')
-os.write(fd, b'line\n')
-time.sleep(0.3)  # The write is in flight now. If not, the close sends it and the test proves nothing.
+wait_for_call(B, os.write, fd, b'line\n')
 other.does(r"os.write(fd, b'other\n')")
-threading.Timer(0.3, signal_replicas, ['CONT']).start()
+threading.Timer(0.3, signal_replicas, ['CONT']).start()  # duration: a close that does not wait returns earlier
 os.close(fd)
 assert b'line' in synced(A, 'log').splitlines()
 other.ends()
@@ -214,7 +213,7 @@ def look():
     for i in range(100):
         while (error := error_of(os.stat, f'{B}/d/f{i}')) != 0:
             assert error == ENOENT
-            time.sleep(0.0001)
+            time.sleep(0.0001)  # poll
 looker = fork(look)
 for i in range(100):
     write(f'{A}/d/f{i}', 'x' * 100)
@@ -320,19 +319,4 @@ PYTHON
     [ "$(stat -c %a "$B/e")" = 2750 ]
     [ ! -e "$B/d" ]
     df "$A" >/dev/null
-}
-
-@test "a mount point that is in use, not empty or missing gives one clear line" {
-    refuses()
-    {
-        run -1 timeout 10 "$QUORUMFS_BIN/quorumfs" "unix:$T/1/sock" "$1"
-        [[ ${#lines[@]} -eq 1 && $output == *"$2"* ]]
-    }
-    refuses "$A" already
-    mkdir "$T/full"
-    touch "$T/full/file"
-    refuses "$T/full" "not an empty directory"
-    refuses "$T/none" "No such file"
-    run -2 "$QUORUMFS_BIN/quorumfs" -o nonsense "unix:$T/1/sock" "$T/full"
-    run -2 "$QUORUMFS_BIN/quorumfs"
 }

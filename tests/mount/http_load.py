@@ -24,4 +24,4 @@ while not stopped:
         answer = f'FAILED {error}'
     print(f'{time.monotonic():.3f}', answer, flush=True)
     due += 1 / int(sys.argv[1])
-    time.sleep(max(0, due - time.monotonic()))
+    time.sleep(max(0, due - time.monotonic()))  # pace

@@ -46,9 +46,8 @@ compare_events()
         cd /
         sync "$B"
         wait_for 10 is_figure "$B" replay_waiting 0
-        pause 0.06
+        pause 0.06 # duration: the kernel does not merge events that a watcher has read
     done
-    pause 0.3
     for side in expected found; do
         wait_for 10 contains "$T/$side" "$1"
         normalize <"$T/$side" | grep -vE "$2" >"$T/$side.lines"
@@ -192,9 +191,11 @@ PYTHON
     watch "$T/quiet/w" "$T/events" -r .
     echo x >"$A/w/f"
     sync "$T/quiet"
-    pause 0.5
     has "$T/quiet/w/f" x
-    prints '' normalize <"$T/events"
+    is_figure "$T/quiet" replay_waiting 0
+    mkdir "$T/quiet/w/last" # A change of this host does cause an event.
+    wait_for 10 contains "$T/events" last
+    prints 'CREATE,ISDIR ./last' normalize <"$T/events"
 }
 
 @test "a directory that another host moves into a watched one can be used at once" {

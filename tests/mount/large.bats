@@ -139,7 +139,7 @@ PYTHON
     cmp "$T/f" "$B/f"
     random 20 "$T/g"
     in_background cp "$T/g" "$A/f"
-    pause 0.05
+    pause 0.05 # duration: chooses the step at which cp dies
     kill -9 $! || true
     wait $! || true
     sync "$A" "$B"
@@ -198,7 +198,7 @@ PYTHON
     random 20 "$T/f"
     cp "$T/f" "$A/f"
     in_background cp "$T/f" "$B/g"
-    pause 0.1
+    pause 0.1 # duration: chooses the step at which the mount dies
     kill_mount b
     wait $! || true
     cmp "$T/f" "$A/f"
@@ -222,10 +222,8 @@ PYTHON
 import threading
 fd = os.open(f'{B}/log', O_WRONLY | O_APPEND | O_CREAT)
 signal_replicas('STOP')
-for i in range(3):
-    os.write(fd, b'x' * 1000000)
-time.sleep(0.3)  # The publish is in flight now, in parts. If not, it includes the times.
-threading.Timer(0.3, signal_replicas, ['CONT']).start()
+wait_for_call(B, lambda: [os.write(fd, b'x' * 1000000) for _ in range(3)])
+threading.Timer(0.3, signal_replicas, ['CONT']).start()  # duration: lets the times overtake, if they can
 os.utime(f'{B}/log', (1000, 2000))
 os.close(fd)
 PYTHON

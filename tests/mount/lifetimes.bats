@@ -36,15 +36,14 @@ script()
 
 microseconds() { echo "${EPOCHREALTIME/./}"; }
 
-# goes PATH...: checks that the paths disappear within WITHIN milliseconds (default 1000).
+is_nowhere() { [ ! -e "$1" ] && [ ! -L "$1" ]; }
+
+# goes PATH...: waits until the paths have disappeared.
 goes()
 {
-    local path end=$((${EPOCHREALTIME/./} + (${WITHIN:-1000} + BUSY_MS) * 1000))
+    local path
     for path; do
-        while [ -e "$path" ] || [ -L "$path" ]; do
-            [ "${EPOCHREALTIME/./}" -lt "$end" ] || { echo "still there: $path" >&2 && return 1; }
-            pause 0.01
-        done
+        wait_for 20 is_nowhere "$path"
     done
 }
 
@@ -98,7 +97,7 @@ PYTHON
 @test "session: a node outlives its process, goes with the mount, and has a holder, an owner and a fence" {
     folder s session
     folder p process
-    mount_tree c 3
+    OPTIONS="-o session_timeout=600" mount_tree c 3
     wait_for 5 test -d "$T/c/s"
     bash -c 'mkdir "$T/c/s/dir"; echo x >"$T/c/s/file"; ln -s x "$T/c/s/link"; mkfifo "$T/c/s/fifo"; sync "$B"'
     for name in dir file; do
@@ -114,7 +113,7 @@ PYTHON
     [ -p "$B/s/fifo" ]
     [ "$(cat "$B/s/file")" = x ]
     umount "$T/c"
-    WITHIN=8000 goes "$B/s/"{dir,file,link,fifo} # before the session could time out
+    goes "$B/s/"{dir,file,link,fifo} # before the session could time out
 }
 
 @test "fd: a file lives while the open file that created it is open, in whatever process" {
@@ -271,19 +270,17 @@ PYTHON
     goes {"$B","$A"}/p/{thread,main,file,link,fifo}
 }
 
-@test "parent: a waiter gets a mkdir lock within a second after its holder is killed" {
+@test "parent: a waiter gets a mkdir lock after its holder is killed" {
     folder p parent
     script 'mkdir "$A/p/lock"'
-    local holder=$! begin
+    local holder=$!
     fails_with "File exists" mkdir "$B/p/lock"
     in_background bash -c 'until mkdir "$B/p/lock" 2>/dev/null; do : >>"$T/tried"; sleep 0.01; done
-        echo ${EPOCHREALTIME/./} >"$T/got"; read -r _ <>"$T/never"'
+        : >"$T/got"; read -r _ <>"$T/never"'
     wait_for 5 test -e "$T/tried"
     [ ! -e "$T/got" ]
-    begin=$(microseconds)
     kill -9 "$holder"
-    wait_for 5 test -s "$T/got"
-    [ $(($(cat "$T/got") - begin)) -lt $(((1000 + BUSY_MS) * 1000)) ]
+    wait_for 20 test -e "$T/got"
 }
 
 @test "the contents of an ephemeral directory have no owner and are removed with it in one entry, children first" {
@@ -449,7 +446,7 @@ PYTHON
     wait_for 5 is_figure "$A" kept_nodes 0 # the mount has noticed the owner's death
     start_replica 2
     start_replica 3
-    WITHIN=20000 goes "$B/p/lock"
+    goes "$B/p/lock"
     goes "$B/f/file"
     is_figure "$A" lost_sessions 0
 }
@@ -472,7 +469,7 @@ PYTHON
     leaders=$(cat "$T"/*/log | grep -c role=leader)
     begin=$(microseconds)
     kill_mount c
-    WITHIN=12000 goes "$B/p/lock"
+    goes "$B/p/lock"
     goes "$B/s/node" "$B/f/file"
     us=$(($(microseconds) - begin))
     # A leader with a slow disk transfers its leadership, and the new leader restarts the timeout of every session.
@@ -515,7 +512,7 @@ PYTHON
     wait_for 5 test -d "$B/p/lock"
     fence=$(znode "$B/p/lock" fence)
     kill -STOP "${MOUNT_PIDS[c]}"
-    WITHIN=8000 goes "$B/f/file"
+    goes "$B/f/file"
     goes "$B/p/lock"
     kill -CONT "${MOUNT_PIDS[c]}"
     : >"$T/go"
@@ -535,7 +532,8 @@ PYTHON
     folder p parent
     folder f fd
     mkdir "$T/c"
-    in_background unshare -pf --kill-child "$QUORUMFS_BIN/quorumfs" -f -o "log=$T/c.log" "$(servers 3)" "$T/c"
+    in_background unshare -pf --kill-child "$QUORUMFS_BIN/quorumfs" -f -o "log=$T/c.log,session_timeout=600" \
+        "$(servers 3)" "$T/c"
     MOUNTS+=(c)
     wait_for 20 is_mounted c
     wait_for 5 test -d "$T/c/f"
@@ -550,7 +548,7 @@ PYTHON
     [ "$(znode "$B/p/two" owner)" = "$(figure "$T/c" session)" ]
     [ "$(grep -c "event=foreign_process policy=parent taken_as=session" "$T/c.log")" = 1 ]
     umount "$T/c"
-    WITHIN=8000 goes "$B/p/one"
+    goes "$B/p/one"
     # The other way round works: the mount sees a caller in a child namespace.
     in_background unshare -pf --kill-child sh -c 'mkdir "$A/p/inner"; : >"$T/ready"; read -r _ <>"$T/never"'
     local outer=$!

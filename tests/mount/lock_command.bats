@@ -102,7 +102,7 @@ has_locks() { "$QUORUMFS_BIN/quorumctl" locks "$A/file" | prints "$1" grep -cE '
 @test "quorumctl locks lists holders and waiters of every kind of lock, with host and time" {
     local host begin
     host=$(hostname)
-    begin=$(now)
+    begin=$(date +%s%N)
     in_background flock --no-fork "$A/file" sleep 1000
     local holder=$!
     wait_for 10 has_locks 1
@@ -114,7 +114,7 @@ has_locks() { "$QUORUMFS_BIN/quorumctl" locks "$A/file" | prints "$1" grep -cE '
         "holds flock $host flock,waits flock $host quorumctl,waits flock $host flock" ]
     [ "$(query '.locks[0].pid')" -eq "$holder" ]
     query '.locks[].since_ns' | while read -r since; do
-        ((since >= begin - 1000000000 && since <= $(now)))
+        ((since >= begin - 1000000000 && since <= $(date +%s%N)))
     done
     # Also check the listing of an fcntl lock, and of a directory that serves as a lock.
     start_python <<<"fcntl.lockf(os.open(f'{B}/file', O_RDWR), LOCK_EX, 10, 5); time.sleep(1000)"

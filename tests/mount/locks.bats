@@ -61,7 +61,7 @@ hold()
     waiter=$!
     wait_for 10 waiters 2
     kill_replica 2
-    pause 1
+    wait_for 10 is_figure "$B" reconnects 1
     start_replica 2
     wait_for 10 serves 2
     [ ! -e "$T/got" ]
@@ -83,7 +83,7 @@ hold()
     until=$((SECONDS + 4)) # twice as long as any lease
     while [ "$SECONDS" -lt "$until" ]; do
         run ! flock -n 9
-        pause 0.1
+        pause 0.1 # poll
     done
     kill -CONT "${PIDS[1]}" "${PIDS[2]}"
     wait_for 10 grep -q '^leader [1-9]' "$T/c/.quorumfs/status"
@@ -162,9 +162,10 @@ PYTHON
     wait_for 5 is_figure "$A" leader 0
     : >"$T/go"
     wait_for 10 test -e "$T/unlocking"
-    pause 0.3
-    kill -9 "$holder"
-    pause 0.3 # the mount ignores a signal to a waiting caller for this long
+    waits_or_has_ended() { has_ended "$holder" || is_blocked "$holder"; }
+    wait_for 10 waits_or_has_ended
+    kill -9 "$holder" || true
+    wait_for 30 has_ended "$holder"
     kill -CONT "${PIDS[2]}" "${PIDS[3]}"
     flock -w 8 "$B/file" true
 }
@@ -214,7 +215,7 @@ def lock_and_leave_a_child(name, command):
     """Returns a child of a process that has locked the file and been killed."""
     parent = Program()
     parent.does(f"fcntl.fcntl(os.open('{A}/{name}', O_RDONLY), {command}, lock_range(fcntl.F_RDLCK))")
-    parent.does("write(f'{T}/child', str(fork(time.sleep, 60)))")
+    parent.does("write(f'{T}/child', str(fork(time.sleep, 1000)))")
     assert not is_free(name)
     kill(parent.pid)
     return int(read(f'{T}/child'))
@@ -392,7 +393,8 @@ PYTHON
     : >"$T/go"
     kill -CONT "$holder" "${MOUNT_PIDS[c]}"
     wait "$holder"
-    pause 0.5
+    wait_for 10 is_figure "$T/c" unpublished 0
+    sync "$T/c" "$B"
     has "$B/file" theirs
     [ "$(znode "$B/file" version)" = "$version" ]
     hold "$B/file"
@@ -436,8 +438,7 @@ PYTHON
 fd = os.open(f'{T}/c/file', O_WRONLY | O_APPEND)
 fcntl.flock(fd, LOCK_EX)
 wait_to_be_told('go')
-os.write(fd, b'first\n')
-time.sleep(0.3)  # The mount publishes lines by itself. The next one waits for the first.
+wait_for_call(f'{T}/c', os.write, fd, b'first\n')  # The next line waits for this one.
 os.write(fd, b'mine\n')
 tell('written')
 time.sleep(1000)

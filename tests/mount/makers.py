@@ -47,7 +47,7 @@ def path(side, pair, number):
 def make(pair, side):
     for number in range(NAMES_MAX):
         while get(pair, 1 - side)[1] + AHEAD_MAX < number:
-            time.sleep(0.001)
+            time.sleep(0.001)  # poll
         put(pair, side, UNDER_WAY, number)
         TABLE[place(pair, side) + STATE + number] = error_of(os.mkdir, path(side, pair, number)) + 1
         put(pair, side, ANSWERED, number)

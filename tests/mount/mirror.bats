@@ -350,7 +350,7 @@ follows_random_changes()
         start_python <<'PYTHON'
 while (data := read(f'{B}/file')) != b'saved\n':
     assert data == b'changed\n'
-    time.sleep(0.001)
+    time.sleep(0.001)  # poll
 PYTHON
         reader=$!
         watch "$B" "$T/events" -e moved_to .
@@ -461,11 +461,11 @@ PYTHON
 while True:
     for name, size in ('a', 9000), ('b', 70000), ('c', 1500000), ('d', 9000):
         write(f'{A}/etc/{name}', os.urandom(size))
-    time.sleep(0.01)
+    time.sleep(0.01)  # pace
 PYTHON
     writer=$!
     # The tree changes between each request of the mirror and its answer.
-    slow_down() { while kill -STOP "$1" && sleep 0.05 && kill -CONT "$1"; do sleep 0.001; done; }
+    slow_down() { while kill -STOP "$1" && sleep 0.05 && kill -CONT "$1"; do sleep 0.001; done; } # duration: a slow host
     in_background slow_down "${MOUNT_PIDS[b]}"
     local brake=$! round
     for round in 1 2 3; do

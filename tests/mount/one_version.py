@@ -118,13 +118,20 @@ def keep_writing(paths, stop, chance):
             file.write(data[7:])
 
 
-def keep_reading(paths, reads, chance):
+def keep_reading(paths, reads, chance, promised_seconds):
+    """Checks each read that takes less than `promised_seconds`."""
     seen, end = set(), time.monotonic() + 60
     while reads > 0 or len(seen) < 10:
         way, path = chance.choice(WAYS), chance.choice(paths)
-        data = read_by(way, path)
-        assert data and data == version(data[0]), (way, path, len(data), set(data))
-        assert len(seen) >= 10 or time.monotonic() < end, 'the readers see no changes'
+        begin = time.monotonic()
+        assert len(seen) >= 10 or begin < end, 'the readers see no changes'
+        try:
+            data = read_by(way, path)
+            assert data and data == version(data[0]), (way, path, len(data), set(data))
+        except AssertionError:
+            if time.monotonic() - begin < promised_seconds:
+                raise
+            continue
         seen.add(data[0])
         reads -= 1
 
@@ -139,11 +146,13 @@ def case_crowd(reads, bind_mounts=0):
         write(f'{A}/{name}', version(1))
     sync(B)
     paths = [f'{B}/{name}' for name in names] + [bind(f'{B}/{name}') for name in names[:bind_mounts]]
+    # An open through a bind mount waits only so long for the readers of the old content.
+    promised_seconds = 0.2 if bind_mounts else float('inf')
     stop = mmap.mmap(-1, 1)
     writers = [fork(keep_writing, files, stop, Random(seed))
                for files in ([f'{A}/remote1', f'{A}/remote2'], [f'{B}/local'])]
     try:
-        join(*[fork(keep_reading, paths, reads // 4, Random(seed + i)) for i in range(4)])
+        join(*[fork(keep_reading, paths, reads // 4, Random(seed + i), promised_seconds) for i in range(4)])
     finally:
         stop[0] = 1
     join(*writers)

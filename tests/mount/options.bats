@@ -64,7 +64,7 @@ FSTAB
         mount -s -t quorumfs -o colour=red,nodiratime '$servers' '$T/m'
         touch '$T/m/f'
         umount '$T/m'
-        unshare -m sleep 60 & other=\$!
+        unshare -m sleep 1000 & other=\$!
         trap 'kill \$other' EXIT
         while [ \$(readlink /proc/\$other/ns/mnt) = \$(readlink /proc/self/ns/mnt) ]; do sleep 0.01; done
         mount -N \$other -t quorumfs '$servers' '$T/m'

@@ -89,7 +89,7 @@ def hold(told, name, lock, use):
             os.write(told, b'%d %.6f %.6f %d\n' % (number_of_error, answered, begun, number))
         if number_of_error == EIO:
             break
-        time.sleep(0.002)
+        time.sleep(0.002)  # pace
     # The error is permanent: every later call fails, including close().
     for last in (lambda: os.pread(file, 1, 0), lambda: os.pwrite(file, b'late', 0),
                  lambda: os.fsync(file), lambda: os.close(file)):

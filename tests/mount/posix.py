@@ -48,7 +48,7 @@ def moved(paths, function, *arguments):
         if os.path.lexists(path):
             os.utime(path, ns=(past, past), follow_symlinks=False)
     before = {p: os.lstat(p) for p in paths if os.path.lexists(p)}
-    time.sleep(0.012)
+    time.sleep(0.012)  # duration: a tick of the clock for file times
     result = attempt(function, *arguments)
     words = []
     for path in paths:

@@ -29,8 +29,6 @@ one_version() { timeout 900 python3 -S "$BATS_TEST_DIRNAME/one_version.py" "$@";
     one_version crowd "${CROWD_READS:-4000}"
 }
 
-# An open through a bind mount waits only 0.2 s for the readers of the old content.
-# bats test_tags=timed
 @test "one version: no read is mixed while some readers come through a bind mount" {
     one_version crowd 1000 1
 }
@@ -187,14 +185,14 @@ def append(host, name):
     log = os.open(f'{host}/log', O_WRONLY | O_APPEND)
     for i in range(int(ARGS[0])):
         os.write(log, f'{name} {i}\n'.encode())
-        os.fsync(log) if i % 3 == 0 and host == B else time.sleep(0.0005)
+        os.fsync(log) if i % 3 == 0 and host == B else time.sleep(0.0005)  # pace
     os.close(log)
 write(f'{A}/log')
 sync(B)
 follower, seen = os.open(f'{A}/log', O_RDONLY), b''
 writers, end = [fork(append, A, 'near'), fork(append, B, 'far')], time.monotonic() + 3 * PATIENCE
 while seen.count(b'\n') < 2 * int(ARGS[0]) and time.monotonic() < end:
-    seen += os.read(follower, 9999) or time.sleep(0.0002) or b''
+    seen += os.read(follower, 9999) or time.sleep(0.0002) or b''  # poll
 join(*writers)
 assert seen == synced(A, 'log')
 PYTHON
@@ -294,7 +292,7 @@ appender = fork(append)
 near = os.open(f'{A}/f', O_RDONLY)
 while len(pages := mmap.mmap(near, 0, mmap.MAP_SHARED, mmap.PROT_READ)) < 9000 + 150 * 4100:
     assert len(pages) == 9000 or pages[-1:] == b'a'
-    time.sleep(0.001)
+    time.sleep(0.001)  # poll
 join(appender)
 PYTHON
 }
@@ -390,9 +388,9 @@ PYTHON
     python <<'PYTHON'
 writer = Program()
 for name in range(60):
-    writer.begins(f"with open('{A}/{name}', 'wb') as file: time.sleep({name % 3 / 200}); file.write(b'token')")
+    writer.begins(f"with open('{A}/{name}', 'wb') as file: time.sleep({name % 3 / 200}); file.write(b'token')")  # duration: a slow writer
     while not os.path.exists(f'{B}/{name}'):
-        time.sleep(0.0002)
+        time.sleep(0.0002)  # poll
     # The file may be empty only if its writer was delayed for more than a second.
     assert read(f'{B}/{name}') == b'token' or time.time() - os.stat(f'{B}/{name}').st_atime > 1, name
     assert writer.result() == 0

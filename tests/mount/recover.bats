@@ -88,7 +88,7 @@ PYTHON
     mv "$T/new" "$T/quorumfs"
     kill -HUP "${HOLDERS[c]}"
     wait_for 10 grep -q "event=signal number=1" "$T/c.log"
-    pause 0.3
+    pause 0.3 # duration: several checks of the mount, whether it can hand over
     [ "$(server_of c)" = "$old" ]
     kill "$lock"
     renewed() { grep -q event=renewed "$T/c.log" && cat "$T/c/log"; }
@@ -197,7 +197,7 @@ file, folder, gone = (handle_of(f'{A}/{name}') for name in ('d/e/f', 'd/e', 'gon
 os.kill(int(ARGS[0]), 9)
 while error := error_of(os.remove, f'{A}/gone'):
     assert error == ENOTCONN
-    time.sleep(0.01)
+    time.sleep(0.01)  # poll
 for mount in A, B:
     fd = open_handle(mount, file, O_RDWR)
     assert os.read(fd, 100).startswith(b'text')
@@ -238,16 +238,13 @@ PYTHON
 }
 
 @test "locks of a mount whose program was killed are free for others at once" {
-    local begin us
-    in_background flock --no-fork "$A/lock" sleep 1000
+    OPTIONS="-o session_timeout=600" mount_tree c
+    in_background flock --no-fork "$T/c/lock" sleep 1000
     wait_for 10 is_locked "$B/lock"
-    kill_server a
-    begin=${EPOCHREALTIME/./}
-    timeout 20 flock "$B/lock" true
-    us=$((${EPOCHREALTIME/./} - begin))
-    [ "$us" -lt $((3000000 + BUSY_MS * 1000)) ]
+    kill_server c
+    timeout 60 flock "$B/lock" true
     # The first mount also no longer considers the lock held.
-    run -0 timeout 10 flock -n "$A/lock" true
+    run -0 timeout 10 flock -n "$T/c/lock" true
 }
 
 @test "name changes in progress at a restart succeed or give ETIMEDOUT, never EEXIST for the caller's own node" {

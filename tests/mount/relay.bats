@@ -117,9 +117,8 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     ends_with 0 "$waiter"
 }
 
-# bats test_tags=timed
 @test "the program ends before its lock is free, although the mount is frozen" {
-    guest_holds lock --session-timeout 2 "$K/team/l"
+    guest_holds lock --session-timeout 8 "$K/team/l"
     local holder=$!
     kill -STOP "${MOUNT_PIDS[k]}"
     run ctl_any lock --wait 30 /team/l -- test ! -e "/proc/$(<"$T/out/pid")"

@@ -87,7 +87,7 @@ is_refused()
     as 1000 sh -c "umask 777; echo kept >'$A/own/shut'"
     wait_for 5 has "$B/own/shut" kept
     as 1000 cp -a /etc/hostname "$A/own/copy"
-    as 1000 sh -c "(exec 9>>'$A/own/f'; echo two >&9; sleep 0.1 & exit) & wait"
+    as 1000 sh -c "(exec 9>>'$A/own/f'; echo two >&9; sleep 0.1 & exit) & wait" # duration: a child that outlives the writer
     wait_for 5 has "$B/own/f" $'one\ntwo'
     echo three >"$B/own/f"
     wait_for 5 prints three as 1000 cat "$A/own/f"

@@ -345,7 +345,7 @@ a, b, moves = sys.argv[1:]
 def move():
     for i in range(int(moves)):
         os.rename(*[f'{a}/one/dir', f'{a}/two/dir'][::1 - i % 2 * 2])
-        time.sleep(0.005)
+        time.sleep(0.005)  # pace
 mover = multiprocessing.Process(target=move, daemon=True)
 mover.start()
 calls = os.stat, lambda path: open(path).close(), lambda path: os.listdir(os.path.dirname(path))

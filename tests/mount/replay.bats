@@ -107,20 +107,21 @@ while True:
     write(f'{A}/d/f', 'x')
     os.rename(f'{A}/d/f', f'{A}/d/g')
     os.unlink(f'{A}/d/g')
-    time.sleep(0.005)
+    time.sleep(0.005)  # pace
 PYTHON
     local writer=$!
+    has_two_workers() { [ "$(pgrep -cP "$zygote")" -eq 2 ]; }
     are_replaced() { [ "$(pgrep -P "$zygote" | grep -cvxF "$killed")" -eq 2 ]; }
     for round in 1 2; do
         zygote=$(pgrep -P "${MOUNT_PIDS[b]}" | head -n 1)
-        pause 0.1
+        wait_for 10 has_two_workers
         killed=$(pgrep -P "$zygote")
         kill -9 $killed
         wait_for 5 are_replaced
         wait_for 5 has_lines "$T/events" $(($(wc -l <"$T/events") + 1))
     done
     for round in 1 2 3; do
-        pause "0.$((RANDOM % 20 + 10))"
+        pause "0.$((RANDOM % 20 + 10))" # duration: chooses the step at which the mount dies
         kill_mount b
         wait_for 10 nothing_hangs
         umount "$B" || umount -l "$B"
@@ -150,7 +151,7 @@ def keep_writing():
                     (os.rename, 'f', 'g'), (os.unlink, 'g'):
             error_of(*call)
         shared[0] = min(shared[0] + 1, 255)
-        time.sleep(0.005)
+        time.sleep(0.005)  # pace
 
 writer, rounds = fork(keep_writing), 0
 try:
@@ -158,12 +159,12 @@ try:
         assert rounds < 2000
         os.rename(f'{B}/d', f'{B}/others/d')
         os.symlink(f'{T}/victim', f'{B}/d')
-        time.sleep(0.01)
+        time.sleep(0.01)  # duration: replays meet the link
         os.unlink(f'{B}/d')
         os.rename(f'{B}/others/d', f'{B}/d')
     for _ in range(20):
         libc('mount', f'{T}/victim', f'{B}/d', None, MS_BIND, None)
-        time.sleep(0.02)
+        time.sleep(0.02)  # duration: replays meet the other file system
         error_of(libc, 'umount', f'{B}/d')  # The bind mount may have vanished; see docs/reference/filesystem.md.
 finally:
     shared[1] = 1
@@ -208,7 +209,7 @@ events_come()
         echo "$i" >"$B/two/f"
         mv "$B/two/f" "$B/two/g"
         rm "$B/two/g"
-        pause 0.05
+        pause 0.05 # pace
     done
     kill -CONT "$zygote"
     events_come three

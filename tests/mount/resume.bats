@@ -157,7 +157,7 @@ made = 0
 while os.path.exists(f'/proc/{server}') or (count := count - 1) > 0:
     os.mkdir(f'{A}/d/{made}')
     made += 1
-    time.sleep(0.005)
+    time.sleep(0.005)  # pace
 write(f'{T}/expected', ''.join(f'CREATE,ISDIR ./{i}\n' for i in range(made)))
 PYTHON
     wait_for 30 has_lines "$T/events" "$(wc -l <"$T/expected")"

@@ -218,7 +218,7 @@ for number, change in enumerate((["chown", "1000"], ["chgrp", "1000"],
     try:
         os.chmod(f"{B}/{name}", 0o600)
         command = subprocess.Popen(change + [f"{A}/{name}"])
-        time.sleep(0.1)
+        time.sleep(0.1)  # duration: gives the change time to overtake
     finally:
         os.kill(replica, signal.SIGCONT)
     assert command.wait() == 0

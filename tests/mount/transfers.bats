@@ -19,11 +19,12 @@ setup()
 # mount_far TIMEO
 mount_far() { mount_with b -o "timeo=$1,session_timeout=60" "unix:$T/valve.sock"; }
 
+# be_impatient [TIMEO]
 be_impatient()
 {
     umount "$B"
     wait "${HOLDERS[b]}"
-    mount_far 1
+    mount_far "${1:-1}"
 }
 
 PRELUDE="
@@ -95,9 +96,8 @@ join(mapper)
 PYTHON
 }
 
-# bats test_tags=timed
 @test "a chunk that keeps arriving may take longer than timeo" {
-    be_impatient
+    be_impatient 3
     python <<'PYTHON'
 data = make('f', 1)
 os.stat(f'{B}/f')
@@ -105,7 +105,7 @@ stop()
 reader = fork(lambda: read(f'{B}/f') == data or sys.exit(1))
 for _ in range(16):
     count[1] += 65536
-    time.sleep(0.15)  # This is the speed of the link.
+    time.sleep(0.3)  # duration: the speed of the link
 go_on()
 join(reader)
 PYTHON

@@ -107,7 +107,7 @@ static void lock(void)
     }
     while (mkdir("lock", 0755) != 0) {
         fail_if(errno != EEXIST, "mkdir lock");
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, NULL); /* poll */
     }
 }
 

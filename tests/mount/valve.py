@@ -24,7 +24,7 @@ def copy(source: socket.socket, sink: socket.socket, count: memoryview | None) -
     with contextlib.suppress(OSError):
         while data := source.recv(65536):
             while count is not None and 0 < count[1] <= count[0]:
-                time.sleep(0.005)
+                time.sleep(0.005)  # poll
             if count is not None:
                 count[0] += len(data)
             sink.sendall(data)

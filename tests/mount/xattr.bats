@@ -81,10 +81,9 @@ PYTHON
     [ "$(value "$B/f" user.color)" = blue ]
     [ "$(names "$B/f")" = "$(printf 'user.binary\nuser.color')" ]
     [ "$(getfattr --absolute-names --only-values -n user.binary "$B/f" | od -An -tx1)" = " 00 01 ff 00" ]
-    before=$(stat -c %Z "$B/f")
-    pause 1
+    before=$(stat -c %.9Z "$B/f")
     setfattr -x user.color "$B/f"
-    [ "$(stat -c %Z "$B/f")" -gt "$before" ]
+    [[ $(stat -c %.9Z "$B/f") > $before ]]
     sync "$A"
     [ "$(names "$A/f")" = user.binary ]
     end_replicas
