@@ -4,6 +4,7 @@
 # replicas.
 
 load ../lib/mounts
+load ../lib/slow_clock
 own_replicas
 
 PRELUDE='os.chdir(A)'
@@ -38,34 +39,59 @@ PYTHON
     [ ! -e "$T/h/new" ]
 }
 
+# Mounts $B with a slow clock. It takes a frozen replica for busy during ten seconds.
+mount_patient() { with_slow_clock mount_with b -o inotify=off,session_timeout=600 "$(servers)"; }
+
 @test "no EINTR: a handled signal does not interrupt a request to a busy replica" {
-    kill -STOP "${PIDS[1]}"
-    # The replica stays frozen for longer than the grace period for signals, but too briefly to count as unresponsive.
-    in_background sh -c 'sleep 0.4 && kill -CONT "$0"' "${PIDS[1]}"
-    python <<'PYTHON'
+    local pid
+    start_python <<'PYTHON'
 import signal
-signal.signal(signal.SIGALRM, lambda number, frame: None)
-signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
-os.mkdir("d")
-signal.setitimer(signal.ITIMER_REAL, 0)
+signal.signal(signal.SIGUSR1, lambda number, frame: None)
+tell('ready')
+wait_to_be_told('go')
+os.mkdir(f'{B}/d')
 PYTHON
-    [ -d "$A/d" ]
+    pid=$!
+    wait_for 10 test -e "$T/ready"
+    mount_patient
+    ls "$B"
+    kill -STOP "${PIDS[1]}"
+    : >"$T/go"
+    wait_for 10 is_blocked "$pid"
+    kill -USR1 "$pid"
+    pause 3 # duration: longer than the grace period for signals, which is 2 s on the slow clock
+    kill -CONT "${PIDS[1]}"
+    wait "$pid"
+    [ -d "$B/d" ]
 }
 
-# bats test_tags=timed
 @test "a fatal signal ends a program's wait for a busy replica" {
-    local signal pid end
+    local signal
+    mount_patient
     kill -STOP "${PIDS[1]}"
-    end=$((SECONDS + 5)) # far less than timeo
     for signal in TERM ABRT; do
-        in_background env -C "$A" /usr/bin/mkdir "waits-$signal"
-        pid=$!
-        pause 0.3 # let mkdir block in its system call
-        kill -s "$signal" "$pid"
-        ! wait "$pid" || false
+        in_background env -C "$B" /usr/bin/stat "$signal"
+        wait_for 10 is_blocked $!
+        kill -s "$signal" $!
     done
-    [ $SECONDS -lt "$end" ]
+    wait_for 20 has_ended "${OTHERS[0]}"
+    wait_for 20 has_ended "${OTHERS[1]}"
+    run ! contains "$T/b.log" replica_left
     kill -CONT "${PIDS[1]}"
+}
+
+@test "a signal ends a change without an answer, and other programs still wait for timeo" {
+    OPTIONS="-o timeo=600" mount_tree b
+    ls "$B"
+    kill -STOP "${PIDS[1]}"
+    in_background mkdir "$B/killed"
+    wait_for 10 is_blocked $!
+    kill $!
+    wait_for 20 has_ended $!
+    in_background mkdir "$B/patient"
+    wait_for 10 is_blocked $!
+    kill -CONT "${PIDS[1]}"
+    wait $!
 }
 
 @test "ENOENT: nothing can be created in a working directory that any host has removed" {

@@ -274,8 +274,9 @@ static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct task *task = arg;
     task->mark = task->mount->change_count;
-    /* A call with its own short timeout can fail without an outage, so do not record its result. */
-    if (task->call_ms == 0) {
+    /* A call with its own short timeout, or one that a signal cancels, can fail long before `timeo`. Its result must
+     * not make other calls fail at once. */
+    if (task->call_ms == 0 && task->signalled_ms == 0) {
         mount_note_outage(task->mount, err);
     }
     if (is_dead(task)) {
