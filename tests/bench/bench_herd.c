@@ -14,7 +14,7 @@
  *   check       waits until each host is attached, and counts what the hosts have lost and where they are
  *
  * The hosts share one thread, so each waits while the others work. `check` prints the longest such wait as stalled_ms. A
- * move takes five turns. So on a busy machine, stalls above a second cost leases that real hosts would keep.
+ * move takes several turns, so on a busy machine long stalls cost leases that real hosts would keep.
  */
 #include <err.h>
 #include <inttypes.h>
