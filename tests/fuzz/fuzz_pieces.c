@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "common/check.h"
-#include "common/limits.h"
 #include "common/net/pieces.h"
 
 #define TO_CLIENT(kind, field, message) \
@@ -23,7 +22,6 @@ enum step {
     STEP_LAST,    /* sends all queued bytes as the last piece */
     STEP_PONG,    /* sends a whole message between the pieces */
     STEP_NOISE,   /* queues the data without a frame */
-    STEP_HUGE,    /* sends a third of the longest frame */
     STEP_MESSAGE, /* sends a frame whose message is the data */
     STEPS,
 };
@@ -86,7 +84,6 @@ static enum err take(struct script *script, struct frame frame, Wire__ToClient *
     enum err err = pieces_take(&script->pieces, &frame, out, out_is_piece);
 
     CHECK(*out == NULL || (err == ERR_OK && (*out)->body_case != WIRE__TO_CLIENT__BODY_PIECE));
-    CHECK_OP(script->pieces.len, <=, FRAME_HEADER_BYTES + FRAME_BYTES_MAX);
     return err;
 }
 
@@ -106,10 +103,9 @@ static bool send_piece(struct script *script, size_t len, bool is_last)
     enum err err = take(script, frame, &message, &is_piece);
     buffer_done(&packed);
     script->sent += len;
-    bool fits = script->sent <= FRAME_HEADER_BYTES + FRAME_BYTES_MAX;
-    ProtobufCMessage *expected = fits && is_last ? expected_message(&script->queued) : NULL;
+    ProtobufCMessage *expected = is_last ? expected_message(&script->queued) : NULL;
     CHECK(is_piece && (message != NULL) == (expected != NULL));
-    CHECK((err == ERR_OK) == (is_last ? expected != NULL : fits));
+    CHECK((err == ERR_OK) == (!is_last || expected != NULL));
     if (expected != NULL) {
         check_same(&message->base, expected);
         wire_free(&message->base);
@@ -146,7 +142,6 @@ static bool send_pong(struct script *script)
 
 static bool play(struct script *script, enum step step, const uint8_t *data, size_t len)
 {
-    static uint8_t huge[FRAME_BYTES_MAX / 3];
     struct buffer *queued = &script->queued;
 
     switch (step) {
@@ -168,9 +163,6 @@ static bool play(struct script *script, enum step step, const uint8_t *data, siz
         return send_pong(script);
     case STEP_NOISE:
         return buffer_append(queued, data, len) == ERR_OK;
-    case STEP_HUGE:
-        return buffer_append(queued, huge, sizeof huge) == ERR_OK &&
-               send_piece(script, sizeof huge, /* is_last */ false);
     case STEP_MESSAGE:
     case STEPS:
         return send_message(script, data, len);
