@@ -304,6 +304,7 @@ TEST(paths_are_cleaned_and_bad_ones_refused)
     memset(name + 1, 'n', PATH_BYTES_MAX);
     assert_int_equal(ctl_path(&ctl, name, &path), ERR_NAME_TOO_LONG);
     buffer_done(&path);
+    buffer_done(&ctl.unresolved);
 }
 
 TEST(a_path_outside_any_mount_is_a_path_in_the_tree)
@@ -316,6 +317,7 @@ TEST(a_path_outside_any_mount_is_a_path_in_the_tree)
     assert_string_equal(ctl.servers, "default");
     assert_int_equal(ctl_path(&ctl, "relative", &path), ERR_BAD_NAME);
     buffer_done(&path);
+    buffer_done(&ctl.unresolved);
 }
 
 TEST(unprintable_bytes_of_names_are_escaped)
