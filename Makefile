@@ -49,6 +49,8 @@ else ifdef COVERAGE
 BUILD := build/coverage
 else ifdef PLANTS
 BUILD := build/plants
+else ifdef SAN_UNIT
+BUILD := build/san-unit
 else ifdef PGO
 $(if $(compiler)$(SAN),$(error PGO=$(PGO): needs gcc for this machine; leave out CC, ARCH and SAN))
 BUILD := build/$(if $(filter training,$(PGO)),pgo-training,pgo)
@@ -77,7 +79,8 @@ WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion -Wc
 	-Wimplicit-fallthrough -Wwrite-strings -Wno-format-zero-length
 ifdef SAN
 # Instrumentation makes gcc report false null dereferences; the release build keeps this warning.
-HARDENING := -O1 -fno-omit-frame-pointer -fsanitize=$(SAN) -fno-sanitize-recover=all
+# `make check` builds for one short run, so compile time counts more there than the speed of the code.
+HARDENING := $(if $(SAN_UNIT),-O0 -g1,-O1) -fno-omit-frame-pointer -fsanitize=$(SAN) -fno-sanitize-recover=all
 LINKING := -fsanitize=$(SAN)
 else
 WARNINGS += -Wnull-dereference -Werror
@@ -103,6 +106,10 @@ endif
 # Deliberate bugs for the simulator to find (common/plant.h). No other build contains them.
 ifdef PLANTS
 HARDENING += -DQUORUMFS_PLANTS
+endif
+# For `make release`, whose programs must not depend on the folder of the build.
+ifdef REPRODUCIBLE
+HARDENING += -ffile-prefix-map=$(CURDIR)=.
 endif
 C_FLAGS := -std=gnu11 -g -fPIE -pthread $(HARDENING) $(strip $(TARGET_FLAGS) $(CPPFLAGS_ALL))
 LD_FLAGS := -pie -pthread -Wl,--as-needed $(strip $(TARGET_FLAGS) $(LINKING))
@@ -186,13 +193,13 @@ parallel = $(MAKE) $(if $(findstring -j,$(MAKEFLAGS)),,-j$(JOBS))
 .SUFFIXES:
 .PHONY: all everything unit-programs objects fuzzers deps up down check unit sim sim-teeth \
 	mount-tests cluster-tests mixed-tests soak soak-faults soak-promises coverage format tidy analyze bench fuzz install uninstall deb image \
-	help clean rocksdb-version FORCE
+	release compat-folder help clean libraries test-libraries FORCE
 
 all: $(PROGRAMS) ## build quorumd, quorumfs and quorumctl
 
 everything: $(PROGRAMS) $(TESTS) $(TRIES) $(SIMTESTS) $(TOOLS) $(CLIENTS) $(SIM)
 
-unit-programs: $(TESTS) $(TRIES)
+unit-programs: $(TESTS)
 
 deps:
 	@packaging/deps.sh build
@@ -213,18 +220,24 @@ down: ## stop what `make up` started
 
 # ---- Test ----
 
-# run_tests(targets, kinds): installs dependencies, builds the targets, runs the tests of these kinds (default: all).
+# run_tests(targets, kinds, level): installs the dependencies of that level (default: test), builds the targets, and runs
+# the tests of these kinds (default: all).
 define run_tests
-	@packaging/deps.sh test
+	@packaging/deps.sh $(or $(3),test)
 	@$(parallel) $(1) || { echo "0 passed, 1 failed"; exit 1; }
 	@tests/run.sh $(2)
 endef
 
+# The unit tests run a second time under sanitizers, unless this build has sanitizers or needs an emulator.
+ifeq ($(SAN)$(QUORUMFS_CROSS),)
+check: export QUORUMFS_SAN_UNIT := build/san-unit
+check: also_sanitized = && $(parallel) SAN=address,undefined SAN_UNIT=1 unit-programs
+endif
 check: ## build and run all tests; the last line is `N passed, N failed`
-	$(call run_tests,everything)
+	$(call run_tests,everything $(also_sanitized))
 
-unit: ## run the unit tests and the tests of the Raft core
-	$(call run_tests,unit-programs,unit raft)
+unit: ## run the unit tests and the tests of the Raft core; needs no root
+	$(call run_tests,unit-programs,unit raft,unit)
 
 cluster-tests: ## run the tests that start replicas
 	$(call run_tests,everything,cluster)
@@ -233,19 +246,11 @@ cluster-tests: ## run the tests that start replicas
 mixed-tests:
 	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,mixed)
 
-soak: export SOAK := 1
-soak: ## run `check` strictly and the slow tests: faults, promises, sanitizers, upgrade, Kubernetes, libfuse, Debian 13, arm64
+# These variables make a stage test less or something else, so its result names them.
+soak: export SOAK_SETTINGS := $(strip $(foreach name,ONLY SECONDS SEED SUBJECTS SAN PGO,$(if $($(name)),$(name)=$($(name)))))
+soak: ## run the slow tests that have not passed on this commit yet (or STAGES='name ...')
 	@packaging/deps.sh soak
-	@$(MAKE) check
-	@QUORUMFS_KERNEL=6.1 ONLY='mapped exercise reading followers locks' $(MAKE) mount-tests
-	@$(MAKE) soak-faults
-	@$(MAKE) soak-promises
-	@$(MAKE) SAN=address,undefined mount-tests
-	@tests/upgrade.sh
-	@tests/libfuse.sh
-	@tests/kubernetes.sh
-	@tests/debian13.sh
-	@tests/arm64.sh
+	@tests/soak.sh $(STAGES)
 
 soak-faults: ## inject random faults into real replicas (SECONDS=300, SEED=n)
 	@packaging/deps.sh test
@@ -331,6 +336,14 @@ deb: ## build Debian packages into build/deb (ARCH=arm64)
 image: deb ## build a container image of the packages (IMAGE=localhost/quorumfs)
 	@packaging/container/image.sh build/deb
 
+release: ## build the source archive, the packages and their checksums into build/dist
+	$(if $(filter-out build/release,$(BUILD))$(ROCKSDB),$(error a release has the ordinary build; leave out ARCH, CC, PGO, ROCKSDB and SAN))
+	@packaging/release.sh build/dist
+
+compat-folder: ## make this feature level's data folder for tests/cluster/compat
+	@$(parallel) all $(BUILD)/tests/cluster/free_ports
+	@tests/cluster/compat/make.sh
+
 clean: ## remove all build folders
 	rm -rf build
 
@@ -346,14 +359,14 @@ $(BUILD)/flags $(BUILD)/sources $(BUILD)/version: FORCE
 	@mkdir -p $(@D)
 	@printf '%s\n' '$(CONTENT)' | cmp -s - $@ || printf '%s\n' '$(CONTENT)' > $@
 
-# Everything depends on the generated header, so a bad RocksDB is refused before the first file is compiled.
-rocksdb-version:
-	@case '$(call packages,--modversion $(rocksdb))' in 8.9.* | 8.1[01].* | 9.[0-4].*) \
-		echo "RocksDB $(call packages,--modversion $(rocksdb)) can lose a replica's store when the disk is full (8.9 to 9.4 can)." \
-			"Link in another version with ROCKSDB=PREFIX: see docs/using/installing.md" >&2; exit 1 ;; \
-	esac
+# Everything depends on the generated header, so a missing or bad library stops the build before the first file.
+libraries:
+	@PKG_CONFIG='$(PKG_CONFIG)' packaging/libraries.sh build $(rocksdb) $(TARGET_FLAGS)
 
-$(WIRE).c $(WIRE).h &: common/wire.proto | rocksdb-version
+test-libraries: libraries
+	@PKG_CONFIG='$(PKG_CONFIG)' packaging/libraries.sh test
+
+$(WIRE).c $(WIRE).h &: common/wire.proto | libraries
 	@mkdir -p $(BUILD)/gen
 	$(call say,GEN,$<) protoc --c_out=$(BUILD)/gen $<
 
@@ -364,6 +377,8 @@ $(BUILD)/obj/server/http/page.o: server/http/page.html server/http/page.js
 $(BUILD)/obj/%.o: %.c $(BUILD)/flags | $(WIRE).h
 	@mkdir -p $(@D)
 	$(call say,CC,$<) $(CC) $(C_FLAGS) $(WARNINGS) -MD -MP -c -o $@ $<
+
+$(call objects,$(SOURCES_tests) $(SOURCES_testlib) $(SOURCES_standin)): | test-libraries
 
 # Optimization takes half of a unit test's compile time, and no unit test computes for long.
 $(BUILD)/obj/tests/unit/%.o: private C_FLAGS += -O0 -U_FORTIFY_SOURCE

@@ -1,10 +1,11 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-#   deps.sh [run|build|package|test|soak|peers]
+#   deps.sh [run|build|unit|package|test|soak|peers]
 #
 # Installs the dependencies of quorumfs on Debian 12 or 13. Each level includes the ones before it; the default is
-# `test`, and `soak` is for `make soak`. `peers` adds only the filesystems of tests/bench/peers.sh to `build`.
+# `test`, and `soak` is for `make soak`. `peers` adds only the filesystems of tests/bench/peers.sh to `build`,
+# and `unit` has only the compiler, the libraries and cmocka.
 # With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that architecture and
 # unpacks its libraries in QUORUMFS_SYSROOT.
 # Prints and changes nothing if everything is installed. Installed servers are not started: tests start their own.
@@ -24,7 +25,7 @@ to_package="build-essential debhelper po-debconf
 # Install runc only if it is missing. Docker ships its own runc, which Debian's package would remove.
 runc=$(command -v runc >/dev/null || echo runc)
 # Tests run Linux 6.1 as a process. Only Debian 12 has that package, and not for arm64; other releases unpack it.
-release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release 2>/dev/null || true)
 uml='' kernel=''
 case $(uname -m)/$release in
 x86_64/bookworm) uml=user-mode-linux ;;
@@ -47,14 +48,21 @@ peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moos
 case ${1:-test} in
 run) packages=$tools ;;
 build) packages="$tools $to_build" ;;
+unit) packages="$to_build libcmocka-dev ${cross:+qemu-user}" ;;
 package) packages="$tools $to_build $to_package" ;;
 test) packages="$tools $to_build $to_package $to_test" ;;
 soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
 peers) packages="$tools $to_build $peers" ;;
 *)
-    echo "deps.sh: '$1' is not one of run, build, package, test, soak, peers" >&2
+    echo "deps.sh: '$1' is not one of run, build, unit, package, test, soak, peers" >&2
     exit 2
     ;;
+esac
+
+# These levels work on any system, and `unit` for any user: the build itself says what it lacks (libraries.sh).
+case ${1:-test} in
+build) command -v dpkg-query >/dev/null || exit 0 ;;
+unit) command -v dpkg-query >/dev/null && [ "$(id -u)" -eq 0 ] || exit 0 ;;
 esac
 
 if ! command -v dpkg-query >/dev/null; then

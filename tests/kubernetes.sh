@@ -18,7 +18,7 @@ cd "$(dirname "$0")/.."
 skip()
 {
     echo "kubernetes.sh: SKIPPED, because $1 (see the head of tests/kubernetes.sh)"
-    exit 0
+    exit 77
 }
 
 # Prints the settings of the whole machine that Kubernetes changes on a node.

@@ -15,6 +15,8 @@
 # `make soak` sets SOAK=1. Tests then run in their longer forms, and timed tests get no allowance for a busy machine
 # (BUSY_MS=0), unless sanitizers or an emulator slow them down.
 #
+# The kind `sanitized` repeats `unit` and `raft` with the build that `make check` names in QUORUMFS_SAN_UNIT.
+#
 # The kind `kernel` runs some mount tests on Debian 12's kernel.
 #
 # The kind `mixed` is not part of `make check`, because it needs a second build (tests/mixed/ensemble.bats).
@@ -24,7 +26,7 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
-kinds=${*:-unit raft fuzz kernel sim promises clients cluster mount tidy}
+kinds=${*:-unit raft sanitized fuzz kernel sim promises clients cluster mount tidy}
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end. The others follow by their size.
 longest='kernel/debian cluster/packages cluster/containers tidy clients/differential clients/import clients/words
@@ -48,6 +50,7 @@ limit_of()
     */promises.bats) seconds=$((1800 + ${PROMISE_SECONDS:-0})) ;;
     *.bats* | */sim/sim | */kernel/*) seconds=1800 ;;
     *tidy.sh) seconds=2700 ;;
+    */san-unit/*) seconds=1200 ;;
     *) seconds=300 ;;
     esac
     echo $((seconds * ${SLOWNESS:-1}))
@@ -174,6 +177,7 @@ files_of()
             [ "${QUORUMFS_EMULATOR:+emulated-}${source##*/}" = emulated-test_zookeeper_files.c ] || echo "$BUILD/${source%.c}"
         done
         ;;
+    sanitized) [ -z "${QUORUMFS_SAN_UNIT:-}" ] || { files_of unit && files_of raft; } | sed "s|^$BUILD|$QUORUMFS_SAN_UNIT|" ;;
     fuzz)
         for source in tests/fuzz/fuzz_*.c; do
             [ -e "$source" ] && echo "$BUILD/tests/fuzz/try_${source#tests/fuzz/fuzz_}" | sed 's/\.c$//'
@@ -236,7 +240,7 @@ long=
 short=
 for kind in $kinds; do
     case $kind in
-    unit | raft | fuzz) short="$short $kind" ;;
+    unit | raft | sanitized | fuzz) short="$short $kind" ;;
     *) long="$long $kind" ;;
     esac
 done

@@ -3,23 +3,11 @@
 #
 # Data folders of older releases. compat/levelN.tar.xz is a folder of feature level N. Its replica was killed, so some
 # changes are only in the log. The listing beside it shows the tree as the older release served it.
+# `make compat-folder` makes both.
 
 load ../lib/cluster
+load ../lib/compat
 load ../lib/zookeeper
-
-# Prints every state that the history of /past has kept, its pin and the host that has reported.
-dump_past()
-{
-    local zxid
-    for zxid in $(ctl 1 log --all --json /past | grep -oE '"zxid": ?[0-9]+' | grep -oE '[0-9]+' | sort -nu); do
-        (
-            cd "$T/a/past/.quorumfs/at/$zxid"
-            find . -printf "at $zxid %p|%M|%U:%G|%l\n" | LC_ALL=C sort
-            find . -type f | LC_ALL=C sort | xargs -r sha1sum
-        )
-    done
-    { ctl 1 rollout status --long /past || true; } | grep -oE 'web1,db\?|^ *web1' | LC_ALL=C sort -u
-}
 
 # start_on_level LEVEL [extended]: starts a replica on the old folder, and compares its tree with the listing.
 start_on_level()
@@ -29,8 +17,7 @@ start_on_level()
     tar -C "$T/1" -xf "$old/level$1.tar.xz"
     start_replicas
     mount_tree a 1
-    python3 "$old/dump.py" "$T/a" "${@:2}" >"$T/found"
-    [ ! -d "$T/a/past" ] || dump_past >>"$T/found"
+    dump_tree "${@:2}" >"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
     wait_for 20 has_level 1 15
 }

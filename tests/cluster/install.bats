@@ -80,3 +80,22 @@ rocksdb_of()
     run -2 "${make[@]}" "ROCKSDB=$T/none"
     [[ $output == *"has no lib/pkgconfig/rocksdb.pc"* ]]
 }
+
+@test "without dpkg, make unit installs nothing and names every missing library" {
+    local program
+    mkdir "$T/bin" "$T/modules"
+    for program in cat cmp dirname env find gcc make mkdir nproc pkg-config protoc protoc-gen-c sed sort uname; do
+        ln -s "$(command -v "$program")" "$T/bin"
+    done
+    pkg-config --variable pc_path pkg-config | tr : '\n' | while read -r folder; do
+        [ ! -d "$folder" ] || find "$folder" -name '*.pc' -exec ln -sf -t "$T/modules" {} +
+    done
+    unit() { env -i PATH="$T/bin" PKG_CONFIG_LIBDIR="$T/modules" make unit "BUILD=$T/build" JOBS=1; }
+    rm "$T/modules/cmocka.pc"
+    run -2 unit
+    [[ $output == *"Install them"*"cmocka (Debian: libcmocka-dev)"*"0 passed, 1 failed"* ]]
+    rm "$T"/modules/{fuse3,libuv}.pc "$T/bin/protoc"
+    run -2 unit
+    [[ $output == *"protoc (Debian: protobuf-compiler)"*"fuse3 (Debian: libfuse3-dev)"*"libuv (Debian: libuv1-dev)"* ]]
+    [[ $output != *"not found"* && ! -e $T/build/obj ]]
+}

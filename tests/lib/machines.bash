@@ -16,10 +16,11 @@ mount_copy()
     on_host mount -t overlay -o "lowerdir=$2,upperdir=/mnt/$1.files,workdir=/mnt/$1.work" overlay "/mnt/$1"
 }
 
+# The machines get the packages in $DEBS, by default those of this build.
 start_machine_host()
 {
     start_container_host
-    build_packages
+    [ -n "${DEBS:-}" ] || build_packages
     podman network create --internal --disable-dns --subnet 10.78.0.0/24 --gateway 10.78.0.254 site
     # These folders start empty, because podman would copy their content at each boot.
     on_host mkdir -p /mnt/base.files/{tmp,run,mnt,var/tmp,var/log/journal}

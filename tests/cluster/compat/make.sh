@@ -1,0 +1,108 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+#
+# Implements `make compat-folder`, as root: writes levelN.tar.xz and levelN.listing.xz for the feature level of this
+# build (compat.bats). The replica restarts once and is killed at the end, so that some nodes are in its store and
+# others only in its log. When a release stores something new, add an example of it here.
+set -euo pipefail
+umask 022
+cd "$(dirname "$0")/../../.."
+# shellcheck source=tests/lib/ensemble.bash
+. tests/lib/ensemble.bash
+# shellcheck source=tests/lib/compat.bash
+. tests/lib/compat.bash
+
+# bytes COUNT: prints bytes that compress well, but differ from chunk to chunk.
+bytes() { python3 -c "print(''.join(f'{n:04999}\n' for n in range($1 // 5000)), end='')"; }
+
+make_files()
+(
+    cd "$T/a"
+    mkdir -p etc/app linked 'name with space' acl quota
+    echo v1 >etc/app/conf
+    chown 1000:100 etc/app/conf
+    chmod 640 etc/app/conf
+    setfattr -n user.note -v kept etc/app/conf
+    setfattr -n trusted.mark -v 1 etc/app/conf
+    echo text >'name with space/ümlaut'
+    touch -d '1999-12-31 23:59:59.123456789 UTC' empty
+    touch "$(printf 'l%.0s' {1..300})"
+    bytes 1000000 >large1
+    bytes 5000000 >large5
+    chmod 4755 large1
+    cp large5 copied5
+    ln -s etc/app/conf link
+    mkfifo pipe
+    mknod device c 1 3
+    echo one >linked/one
+    ln linked/one linked/two
+    ln linked/one etc/three
+    setfacl -m u:1000:rwx,d:g:100:rw acl
+    echo x >acl/heir
+)
+
+make_nodes()
+{
+    ctl 1 quota --nodes 100 --bytes 1000000 /quota
+    ctl 1 create --plain /zk 'data and children'
+    ctl 1 create --plain --sequential /zk/s-
+    ctl 1 create --plain /zk/private x
+    ctl 1 acl --set ip:10.0.0.0/8:cdrwa /zk/private
+    ctl 1 create --container /container
+    ctl 1 create --ttl 10000d /container/ttl x
+    ctl 1 key add web1 --path /etc --read-only
+    ctl 1 create --dir /past
+    ctl 1 history --keep 3650d /past
+}
+
+# deploy TEXT: deploys a folder to the watch of web1.
+deploy()
+{
+    mkdir -p "$T/service"
+    echo "$1" >"$T/service/conf"
+    ln -sf conf "$T/service/link"
+    ctl 1 deploy --no-hosts --wait 60 --message "deploy $1" "$T/service" /past/service
+}
+
+change_files()
+(
+    cd "$T/a"
+    echo v2 >etc/app/new
+    mv etc/app/new etc/app/renamed
+    echo appended >>etc/app/conf
+    echo changed | dd of=large5 bs=1 seek=3000000 conv=notrunc status=none
+    bytes 2000000 >past/big
+    echo small >past/big
+    echo gone >past/gone
+    rm past/gone
+)
+
+ensemble_setup
+trap ensemble_teardown EXIT
+start_ensemble 1
+level=$(ctl 1 --json status | jq .feature_level_known)
+name=tests/cluster/compat/level$level
+if [ -e "$name.tar.xz" ]; then
+    echo "make.sh: $name.tar.xz exists; remove it first, but only if its level has not been released" >&2
+    exit 1
+fi
+mount_tree a 1
+make_files
+make_nodes >/dev/null
+deploy v1 >/dev/null
+stop_replica 1
+start_replicas
+
+in_background "$QUORUMFS_BIN/quorumctl" --server "$(servers)" watch --name web1 -r --exec true /past/service
+wait_for 20 ctl 1 rollout status --hosts 1 /past/service
+deploy v2 >/dev/null
+ctl 1 rollout only 'web1,db?' /past >/dev/null
+change_files
+sync "$T/a"
+dump_tree extended >"$T/listing"
+kill_replica 1
+
+xz -9e <"$T/listing" >"$name.listing.xz"
+tar -C "$T/1" -c --sparse data | xz -9e >"$name.tar.xz"
+BATS_TEST_COMPLETED=1
+echo "Wrote $name.tar.xz and its listing. Add a test to tests/cluster/compat.bats."

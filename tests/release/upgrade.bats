@@ -1,0 +1,202 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# The packages of this build replace those of the last release, by the steps of CHANGELOG.md; a stage of `make soak`.
+# Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror. All of them keep writing.
+#
+# OLD_DEBS and NEW_DEBS name folders with existing packages.
+
+load ../lib/cluster
+load ../lib/packages
+load ../lib/podman
+load ../lib/machines
+
+LAST_RELEASE=62b2351b
+MACHINES=(1 2 3 4)
+
+build_last_release()
+{
+    mkdir "$T/old"
+    git -C "$BATS_TEST_DIRNAME/../.." archive "$LAST_RELEASE" | tar -C "$T/old" -x
+    env -i PATH="$PATH" make -s -C "$T/old" PGO= deb
+    OLD_DEBS=$T/old/build/deb
+}
+
+setup()
+{
+    ensemble_setup
+    [ -n "${OLD_DEBS:-}" ] || build_last_release
+    if [ -z "${NEW_DEBS:-}" ]; then
+        build_packages
+        NEW_DEBS=$DEBS
+    fi
+    DEBS=$OLD_DEBS start_machine_host
+}
+
+teardown()
+{
+    local i
+    if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
+        for i in "${MACHINES[@]}"; do
+            at "$i" sh -c 'tail /root/errors; journalctl -n 30 -t quorumd -t quorumfs' || true
+        done
+    fi
+    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
+    ensemble_teardown
+}
+
+start_site()
+{
+    local i
+    for i in 1 2 3; do
+        new_machine "$i"
+        on_disk "$i" <<SCRIPT
+(umask 077; echo "the key of this test" >/etc/quorumfs/peer.key)
+printf '%s\n' 'id = $i' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' 'key_file = /etc/quorumfs/peer.key' \
+    '[members]' '1 = 10.78.0.1:2888' '2 = 10.78.0.2:2888' '3 = 10.78.0.3:2888' >/etc/quorumfs/quorumd.conf
+mkdir /mnt/q
+echo 'unix:/run/quorumfs/quorumd.sock /mnt/q quorumfs _netdev,bg 0 0' >/etc/fstab
+systemctl enable quorumd
+SCRIPT
+    done
+    boot 1 2 3
+    wait_for 120 at 1 quorumctl key ls
+    new_machine 4
+    on_disk 4 <<SCRIPT
+(umask 077; echo '$(at 1 quorumctl key add m4)' >/etc/quorumfs/mount.key)
+mkdir -p /mnt/q /etc/quorumfs/mounts
+printf '%s\n' SERVERS=10.78.0.1,10.78.0.2,10.78.0.3 MOUNTPOINT=/mnt/q \
+    OPTIONS=key=/etc/quorumfs/mount.key,mirror=/var/lib/quorumfs-mirror/q >/etc/quorumfs/mounts/q
+systemctl enable quorumfs@q
+SCRIPT
+    boot 4
+    all_have_mounted
+}
+
+all_have_mounted()
+{
+    local i
+    for i in "${MACHINES[@]}"; do
+        wait_for 120 at "$i" mountpoint /mnt/q
+        wait_for 120 at "$i" sync /mnt/q
+    done
+}
+
+# Each round appends to a log that stays open, makes a file by a rename, and raises a common counter under a lock. The
+# number of a finished round goes to /root/rounds. The first error ends the writer.
+start_writer()
+{
+    at "$1" tee /root/writer >/dev/null <<'SCRIPT'
+trap 'echo $? >/root/status' EXIT
+mkdir "/mnt/q/$HOSTNAME"
+cd "/mnt/q/$HOSTNAME"
+exec 5>>log
+for ((round = 1; ; round++)); do
+    echo "$round" >&5
+    sync log
+    echo "$round" >new
+    mv new "file$round"
+    flock ../lock sh -ec 'read -r count <../counter; echo $((count + 1)) >../counter'
+    echo "$round" >>/root/rounds
+    [ ! -e /root/enough ] || break
+    sleep 0.05 # a mount switches to a new program only while it holds no lock
+done
+SCRIPT
+    at "$1" sh -c ': >/root/rounds; setsid -f bash -e /root/writer >/root/errors 2>&1 </dev/null'
+}
+
+rounds() { at "$1" cat /root/rounds | wc -l; }
+has_rounds() { [ "$(rounds "$1")" -ge "$2" ]; }
+
+all_go_on()
+{
+    local i
+    for i in "${MACHINES[@]}"; do
+        wait_for 120 has_rounds "$i" $(($(rounds "$i") + 10))
+    done
+}
+
+end_writer()
+{
+    at "$1" touch /root/enough
+    wait_for 120 at "$1" test -s /root/status
+    prints 0 at "$1" cat /root/status /root/errors
+}
+
+# runs_installed N PROGRAM: the process of this name runs the installed file, not one that has been replaced.
+runs_installed()
+{
+    local pid
+    pid=$(at "$1" pgrep -x "$2") && [[ $(at "$1" readlink "/proc/$pid/exe") == */"$2" ]]
+}
+
+install_new_packages()
+{
+    on_host mkdir "/mnt/$1/root/new"
+    on_host cp "$NEW_DEBS"/quorumfs{,-server}_*.deb "/mnt/$1/root/new"
+    at "$1" sh -c 'DEBIAN_FRONTEND=noninteractive dpkg --force-unsafe-io --no-triggers -i /root/new/*.deb'
+    wait_for 120 runs_installed "$1" quorumfs
+}
+
+is_healthy() { at "$1" quorumctl --json status | jq -en 'input.health.state == "works"'; }
+has_newest_level() { at "$1" quorumctl --json status | jq -en 'input | .feature_level == .feature_level_known'; }
+
+# has_everything N: the mount of this machine shows each round of each writer exactly once, and the older file.
+has_everything()
+{
+    local i total=0
+    at "$1" sync /mnt/q
+    for i in "${MACHINES[@]}"; do
+        at "$i" cat /root/rounds >"$T/rounds"
+        at "$1" cat "/mnt/q/m$i/log" | cmp - "$T/rounds"
+        at "$1" sh -c "cat /mnt/q/m$i/file*" | sort -n | cmp - "$T/rounds"
+        total=$((total + $(wc -l <"$T/rounds")))
+    done
+    prints "$total" at "$1" cat /mnt/q/counter
+    at "$1" cat /mnt/q/large | cmp - "$T/large"
+    echo "# machine $1 has all $total rounds" >&3
+}
+
+@test "new packages replace those of the last release while all hosts write, and nothing fails or is lost" {
+    local i
+    start_site
+    head -c 5000000 /dev/urandom >"$T/large"
+    at 1 sh -ec 'cat >/mnt/q/large; echo 0 >/mnt/q/counter; touch /mnt/q/lock' <"$T/large"
+    for i in "${MACHINES[@]}"; do
+        start_writer "$i"
+    done
+    all_go_on
+
+    for i in "${MACHINES[@]}"; do
+        install_new_packages "$i"
+        all_go_on
+    done
+    for i in 1 2 3; do
+        run ! runs_installed "$i" quorumd
+        at "$i" systemctl restart quorumd
+        runs_installed "$i" quorumd
+        wait_for 120 is_healthy "$i"
+        all_go_on
+    done
+    for i in 1 2 3; do
+        wait_for 60 has_newest_level "$i"
+    done
+    all_go_on
+
+    for i in "${MACHINES[@]}"; do
+        end_writer "$i"
+    done
+    for i in "${MACHINES[@]}"; do
+        has_everything "$i"
+        at "$i" journalctl -t quorumd -t quorumfs >"$T/journal"
+        grep -q event=mounted "$T/journal"
+        run ! grep -E 'level=error|event=lost_write' "$T/journal"
+    done
+
+    cut_power "${MACHINES[@]}"
+    boot "${MACHINES[@]}"
+    all_have_mounted
+    for i in "${MACHINES[@]}"; do
+        has_everything "$i"
+    done
+}
