@@ -250,6 +250,7 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
     }
     switch (message->body_case) {
     case WIRE__PEER_MESSAGE__BODY_FORWARD:
+        replica_follow_role(replica); /* The term may have changed in this turn. */
         return proposals_take_forward(replica, peer, message->forward);
     case WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED:
         proposals_take_refusal(replica, from, message->forward_refused);

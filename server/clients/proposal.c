@@ -194,6 +194,22 @@ bool proposals_any_new(const struct proposals *proposals)
 
 /* ---- on the leader ---- */
 
+/* A follower may not have noticed that this replica has lost its office and got it again. Another leader may have removed
+ * the follower's earlier commands meanwhile, and its next ones would overtake them. So the first round that arrives in a
+ * later term is refused, with all offers before it. */
+static void refuse_round_of_older_term(const struct replica *replica, struct peer *peer,
+                                       uint64_t round)
+{
+    if (round == peer->refused_round) {
+        return;
+    }
+    if (peer->forward_term != 0 && peer->forward_term != replica->term) {
+        peer->refused_round = round;
+        peer->refused_first = 0;
+    }
+    peer->forward_term = replica->term;
+}
+
 /* After refusing one command, the leader refuses the rest of the round too, so that no command overtakes the refused
  * one. For example, if a lock request overtook the preceding unlock, the unlock would release the new lock. The tree
  * itself keeps the commands of ZooKeeper clients in order. The refusal still helps these clients, because a command
@@ -201,6 +217,7 @@ bool proposals_any_new(const struct proposals *proposals)
 enum err proposals_take_forward(const struct replica *replica, struct peer *peer,
                                 const Wire__Forward *forward)
 {
+    refuse_round_of_older_term(replica, peer, forward->round);
     bool is_refused = forward->round != 0 && forward->round == peer->refused_round;
     for (size_t i = 0; i < forward->n_commands && !is_refused; i++) {
         if (forward->commands[i].len > COMMAND_BYTES_MAX) {

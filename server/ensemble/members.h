@@ -100,6 +100,7 @@ struct peer {
      * on. */
     uint64_t refused_round;
     uint64_t refused_first;
+    uint64_t forward_term; /* our term when the peer last forwarded commands, or 0 */
 };
 
 struct peers {

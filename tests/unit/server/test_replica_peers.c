@@ -59,6 +59,32 @@ TEST_F(a_full_leader_takes_no_command_after_one_that_it_refused)
     assert_int_equal(fixture->refused_count, 2);
 }
 
+/* The leader of a term in between may have removed command 100. The follower has heard of neither election. */
+TEST_F(a_reelected_leader_takes_no_command_until_the_earlier_ones_are_offered_again)
+{
+    struct replica *replica = fixture->replica;
+    uint64_t term = replica->term;
+
+    forward(fixture, 3, 100, 1, 1);
+    const struct raft_message heartbeat = {
+        .type = RAFT_MSG_HEARTBEAT, .from = OTHER, .to = replica->identity.id, .term = term + 1};
+    assert_ok(replica_step(replica,
+                           &(struct raft_event){.type = RAFT_EV_MESSAGE, .message = &heartbeat}));
+    replica_fixture_turn(fixture);
+    for (unsigned i = 0; i < 50 && replica->role != RAFT_LEADER; i++) {
+        replica_fixture_pass_time(fixture, 200);
+    }
+    assert_true(replica->role == RAFT_LEADER && replica->term > term);
+    uint64_t before = fixture->last;
+    forward(fixture, 3, 101, 1, 1);
+    forward(fixture, 3, 102, 1, 1);
+    assert_int_equal(fixture->last, before);
+    assert_int_equal(fixture->refused_round, 3);
+    assert_int_equal(fixture->refused_first, 0);
+    forward(fixture, 4, 103, 3, 1);
+    assert_int_equal(fixture->last, before + 3);
+}
+
 static void set_leader(struct replica_fixture *fixture, uint64_t leader)
 {
     fixture->replica->leader = leader;
