@@ -178,7 +178,17 @@ enum err command_change(struct replica *replica, struct client *client, const st
              .sequence = change->sequence, .answered_below = change->answered_below,
              .identity = &identity, .op = change->op);
     enum err err = change->is_checked ? ERR_OK : check(replica, change->op, &proposal.weight);
-    return err == ERR_OK ? propose(replica, &proposal, command) : err;
+    if (err == ERR_OK) {
+        return propose(replica, &proposal, command);
+    }
+    if (!tree_session_has_applied(replica->tree, client->session, change->sequence)) {
+        return err;
+    }
+    /* The client has resent the command and must get its stored answer. Any operation fetches that, so take one that
+     * needs no room. */
+    command->op = WIRE_OP(REFUSED, .refused = WIRE(RefusedOp, refused_op, .err = (int32_t)err));
+    proposal.weight = weight_of(replica, command->op);
+    return propose(replica, &proposal, command);
 }
 
 uint32_t session_clamp(uint32_t wanted_ms, const struct session_limits *limits)

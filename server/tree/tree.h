@@ -287,6 +287,9 @@ bool tree_session_get(struct tree *tree, uint64_t id, struct tree_session *out);
 /* True if the session exists and has this password of PASSWORD_BYTES. */
 bool tree_session_has_password(struct tree *tree, uint64_t id, const uint8_t *password);
 
+/* True if the native session's command with this sequence number was applied, so that a repeat only gets its answer. */
+bool tree_session_has_applied(struct tree *tree, uint64_t id, uint64_t sequence);
+
 /* Returns the value of SESSIONS_MAX, ZK_SESSIONS_MAX, KEYS_MAX or REPORTS_KEPT_MAX at the tree's feature level. */
 uint32_t tree_fleet_limit(const struct tree *tree, uint32_t limit);
 

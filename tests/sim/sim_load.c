@@ -442,8 +442,6 @@ static void refused(struct sim_client *client)
     }
     sim->scene.refusals++;
     client->writes_done += sim->healing ? 0 : 1;
-    client->cached[client->id].valid =
-        false; /* An earlier copy of the write may have been applied. */
 }
 
 static void write_answered(struct sim_client *client, struct sim_write *write,

@@ -129,6 +129,13 @@ enum err tree_answer_find(struct tree *tree, uint64_t session, uint64_t sequence
     return ERR_OK;
 }
 
+bool tree_session_has_applied(struct tree *tree, uint64_t id, uint64_t sequence)
+{
+    struct saved_answer saved;
+
+    return decode(tree, id, sequence, &saved) != NULL && saved.sequence >= sequence;
+}
+
 enum err tree_answer_find_in_order(struct tree *tree, uint64_t session, uint64_t sequence,
                                    struct saved_answer *out, bool *out_found)
 {

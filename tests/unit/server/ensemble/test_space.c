@@ -169,6 +169,22 @@ TEST_F(removed_files_are_kept_only_in_the_room_that_the_tree_leaves)
     assert_in_range(space->removed_bytes, MIB, MIB + KIB);
 }
 
+TEST_F(a_resent_write_gets_its_answer_although_no_room_is_left)
+{
+    struct client_conn *conn = with_two_files();
+    struct client_conn *again = conn_greet(conn_new(&admin_origin));
+    uint64_t zxid = conn->answer->zxid;
+
+    set_disk(2 * MIB + 4 * KIB, 9 * MIB + MIB / 2);
+    conn_ask_session(again, conn, "another nonce...");
+    replica_fixture_turn(fixture);
+    again->sequence = conn->sequence - 1;
+    assert_ok(create(again, "/b", MIB));
+    assert_int_equal(again->answer->zxid, zxid);
+    assert_in_range(fixture->entries[fixture->last]->len, 1, KIB);
+    assert_int_equal(create(again, "/c", MIB), ERR_DISK_LOW);
+}
+
 TEST_F(writes_wait_while_garbage_fills_the_headroom_and_removals_do_not)
 {
     struct client_conn *conn = with_two_files();
