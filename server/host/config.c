@@ -18,6 +18,7 @@
 
 #include "common/ini.h"
 #include "common/limits.h"
+#include "common/net/tls.h"
 #include "common/parse.h"
 #include "common/version.h"
 #include "server/host/config_keys.h"
@@ -400,6 +401,22 @@ bool config_reload(const char *path, struct config *config)
     buffer_done(&error);
     free(fresh);
     return is_good;
+}
+
+void config_renew_certificates(const struct config *config, struct tls_certificates *certificates)
+{
+    struct tls_certificates *fresh = NULL;
+    struct buffer error = {0};
+
+    if (tls_certificates_read(config->tls_cert, config->tls_key, config->tls_ca, &fresh, &error) ==
+        ERR_OK) {
+        tls_certificates_replace(certificates, fresh);
+    } else {
+        log_error("config", "certificates_refused",
+                  "reason=\"%s\" action=\"the old certificates stay in use\"",
+                  explanation(&error, ERR_MEMORY));
+    }
+    buffer_done(&error);
 }
 
 /* ---- derived settings ---- */

@@ -87,6 +87,11 @@ enum err config_read(const char *path, struct config *config, struct buffer *err
  * logs the reason, changes nothing and returns false. */
 bool config_reload(const char *path, struct config *config);
 
+/* Rereads the certificates even if their paths are unchanged, because certificates are renewed in place. If they are
+ * invalid, logs the reason and keeps the old ones. */
+struct tls_certificates;
+void config_renew_certificates(const struct config *config, struct tls_certificates *certificates);
+
 /* Writes the host:port that is advertised to clients. The first choice is `advertise`. The second choice is the first
  * `listen` address that other hosts can reach. The last choice is the first `listen` address. A wildcard host is
  * replaced with the host that [members] lists for this replica. Writes "" if the replica accepts no TCP clients or the

@@ -492,24 +492,6 @@ static void set_peer_keys(struct daemon *daemon)
         .key_count = config->old_key_len != 0 ? 2 : 1};
 }
 
-/* Rereads the certificates even if their paths are unchanged, because certificates are renewed in place. */
-static void renew_certificates(struct daemon *daemon)
-{
-    const struct config *config = daemon->config;
-    struct tls_certificates *fresh = NULL;
-    struct buffer error = {0};
-
-    if (tls_certificates_read(config->tls_cert, config->tls_key, config->tls_ca, &fresh, &error) ==
-        ERR_OK) {
-        tls_certificates_replace(daemon->certificates, fresh);
-    } else {
-        log_error("config", "certificates_refused",
-                  "reason=\"%s\" action=\"the old certificates stay in use\"",
-                  explanation(&error, ERR_MEMORY));
-    }
-    buffer_done(&error);
-}
-
 static void on_hup(uv_signal_t *signal, int number)
 {
     struct daemon *daemon = signal->data;
@@ -522,7 +504,7 @@ static void on_hup(uv_signal_t *signal, int number)
     set_peer_keys(daemon);
     login_reload();
     if (daemon->certificates != NULL) {
-        renew_certificates(daemon);
+        config_renew_certificates(daemon->config, daemon->certificates);
     }
 }
 
@@ -661,6 +643,22 @@ static enum err open_loop(struct daemon *daemon)
     return ERR_OK;
 }
 
+/* A replica that starts anew within its process waits while the disk is full, because other files can take the space of
+ * its reserves. It refuses connections meanwhile, so that clients go to other replicas at once. */
+static enum err open_data(struct daemon *daemon, struct buffer *error)
+{
+    const struct config *config = daemon->config;
+    enum err err = data_open(&daemon->data, config, random_u64(), wake, daemon, error);
+
+    if (err != ERR_NO_SPACE || !daemon->has_restarted) {
+        return err;
+    }
+    ports_close(&daemon->ports);
+    err = data_await_space(&daemon->data, config, random_u64(), wake, daemon, error);
+    return err == ERR_OK ? ports_open(&daemon->ports, &daemon->loop, config, daemon->lock_fd, error)
+                         : err;
+}
+
 static enum err open_all(struct daemon *daemon, struct buffer *error)
 {
     const struct config *config = daemon->config;
@@ -675,8 +673,7 @@ static enum err open_all(struct daemon *daemon, struct buffer *error)
         err = ports_open(&daemon->ports, &daemon->loop, config, daemon->lock_fd, error);
     }
     if (err == ERR_OK) {
-        err = (daemon->has_restarted ? data_reopen : data_open)(&daemon->data, config, random_u64(),
-                                                                wake, daemon, error);
+        err = open_data(daemon, error);
     }
     if (err == ERR_OK && config->tls_cert[0] != '\0') {
         err = tls_certificates_read(config->tls_cert, config->tls_key, config->tls_ca,

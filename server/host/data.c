@@ -9,6 +9,7 @@
 #include "server/host/data.h"
 
 #include <inttypes.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "common/logging.h"
@@ -149,17 +150,16 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     return data_check_vote(data, error);
 }
 
-enum err data_reopen(struct data *data, const struct config *config, uint64_t incarnation,
-                     void (*wake)(void *arg), void *arg, struct buffer *error)
+enum err data_await_space(struct data *data, const struct config *config, uint64_t incarnation,
+                          void (*wake)(void *arg), void *arg, struct buffer *error)
 {
-    enum err err = data_open(data, config, incarnation, wake, arg, error);
+    enum err err = ERR_NO_SPACE;
 
-    if (err == ERR_NO_SPACE) {
-        log_error("daemon", "disk_full", "reason=\"%s\" action=retry", explanation(error, err));
-    }
+    log_error("daemon", "disk_full", "reason=\"%s\" action=retry", explanation(error, err));
     while (err == ERR_NO_SPACE) {
         buffer_clear(error);
         data_close(data);
+        (void)sd_notify(0, "WATCHDOG=1"); /* A restart would not bring space. */
         (void)sleep(1);
         err = data_open(data, config, incarnation, wake, arg, error);
     }

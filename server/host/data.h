@@ -28,10 +28,9 @@ struct data {
  * the parts already opened stay open. */
 enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
                    void (*wake)(void *arg), void *arg, struct buffer *error);
-/* Like data_open, for a replica that starts anew within its process. Waits while the disk is full, because other files
- * can take the space of the reserves. */
-enum err data_reopen(struct data *data, const struct config *config, uint64_t incarnation,
-                     void (*wake)(void *arg), void *arg, struct buffer *error);
+/* Repeats a data_open that has failed with ERR_NO_SPACE, until it has another result. */
+enum err data_await_space(struct data *data, const struct config *config, uint64_t incarnation,
+                          void (*wake)(void *arg), void *arg, struct buffer *error);
 /* Adjusts the log to an installed snapshot. `index` and `term` are those of the tree's last applied entry. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error);
 /* Records that the ensemble has formed: writes its first entry to the log, then the identity. */

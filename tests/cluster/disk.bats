@@ -244,6 +244,29 @@ hold_short_log()
     wait_for 30 has_writable "$T/disk1" 16
 }
 
+@test "a replica that cannot reopen its store refuses connections and feeds the watchdog, until it can" {
+    write_configs 1
+    on_small_disk 64 1
+    in_background python3 -IS -u -c '
+import socket, sys
+systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+systemd.bind(sys.argv[1])
+with open(sys.argv[2], "wb", 0) as notes:
+    while True:
+        notes.write(systemd.recv(4096) + b"\n")' "$T/systemd" "$T/notes"
+    wait_for 20 test -e "$T/notes"
+    NOTIFY_SOCKET=$T/systemd start_replicas
+    ctl 1 create /unflushed x
+    mkdir "$T/disk1/inodes"
+    (cd "$T/disk1/inodes" && seq "$(stat -f -c %d .)" | xargs touch)
+    not ctl 1 snapshot save /dev/null
+    logs 1 "at=daemon event=disk_full "
+    fails 1 '*Connection refused*' bash -c ": <>/dev/tcp/127.0.0.1/${CLIENT_PORTS[1]}"
+    wait_for 20 grep -q WATCHDOG=1 "$T/notes"
+    rm -r "$T/disk1/inodes"
+    wait_for 30 prints x ctl 1 get /unflushed
+}
+
 @test "a returning replica whose disk cannot hold two trees drops its store, and keeps its vote" {
     SETTINGS=$SMALL_SEGMENTS write_configs 3
     on_small_disk 64 2
