@@ -7,8 +7,9 @@
  *
  * The window follows the time that the client's commands take. A command that had few others of its client before it
  * shows the time of the disks and links. What a later command takes beyond that, it has waited behind its own client,
- * and so has everybody else. The window grows while that wait is short, and shrinks otherwise. A client never waits
- * while it has nothing in the queue, so no machine is idle while work waits.
+ * and so has everybody else. The window shrinks while that wait is long. Otherwise it grows, but only while it holds
+ * commands back, so that a burst meets no window that the links have never carried. A client never waits while it has
+ * nothing in the queue, so no machine is idle while work waits.
  *
  * Invariants:
  *   1. The commands of a client, and the close of its session, become proposals in the order of their arrival.
@@ -25,8 +26,8 @@
 #include "server/ensemble/space.h"
 #include "server/tree/tree.h"
 
-/* The smallest window. It lets small commands share a sync, and is 128 KiB on a slow link. */
-#define WINDOW_MIN 32u
+/* The first and smallest window. It lets small commands share a sync, and is 96 KiB on a slow link. */
+#define WINDOW_MIN 24u
 
 /* A client's own queue may take as long again as a lone command, but within these bounds. */
 #define QUEUE_US_MIN 3000u
@@ -54,10 +55,10 @@ static void adapt_window(struct share *share, const struct proposal *proposal, u
         took_us < share->lone_us) {
         share->lone_us = took_us;
     }
-    if (took_us <= share->lone_us + MIN(MAX(share->lone_us, QUEUE_US_MIN), QUEUE_US_MAX)) {
-        share->withheld -= MIN(work, share->withheld);
-    } else {
-        share->withheld = MIN(share->withheld + work, WORK_IN_FLIGHT_MAX - WINDOW_MIN);
+    if (took_us > share->lone_us + MIN(MAX(share->lone_us, QUEUE_US_MIN), QUEUE_US_MAX)) {
+        share->grown -= MIN(work, share->grown);
+    } else if (!STAILQ_EMPTY(&share->held)) {
+        share->grown = MIN(share->grown + work, WORK_IN_FLIGHT_MAX - WINDOW_MIN);
     }
 }
 
@@ -72,8 +73,7 @@ static bool may_go(const struct replica *replica, const struct proposal *proposa
     }
     /* The last command stands in for work that a request does not show, as in the removal of a subtree. */
     uint64_t work = MAX(proposal->weight.work, share->last_work);
-    return share->work_in_flight == 0 ||
-           share->work_in_flight + work <= WORK_IN_FLIGHT_MAX - share->withheld;
+    return share->work_in_flight == 0 || share->work_in_flight + work <= WINDOW_MIN + share->grown;
 }
 
 static enum err propose(struct replica *replica, const struct proposal *from)

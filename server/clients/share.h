@@ -23,7 +23,7 @@ struct share {
     TAILQ_ENTRY(client) in_holding;
     uint64_t work_in_flight; /* of its proposals */
     uint64_t last_work;      /* of its newest applied command */
-    uint64_t withheld;       /* the window is WORK_IN_FLIGHT_MAX less this */
+    uint64_t grown;          /* by how much the window exceeds its minimum */
     uint64_t lone_us;        /* time that a command takes without others before it; 0: unknown */
     uint64_t crowded_us;     /* when a command last went behind others */
 };

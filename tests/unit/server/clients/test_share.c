@@ -53,9 +53,9 @@ TEST_F(a_light_write_does_not_queue_behind_all_work_of_a_heavy_client)
         send_write(heavy, "/heavy", FILE_BYTES_MAX);
     }
     send_write(light, "/light", 1);
-    assert_int_equal(next_burst(fixture), 3 + 1);
+    assert_int_equal(next_burst(fixture), 1 + 1);
     assert_int_equal(light->answer_count, 1);
-    assert_int_equal(heavy->answer_count, 3);
+    assert_int_equal(heavy->answer_count, 1);
 }
 
 static void send_small_writes(struct client_conn *conn, const char *path, size_t count)
@@ -73,9 +73,24 @@ TEST_F(a_busy_client_never_waits_for_a_client_that_has_nothing_in_the_queue)
     for (size_t round = 0; round < 3; round++) {
         send_write(light, "/light", 1);
         assert_int_equal(next_burst(fixture), 1);
-        send_small_writes(busy, "/busy", 100);
-        assert_int_equal(next_burst(fixture), 100);
+        send_small_writes(busy, "/busy", 24);
+        assert_int_equal(next_burst(fixture), 24);
     }
+}
+
+TEST_F(the_window_grows_only_while_it_holds_commands_back)
+{
+    struct client_conn *conn = with_file("/file");
+
+    for (size_t i = 0; i < 50; i++) {
+        send_write(conn, "/file", 1);
+        assert_int_equal(next_burst(fixture), 1);
+    }
+    conn->answer_count = 0;
+    send_small_writes(conn, "/file", 24 + 48 + 96);
+    assert_int_equal(next_burst(fixture), 24);
+    (void)next_burst(fixture);
+    assert_int_equal(conn->answer_count, 24 + 48);
 }
 
 TEST_F(the_window_shrinks_while_a_client_waits_behind_itself_and_grows_back_on_a_slow_disk)
@@ -120,7 +135,7 @@ TEST_F(a_client_that_disconnects_leaves_nothing_behind)
     for (size_t i = 0; i < 6; i++) {
         send_write(conn, "/file", FILE_BYTES_MAX);
     }
-    assert_int_equal(shares->held_count, 3);
+    assert_int_equal(shares->held_count, 5);
     client_closed(fixture->replica, conn->client);
     conn->client = NULL;
     assert_int_equal(shares->held_count + shares->held_bytes + shares->growth_bytes, 0);

@@ -151,6 +151,10 @@ TEST_F(many_small_listings_do_not_split_the_writes_between_them)
     struct client_conn *conn = asker_new();
 
     asker_create(conn, "/a");
+    for (int i = 0; i < 2 * PAIRS; i++) {
+        ASK(conn, ZK_SET_DATA, "/a"); /* These open the client's window. */
+    }
+    replica_fixture_run_until_idle(fixture);
     uint64_t before = fixture->last;
     for (int i = 0; i < PAIRS; i++) {
         ASK(conn, ZK_SET_DATA, "/a", .data = letters(1000));
