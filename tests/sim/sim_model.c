@@ -472,8 +472,7 @@ static enum err multi(struct sim_model *model, uint64_t index, const Wire__Comma
 {
     const Wire__MultiOp *op = command->op->multi;
     if (op->parts[0]->body_case == WIRE__PART__BODY_CHUNK) {
-        model->last_ino++; /* The staged chunk of sim_rare.c takes an id. */
-        return ERR_OK;
+        return sim_rare_add_piece(model->parts, command, &model->last_ino);
     }
     if (op->n_parts > 2) {
         return ERR_NO_NODE;
@@ -531,7 +530,9 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_CREATE:
         return create(model, command->session, op->create, outcome);
     case WIRE__OP__BODY_WRITE:
-        return write_data(model, index, command->session, op->write);
+        return op->write->stage >= SIM_CHUNK_STAGE
+                   ? sim_rare_use_chunk(model->parts, model->nodes, command)
+                   : write_data(model, index, command->session, op->write);
     case WIRE__OP__BODY_STAGE:
         return stage(model, command->session, op->stage);
     case WIRE__OP__BODY_XATTR:

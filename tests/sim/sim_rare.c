@@ -13,8 +13,8 @@
 #include "tests/sim/sim.h"
 
 #define PATH_BYTES 32u
-#define CHUNK_STAGE \
-    (UINT64_C(1) << 40) /* is added to a value, so that the stage is not a register's */
+/* Only two pieces together are long enough for a chunk. */
+#define PIECE_BYTES DATA_INLINE_BYTES_MAX
 
 /* A write's value is a multiple of RARE_COUNT plus one of these. */
 enum rare {
@@ -31,7 +31,8 @@ enum rare {
     RARE_CONTAINER,
     RARE_CHILD,
     RARE_ORPHAN, /* removes the child, so that the leader reaps the container */
-    RARE_CHUNK,
+    RARE_PIECE,  /* of a chunk; the id of its stage is the value of the RARE_CHUNK */
+    RARE_CHUNK,  /* makes the chunk the data of /q */
     RARE_COUNT,
 };
 
@@ -92,45 +93,64 @@ static void begin(struct sim_client *client, enum rare rare, uint64_t partner)
     (void)sim_load_begin(client, &write);
 }
 
+/* Numbers a write that the caller sends later, so that the next write overtakes it. */
+static struct sim_write *hold_back(struct sim_client *client, uint64_t value)
+{
+    struct sim_write *write = client->write;
+    while (write->sequence != 0) {
+        write++;
+    }
+    *write = (struct sim_write){
+        .sequence = ++client->last_sequence, .kind = SIM_WRITE_RARE, .value = value};
+    return write;
+}
+
 /* Sends the cancel before its command. Either may arrive first all the same. */
 static void begin_cancel(struct sim_client *client)
 {
-    struct sim_write *target = client->write;
-    while (target->sequence != 0) {
-        target++;
-    }
-    *target = (struct sim_write){.sequence = client->last_sequence + 1,
-                                 .kind = SIM_WRITE_RARE,
-                                 .value = ++client->values * RARE_COUNT + RARE_SETATTR,
-                                 .partner = client->last_sequence + 2};
-    client->last_sequence++;
+    struct sim_write *target = hold_back(client, ++client->values * RARE_COUNT + RARE_SETATTR);
+    target->partner = target->sequence + 1;
     begin(client, RARE_CANCEL, target->sequence);
     sim_rare_send(client, target);
+}
+
+/* Stages a chunk in two pieces, in their order or not, and writes it. */
+static void begin_chunk(struct sim_client *client, bool is_in_order)
+{
+    uint64_t base = (SIM_CHUNK_STAGE + ++client->values) * RARE_COUNT;
+    struct sim_write *first = hold_back(client, base + RARE_PIECE);
+    struct sim_write *second = hold_back(client, base + RARE_PIECE);
+
+    sim_rare_send(client, is_in_order ? first : second);
+    sim_rare_send(client, is_in_order ? second : first);
+    sim_rare_send(client, hold_back(client, base + RARE_CHUNK));
 }
 
 void sim_rare_begin(struct sim_client *client)
 {
     enum rare rare = (enum rare)sim_random(client->sim, RARE_COUNT);
-    /* A chunk counts as a MiB, for which the small disks of scenes have no room. */
-    if (sim_load_room(client) < 3 || (rare == RARE_CHUNK && client->sim->scene.script != NULL) ||
+    bool is_chunk = rare == RARE_PIECE || rare == RARE_CHUNK;
+    /* Unused stages would take the room that scenes count on. */
+    if (sim_load_room(client) < 3 || (is_chunk && client->sim->scene.script != NULL) ||
         (rare == RARE_ROLLOUT && !sim_history_allows_pins(client->sim))) {
         return;
     }
     if (rare == RARE_CANCEL) {
         begin_cancel(client);
-        return;
+    } else if (is_chunk) {
+        begin_chunk(client, /* is_in_order */ rare == RARE_CHUNK);
+    } else {
+        begin(client, rare, 0);
     }
-    begin(client, rare, 0);
     if (rare == RARE_CONTAINER) {
         begin(client, RARE_CHILD, 0);
-    } else if (rare == RARE_CHUNK) {
-        uint64_t stage = CHUNK_STAGE + client->values * RARE_COUNT + rare;
-        (void)sim_load_begin(client, &(struct sim_write){.kind = SIM_WRITE_DROP, .value = stage});
     }
 }
 
 void sim_rare_send(struct sim_client *client, const struct sim_write *write)
 {
+    static const uint8_t piece[PIECE_BYTES];
+    uint64_t stage = write->value / RARE_COUNT * RARE_COUNT + RARE_CHUNK;
     uint32_t number = (uint32_t)(write->value / RARE_COUNT);
     struct path source = path_of('s', client->id, "");
     struct path target = path_of('t', client->id, "");
@@ -138,7 +158,7 @@ void sim_rare_send(struct sim_client *client, const struct sim_write *write)
     struct path child = path_of('c', client->id, "/x");
     Wire__Part *parts[] = {
         PART(CHUNK, chunk,
-             WIRE(ChunkOp, chunk_op, .stage = CHUNK_STAGE + write->value, .data = wire_text("x"))),
+             WIRE(ChunkOp, chunk_op, .stage = stage, .data = wire_bytes(piece, sizeof piece))),
         PART(CHECK, check, WIRE(CheckOp, check_op, .at = AT("/"))),
     };
     Wire__Op *ops[RARE_COUNT] = {
@@ -167,7 +187,9 @@ void sim_rare_send(struct sim_client *client, const struct sim_write *write)
         [RARE_CHILD] =
             REQUEST_CREATE(AT(child.text), .kind = WIRE__KIND__KIND_FILE, .mode = 0755)->op,
         [RARE_ORPHAN] = REQUEST_REMOVE(AT(child.text))->op,
-        [RARE_CHUNK] = REQUEST_MULTI(parts, 2)->op,
+        [RARE_PIECE] = REQUEST_MULTI(parts, 2)->op,
+        [RARE_CHUNK] =
+            REQUEST_WRITE(AT("/q"), .truncate = true, .stage = stage, .stage_parts = 1)->op,
     };
     sim_load_send(client, write, ops[write->value % RARE_COUNT]);
 }
@@ -234,4 +256,54 @@ enum err sim_rare_apply(struct omap *nodes, bool has_history, const Wire__Op *op
         op->body_case == WIRE__OP__BODY_ZXID ||
         (op->body_case == WIRE__OP__BODY_QUOTA && node_get(nodes, op->quota->at, &node));
     return succeeds ? ERR_OK : ERR_NO_NODE;
+}
+
+/* The model of a stage that holds a chunk. */
+struct chunk {
+    uint8_t key[16]; /* session, stage */
+    uint64_t pieces;
+    uint64_t newest_sequence;
+};
+
+static struct chunk chunk_get(const struct omap *parts, uint64_t session, uint64_t stage)
+{
+    struct chunk chunk = {.pieces = 0};
+
+    put_be64(chunk.key, session);
+    put_be64(chunk.key + 8, stage);
+    const struct omap_entry *entry = omap_get(parts, chunk.key, sizeof chunk.key);
+    if (entry != NULL) {
+        memcpy(&chunk, entry->value, sizeof chunk);
+    }
+    return chunk;
+}
+
+enum err sim_rare_add_piece(struct omap *parts, const Wire__Command *command, uint64_t *last_ino)
+{
+    struct chunk chunk =
+        chunk_get(parts, command->session, command->op->multi->parts[0]->chunk->stage);
+
+    if (command->sequence < chunk.newest_sequence) {
+        return ERR_STAGE_LOST;
+    }
+    *last_ino += chunk.pieces++ == 0 ? 1 : 0;
+    chunk.newest_sequence = command->sequence;
+    return omap_put(parts, chunk.key, sizeof chunk.key, &chunk, sizeof chunk);
+}
+
+enum err sim_rare_use_chunk(struct omap *parts, const struct omap *nodes,
+                            const Wire__Command *command)
+{
+    const Wire__WriteOp *op = command->op->write;
+    struct chunk chunk = chunk_get(parts, command->session, op->stage);
+    struct model_node node;
+
+    if (!node_get(nodes, op->at, &node)) {
+        return ERR_NO_NODE;
+    }
+    if (chunk.pieces < 2) {
+        return ERR_STAGE_LOST;
+    }
+    omap_remove(parts, chunk.key, sizeof chunk.key);
+    return ERR_OK;
 }

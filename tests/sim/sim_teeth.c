@@ -126,6 +126,7 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_REPLAY_FLUSHES] = {"replay-flushes", "a replay flushes rows that it removes later"},
     [PLANT_REBUILD_NEVER] = {"rebuild-never", "a stuck follower asks for no snapshot"},
     [PLANT_DROP_ALONE] = {"drop-alone", "a store is dropped that a majority needs"},
+    [PLANT_PIECE_OVERTAKEN] = {"piece-overtaken", "the pieces of a chunk are joined in any order"},
 };
 
 /* ---- one seed ---- */

@@ -163,9 +163,11 @@ static struct data_change change_in_place(const struct write_plan *plan,
     const Wire__WriteOp *op = plan->op;
     struct data_change change = {.old_mzxid = before->mzxid, .from = (uint32_t)plan->bytes};
 
-    if (plan->kept == 0 || plan->from != NULL || plan->stage.end != 0) {
+    if (plan->kept == 0 || plan->from != NULL) {
         return (struct data_change){0};
     }
+    add_range(&change, plan->staged.from, plan->staged.to);
+    change.chunks = plan->staged.chunks; /* The staged ranges may have gaps. */
     add_range(&change, plan->kept, plan->bytes);
     for (size_t i = 0; i < op->n_ranges; i++) {
         add_range(&change, op->ranges[i]->offset, op->ranges[i]->offset + op->ranges[i]->data.len);
@@ -190,7 +192,7 @@ static void report_write(struct apply *apply, const struct node *node,
 }
 
 /* Applies a patch that has passed all checks. Returns early if the patch needs another turn. */
-static void do_patch(struct apply *apply, struct node *node, const struct write_plan *plan)
+static void do_patch(struct apply *apply, struct node *node, struct write_plan *plan)
 {
     struct node_attr *attr = &node->attr;
     const struct node_attr before = *attr;

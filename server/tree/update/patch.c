@@ -67,6 +67,16 @@ static bool write_windows(struct data_patch *data, const struct stage_part *part
     return true;
 }
 
+static void sum_up_parts(const struct stage_part *parts, struct write_plan *plan)
+{
+    plan->staged = (struct stage_part){.from = UINT64_MAX};
+    for (uint32_t i = 0; i < plan->stage.part_count; i++) {
+        plan->staged.from = MIN(plan->staged.from, parts[i].from);
+        plan->staged.to = MAX(plan->staged.to, parts[i].to);
+        plan->staged.chunks |= parts[i].chunks;
+    }
+}
+
 /* Starts a patch that will take several turns of the event loop. */
 static struct patch *patch_new(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
@@ -118,7 +128,7 @@ static bool is_one_piece(const struct write_plan *plan)
            plan->kept == 0;
 }
 
-static void do_at_once(struct tree *tree, struct node *node, const struct write_plan *plan)
+static void do_at_once(struct tree *tree, struct node *node, struct write_plan *plan)
 {
     struct data_patch data;
 
@@ -131,10 +141,11 @@ static void do_at_once(struct tree *tree, struct node *node, const struct write_
     CHECK(parts != NULL);
     (void)stage_scan(tree, &plan->stage, parts, /* known */ 0, plan->append_at, SIZE_MAX);
     CHECK(write_windows(&data, parts, plan, SIZE_MAX));
+    sum_up_parts(parts, plan);
     free(parts);
 }
 
-bool patch_do(struct tree *tree, struct node *node, const struct write_plan *plan)
+bool patch_do(struct tree *tree, struct node *node, struct write_plan *plan)
 {
     bool is_little = plan->stage.part_count == 0 &&
                      plan->bytes + plan->saved <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
@@ -161,6 +172,7 @@ bool patch_do(struct tree *tree, struct node *node, const struct write_plan *pla
     if (!write_turn(tree, plan)) {
         return false;
     }
+    sum_up_parts(tree->patch->parts, plan);
     tree->kv.take(tree->kv.context, tree->patch->rows);
     patch_drop(tree);
     return true;

@@ -36,6 +36,7 @@ enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count,
 struct stage_part {
     uint64_t from; /* [from, to) covers all ranges of the part */
     uint64_t to;
+    uint64_t chunks; /* the chunks that these ranges touch (common/chunks.h) */
     uint64_t append_at;
     uint64_t append_to;
 };
@@ -59,11 +60,12 @@ bool tree_stages_drop(struct tree *tree, uint64_t session);
 struct write_plan {
     const Wire__WriteOp *op;
     struct stage stage;
-    const struct node *from; /* node whose data is copied first; NULL: none */
-    uint64_t kept;           /* length of the old data that is preserved */
-    uint64_t append_at;      /* length of the data just before the append */
-    uint64_t bytes;          /* final length */
-    uint64_t saved;          /* number of cut-off bytes that must be copied into the history */
+    const struct node *from;  /* node whose data is copied first; NULL: none */
+    uint64_t kept;            /* length of the old data that is preserved */
+    uint64_t append_at;       /* length of the data just before the append */
+    uint64_t bytes;           /* final length */
+    uint64_t saved;           /* number of cut-off bytes that must be copied into the history */
+    struct stage_part staged; /* covers the ranges of all staged parts; set by patch_do */
 };
 
 /* Finds the node whose data is to be copied, and checks read permission. The node is in tree->scratch.to. */
@@ -71,6 +73,6 @@ enum err write_find_source(struct apply *apply, const Wire__Address *at, const s
 /* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop_used.
  * Returns false if the work needs another turn. In that case nothing is visible yet, and the caller must apply the same
  * log entry again. */
-bool patch_do(struct tree *tree, struct node *node, const struct write_plan *plan);
+bool patch_do(struct tree *tree, struct node *node, struct write_plan *plan);
 /* Discards the write that is in progress. */
 void patch_drop(struct tree *tree);

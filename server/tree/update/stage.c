@@ -15,6 +15,8 @@
  *      refused and the client resends it after a break. So from FEATURE_PIECES on, the summary of a stage of chunks
  *      ends with the be64 sequence number of its newest command.
  */
+#include "common/chunks.h"
+#include "common/plant.h"
 #include "server/tree/nodes/data.h"
 #include "server/tree/ops/operation.h"
 
@@ -273,7 +275,7 @@ static enum err extend_chunk(const struct apply *apply, const struct stage *stag
         op->data.len > DATA_CHUNK_BYTES - row->len) {
         return ERR_EXISTS;
     }
-    if (apply->out->sequence < newest_sequence(tree, stage)) {
+    if (PLANT(PIECE_OVERTAKEN, false, apply->out->sequence < newest_sequence(tree, stage))) {
         return ERR_STAGE_LOST;
     }
     append(row, op->data.data, op->data.len);
@@ -326,6 +328,7 @@ static struct stage_part part_load(struct tree *tree, const struct stage *stage,
         CHECK_OP(at, <=, row->len);
         part.from = MIN(part.from, from);
         part.to = MAX(part.to, from + len);
+        part.chunks |= chunks_of(from, from + len);
         if (patch != NULL) {
             data_patch_write(patch, from, row->data + at - len, len);
         }

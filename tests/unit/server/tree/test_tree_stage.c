@@ -34,6 +34,17 @@ TEST_F(the_parts_are_applied_between_the_truncate_and_the_ranges)
     expect_result(.attr.version == 1, .change_count == 1);
 }
 
+TEST_F(a_change_names_the_chunks_that_staged_ranges_have_touched)
+{
+    assert_ok(write_with("/f", .truncate = true, .truncate_bytes = 6 * MIB, .bytes_max = 6 * MIB));
+    assert_ok(
+        stage_with(7, 0, RANGES(RANGE(MIB + 5, wire_text("a")), RANGE(3 * MIB, wire_text("b")))));
+    assert_ok(stage_range(7, 1, 5 * MIB - 1, "cd"));
+    assert_ok(commit(7, 2));
+    expect_fields(RESULT.changes[0].in_place, .chunks == 0x3a, .from == MIB + 5,
+                  .to == 5 * MIB + 1);
+}
+
 static void expect_old_data(struct tree_fixture *fixture)
 {
     fixture_expect_data(fixture, "/f", "0123456789");
