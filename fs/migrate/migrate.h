@@ -117,6 +117,9 @@ struct migrate_task {
         uint32_t version; /* version of the data that was read so far */
         uint64_t stage;   /* id of the stage that collects long data, or 0 */
         uint32_t stage_parts;
+        size_t staged_bytes;
+        size_t part_bytes; /* of the part in flight */
+        uint64_t sent_ms;
     } transfer; /* for migrate_ensemble.c, which moves long data in several requests */
 };
 
@@ -175,7 +178,6 @@ struct migration {
     /* the source's newest zxid is known from --zxid or from the files, so no server is asked */
     bool has_zxid;
     uint64_t zxid;
-    uint64_t stages;  /* number of stage ids (for uploads of long data) used so far */
     const char *from; /* source path; `to` is the target path */
     const char *to;
     bool merge;

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/path.h"
+#include "common/version.h"
 #include "fs/client/request.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/migrate/migrate.h"
@@ -89,7 +90,7 @@ static bool open_sides(struct migration *migration, struct migrate_side **out_zo
     }
     /* Test the connection now with one request. If the request fails, ctl_end prints the reason for each server. */
     if (!ctl_connect(ctl, /* session */ migration->imports && !migration->dry) ||
-        ctl_end(ctl, NULL, ctl_ask(ctl, REQUEST_STATUS(), NULL)) != CTL_OK) {
+        ctl_end(ctl, NULL, ctl_require_level(ctl, FEATURE_BASE)) != CTL_OK) {
         return false;
     }
     ctl_catch_signals(ctl);

@@ -8,13 +8,13 @@
 #include <sys/param.h>
 
 #include "common/acl.h"
+#include "common/clock.h"
 #include "fs/migrate/migrate.h"
-
-#define PIECE_BYTES (512u * KIB) /* piece size for data that is too long for one request */
 
 #define AT(task) AT_PATH((task)->path, strlen((task)->path))
 
-static void ask(struct migrate_task *task, Wire__Request *request, client_answer_fn *done)
+/* Returns false if the request was not sent. The operation has then ended. */
+static bool ask(struct migrate_task *task, Wire__Request *request, client_answer_fn *done)
 {
     struct ctl *ctl = task->migration->ctl;
     struct call_options options = {.timeout_ms = ctl->timeout_ms, .done = done, .arg = task};
@@ -22,7 +22,9 @@ static void ask(struct migrate_task *task, Wire__Request *request, client_answer
 
     if (client_call(ctl->client, request, &options, &err) == NULL) {
         migrate_done(task, err);
+        return false;
     }
+    return true;
 }
 
 /* ---- OP_LOOK and OP_LIST ---- */
@@ -183,12 +185,18 @@ static void send_data(struct migrate_task *task)
     const struct migrate_node *node = task->subject;
     uint64_t stage = task->transfer.stage;
     uint32_t parts = task->transfer.stage_parts;
-    size_t sent = (size_t)parts * PIECE_BYTES;
+    size_t sent = task->transfer.staged_bytes;
+    struct upload_window *window = &task->migration->ctl->window;
     ProtobufCBinaryData data = wire_bytes(node->data.data, stage == 0 ? node->data.len : 0);
 
     if (stage != 0 && sent < node->data.len) {
-        data = wire_bytes(node->data.data + sent, MIN(node->data.len - sent, PIECE_BYTES));
-        ask(task, REQUEST_STAGE(stage, .part = parts, .append = data), on_staged);
+        size_t len = MIN(node->data.len - sent, upload_window_stage_bytes(window, node->data.len));
+        data = wire_bytes(node->data.data + sent, len);
+        task->transfer.part_bytes = len;
+        task->transfer.sent_ms = clock_monotonic_ms();
+        if (ask(task, REQUEST_STAGE(stage, .part = parts, .append = data), on_staged)) {
+            upload_window_sent(window, len);
+        }
     } else if (task->op == OP_MAKE) {
         ask(task,
             REQUEST_CREATE(AT(task), .kind = WIRE__KIND__KIND_PLAIN, .mode = PLAIN_MODE,
@@ -210,6 +218,9 @@ static void on_staged(void *arg, enum err err, const Wire__Answer *answer)
     struct migrate_task *task = arg;
 
     (void)answer;
+    upload_window_answered(&task->migration->ctl->window, task->transfer.part_bytes,
+                           task->transfer.sent_ms, clock_monotonic_ms());
+    task->transfer.staged_bytes += task->transfer.part_bytes;
     task->transfer.stage_parts++;
     if (err == ERR_OK) {
         send_data(task);
@@ -222,6 +233,7 @@ static void on_staged(void *arg, enum err err, const Wire__Answer *answer)
 
 static void start(struct migrate_task *task)
 {
+    struct ctl *ctl = task->migration->ctl;
     struct migrate_node *node = task->subject;
 
     switch (task->op) {
@@ -237,7 +249,8 @@ static void start(struct migrate_task *task)
         break;
     case OP_MAKE:
     case OP_SET_DATA:
-        task->transfer.stage = node->data.len > FILE_BYTES_MAX ? ++task->migration->stages : 0;
+        task->transfer.stage = ctl_needs_stage(ctl, node->data.len) ? ++ctl->last_stage : 0;
+        task->transfer.staged_bytes = 0;
         task->transfer.stage_parts = 0;
         send_data(task);
         break;

@@ -3,15 +3,15 @@
 #
 # Measures what a client that writes as fast as it can and a light client cost each other, for docs/performance.md. The
 # light client writes 100 bytes through another replica, once a second or every 10 ms. Each load runs for SECONDS_EACH
-# seconds (3) alone, and as long beside each light client, on three new replicas. Then measures small writes beside an
-# upload, with 2 Mbit/s between the replicas; that needs root. ONLY=loads or ONLY=upload runs one of the two parts.
+# seconds (3) alone, and as long beside each light client, on three new replicas. Then measures small writes beside each
+# kind of upload, with 2 Mbit/s between the replicas; that needs root. ONLY=small, large or uploads runs one part.
 set -eu
 
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
 : "${SECONDS_EACH:=3}"
 . tests/lib/netns.bash
-ROW='%-28s %9s %9s %9s %9s %9s %6s %9s\n'
+ROW='%-28s %9s %9s %9s %9s %9s %6s %9s %9s\n'
 
 # light PAUSE-MS SECONDS
 light() { native set --server "$(servers "$FOLLOWER")" --folder /light --nodes 1 --pause "$1" --seconds "$2"; }
@@ -50,17 +50,22 @@ measure()
     busy=$(value p50_us <"$T/light")
     # shellcheck disable=SC2059
     printf "$ROW" "$1" $((alone * $2)) "$seldom" "$(percent "$alone")" "$idle" "$busy" "$(ratio "$busy" "$idle")" \
-        "$(value p99_us <"$T/light")"
+        "$(value p99_us <"$T/light")" $((1000000 / alone))
 }
 
-loads()
+heading()
 {
     echo "nodes a second of the heavy client, alone and beside the light one; latency of the light client in us"
     # shellcheck disable=SC2059
-    printf "$ROW" "heavy client" alone "1 a sec" "per 10 ms" "p50 idle" "p50 busy" ratio "p99 busy"
+    printf "$ROW" "heavy client" alone "1 a sec" "per 10 ms" "p50 idle" "p50 busy" ratio "p99 busy" "a command"
     # shellcheck disable=SC2059
-    printf "$ROW" goal "" "90 %" "70 %" "" "" 3.0 ""
-    measure "100 bytes, 256 in flight" 1 set --nodes 100 --outstanding 256
+    printf "$ROW" goal "" "90 %" "70 %" "" "" 3.0 "" ""
+}
+
+small() { measure "100 bytes, 256 in flight" 1 set --nodes 100 --outstanding 256; }
+
+large()
+{
     measure "500 creates, 8 in flight" 500 create --nodes 1000000 --parts 500 --outstanding 8
     measure "4,000 creates, 1 in flight" 4000 create --nodes 1000000 --parts 4000
     measure "1 MiB, 8 in flight" 1 set --nodes 8 --bytes 1048576 --outstanding 8
@@ -68,18 +73,12 @@ loads()
 
 now_ms() { echo $((${EPOCHREALTIME/./} / 1000)); }
 
-upload()
+# beside_upload NAME COMMAND...
+beside_upload()
 {
-    local follower pid began start
-    start_over
-    start_netns_ensemble 3
-    follower=$(($(leader) % 3 + 1))
-    mount_tree a "$follower"
-    mount_tree b "$follower"
-    echo x >"$T/b/small"
-    throttle 2mbit 1 2 3
+    local pid began start
     start=$(now_ms)
-    dd if=/dev/urandom of="$T/a/large" bs=1M count=2 conv=fsync status=none &
+    "${@:2}" >/dev/null &
     pid=$!
     while kill -0 "$pid" 2>/dev/null; do
         began=$(now_ms)
@@ -88,10 +87,33 @@ upload()
         sleep 0.2
     done >"$T/times"
     wait "$pid"
-    echo "2 MiB at 2 Mbit/s take $(($(now_ms) - start)) ms; a small write beside them takes $(median <"$T/times") ms," \
-        "and at most $(sort -n "$T/times" | tail -n 1) ms (goal: 1000)"
+    printf '%-28s %9s %9s %9s\n' "$1" $(($(now_ms) - start)) "$(median <"$T/times")" "$(sort -n "$T/times" | tail -n 1)"
 }
 
-for part in ${ONLY:-loads upload}; do
+uploads()
+{
+    local follower PREFIX
+    start_over
+    start_netns_ensemble 3
+    follower=$(($(leader) % 3 + 1))
+    mount_tree a "$follower"
+    mount_tree b "$follower"
+    echo x >"$T/b/small"
+    head -c 1M /dev/urandom >"$T/data"
+    mkdir "$T/folder"
+    split -b 50K "$T/data" "$T/folder/"
+    ctl "$follower" put -r "$T/folder" /saved >/dev/null
+    ctl "$follower" snapshot save "$T/snapshot" >/dev/null
+    throttle 2mbit 1 2 3
+    echo "ms for 1 MiB at 2 Mbit/s; median and longest time of a small write beside it (goal: 1000)"
+    beside_upload "a new file in a mount" dd if="$T/data" of="$T/a/large" bs=1M conv=fsync status=none
+    beside_upload "a change in place" dd if="$T/data" of="$T/a/large" bs=1M conv=fsync,notrunc status=none
+    beside_upload "put of a file" ctl "$follower" put "$T/data" /put
+    beside_upload "put of files of 50 KiB" ctl "$follower" put -r "$T/folder" /folder
+    beside_upload "restore of these" ctl "$follower" restore "$T/snapshot" /saved /restored
+}
+
+[ "${ONLY:-}" = uploads ] || heading
+for part in ${ONLY:-small large uploads}; do
     "$part"
 done

@@ -189,3 +189,30 @@ END
     q restore --at "$before" /config/app >/dev/null
     [ "$(put --delete)" = 'Nothing differs.' ]
 }
+
+# in_parts COMMAND...: the command makes more entries than a session and a few whole writes need.
+in_parts()
+{
+    local before
+    before=$(applied 1)
+    "$@"
+    [ "$(applied 1)" -ge $((before + 8)) ]
+}
+
+@test "quorumctl begins with small parts, so that its data does not hold up others on a slow link" {
+    start
+    head -c 900000 /dev/urandom >"$T/data"
+    in_parts q create /config/made - <"$T/data"
+    q create /set x
+    in_parts q set /set - <"$T/data"
+    in_parts q put "$T/data" /put
+    q snapshot save "$T/snapshot"
+    in_parts q restore "$T/snapshot" /config /restored
+    for path in /config/made /set /put /restored/made; do
+        q get "$path" | cmp - "$T/data"
+    done
+    split -b 30000 "$T/data" "$T/new/"
+    in_parts put
+    mount_tree a 1
+    is_equal
+}

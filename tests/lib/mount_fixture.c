@@ -49,8 +49,9 @@ int mount_setup_empty(void **state)
     assert_non_null(mount->handover);
     assert_int_equal(modules_new(mount), ERR_OK);
     /* The link is known to be fast. */
-    mount->publishes->uploads.window_bytes = 2 * MIB;
-    mount->publishes->uploads.answered_ms = uv_now(&env.loop);
+    mount->publishes->uploads.window = (struct upload_window){
+        .grown_bytes = 2 * MIB - upload_window_bytes(&(struct upload_window){0}),
+        .answered_ms = uv_now(&env.loop)};
     return 0;
 }
 

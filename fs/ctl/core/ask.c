@@ -5,12 +5,15 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/check.h"
+#include "common/clock.h"
 #include "common/key_file.h"
 #include "common/limits.h"
 #include "common/omap.h"
+#include "common/version.h"
 #include "fs/ctl/core/resolve.h"
 
 #define READ_BYTES         65536u
@@ -238,8 +241,9 @@ enum err ctl_require_level(struct ctl *ctl, uint32_t level)
     Wire__Answer *answer = NULL;
     enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
 
-    if (err == ERR_OK && answer->status != NULL && answer->status->feature_level < level) {
-        err = ERR_OLD_REPLICAS;
+    if (err == ERR_OK && answer->status != NULL) {
+        ctl->feature_level = answer->status->feature_level;
+        err = ctl->feature_level < level ? ERR_OLD_REPLICAS : ERR_OK;
     }
     ctl_free(answer);
     return err;
@@ -306,6 +310,7 @@ struct pipelined {
     struct pipeline *pipeline;
     size_t item;
     size_t bytes;
+    uint64_t sent_ms;
 };
 
 static void on_pipelined(void *arg, enum err err, const Wire__Answer *answer)
@@ -315,6 +320,10 @@ static void on_pipelined(void *arg, enum err err, const Wire__Answer *answer)
 
     pipeline->count--;
     pipeline->bytes -= request->bytes;
+    if (pipeline->is_upload) {
+        upload_window_answered(&pipeline->ctl->window, request->bytes, request->sent_ms,
+                               clock_monotonic_ms());
+    }
     if (pipeline->take != NULL) {
         err = pipeline->take(pipeline->arg, request->item, err, answer);
     }
@@ -324,6 +333,14 @@ static void on_pipelined(void *arg, enum err err, const Wire__Answer *answer)
         pipeline->err = err;
     }
     free(request);
+}
+
+static bool is_full(const struct pipeline *pipeline)
+{
+    uint64_t bytes_max =
+        pipeline->is_upload ? upload_window_bytes(&pipeline->ctl->window) : PIPELINE_BYTES_MAX;
+
+    return pipeline->count >= PIPELINE_MAX || pipeline->bytes >= bytes_max;
 }
 
 static enum err send_item(struct pipeline *pipeline, Wire__Request *request, size_t item,
@@ -338,16 +355,19 @@ static enum err send_item(struct pipeline *pipeline, Wire__Request *request, siz
     if (sent == NULL) {
         return ERR_MEMORY;
     }
-    *sent = (struct pipelined){pipeline, item, bytes};
-    while (pipeline->count >= PIPELINE_MAX || pipeline->bytes >= PIPELINE_BYTES_MAX) {
+    while (is_full(pipeline)) {
         (void)uv_run(&ctl->loop, UV_RUN_ONCE);
     }
+    *sent = (struct pipelined){pipeline, item, bytes, clock_monotonic_ms()};
     if (client_call(ctl->client, request, &options, &err) == NULL) {
         free(sent);
         return err;
     }
     pipeline->count++;
     pipeline->bytes += bytes;
+    if (pipeline->is_upload) {
+        upload_window_sent(&ctl->window, bytes);
+    }
     return ERR_OK;
 }
 
@@ -371,4 +391,38 @@ enum err pipeline_wait(struct pipeline *pipeline)
         (void)uv_run(&pipeline->ctl->loop, UV_RUN_ONCE);
     }
     return pipeline->err;
+}
+
+/* ---- stages ---- */
+
+bool ctl_needs_stage(const struct ctl *ctl, size_t bytes)
+{
+    /* Older ensembles may have stages only for what is too large for one command. */
+    return ctl->feature_level >= FEATURE_LARGE ? !upload_window_fits(&ctl->window, bytes)
+                                               : bytes > FILE_BYTES_MAX;
+}
+
+enum err ctl_stage(struct ctl *ctl, ProtobufCBinaryData *data, uint64_t *out_stage,
+                   uint32_t *out_parts)
+{
+    struct pipeline pipeline = {.ctl = ctl, .is_upload = true};
+    bool needs_level = ctl->feature_level == 0 && !upload_window_fits(&ctl->window, data->len);
+    enum err err = needs_level ? ctl_require_level(ctl, FEATURE_BASE) : ERR_OK;
+
+    *out_stage = 0;
+    *out_parts = 0;
+    if (err != ERR_OK || !ctl_needs_stage(ctl, data->len)) {
+        return err;
+    }
+    *out_stage = ++ctl->last_stage;
+    for (size_t at = 0, len = 0; at < data->len && pipeline.err == ERR_OK; at += len) {
+        len = MIN(data->len - at, upload_window_stage_bytes(&ctl->window, data->len));
+        pipeline_add(&pipeline,
+                     REQUEST_STAGE(*out_stage, .part = *out_parts,
+                                   .append = wire_bytes(data->data + at, len)),
+                     /* item */ 0, len);
+        (*out_parts)++;
+    }
+    data->len = 0;
+    return pipeline_wait(&pipeline);
 }

@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "fs/client/client.h"
+#include "fs/client/upload_window.h"
 #include "fs/ctl/core/print.h"
 
 /* Exit codes. */
@@ -100,6 +101,8 @@ struct ctl {
     struct client *client;
     struct answers answers; /* the answers that ctl_fetch has returned */
     uint64_t last_stage;    /* the highest number that the session has given to a stage */
+    struct upload_window window;
+    uint32_t feature_level; /* of the ensemble, as ctl_require_level has last seen it; 0 before */
     /* For `status`: the health report of a replica that is not serving, or NULL. */
     Wire__Answer *last_health;
 };
@@ -229,6 +232,7 @@ void ctl_close(struct ctl *ctl);
  * sent later. */
 struct pipeline {
     struct ctl *ctl;
+    bool is_upload;    /* the requests carry their data, so ctl->window limits them */
     enum err harmless; /* error to ignore: another client has already made the change */
     /* If not NULL, gets the outcome of each request, and returns the error that counts. `answer` is not NULL if `err` is
      * ERR_OK. The function must not run the loop. */
@@ -249,6 +253,14 @@ void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item
 
 /* Waits for all answers. Returns pipeline->err. */
 enum err pipeline_wait(struct pipeline *pipeline);
+
+/* True if so much data must go to a stage, because one command would hold up other clients or be too large. */
+bool ctl_needs_stage(const struct ctl *ctl, size_t bytes);
+
+/* Sends *data to a new stage if it needs one, and then empties *data. The write or create must name *out_stage and
+ * *out_parts, which are 0 otherwise. An unused stage ends with the session. */
+enum err ctl_stage(struct ctl *ctl, ProtobufCBinaryData *data, uint64_t *out_stage,
+                   uint32_t *out_parts);
 
 /* ---- mount_path.c ---- */
 

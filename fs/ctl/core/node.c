@@ -41,8 +41,13 @@ enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node
                      Wire__Answer **out)
 {
     char text[HOLDER_TEXT_BYTES];
+    Wire__Request *request = REQUEST_MAKE(at, node, holder(text));
+    Wire__CreateOp *op = request->op->create;
+    /* A create with a stage cannot take the name of a node whose session is still ending. */
+    enum err err =
+        node->ephemeral ? ERR_OK : ctl_stage(ctl, &op->data, &op->stage, &op->stage_parts);
 
-    return ctl_ask(ctl, REQUEST_MAKE(at, node, holder(text)), out);
+    return err == ERR_OK ? ctl_ask(ctl, request, out) : err;
 }
 
 enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node)

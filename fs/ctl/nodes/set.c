@@ -3,55 +3,17 @@
  * quorumctl set: replaces the data of a node atomically. Large data is first uploaded in parts, which readers cannot
  * see. The upload then replaces the old data in one step.
  */
-#include <sys/param.h>
-
-#include "common/clock.h"
 #include "common/limits.h"
 #include "fs/ctl/core/ctl.h"
-
-/* id of the stage (an upload buffer in the ensemble) for long data; it is dropped when the session ends */
-#define STAGE 1u
-
-#define PART_BYTES_MIN (FILE_BYTES_LIMIT / STAGE_PARTS_MAX)
-#define QUEUE_MS       100u
-
-/* Sends the data in parts. The changes of other clients wait behind a part. So parts grow only while they take at most
- * QUEUE_MS longer than the quickest one. */
-static enum err stage_data(struct ctl *ctl, const struct buffer *data, Wire__WriteOp *write)
-{
-    uint64_t quickest_ms = UINT64_MAX;
-    size_t part_bytes = PART_BYTES_MIN;
-    enum err err = ERR_OK;
-
-    write->stage = STAGE;
-    for (size_t at = 0; at < data->len && err == ERR_OK;) {
-        size_t len = MIN(data->len - at, part_bytes);
-        uint64_t began_ms = clock_monotonic_ms();
-        err = ctl_ask(ctl,
-                      REQUEST_STAGE(STAGE, .part = write->stage_parts++,
-                                    .append = wire_bytes(data->data + at, len)),
-                      NULL);
-        uint64_t took_ms = clock_monotonic_ms() - began_ms;
-        quickest_ms = MIN(quickest_ms, took_ms);
-        part_bytes = took_ms <= quickest_ms + QUEUE_MS ? MIN(2 * part_bytes, FILE_BYTES_MAX)
-                                                       : MAX(part_bytes / 2, PART_BYTES_MIN);
-        at += len;
-    }
-    return err;
-}
 
 /* The caller has already put the node's address and the version condition of -v into `request`. */
 static enum err write_data(struct ctl *ctl, Wire__Request *request, const struct buffer *data)
 {
     Wire__WriteOp *write = request->op->write;
     Wire__Answer *answer = NULL;
-    enum err err = ERR_OK;
 
-    if (data->len > FILE_BYTES_MAX) {
-        err = stage_data(ctl, data, write);
-    } else {
-        write->append = wire_bytes(data->data, data->len);
-    }
+    write->append = wire_bytes(data->data, data->len);
+    enum err err = ctl_stage(ctl, &write->append, &write->stage, &write->stage_parts);
     if (err == ERR_OK) {
         err = ctl_fetch(ctl, request, &answer);
     }

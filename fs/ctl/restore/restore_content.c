@@ -20,7 +20,7 @@
 
 /* A transaction holds the data that it writes in a replica's memory, and writes each file in one turn. So it writes only
  * small files itself, and only so much in all. Other data is staged first. */
-#define CARRIED_FILE_BYTES_MAX (256u * KIB)
+#define CARRIED_FILE_BYTES_MAX UPLOAD_BYTES_MIN
 #define CARRIED_BYTES_MAX      (4u * MIB)
 
 /* One node that is being restored. */

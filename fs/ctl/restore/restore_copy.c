@@ -9,23 +9,22 @@
  * change of leader. If a step depends on an earlier transaction, the step first calls drain, which waits for all
  * transactions.
  *
- * Memory holds all directories, one page of children, the hard-linked files and the transactions.
+ * Memory holds all directories, one page of children, the hard-linked files, the transactions and one long file.
  */
 #include "fs/ctl/restore/restore_copy.h"
 
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/limits.h"
 #include "common/omap.h"
 #include "fs/ctl/core/node.h"
 
 #define BATCH_PARTS 400u /* operations in one transaction; a full one takes about 10 ms */
-#define BATCH_BYTES (512u * KIB)
 /* longer data is written by separate requests, not in a batch */
-#define SHORT_BYTES      (64u * KIB)
+#define SHORT_BYTES      UPLOAD_BYTES_MIN
 #define TRANSACTIONS_MAX 4u    /* transactions in flight */
 #define PAGE_MAX         1000u /* children that are read at once */
-#define STAGE            1u /* id of the upload buffer for long data; files are uploaded one at a time */
 
 static const struct tree_identity everything = {.trusted = true};
 
@@ -52,6 +51,8 @@ struct transaction {
     struct work *work;
     struct call *call;    /* NULL once the call has ended */
     struct buffer wanted; /* array of struct wanted_inode */
+    size_t bytes;
+    uint64_t sent_ms;
 };
 
 struct work {
@@ -106,6 +107,8 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
         err = answer != NULL ? record_inode(work, &wanted[i], answer) : ERR_MALFORMED;
     }
     work->failed = work->failed == ERR_OK ? err : work->failed;
+    upload_window_answered(&work->copy->ctl->window, transaction->bytes, transaction->sent_ms,
+                           clock_monotonic_ms());
     transaction->call = NULL;
     work->in_flight--;
 }
@@ -143,8 +146,9 @@ static enum err flush(struct work *work)
 {
     struct ctl *ctl = work->copy->ctl;
     ProtobufCMessage *message = NULL;
-    enum err err =
-        work->parts != 0 ? wait_for_transactions(work, TRANSACTIONS_MAX - 1) : work->failed;
+    bool is_window_full = ctl->window.bytes_in_flight >= upload_window_bytes(&ctl->window);
+    size_t others_max = is_window_full ? work->in_flight - 1 : TRANSACTIONS_MAX - 1;
+    enum err err = work->parts != 0 ? wait_for_transactions(work, others_max) : work->failed;
 
     if (err != ERR_OK || work->parts == 0) {
         return err;
@@ -161,7 +165,12 @@ static enum err flush(struct work *work)
         work->wanted = wanted;
         transaction->call =
             client_call(ctl->client, REQUEST_MULTI(multi->parts, multi->n_parts), &options, &err);
-        work->in_flight += transaction->call != NULL ? 1 : 0;
+        if (transaction->call != NULL) {
+            transaction->bytes = work->packed.len;
+            transaction->sent_ms = clock_monotonic_ms();
+            upload_window_sent(&ctl->window, transaction->bytes);
+            work->in_flight++;
+        }
     }
     wire_free(message);
     buffer_clear(&work->packed);
@@ -193,7 +202,9 @@ static enum err add(struct work *work, Wire__Part *part)
 /* Sends the batch if it is full. Do not call this between two operations on the same node. */
 static enum err flush_if_full(struct work *work)
 {
-    return work->parts >= BATCH_PARTS || work->packed.len >= BATCH_BYTES ? flush(work) : ERR_OK;
+    size_t bytes_max = upload_window_stage_bytes(&work->copy->ctl->window, /* all_bytes */ 0);
+
+    return work->parts >= BATCH_PARTS || work->packed.len >= bytes_max ? flush(work) : ERR_OK;
 }
 
 /* ---- metadata ---- */
@@ -249,8 +260,7 @@ static enum err restore_metadata(struct work *work, uint64_t saved, Wire__Addres
 
 /* ---- data ---- */
 
-/* Writes data that is too long for a batch. If the data does not even fit in one request, it is uploaded in parts and
- * then made visible atomically. */
+/* Writes data that is too long for a batch. */
 static enum err write_long(struct work *work, const struct node_attr *attr, Wire__Address *at)
 {
     struct ctl *ctl = work->copy->ctl;
@@ -260,18 +270,14 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
     struct node_attr now;
     enum err err = drain(work);
 
+    buffer_clear(&work->data);
     for (uint64_t done = 0; err == ERR_OK && done < attr->data_bytes; done += FILE_BYTES_MAX) {
-        buffer_clear(&work->data);
         err = tree_read(work->copy->tree, &from, &everything, done, FILE_BYTES_MAX, &now,
                         &work->data);
-        ProtobufCBinaryData data = wire_bytes(work->data.data, work->data.len);
-        if (attr->data_bytes <= FILE_BYTES_MAX) {
-            write->append = data;
-        } else if (err == ERR_OK) {
-            write->stage = STAGE;
-            err = ctl_ask(ctl, REQUEST_STAGE(STAGE, .part = write->stage_parts++, .append = data),
-                          NULL);
-        }
+    }
+    if (err == ERR_OK) {
+        write->append = wire_bytes(work->data.data, work->data.len);
+        err = ctl_stage(ctl, &write->append, &write->stage, &write->stage_parts);
     }
     return err == ERR_OK ? ctl_ask(ctl, request, NULL) : err;
 }

@@ -16,9 +16,9 @@
 #include "common/version.h"
 #include "fs/ctl/restore/restore_plan.h"
 
-/* The size of one request. A replica may add a default ACL to each part, and the result must fit into a log entry. */
+/* The parts in one request. A replica may add a default ACL to each part, and the result must fit into a log entry. */
 #define PIECE_PARTS 1500u
-#define PIECE_BYTES (256u * KIB) /* The last part of a piece can have as much again. */
+#define PIECE_BYTES (256u * KIB) /* The last part of a piece can exceed this. */
 /* Chunks in one batch. Each one that is copied from a history costs several lookups, and has a path of up to 4 KiB. */
 #define BATCH_CHUNKS 200u
 #define PART_MS      1u /* time that each part adds to the timeout of the transaction */
@@ -81,7 +81,7 @@ static void blame(struct plan *plan, const uint8_t *subjects, size_t count, enum
 struct upload {
     struct plan *plan;
     struct pipeline pipeline;
-    struct buffer subjects; /* be64(node) for each chunk so far */
+    struct buffer subjects; /* be64(node) for each chunk or piece so far */
     struct buffer packed;   /* the next batch */
     size_t first;           /* the first chunk of that batch */
     size_t bytes;           /* its data */
@@ -118,40 +118,53 @@ static enum err send_batch(struct upload *upload)
     return upload->pipeline.err;
 }
 
+/* Adds a chunk, or a piece of one, that moves `bytes` of data. */
+static enum err add_part(struct upload *upload, size_t index, Wire__Part *part, size_t bytes)
+{
+    size_t count = upload->subjects.len / 8 - upload->first;
+    bool is_full =
+        upload->bytes + bytes > upload_window_part_bytes(&upload->pipeline.ctl->window) ||
+        count == BATCH_CHUNKS;
+    enum err err = is_full && count != 0 ? send_batch(upload) : ERR_OK;
+
+    if (err == ERR_OK) {
+        upload->bytes += bytes;
+        err = node_pack_part(part, &upload->packed);
+    }
+    return err == ERR_OK ? buffer_append_be64(&upload->subjects, index) : err;
+}
+
 static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
 {
     struct plan *plan = upload->plan;
+    const struct ctl *ctl = upload->pipeline.ctl;
     const struct subtree_node *past = &plan->past->nodes[plan->nodes[index].past];
     struct buffer *scratch = &upload->scratch;
     size_t bytes =
         MIN(past->attr.data_bytes - (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES);
-    bool is_full = upload->bytes + bytes > DATA_CHUNK_BYTES ||
-                   upload->subjects.len / 8 - upload->first == BATCH_CHUNKS;
-    enum err err = is_full ? send_batch(upload) : ERR_OK;
-
-    if (err == ERR_OK) {
-        err = plan->folder != NULL ? folder_chunk(plan->folder, past, number, scratch)
-                                   : subtree_join(plan->past->top, past->path, scratch);
-    }
-    if (err != ERR_OK) {
-        return err;
-    }
     Wire__Part *part = PART(CHUNK, Chunk, chunk, .stage = past->stage, .number = number);
-    Wire__Address *from = AT_PAST(scratch->data, scratch->len, plan->past->zxid);
-    if (plan->folder != NULL) {
-        part->chunk->data = wire_bytes(scratch->data, scratch->len);
-    } else {
-        part->chunk->from = from;
+    enum err err = plan->folder != NULL ? folder_chunk(plan->folder, past, number, scratch)
+                                        : subtree_join(plan->past->top, past->path, scratch);
+
+    if (err == ERR_OK && plan->folder == NULL) {
+        part->chunk->from = AT_PAST(scratch->data, scratch->len, plan->past->zxid);
+        return add_part(upload, index, part, bytes);
     }
-    upload->bytes += bytes;
-    err = node_pack_part(part, &upload->packed);
-    return err == ERR_OK ? buffer_append_be64(&upload->subjects, index) : err;
+    for (size_t at = 0; err == ERR_OK && at < bytes; at += part->chunk->data.len) {
+        size_t len = ctl->feature_level >= FEATURE_PIECES ? upload_window_part_bytes(&ctl->window)
+                                                          : DATA_CHUNK_BYTES;
+        part->chunk->data = wire_bytes(scratch->data + at, MIN(bytes - at, len));
+        err = add_part(upload, index, part, part->chunk->data.len);
+    }
+    return err;
 }
 
 static enum err stage_data(struct plan *plan)
 {
     struct upload upload = {
-        .plan = plan, .pipeline = {.ctl = plan->today->ctl, .take = take_batch, .arg = &upload}};
+        .plan = plan,
+        .pipeline = {
+            .ctl = plan->today->ctl, .is_upload = true, .take = take_batch, .arg = &upload}};
     enum err err = ERR_OK;
 
     for (size_t i = 0; err == ERR_OK && i < plan->count; i++) {
@@ -179,26 +192,33 @@ static enum err stage_data(struct plan *plan)
 
 /* ---- the transaction ---- */
 
-/* Returns how many of the parts fit into one request, and their size. */
-static size_t count_piece(Wire__Part *const *parts, size_t count, size_t *out_bytes)
+/* Returns how many of the parts go into one request of about `bytes_max`, and their size. */
+static size_t count_piece(const Wire__MultiOp *multi, size_t bytes_max, size_t *out_bytes)
 {
     size_t taken = 0;
 
-    for (*out_bytes = 0; taken < MIN(count, PIECE_PARTS) && *out_bytes < PIECE_BYTES; taken++) {
-        *out_bytes += protobuf_c_message_get_packed_size(&parts[taken]->base);
+    for (*out_bytes = 0; taken < MIN(multi->n_parts, PIECE_PARTS) && *out_bytes < bytes_max;
+         taken++) {
+        *out_bytes += protobuf_c_message_get_packed_size(&multi->parts[taken]->base);
     }
     return taken;
 }
 
 /* Stages the first parts of `multi` if there are too many for one request. Only the others stay in `multi`. */
-static enum err stage_parts(struct ctl *ctl, Wire__MultiOp *multi)
+static enum err stage_parts(struct ctl *ctl, Wire__MultiOp *multi, size_t all_bytes)
 {
-    struct pipeline pipeline = {.ctl = ctl};
+    struct pipeline pipeline = {.ctl = ctl, .is_upload = true};
     uint32_t all = (uint32_t)multi->n_parts;
-    size_t bytes = 0;
 
-    for (size_t count = 0;
-         (count = count_piece(multi->parts, multi->n_parts, &bytes)) < multi->n_parts;) {
+    while (pipeline.err == ERR_OK) {
+        /* Half of the stage is kept for pieces that end at PIECE_PARTS. */
+        size_t part_bytes = upload_window_stage_bytes(&ctl->window, 2 * all_bytes);
+        size_t bytes_max = upload_window_fits(&ctl->window, all_bytes) ? all_bytes : part_bytes;
+        size_t bytes = 0;
+        size_t count = count_piece(multi, MIN(bytes_max, PIECE_BYTES), &bytes);
+        if (count == multi->n_parts) {
+            break;
+        }
         multi->stage = multi->stage != 0 ? multi->stage : ++ctl->last_stage;
         multi->part_count = all;
         pipeline_add(&pipeline,
@@ -219,7 +239,7 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
     size_t count = multi.n_parts;
     uint32_t timeout_ms = ctl->timeout_ms;
     Wire__Answer *answer = NULL;
-    enum err err = plan->is_old ? ERR_OK : stage_parts(ctl, &multi);
+    enum err err = plan->is_old ? ERR_OK : stage_parts(ctl, &multi, plan->packed.len);
 
     if (err != ERR_OK) {
         return err;

@@ -565,7 +565,6 @@ static uint64_t patch_bytes_max(void)
 
 void publishes_init(struct publishes *publishes)
 {
-    uploads_init(&publishes->uploads);
     publishes->patch_bytes_max = patch_bytes_max();
 }
 

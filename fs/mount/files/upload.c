@@ -8,8 +8,7 @@
  *
  * Any other patch goes as parts when it is published. The replicas then read the parts back and apply them.
  *
- * All uploads of a mount share a window of bytes in flight. The changes of all hosts wait behind these bytes, so the
- * window follows the time that the answers take. Parts are at most half a window, and so are the pieces of a chunk.
+ * All uploads of a mount share one window (upload_window.h), which also sizes the parts and the pieces of a chunk.
  *
  * Invariants:
  *   1. The chunks sent are equal to the same bytes of the change's patch.
@@ -29,16 +28,8 @@
 #include "common/version.h"
 #include "fs/mount/files/publish_internal.h"
 
-#define PART_BYTES_MAX (512u * KIB)
-
-/* The window begins at its minimum, which takes a quarter of a second at 2 Mbit/s. It grows with each answer that comes
- * at most QUEUE_MS later than the quickest one, and shrinks with the others. So a link that is merely long gets the bytes
- * in flight that it needs. */
-#define WINDOW_BYTES_MIN (64u * KIB)
-#define WINDOW_BYTES_MAX (8u * MIB)
-#define QUEUE_MS         100u
-#define FORGET_MS        10000u /* After such a pause, the link may be another one. */
-#define FLIGHTS_MAX      (WINDOW_BYTES_MAX / PART_BYTES_MAX + 1u)
+/* Parts of half a MiB can fill the largest window. One more flight is for invariant 3. */
+#define FLIGHTS_MAX (UPLOAD_BYTES_MAX / (512u * KIB) + 1u)
 
 /* A part or chunk in flight. */
 struct flight {
@@ -67,6 +58,11 @@ static struct uploads *uploads_of(const struct mount *mount)
     return &mount->publishes->uploads;
 }
 
+static struct upload_window *window_of(const struct mount *mount)
+{
+    return &uploads_of(mount)->window;
+}
+
 static struct change *change_of(const struct upload *upload)
 {
     struct publish *publish = upload->publish;
@@ -81,20 +77,6 @@ static size_t flights_count(const struct upload *upload, bool only_for_publish)
         count += flight->upload != NULL && (flight->is_for_publish || !only_for_publish) ? 1 : 0;
     }
     return count;
-}
-
-static size_t piece_bytes(const struct uploads *uploads)
-{
-    return MIN(uploads->window_bytes / 2, DATA_CHUNK_BYTES);
-}
-
-static void forget_old_window(struct mount *mount)
-{
-    struct uploads *uploads = uploads_of(mount);
-    if (uploads->bytes_in_flight == 0 && uv_now(mount->loop) - uploads->answered_ms >= FORGET_MS) {
-        uploads->window_bytes = WINDOW_BYTES_MIN;
-        uploads->quickest_ms = UINT64_MAX;
-    }
 }
 
 /* Returns the bytes with which the file begins after this change, or NULL if the change cannot go as chunks. */
@@ -116,7 +98,7 @@ static enum err upload_new(struct publish *publish, struct change *change, bool 
     if (upload == NULL) {
         return ERR_MEMORY;
     }
-    forget_old_window(publish->mount);
+    upload_window_refresh(&uploads->window, uv_now(publish->mount->loop));
     upload->mount = publish->mount;
     upload->publish = publish;
     upload->stage = (struct stage){.id = ++uploads->last_stage, .has_chunks = has_chunks};
@@ -188,7 +170,7 @@ static bool send_request(struct upload *upload, Wire__Request *request, size_t b
                               .bytes = bytes,
                               .is_for_publish = is_for_publish};
     upload->stage.parts += upload->chunk_sent == 0 ? 1 : 0;
-    uploads_of(upload->mount)->bytes_in_flight += bytes;
+    upload_window_sent(window_of(upload->mount), bytes);
     return true;
 }
 
@@ -206,7 +188,7 @@ static bool send_chunk(struct upload *upload)
     size_t at = number * DATA_CHUNK_BYTES + upload->chunk_sent;
     size_t left = MIN(content->len - at, DATA_CHUNK_BYTES - upload->chunk_sent);
     bool has_pieces = upload->mount->feature_level >= FEATURE_PIECES;
-    size_t len = has_pieces ? MIN(left, piece_bytes(uploads_of(upload->mount))) : left;
+    size_t len = has_pieces ? MIN(left, upload_window_part_bytes(window_of(upload->mount))) : left;
     Wire__ChunkOp *chunk =
         WIRE(ChunkOp, chunk_op, .stage = upload->stage.id, .number = (uint32_t)number,
              .data = wire_bytes(content->data + at, len));
@@ -225,8 +207,7 @@ static bool send_part(struct upload *upload)
     const struct change *change = change_of(upload);
     Wire__Request *request = REQUEST_STAGE(upload->stage.id, .part = upload->stage.parts);
     Wire__StageOp *part = request->op->stage;
-    size_t len = MAX(MIN(piece_bytes(uploads_of(upload->mount)), PART_BYTES_MAX),
-                     howmany(change->bytes, STAGE_PARTS_MAX));
+    size_t len = upload_window_stage_bytes(window_of(upload->mount), change->bytes);
     upload->err = patch_part(&change->patch, &upload->cursor, len, part);
     bool is_sent = upload->err == ERR_OK && (part->n_ranges > 0 || part->append.len > 0) &&
                    send_request(upload, request, len);
@@ -246,7 +227,7 @@ static bool send_next(struct upload *upload)
 /* Leaves one flight free, for invariant 3. */
 static void send_up_to(struct upload *upload, uint64_t window_bytes)
 {
-    while (uploads_of(upload->mount)->bytes_in_flight < window_bytes &&
+    while (window_of(upload->mount)->bytes_in_flight < window_bytes &&
            flights_count(upload, false /* only_for_publish */) < FLIGHTS_MAX - 1 &&
            send_next(upload)) {
     }
@@ -255,7 +236,7 @@ static void send_up_to(struct upload *upload, uint64_t window_bytes)
 /* Uploads that a publish waits for come first. The others leave room for the first piece of a publish. */
 static void fill_window(struct uploads *uploads)
 {
-    uint64_t window_bytes = uploads->window_bytes;
+    uint64_t window_bytes = upload_window_bytes(&uploads->window);
     struct upload *upload = NULL;
     DL_FOREACH2(uploads->first, upload, next)
     {
@@ -263,24 +244,8 @@ static void fill_window(struct uploads *uploads)
     }
     DL_FOREACH2(uploads->first, upload, next)
     {
-        send_up_to(upload, window_bytes - piece_bytes(uploads));
+        send_up_to(upload, window_bytes - upload_window_part_bytes(&uploads->window));
     }
-}
-
-/* Takes an answered flight out of the window, and adapts the window to the time that the answer took. */
-static void leave_window(struct flight *flight)
-{
-    struct mount *mount = flight->upload->mount;
-    struct uploads *uploads = uploads_of(mount);
-    uint64_t bytes = flight->bytes;
-    uint64_t took_ms = uv_now(mount->loop) - flight->sent_ms;
-    uploads->answered_ms = uv_now(mount->loop);
-    uploads->quickest_ms = MIN(uploads->quickest_ms, took_ms);
-    uploads->window_bytes = took_ms <= uploads->quickest_ms + QUEUE_MS
-                                ? MIN(uploads->window_bytes + bytes, WINDOW_BYTES_MAX)
-                                : MAX(uploads->window_bytes, WINDOW_BYTES_MIN + bytes) - bytes;
-    uploads->bytes_in_flight -= bytes;
-    flight->upload = NULL;
 }
 
 /* Keeps invariant 3. Returns true if the publish has nothing more to wait for. After a failure it does not wait for the
@@ -300,7 +265,9 @@ static void flight_answered(void *arg, enum err err, const Wire__Answer *answer)
     struct uploads *uploads = uploads_of(upload->mount);
     bool is_done = false;
     (void)answer;
-    leave_window(flight);
+    upload_window_answered(&uploads->window, flight->bytes, flight->sent_ms,
+                           uv_now(upload->mount->loop));
+    flight->upload = NULL;
     upload->err = upload->err != ERR_OK ? upload->err : err;
     if (upload->publish == NULL) {
         drop_when_answered(upload);
@@ -342,12 +309,14 @@ void upload_ahead(struct publish *publish, uint64_t from, uint64_t to)
 bool upload_is_needed(const struct publish *publish)
 {
     const struct patch *patch = &publish->sent.patch;
-    /* Other hosts learn which chunks these ranges change only if one log entry has them all. */
-    bool is_in_place =
-        patch->range_count > 0 && patch_needs_base(patch) && publish->inode->attr.data_bytes > 0;
-    forget_old_window(publish->mount);
-    uint64_t link_bytes = MAX(uploads_of(publish->mount)->window_bytes, UPLOAD_BYTES_MIN);
-    return patch_bytes(patch) > (is_in_place ? FILE_BYTES_MAX : MIN(link_bytes, FILE_BYTES_MAX));
+    struct mount *mount = publish->mount;
+    /* Older replicas tell other hosts which chunks these ranges change only if one log entry has them all. */
+    if (mount->feature_level < FEATURE_PIECES && patch->range_count > 0 &&
+        patch_needs_base(patch) && publish->inode->attr.data_bytes > 0) {
+        return patch_bytes(patch) > FILE_BYTES_MAX;
+    }
+    upload_window_refresh(window_of(mount), uv_now(mount->loop));
+    return !upload_window_fits(window_of(mount), patch_bytes(patch));
 }
 
 enum err upload_rest(struct publish *publish, upload_done_fn *done)
@@ -389,11 +358,6 @@ void upload_end(struct change *change, bool is_used)
     } else {
         drop_when_answered(upload);
     }
-}
-
-void uploads_init(struct uploads *uploads)
-{
-    *uploads = (struct uploads){.window_bytes = WINDOW_BYTES_MIN, .quickest_ms = UINT64_MAX};
 }
 
 void uploads_done(struct uploads *uploads)

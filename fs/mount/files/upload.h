@@ -9,24 +9,18 @@
 #include <stdint.h>
 
 #include "common/err.h"
-#include "common/limits.h"
+#include "fs/client/upload_window.h"
 
 struct change;
 struct mount;
 struct publish;
 struct upload;
 
-/* A patch of up to this size is always one log entry. */
-#define UPLOAD_BYTES_MIN (128u * KIB)
-
 /* The uploads of a mount. */
 struct uploads {
     struct upload *first;
     uint64_t last_stage; /* id of the newest stage */
-    uint64_t bytes_in_flight;
-    uint64_t window_bytes; /* no part is sent while this many bytes are in flight */
-    uint64_t quickest_ms;  /* the least time that an answer has taken */
-    uint64_t answered_ms;  /* loop time of the last answer */
+    struct upload_window window;
 };
 
 /* The stage that the final log entry names. */
@@ -55,6 +49,5 @@ struct stage upload_stage(const struct change *change);
 /* Ends the upload of a change, if there is one. Unless a write has used the stage, the replicas drop it. */
 void upload_end(struct change *change, bool is_used);
 
-/* uploads_done frees all uploads without a call. It requires that the client is closed. */
-void uploads_init(struct uploads *uploads);
+/* Frees all uploads without a call. The client must be closed. */
 void uploads_done(struct uploads *uploads);

@@ -347,10 +347,10 @@ TEST_F(a_large_patch_waits_for_room_in_the_stages_and_small_ones_overtake_it)
     for (uint64_t ino = 20; ino < 22; ino++) {
         struct inode *inode = fixture_file(ino, 3);
         assert_int_equal(
-            publish_write(mount, inode, 0, zeros, ino == 20 ? sizeof zeros : 100 * KIB), ERR_OK);
+            publish_write(mount, inode, 0, zeros, ino == 20 ? sizeof zeros : 30 * KIB), ERR_OK);
         assert_true(publish_now(inode, NULL));
     }
-    expect_events("write 0:100K ino=21");
+    expect_events("write 0:30K ino=21");
     answer_error("write", ERR_QUOTA);
     answer_many(6, "part", ERR_OK);
     expect_events("part 4 2097152:512K; part 5 2621440:512K; write truncate parts=6");

@@ -95,6 +95,18 @@ TEST_F(a_change_in_place_is_sent_only_by_the_close)
     expect_events("part 0 0:512K; part 1 524288:512K; part 2 1048576:512K; part 3 1572864:512K");
 }
 
+TEST_F(a_change_in_place_goes_in_small_parts_on_an_unknown_link)
+{
+    static const uint8_t bytes[100 * KIB];
+
+    mount->feature_level = FEATURE_PIECES;
+    mount->publishes->uploads.window = (struct upload_window){0};
+    file_cache("old");
+    assert_int_equal(publish_write(mount, file, 1, bytes, sizeof bytes), ERR_OK);
+    close_file();
+    expect_events("part 0 1:16K; part 1 16385:16K");
+}
+
 TEST_F(a_removed_file_stays_on_its_host)
 {
     write_ahead();
@@ -193,16 +205,16 @@ TEST_F(quick_answers_widen_the_window_and_slow_ones_narrow_it)
 TEST_F(an_unknown_link_gets_small_pieces_until_they_are_answered_quickly)
 {
     mount->feature_level = FEATURE_PIECES;
-    uploads_init(&mount->publishes->uploads);
+    mount->publishes->uploads.window = (struct upload_window){0};
     write_mibs(file, 0, "a");
     close_file();
-    expect_events("chunk 0 a:32K; chunk 0 a:32K");
+    expect_events("chunk 0 a:16K; chunk 0 a:16K");
     env.loop.time += 300; /* The link is long, but not slow. */
     answer_many(2, "chunk");
-    expect_events("chunk 0 a:48K; chunk 0 a:48K; chunk 0 a:64K");
+    expect_events("chunk 0 a:24K; chunk 0 a:24K; chunk 0 a:32K");
     answer_after(1000, 3);
-    assert_int_equal(mount->publishes->uploads.window_bytes, 64 * KIB);
-    while (mount->publishes->uploads.bytes_in_flight > 0) {
+    assert_int_equal(mount->publishes->uploads.window.grown_bytes, 0);
+    while (mount->publishes->uploads.window.bytes_in_flight > 0) {
         answer_many(1, "chunk");
     }
     buffer_clear(&env.events);
@@ -307,7 +319,7 @@ TEST_F(the_final_write_names_a_stage_with_exactly_the_files_bytes)
         chunked += count > 0 ? 1 : 0;
         commit(model_len);
         assert_null(mount->publishes->uploads.first);
-        assert_int_equal(mount->publishes->uploads.bytes_in_flight, 0);
+        assert_int_equal(mount->publishes->uploads.window.bytes_in_flight, 0);
         for (; env.call_count > 0; env.call_count--) {
             buffer_done(&env.call[env.call_count - 1].text);
             env.call[env.call_count - 1] = (struct fixture_call){0};
