@@ -169,3 +169,18 @@ except AssertionError:
 assert synced(B, 'f') == b'written'
 PYTHON
 }
+
+@test "execve publishes no half file if the program keeps another descriptor of it" {
+    python <<'PYTHON'
+def write_and_exec():
+    fd = os.open(f'{A}/f', O_WRONLY | O_TRUNC)
+    os.write(fd, b'first half, ')
+    os.dup2(fd, 1)
+    os.execvp('sh', ['sh', '-c', f'sync {B}; cat {B}/f >{T}/seen; echo second half'])
+
+write(f'{A}/f', b'old')
+join(fork(write_and_exec))
+assert read(f'{T}/seen') == b'old'
+wait_until(lambda: synced(B, 'f') == b'first half, second half\n')
+PYTHON
+}

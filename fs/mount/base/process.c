@@ -177,6 +177,19 @@ bool process_is_ending(pid_t tid)
     return !has_memory(tid) && (stat_number(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
 }
 
+/* The thread has its new memory by then, but no code in it. That is the fourth number of `statm`. */
+bool process_is_executing(pid_t tid)
+{
+    char pages[128];
+    char *at = pages;
+    if (!read_proc(tid, "statm", pages, sizeof pages) || strtoul(at, &at, 10) == 0) {
+        return false;
+    }
+    (void)strtoul(at, &at, 10);
+    (void)strtoul(at, &at, 10);
+    return strtoul(at, NULL, 10) == 0;
+}
+
 bool process_other_is_ending(pid_t tid)
 {
     return (read_stat(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;

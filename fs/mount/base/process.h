@@ -61,6 +61,9 @@ struct process process_open_relative(pid_t tid, enum process_relative relative);
 /* True if the blocked thread `tid` is exiting. An exiting thread closes all files of its process. */
 bool process_is_ending(pid_t tid);
 
+/* True if the blocked thread `tid` is in execve(2), where it closes its close-on-exec descriptors. */
+bool process_is_executing(pid_t tid);
+
 /* Like process_is_ending, for a thread that is not blocked on this mount. */
 bool process_other_is_ending(pid_t tid);
 

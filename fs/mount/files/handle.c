@@ -307,7 +307,8 @@ static bool has_certain_copy(const struct mount *mount, const struct handle *han
         }
     }
     size_t count = process_descriptors(tgid, copies);
-    return count > 0 && count != SIZE_MAX;
+    /* /proc hides the descriptors of a process in execve(2). If it has no copy, RELEASE follows at once. */
+    return count != SIZE_MAX ? count > 0 : process_is_executing(tgid);
 }
 
 /* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
