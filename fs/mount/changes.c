@@ -320,7 +320,7 @@ static void on_reclaimed(void *arg, enum err err)
 /* Resets the zxids and drops what depends on them, so that any attributes from the replica are accepted as newer. */
 static void forget_zxids(struct mount *mount, struct inode *inode)
 {
-    versions_keep_committed(mount, inode); /* A restore may have replaced the content. */
+    versions_keep(mount, inode, NULL); /* A restore may have replaced the content. */
     content_drop(mount, inode);
     inode->last_byte_mzxid = 0;
     inode->xattrs.azxid = 0;

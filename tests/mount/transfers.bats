@@ -131,6 +131,24 @@ join(reader, writer)
 PYTHON
 }
 
+@test "a reader gets a whole version if a change in place is replaced before it has arrived" {
+    python <<'PYTHON'
+for size in 20000, 2 * MIB:
+    for mode, length in ('a', 100000), ('r+', 100000), ('r+', 3 * MIB // 2):
+        name, old, change = f'{size}{mode}{length}', b'o' * size, b'c' * length
+        write(f'{A}/{name}', old)
+        sync(B)
+        fd = os.open(f'{B}/{name}', O_RDONLY)
+        assert os.read(fd, 10) == old[:10]
+        stop()
+        write(f'{A}/{name}', change, mode)
+        write(f'{A}/{name}', b'n' * 30000)
+        go_on()
+        assert synced(B, name) == b'n' * 30000
+        assert rest(fd) in (old[10:], (old + change if mode == 'a' else change + old[length:])[10:]), name
+PYTHON
+}
+
 @test "a reader sees what its host appends to the file after a removal, whoever has opened it first" {
     python <<'PYTHON'
 APPEND = os.O_WRONLY | os.O_APPEND

@@ -4,7 +4,7 @@ import mmap
 import os
 
 from program import Program
-from world import read, write
+from world import read, sync, write
 
 SIZES = [100] * 10 + [9000] * 10 + [200_000] * 3 + [2_500_000]
 FILES = 2  # of each writer
@@ -87,3 +87,24 @@ class Reader(Program):
 
     def with_cat(self, name):
         expect_whole(self.shell(f'cat {name}'))
+
+
+def change_is_replaced_before_it_arrives(world, path, random):
+    near, far = (f'{host.root}/{path}/changed' for host in (world.near, world.far))
+    old, added = content(ord('a'), random.choice(SIZES[-4:])), content(ord('b'), random.choice(SIZES[-4:]))
+    write(near, old)
+    sync(world.far.root)
+    with open(far, 'rb', buffering=0) as reader, open(near, 'ab', buffering=0) as appender:
+        start = reader.read(30)
+        world.far.link.stall()
+        appender.write(added)
+        os.fsync(appender.fileno())
+        write(near, content(ord('c'), 9000))
+        if random.random() < 0.5:
+            world.far.link.break_connections()
+        world.far.link.heal()
+        sync(world.far.root)
+        assert start + reader.read() in (old, old + added), 'the reader gets a mixture'
+
+
+SCENES = [change_is_replaced_before_it_arrives]

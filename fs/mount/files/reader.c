@@ -57,19 +57,6 @@ static void join(struct mount *mount, struct handle *handle, struct kinode *kino
     kinode->reserved_until_ms = 0;
 }
 
-/* Gives the only reader of a kinode a content that the kernel has not seen there. */
-static void give_version(struct mount *mount, struct inode *inode, struct kinode *kinode,
-                         const struct version *version)
-{
-    size_t len = version->content->len;
-    const struct growth growth = {.bytes = len,
-                                  .last_byte = len > 0 ? version->content->data[len - 1] : 0};
-    kinode_outdate(kinode);
-    kinode->has_cached_attr = false;
-    version_keep(mount, inode, kinode, version);
-    kinode_invalidate_pages(mount, inode, kinode, &growth);
-}
-
 /* Gives the only reader of a kinode the content from before this host's change. */
 static enum err keep_replaced(struct mount *mount, const struct handle *handle,
                               struct kinode *kinode)
@@ -81,7 +68,7 @@ static enum err keep_replaced(struct mount *mount, const struct handle *handle,
     if (replaced.content == NULL) {
         return ERR_MEMORY;
     }
-    give_version(mount, inode, kinode, &replaced);
+    version_give(mount, inode, kinode, &replaced);
     kinode->version.is_unread = publish_is_only_emptied(inode);
     kinode->version.unread_by = handle->opener_tid;
     content_unref(replaced.content);
@@ -125,7 +112,7 @@ void reader_open_late(struct mount *mount, struct handle *handle, struct kinode 
 {
     join(mount, handle, kinode);
     if (kinode->opens == 1) {
-        give_version(mount, handle->inode, kinode, replaced);
+        version_give(mount, handle->inode, kinode, replaced);
     }
 }
 
@@ -153,7 +140,7 @@ void reader_close(struct mount *mount, struct handle *handle)
     note_length_is_known(kinode, handle);
     count(kinode, handle, -1);
     if (!kinode_has_only_readers(kinode)) {
-        version_move_on(mount, handle->inode, kinode, NULL);
+        version_end(mount, handle->inode, kinode);
     }
     kinode_free_if_unused(mount, handle->inode, kinode);
 }
@@ -183,13 +170,15 @@ void readers_keep(struct mount *mount, struct inode *inode)
     while (kinode != NULL && !(kinode_is_current(kinode) && kinode_has_only_readers(kinode))) {
         kinode = kinode->next;
     }
-    if (kinode == NULL || publish_length(inode, NULL) == 0 || !publish_is_readable(inode, NULL)) {
+    if (kinode == NULL || publish_length(inode, NULL) == 0) {
         return;
     }
     const struct publish_view view = publish_view(inode);
     const struct version shown = {
-        .content = publish_content(inode), .mtime_ns = view.mtime_ns, .ctime_ns = view.ctime_ns};
-    versions_keep(mount, inode, &shown);
+        .content = publish_is_readable(inode, NULL) ? publish_content(inode) : NULL,
+        .mtime_ns = view.mtime_ns,
+        .ctime_ns = view.ctime_ns};
+    versions_keep(mount, inode, shown.content != NULL ? &shown : NULL);
     content_unref(shown.content);
 }
 

@@ -135,15 +135,11 @@ static bool fits(const struct copy *copy, const struct fill_call *call, const Wi
 static void take_data(struct copy *copy, struct copy_node *node, uint64_t offset,
                       ProtobufCBinaryData bytes)
 {
-    struct content *content = node->content != NULL
-                                  ? content_ref(node->content)
-                                  : content_new(NULL, node->attr.data_bytes, node->attr.mzxid);
+    struct content *content =
+        node->content != NULL ? content_ref(node->content) : content_new_missing(&node->attr);
     if (content == NULL) {
         copy->has_failed = true;
         return;
-    }
-    if (node->content == NULL) {
-        content_lack(content, UINT64_MAX, 0);
     }
     content_fill(content, offset, bytes);
     copy_set_content(copy, node, content);

@@ -115,10 +115,20 @@ uint64_t content_hash(struct content *content, size_t len)
 
 /* ---- missing chunks ---- */
 
-void content_lack(struct content *content, uint64_t chunks, size_t from)
+/* Marks these chunks as missing, except for their bytes before the offset `from`. */
+static void content_lack(struct content *content, uint64_t chunks, size_t from)
 {
     content->missing_from = content->missing != 0 ? MIN(content->missing_from, from) : from;
     content->missing = (content->missing | chunks) & chunks_of(content->missing_from, content->len);
+}
+
+struct content *content_new_missing(const Wire__Attr *attr)
+{
+    struct content *content = content_new(NULL, (size_t)attr->data_bytes, attr->mzxid);
+    if (content != NULL) {
+        content_lack(content, UINT64_MAX, 0);
+    }
+    return content;
 }
 
 uint64_t content_missing(const struct content *content, uint64_t offset, uint64_t size)

@@ -32,8 +32,8 @@ uint64_t content_hash(struct content *content, size_t len);
 
 /* ---- missing chunks ---- */
 
-/* Marks these chunks as missing, except for their bytes before the offset `from`. */
-void content_lack(struct content *content, uint64_t chunks, size_t from);
+/* Like content_new, for the data that `attr` describes. The content lacks all chunks. */
+struct content *content_new_missing(const Wire__Attr *attr);
 
 /* Returns the chunks that a read of this range would need. The range may exceed the content. */
 uint64_t content_missing(const struct content *content, uint64_t offset, uint64_t size);

@@ -64,23 +64,26 @@ static uint64_t needed_chunks(const struct fetch_waiter *waiter, const struct co
     return content->missing & wanted & ~waiter->arrived;
 }
 
+/* Call when the waiter no longer waits for its replaced version. Returns the reference to that content, or NULL. */
+static struct content *leave_replaced(const struct fetch_waiter *waiter)
+{
+    if (waiter->replaced.content != NULL && waiter->goal.opens != NULL) {
+        waiter->goal.opens->late_opens--;
+    }
+    return waiter->replaced.content;
+}
+
 static void forget_replaced(struct fetch_waiter *waiter)
 {
-    if (waiter->replaced.content != NULL) {
-        waiter->goal.opens->late_opens--;
-        content_unref(waiter->replaced.content);
-        waiter->replaced.content = NULL;
-    }
+    content_unref(leave_replaced(waiter));
+    waiter->replaced.content = NULL;
 }
 
 static void end_wait(struct fetch_waiter *waiter, enum err err)
 {
-    struct content *replaced = waiter->replaced.content;
+    struct content *replaced = leave_replaced(waiter);
     LL_DELETE(waiter->fetch->waiters, waiter);
     waiter->fetch = NULL;
-    if (replaced != NULL) {
-        waiter->goal.opens->late_opens--;
-    }
     waiter->done(waiter, err); /* This may free the waiter. */
     content_unref(replaced);
 }
@@ -197,11 +200,10 @@ static enum err take_newest(struct fetch *fetch, const Wire__Answer *answer)
     fetch->is_kept = answer->keeps_data;
     bool is_wanted = fetch->waiters != NULL || answer->data.len == attr->data_bytes;
     if (inode->content == NULL && is_wanted) {
-        struct content *content = content_new(NULL, (size_t)attr->data_bytes, attr->mzxid);
+        struct content *content = content_new_missing(attr);
         if (content == NULL) {
             return ERR_MEMORY;
         }
-        content_lack(content, UINT64_MAX, 0);
         content_set(fetch->mount, inode, content);
     }
     return ERR_OK;
@@ -239,10 +241,11 @@ static enum err outcome_for(struct fetch_waiter *waiter, const struct request *r
 {
     const struct content *replaced = waiter->replaced.content;
     if (request->mzxid != NEWEST && err == ERR_STALE) {
-        if (replaced != NULL && replaced->mzxid == request->mzxid) {
-            forget_replaced(waiter); /* The replica has dropped it, so wait for the newest. */
+        if (replaced == NULL || replaced->mzxid != request->mzxid) {
+            return ERR_NOT_READY;
         }
-        return ERR_NOT_READY;
+        forget_replaced(waiter); /* The replica has dropped it. An open waits for the newest. */
+        return waiter->goal.version != NULL ? ERR_STALE : ERR_NOT_READY;
     }
     if (err != ERR_OK) {
         return err == ERR_ACCESS && waiter->caller != request->caller ? ERR_NOT_READY : err;
@@ -332,10 +335,13 @@ enum err content_fetch(struct mount *mount, struct inode *inode, struct fetch_wa
                                     .goal = waiter->goal,
                                     .fetch = fetch,
                                     .is_new = true};
+    if (waiter->goal.version != NULL) {
+        waiter->replaced.content = content_ref(waiter->goal.version);
+    }
     LL_APPEND(fetch->waiters, waiter);
     enum err err = request_more(fetch);
     if (is_first && err != ERR_OK) {
-        waiter->fetch = NULL;
+        content_fetch_cancel(waiter);
         free(fetch);
         return err;
     }

@@ -10,6 +10,8 @@
 /* The content that a waiter needs. A zeroed struct stands for a complete inode->content. */
 struct fetch_goal {
     uint64_t chunks; /* if not 0, only these chunks (common/chunks.h) */
+    /* If not NULL, the chunks are those of this replaced content. ERR_STALE means that the replica has dropped it. */
+    struct content *version;
     /* The kinode that a reader is opening, or NULL. The reader needs the whole file, but not all later changes, or it
      * would never open a file that changes faster than it arrives:
      * - A chunk that has arrived counts, even if a change in place has made it missing again.

@@ -36,7 +36,7 @@ enum purpose {
 /* The content that an old kinode shows (version.h). All fields are zero while the kinode is current. */
 struct version {
     bool is_old;
-    /* One reference to a complete content, or NULL if it was lost with the previous mount process. */
+    /* One reference, or NULL if the version is lost. A content that was replaced before it had arrived lacks chunks. */
     struct content *content;
     uint64_t bytes;
     int64_t mtime_ns;
@@ -67,6 +67,8 @@ struct kinode {
     /* The opens that still fetch a replaced content (fetch.h). They will make the kinode old. */
     int late_opens;
     struct version version;
+    /* One reference to an earlier content that agrees with all that the readers have read since, or NULL (version.c). */
+    struct content *last_whole;
     /* Between the LOOKUP and the OPEN of one open(2), the kinode is reserved for the purpose of that open. Until
      * `reserved_until_ms`, it is not chosen for an open with another purpose. */
     enum purpose reserved_for;

@@ -3,8 +3,11 @@
  * Decides at each change of a file which kernel inodes (kinodes) keep the old content.
  *
  * A current kinode holds no content of its own, so all its readers share the inode's. The version is taken from the
- * inode when a replacement begins. If a change in place has just left that content incomplete, there is nothing to keep.
- * The readers then see the replacement, as on a local disk.
+ * inode when a replacement begins. If a change in place has just left that content incomplete, the readers still must not
+ * see the replacement. They keep the first of these that exists:
+ * - kinode->last_whole, the content from before that change. Only small files have it, because it costs a copy.
+ * - The incomplete content. The replicas keep a replaced content of several chunks, so a read can fetch the rest.
+ * - A lost version, which gives EIO.
  *
  * Invariant 1: an old kinode has readers and no followers.
  * Invariant 2: the handover memory holds the length and hash of each version. So the next mount process does not serve
@@ -13,7 +16,10 @@
  */
 #include "fs/mount/nodes/version.h"
 
+#include <string.h>
+
 #include "common/check.h"
+#include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/fetch.h"
 
 /* The hash of a version whose bytes are unknown. content_hash never returns it, because its results are odd. */
@@ -34,21 +40,49 @@ static void version_set(struct mount *mount, struct kinode *kinode, struct versi
     kinode->version = version;
 }
 
-void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinode,
-                  const struct version *like)
+static bool is_whole(const struct content *content)
+{
+    return content != NULL && content->missing == 0;
+}
+
+static void set_last_whole(struct kinode *kinode, struct content *content)
+{
+    struct content *former = kinode->last_whole;
+    kinode->last_whole = content != NULL ? content_ref(content) : NULL;
+    content_unref(former);
+}
+
+/* Makes a current kinode old. If `like` has no content, the version is lost, and has the length like->bytes. */
+static void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                         const struct version *like)
 {
     struct content *content = like->content;
+    uint64_t bytes = content != NULL ? content->len : like->bytes;
     CHECK(kinode_is_current(kinode) && kinode_has_only_readers(kinode));
     version_set(mount, kinode,
                 (struct version){.is_old = true,
                                  .content = content,
-                                 .bytes = content->len,
+                                 .bytes = bytes,
                                  .mtime_ns = like->mtime_ns,
                                  .ctime_ns = like->ctime_ns,
                                  .since_ms = uv_now(mount->loop)});
     *handover_version_of(mount->handover, kinode->record) = (struct handover_version){
-        .bytes = content->len, .hash = content_hash(content, content->len)};
+        .bytes = bytes,
+        .hash = is_whole(content) ? content_hash(content, bytes) : HASH_OF_NO_CONTENT};
+    set_last_whole(kinode, NULL);
     kinode_invalidate_attr(mount, inode, kinode);
+}
+
+void version_give(struct mount *mount, struct inode *inode, struct kinode *kinode,
+                  const struct version *like)
+{
+    size_t len = like->content->len;
+    const struct growth growth = {.bytes = len,
+                                  .last_byte = len > 0 ? like->content->data[len - 1] : 0};
+    kinode_outdate(kinode);
+    kinode->has_cached_attr = false;
+    version_keep(mount, inode, kinode, like);
+    kinode_invalidate_pages(mount, inode, kinode, &growth);
 }
 
 static void version_drop(struct mount *mount, struct inode *inode, struct kinode *kinode,
@@ -69,6 +103,21 @@ void version_move_on(struct mount *mount, struct inode *inode, struct kinode *ki
     }
 }
 
+void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    set_last_whole(kinode, NULL);
+    version_move_on(mount, inode, kinode, NULL);
+}
+
+void version_note_read(struct kinode *kinode, uint64_t offset, const void *bytes, size_t len)
+{
+    const struct content *whole = kinode->last_whole;
+    if (whole != NULL && len > 0 &&
+        (offset + len > whole->len || memcmp(whole->data + offset, bytes, len) != 0)) {
+        set_last_whole(kinode, NULL);
+    }
+}
+
 /* ---- changes of the file ---- */
 
 static bool may_keep(const struct kinode *kinode)
@@ -76,38 +125,66 @@ static bool may_keep(const struct kinode *kinode)
     return kinode_is_current(kinode) && kinode_has_only_readers(kinode);
 }
 
-void versions_keep(struct mount *mount, struct inode *inode, const struct version *like)
+/* Returns the committed content, which can lack chunks, or NULL if the mount has nothing of it. */
+static struct content *committed_content(const struct inode *inode)
 {
-    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (like->content != NULL && may_keep(kinode)) {
-            version_keep(mount, inode, kinode, like);
-        }
+    bool is_committed = inode->content != NULL && inode->content->mzxid == inode->attr.mzxid;
+    return is_committed ? inode->content : NULL;
+}
+
+static void keep_committed(struct mount *mount, struct inode *inode, struct kinode *kinode)
+{
+    struct version committed = {.content = committed_content(inode),
+                                .bytes = inode->attr.data_bytes,
+                                .mtime_ns = inode->attr.mtime_ns,
+                                .ctime_ns = inode->attr.ctime_ns};
+    struct content *earlier = is_whole(committed.content) ? NULL : kinode->last_whole;
+    if (committed.bytes == 0 || (earlier != NULL && earlier->len == 0)) {
+        return; /* The readers have seen no byte that could become part of a mixture. */
+    }
+    if (earlier != NULL) {
+        committed.content = earlier;
+        version_give(mount, inode, kinode, &committed);
+    } else if (committed.content == NULL && committed.bytes > DATA_CHUNK_BYTES) {
+        committed.content = content_new_missing(&inode->attr);
+        version_keep(mount, inode, kinode, &committed);
+        content_unref(committed.content);
+    } else {
+        version_keep(mount, inode, kinode, &committed);
     }
 }
 
-/* The content is NULL if the mount does not have all of it. */
-static struct version committed_version(const struct inode *inode)
+void versions_keep(struct mount *mount, struct inode *inode, const struct version *shown)
 {
-    bool is_loaded = inode->content != NULL && inode->content->mzxid == inode->attr.mzxid &&
-                     inode->content->missing == 0;
-    return (struct version){.content = is_loaded ? inode->content : NULL,
-                            .mtime_ns = inode->attr.mtime_ns,
-                            .ctime_ns = inode->attr.ctime_ns};
-}
-
-void versions_keep_committed(struct mount *mount, struct inode *inode)
-{
-    const struct version committed = committed_version(inode);
-    versions_keep(mount, inode, &committed);
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        if (may_keep(kinode) && shown != NULL) {
+            version_keep(mount, inode, kinode, shown);
+        } else if (may_keep(kinode)) {
+            keep_committed(mount, inode, kinode);
+        }
+    }
 }
 
 /* A local disk refuses to change a running program (ETXTBSY). Other hosts cannot know that it runs here. */
 static void protect_programs(struct mount *mount, struct inode *inode)
 {
-    const struct version committed = committed_version(inode);
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (kinode->programs > 0 && committed.content != NULL && may_keep(kinode)) {
-            version_keep(mount, inode, kinode, &committed);
+        if (kinode->programs > 0 && may_keep(kinode)) {
+            keep_committed(mount, inode, kinode);
+        }
+    }
+}
+
+/* Call before a change in place that gives the file this length. */
+static void remember_whole(struct inode *inode, uint64_t bytes)
+{
+    for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
+        struct content *shown =
+            kinode_is_current(kinode) ? committed_content(inode) : kinode->version.content;
+        if (!kinode_has_only_readers(kinode) || bytes > DATA_CHUNK_BYTES) {
+            set_last_whole(kinode, NULL);
+        } else if (is_whole(shown)) {
+            set_last_whole(kinode, shown);
         }
     }
 }
@@ -137,9 +214,10 @@ void versions_note_commit(struct mount *mount, struct inode *inode, const Wire__
         /* Programs on this host see the unpublished change on top of this commit, so that change decides. */
         protect_programs(mount, inode);
     } else if (is_in_place(attr) || inode->attr.data_bytes == 0) {
+        remember_whole(inode, attr->data_bytes);
         versions_move_on(mount, inode);
     } else {
-        versions_keep_committed(mount, inode);
+        versions_keep(mount, inode, NULL);
         fetch_note_replaced(inode);
     }
 }
@@ -171,30 +249,17 @@ void versions_save(const struct mount *mount)
     }
 }
 
-/* Makes the kinode old, although the mount does not have its content. */
-static void version_lose(struct mount *mount, struct inode *inode, struct kinode *kinode,
-                         uint64_t bytes)
-{
-    *handover_version_of(mount->handover, kinode->record) =
-        (struct handover_version){.bytes = bytes, .hash = HASH_OF_NO_CONTENT};
-    version_adopt(mount, inode, kinode);
-    kinode->has_cached_attr = true;
-    kinode_invalidate_attr(mount, inode, kinode);
-}
-
 /* Makes up for the change of the data that no mount process has seen. `former` has no content after a crash. */
 static void keep_former(struct mount *mount, struct inode *inode, const struct version *former)
 {
     bool is_replaced = !is_in_place(&inode->attr) && former->bytes > 0;
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
-        if (!may_keep(kinode) || (!is_replaced && kinode->programs == 0)) {
-            continue;
-        }
-        if (former->content == NULL) {
-            version_lose(mount, inode, kinode, former->bytes);
-        } else {
+        if (may_keep(kinode) && (is_replaced || kinode->programs > 0)) {
+            kinode->has_cached_attr = true;
             version_keep(mount, inode, kinode, former);
-            kinode_invalidate_pages(mount, inode, kinode, NULL);
+            if (former->content != NULL) {
+                kinode_invalidate_pages(mount, inode, kinode, NULL);
+            }
         }
     }
 }

@@ -16,9 +16,9 @@
 
 #include "fs/mount/nodes/inode.h"
 
-/* Makes a current kinode old. `like` has the content and its times. The kinode takes its own reference to the
- * content. */
-void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinode,
+/* Makes a current kinode old, with a complete content that the kernel has not seen there. `like` has the content and its
+ * times. The kinode takes its own reference to the content. */
+void version_give(struct mount *mount, struct inode *inode, struct kinode *kinode,
                   const struct version *like);
 
 /* Makes an old kinode current, and invalidates what the kernel has cached of it. `growth` has the end of the file, or
@@ -26,11 +26,15 @@ void version_keep(struct mount *mount, struct inode *inode, struct kinode *kinod
 void version_move_on(struct mount *mount, struct inode *inode, struct kinode *kinode,
                      const struct growth *growth);
 
-/* Call at the start of a replacement. Calls version_keep for each current kinode that has only readers. */
-void versions_keep(struct mount *mount, struct inode *inode, const struct version *like);
+/* Call after a close, unless the kinode still has only readers. */
+void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode);
 
-/* Like versions_keep, with the committed content. Does nothing if the mount does not have that content. */
-void versions_keep_committed(struct mount *mount, struct inode *inode);
+/* Call for the bytes that are read through a current kinode. */
+void version_note_read(struct kinode *kinode, uint64_t offset, const void *bytes, size_t len);
+
+/* Call at the start of a replacement. Each current kinode that has only readers keeps `shown`, which is the content that
+ * the readers see now, with its times. If `shown` is NULL, they keep the committed content. */
+void versions_keep(struct mount *mount, struct inode *inode, const struct version *shown);
 
 /* Call at a change in place, while inode->attr still describes the committed content from before the change. */
 void versions_move_on(struct mount *mount, struct inode *inode);

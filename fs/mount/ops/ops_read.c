@@ -38,12 +38,16 @@ static bool is_for_pages(const struct fuse_file_info *fi)
     return fi->lock_owner == 0;
 }
 
+static struct kinode *kinode_of(const struct handle *handle)
+{
+    return kinode_find(handle->inode, handle->nodeid);
+}
+
 /* The part of the content that a read covers. The buffer points into the content. */
 static struct buffer slice(struct content *content, uint64_t offset, size_t size)
 {
-    size_t from = offset < content->len ? (size_t)offset : content->len;
-    size_t rest = content->len - from;
-    return (struct buffer){.data = content->data + from, .len = rest < size ? rest : size};
+    size_t from = (size_t)MIN(offset, content->len);
+    return (struct buffer){.data = content->data + from, .len = MIN(content->len - from, size)};
 }
 
 /* Replies from the newest content. The committed data of the range must already have been fetched. */
@@ -55,15 +59,15 @@ static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_
     struct buffer patched = {0};
     if (inode->publish != NULL && publish_read(inode, handle, offset, size, &patched) != ERR_OK) {
         (void)fuse_reply_err(req, ENOMEM);
-        buffer_done(&patched);
         return;
     }
     const struct buffer bytes =
         inode->publish != NULL ? patched : slice(inode->content, offset, size);
     inode->pages = inode->pages || is_for_pages(fi);
-    if (is_for_pages(fi) && kinode_find(inode, handle->nodeid)->writers > 0) {
+    if (is_for_pages(fi) && kinode_of(handle)->writers > 0) {
         mapped_note_read(inode, offset, bytes.data, bytes.len, size);
     }
+    version_note_read(kinode_of(handle), offset, bytes.data, bytes.len);
     (void)fuse_reply_buf(req, (const char *)bytes.data, bytes.len);
     buffer_done(&patched);
 }
@@ -72,7 +76,7 @@ static void read_newest(fuse_req_t req, const struct fuse_file_info *fi, uint64_
 static void reply(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offset, size_t size)
 {
     struct handle *handle = task_handle(fi);
-    struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
+    struct kinode *kinode = kinode_of(handle);
     if (kinode_is_current(kinode)) {
         read_newest(req, fi, offset, size);
     } else if (version_is_lost(&kinode->version)) {
@@ -84,23 +88,21 @@ static void reply(fuse_req_t req, const struct fuse_file_info *fi, uint64_t offs
     }
 }
 
-static bool needs_fetch(struct handle *handle, uint64_t offset, size_t size)
+static bool needs_fetch(const struct handle *handle, uint64_t offset, size_t size)
 {
-    const struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-    const struct content *content = content_begun(handle->inode);
-    if (!kinode_is_current(kinode)) {
-        return version_is_lost(&kinode->version);
-    }
-    return publish_needs_base(handle->inode, handle) &&
+    const struct version *version = &kinode_of(handle)->version;
+    const struct content *content =
+        version->is_old ? version->content : content_begun(handle->inode);
+    return (version->is_old || publish_needs_base(handle->inode, handle)) &&
            (content == NULL || content_missing(content, offset, size) != 0);
 }
 
 /* True if the read includes appends whose offset is not certain yet. */
-static bool needs_publish(struct handle *handle, uint64_t end)
+static bool needs_publish(const struct handle *handle, uint64_t end)
 {
-    struct inode *inode = handle->inode;
+    const struct inode *inode = handle->inode;
     return publish_has_appends(inode) && end > publish_settled_length(inode) && !inode->gone &&
-           kinode_is_current(kinode_find(inode, handle->nodeid));
+           kinode_is_current(kinode_of(handle));
 }
 
 static void read_start(struct task *task);
@@ -115,19 +117,22 @@ static bool may_wait_longer(const struct task *task)
 static void read_fetched(struct task *task, enum err err)
 {
     const struct read_task *read = (void *)task;
-    if (err == ERR_OK &&
-        version_is_lost(&kinode_find(task->inode, task->handle->nodeid)->version)) {
+    const struct version *version = &kinode_of(task->handle)->version;
+    if (err == ERR_OK && version_is_lost(version) && task->fetch.goal.chunks == 0) {
         versions_recover(task->mount, task->inode);
     }
-    const bool has_bytes = err == ERR_OK || !needs_fetch(task->handle, read->offset, read->size);
-    /* A program may have appended during the fetch. */
+    /* During the fetch, the kernel inode may have got another content, and a program may have appended. */
+    bool is_in_vain = task->fetch.goal.version != version->content;
+    bool has_bytes =
+        (err == ERR_OK && !is_in_vain) || !needs_fetch(task->handle, read->offset, read->size);
     if (needs_publish(task->handle, read->offset + read->size) ||
-        (!has_bytes && err == ERR_TIMEOUT && may_wait_longer(task))) {
+        (!has_bytes && (is_in_vain || (err == ERR_TIMEOUT && may_wait_longer(task))))) {
         read_start(task);
     } else if (has_bytes) {
         reply(task->req, &task->fi, read->offset, read->size);
         task_end(task);
-    } else if (err == ERR_STALE && read->offset >= task->inode->attr.data_bytes) {
+    } else if (err == ERR_STALE && !version->is_old &&
+               read->offset >= task->inode->attr.data_bytes) {
         (void)fuse_reply_buf(task->req, NULL, 0); /* the reader was at end of file already */
         task_end(task);
     } else {
@@ -165,13 +170,15 @@ static void wait_for_appends(struct read_task *read)
 static void read_start(struct task *task)
 {
     struct read_task *read = (void *)task;
+    const struct version *version = &kinode_of(task->handle)->version;
     uint64_t end = MIN(read->offset + read->size, FILE_BYTES_LIMIT);
     if (needs_publish(task->handle, read->offset + read->size)) {
         wait_for_appends(read);
-    } else if (version_is_lost(&kinode_find(task->inode, task->handle->nodeid)->version)) {
+    } else if (version_is_lost(version)) {
         task_fetch(task, read_fetched);
     } else if (needs_fetch(task->handle, read->offset, read->size)) {
-        const struct fetch_goal goal = {.chunks = chunks_of(read->offset, end)};
+        const struct fetch_goal goal = {.chunks = chunks_of(read->offset, end),
+                                        .version = version->content};
         task_fetch_for(task, goal, read_fetched);
     } else {
         read_fetched(task, ERR_OK);

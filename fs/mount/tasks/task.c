@@ -434,7 +434,7 @@ void task_fetch_for(struct task *task, struct fetch_goal goal,
 {
     task->done = done;
     task->fetch = (struct fetch_waiter){.done = fetch_done, .caller = task->caller, .goal = goal};
-    if (mirror_give_content(task->mount, task->inode)) {
+    if (goal.version == NULL && mirror_give_content(task->mount, task->inode)) {
         fetch_done(&task->fetch, ERR_OK);
         return;
     }

@@ -127,9 +127,37 @@ TEST_F(a_change_in_place_moves_readers_on_and_they_keep_the_next_content_that_wa
     assert_int_equal(size_at(FILE_NODEID), 6);
 }
 
-TEST_F(a_content_that_was_never_read_is_not_kept)
+TEST_F(readers_keep_the_last_whole_content_if_a_change_in_place_is_replaced_before_it_arrives)
 {
     change_in_place("older");
+    change_in_place("oldest");
+    version_note_read(&file->kinode, 1, "ld", 2);
+    replace("x");
+    assert_int_equal(size_at(FILE_NODEID), 3);
+    assert_memory_equal(file->kinode.version.content->data, "old", 3);
+}
+
+TEST_F(readers_get_their_version_back_if_they_have_read_nothing_since_they_moved_on)
+{
+    replace("newer");
+    change_in_place("newest");
+    replace("x");
+    assert_int_equal(size_at(FILE_NODEID), 3);
+}
+
+TEST_F(readers_that_have_read_part_of_a_change_do_not_go_back_behind_it)
+{
+    change_in_place("Older");
+    version_note_read(&file->kinode, 0, "O", 1);
+    replace("x");
+    assert_true(version_is_lost(&file->kinode.version));
+    assert_int_equal(size_at(FILE_NODEID), 5);
+}
+
+TEST_F(readers_of_an_empty_file_get_the_first_content_that_arrives)
+{
+    replace("");
+    change_in_place("first");
     replace("x");
     assert_int_equal(size_at(FILE_NODEID), 1);
 }
