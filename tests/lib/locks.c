@@ -18,7 +18,7 @@ int locks_setup(void **state)
     env.status.session = LOCKS_SESSION;
     env.status.lease_valid = true;
     locker = file_open(O_RDWR, getpid());
-    assert_int_equal(reader_open(mount, locker, &file->kinode, 0), ERR_OK);
+    assert_int_equal(reader_open(mount, locker, &file->kinode, 0, NULL), ERR_OK);
     return 0;
 }
 

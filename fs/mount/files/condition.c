@@ -19,8 +19,7 @@
 #define CONDITIONS_MAX 4096u
 /* Number of processes recorded per condition: the process that sets it and the nearest ancestors. Four is enough for
  * setfattr(1), two sudo processes and the shell. */
-#define LINEAGE_MAX   4u
-#define ANCESTORS_MAX 32u /* ancestors of a writer that are checked */
+#define LINEAGE_MAX 4u
 
 /* After another thread has consumed a condition, the condition still applies for this long to the thread that set
  * it. */
@@ -92,18 +91,6 @@ static bool has_expired(const struct condition *condition)
            (owner == NULL || (owner == &condition->lineage[0] && !is_alive(&condition->thread)));
 }
 
-/* True if `ancestor` is this process or one of its ancestors. */
-static bool descends_from(pid_t tgid, pid_t ancestor)
-{
-    for (size_t i = 0; i < ANCESTORS_MAX && tgid != 0; i++) {
-        if (tgid == ancestor) {
-            return true;
-        }
-        tgid = process_parent(tgid);
-    }
-    return false;
-}
-
 /* How closely a condition is related to the writing thread; the closest (highest) match is used. */
 enum match {
     MATCH_NONE,
@@ -125,7 +112,7 @@ static enum match match_of(const struct condition *condition, pid_t tid, pid_t t
     if (owner->tgid == tgid) {
         return MATCH_PROCESS;
     }
-    return descends_from(tgid, owner->tgid) ? MATCH_ANCESTOR : MATCH_NONE;
+    return process_descends_from(tgid, owner->tgid) ? MATCH_ANCESTOR : MATCH_NONE;
 }
 
 /* True if the condition was set on this file, or on an earlier file of the same name. */

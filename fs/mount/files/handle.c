@@ -60,8 +60,8 @@ void handle_close(struct mount *mount, struct handle *handle)
     DL_DELETE2(handle->inode->handles, handle, previous, next);
     DL_DELETE2(mount->handles, handle, all_previous, all_next);
     process_close(&handle->opener);
-    for (size_t i = 0; i < handle->writer_count; i++) {
-        process_close(&handle->writers[i]);
+    for (size_t i = 0; i < handle->writing.count; i++) {
+        process_close(&handle->writing.processes[i]);
     }
     if ((handle->flags & O_ACCMODE) == O_RDWR) {
         mapped_close(handle->inode);
@@ -168,8 +168,8 @@ bool handle_has_failed_truncation(const struct inode *inode, const struct kinode
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid)
 {
     struct handle *handle = inode->handles;
-    while (handle != NULL &&
-           !(handle->nodeid == nodeid && handle->is_reader && handle->opener_tid == tid)) {
+    while (handle != NULL && !(handle->nodeid == nodeid && handle->role != ROLE_FOLLOWER &&
+                               handle->opener_tid == tid)) {
         handle = handle->next;
     }
     return handle;
@@ -213,23 +213,23 @@ bool handle_executes(int flags)
 }
 
 /* Forgets writers that have exited. */
-static void drop_gone_writers(struct handle *handle)
+static void drop_gone_writers(struct writing *writing)
 {
     size_t kept = 0;
-    for (size_t i = 0; i < handle->writer_count; i++) {
-        if (process_is_gone(&handle->writers[i])) {
-            process_close(&handle->writers[i]);
+    for (size_t i = 0; i < writing->count; i++) {
+        if (process_is_gone(&writing->processes[i])) {
+            process_close(&writing->processes[i]);
         } else {
-            handle->writers[kept++] = handle->writers[i];
+            writing->processes[kept++] = writing->processes[i];
         }
     }
-    handle->writer_count = kept;
+    writing->count = kept;
 }
 
-static bool has_writer(const struct handle *handle, pid_t tgid)
+static bool has_writer(const struct writing *writing, pid_t tgid)
 {
-    for (size_t i = 0; i < handle->writer_count; i++) {
-        if (handle->writers[i].tgid == tgid) {
+    for (size_t i = 0; i < writing->count; i++) {
+        if (writing->processes[i].tgid == tgid) {
             return true;
         }
     }
@@ -238,23 +238,23 @@ static bool has_writer(const struct handle *handle, pid_t tgid)
 
 void handle_note_write(struct handle *handle, pid_t tid)
 {
-    handle->written = true;
+    struct writing *writing = &handle->writing;
+    handle->unsent = UNSENT_WRITES;
     /* Most callers are the main thread of their process, so try the tid as a pid first. This saves reading /proc. */
-    if (tid == 0 || has_writer(handle, tid)) {
+    if (tid == 0 || has_writer(writing, tid)) {
         return;
     }
-    if (handle->writer_count == HANDLE_WRITERS_MAX) {
-        drop_gone_writers(handle);
+    if (writing->count == HANDLE_WRITERS_MAX) {
+        drop_gone_writers(writing);
     }
-    struct process writer = handle->writer_count < HANDLE_WRITERS_MAX
-                                ? process_open(tid)
-                                : (struct process){.pidfd = -1};
+    struct process writer =
+        writing->count < HANDLE_WRITERS_MAX ? process_open(tid) : (struct process){.pidfd = -1};
     if (writer.pidfd < 0) {
-        handle->writers_unknown = true;
-    } else if (has_writer(handle, writer.tgid)) {
+        writing->has_unknown = true;
+    } else if (has_writer(writing, writer.tgid)) {
         process_close(&writer);
     } else {
-        handle->writers[handle->writer_count++] = writer;
+        writing->processes[writing->count++] = writer;
     }
 }
 
@@ -263,7 +263,7 @@ void handle_note_page(struct inode *inode)
     FOR_EACH_CHANGER(inode, handle)
     {
         if ((handle->flags & O_ACCMODE) == O_RDWR) {
-            handle->written = true;
+            handle->unsent = UNSENT_WRITES;
         }
     }
 }
@@ -292,17 +292,17 @@ static bool has_certain_copy(const struct mount *mount, const struct handle *han
     const struct inode *inode = handle->inode;
     const struct descriptor_filter copies = {.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE),
                                              .access_modes = ACCESS_MODE(handle->flags),
-                                             .position = handle->write_end,
+                                             .position = handle->writing.end,
                                              .device = device_number(mount->device)};
     /* A script keeps a lock file or a registration open, and others must see what it says: `echo $$ >&9`. */
     bool is_held = handle->locks != NULL || inode->attr.owner != 0;
-    if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || handle->write_end == 0 || is_held) {
+    if ((handle->flags & (O_TRUNC | O_EXCL)) == 0 || copies.position == 0 || is_held) {
         return false;
     }
     FOR_EACH_CHANGER(inode, other)
     {
         if (other != handle && ACCESS_MODE(other->flags) == copies.access_modes &&
-            (other->write_end == handle->write_end || (other->flags & O_ACCMODE) == O_RDWR)) {
+            (other->writing.end == copies.position || (other->flags & O_ACCMODE) == O_RDWR)) {
             return false;
         }
     }
@@ -326,55 +326,43 @@ static bool is_last_copy_closed(const struct mount *mount, const struct handle *
            (parent == opener || (parent != 0 && !has_copy(mount, handle, parent)));
 }
 
-/* Returns false if the writer is exiting, has closed the file or has exited. The first two checks read /proc, so they
- * prove nothing if the process exits meanwhile. That is why the exit is checked last. */
-static bool may_write_more(const struct mount *mount, const struct handle *handle,
-                           const struct process *writer)
+/* True if a process other than `flusher` has written, and has not exited or closed the file since. The checks that read
+ * /proc prove nothing if the process exits meanwhile. That is why the exit is checked again. */
+static bool has_other_writer(const struct mount *mount, const struct handle *handle, pid_t flusher)
 {
-    return !process_other_is_ending(writer->tgid) && has_copy(mount, handle, writer->tgid) &&
-           !process_is_gone(writer);
-}
-
-struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *handle, pid_t tid)
-{
-    struct flush_facts facts = {.written = handle->written, .opener = handle->opener.tgid};
-    if (!handle_has_changes(handle)) {
-        return facts;
-    }
-    facts.flusher = tid != 0 && tid == handle->opener.tgid ? tid : process_tgid(tid);
-    facts.opener_gone = handle->opener.tgid != 0 && process_is_gone(&handle->opener);
-    drop_gone_writers(handle);
-    facts.writers_alive = handle->writers_unknown ? 1 : 0;
-    for (size_t i = 0; i < handle->writer_count; i++) {
-        if (handle->writers[i].tgid == facts.flusher) {
-            facts.flusher_wrote = true;
-        } else if (may_write_more(mount, handle, &handle->writers[i])) {
-            facts.writers_alive++;
+    for (size_t i = 0; i < handle->writing.count; i++) {
+        const struct process *writer = &handle->writing.processes[i];
+        if (writer->tgid != flusher && !process_is_gone(writer) &&
+            !process_other_is_ending(writer->tgid) && has_copy(mount, handle, writer->tgid) &&
+            !process_is_gone(writer)) {
+            return true;
         }
     }
-    /* Skip /proc if the answer is already clear. */
-    bool is_decided = handle->written && facts.flusher == facts.opener;
-    facts.closed = !is_decided && !facts.opener_gone && facts.writers_alive == 0 &&
-                   is_last_copy_closed(mount, handle, facts.flusher);
-    facts.has_copy =
-        !facts.closed && publish_at_flush(&facts) && has_certain_copy(mount, handle, facts.flusher);
-    return facts;
+    return handle->writing.has_unknown;
 }
 
-bool publish_at_flush(const struct flush_facts *facts)
+bool handle_flush_publishes(const struct mount *mount, const struct handle *handle, pid_t tid)
 {
-    if (facts->flusher == 0 || facts->writers_alive > 0 || facts->has_copy) {
+    if (!handle_has_changes(handle)) {
+        return handle->has_rights;
+    }
+    pid_t opener = handle->opener.tgid;
+    pid_t flusher = tid == opener ? tid : process_tgid(tid);
+    bool is_opener_gone = opener != 0 && process_is_gone(&handle->opener);
+    if (flusher == 0 || has_other_writer(mount, handle, flusher)) {
         return false;
     }
-    bool is_opener = facts->opener != 0 && facts->flusher == facts->opener;
-    bool replaces_opener = facts->opener_gone && facts->flusher_wrote;
-    return facts->closed || (facts->written && (is_opener || replaces_opener));
+    if (handle->unsent == UNSENT_WRITES &&
+        (flusher == opener || (is_opener_gone && has_writer(&handle->writing, flusher)))) {
+        return !has_certain_copy(mount, handle, flusher);
+    }
+    return !is_opener_gone && is_last_copy_closed(mount, handle, flusher);
 }
 
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid)
 {
-    bool is_only_truncated = handle->truncated && !handle->written;
-    return (is_only_truncated || (handle->is_conditional && handle_has_changes(handle))) &&
+    return (handle->unsent == UNSENT_TRUNCATION ||
+            (handle->is_conditional && handle_has_changes(handle))) &&
            process_is_killed(tid) && is_last_copy_closed(mount, handle, process_tgid(tid));
 }
 
@@ -389,7 +377,7 @@ void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name
 
 bool handle_has_changes(const struct handle *handle)
 {
-    return handle->lost == ERR_OK && (handle->written || handle->truncated);
+    return handle->lost == ERR_OK && handle->unsent != UNSENT_NOTHING;
 }
 
 enum err handle_resize(struct handle *handle, off_t length)
@@ -405,8 +393,7 @@ void handle_changes_sent(struct inode *inode)
         handle->sent = handle_has_changes(handle) || handle->has_rights;
         handle->has_rights = false;
         handle->is_conditional = handle->is_conditional && !handle->sent;
-        handle->written = false;
-        handle->truncated = false;
+        handle->unsent = UNSENT_NOTHING;
     }
 }
 
@@ -440,8 +427,7 @@ void handle_changes_dropped(struct inode *inode, enum err err, enum err lost)
             handle->failed = err;
         }
         handle->has_rights = false;
-        handle->written = false;
-        handle->truncated = false;
+        handle->unsent = UNSENT_NOTHING;
     }
 }
 

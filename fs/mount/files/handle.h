@@ -25,46 +25,71 @@ enum opened_path {
     PATH_DOUBTFUL,  /* the path may have been out of date, so locks are refused */
 };
 
+/* What an open file sees when its file is replaced (reader.h). */
+enum role {
+    ROLE_FOLLOWER,
+    ROLE_READER,
+    ROLE_PROGRAM, /* a reader that is executed, or from whose mapping a process runs code */
+};
+
+/* The changes through an open file that the next publish will send. */
+enum unsent {
+    UNSENT_NOTHING,
+    UNSENT_TRUNCATION, /* only the O_TRUNC of the open */
+    UNSENT_WRITES,
+};
+
+/* What the creator of a new file must still report to other hosts (unfinished.h). */
+enum owed {
+    OWES_NOTHING,
+    OWES_CLOSE,  /* their watchers might be waiting for CLOSE_WRITE */
+    OWES_FINISH, /* that too, and their readers might be waiting for the content */
+};
+
+/* The processes that have written through an open file. They decide which close(2) publishes. */
+struct writing {
+    struct process processes[HANDLE_WRITERS_MAX];
+    size_t count;
+    bool has_unknown; /* there are too many, or one is in another pid namespace */
+    uint64_t end;     /* offset at which the last write(2) has ended, or 0 */
+};
+
 struct handle {
     struct inode *inode;     /* one reference */
     struct handle *previous; /* in inode->handles */
     struct handle *next;
     struct handle *all_previous; /* in mount->handles */
     struct handle *all_next;
-    uint64_t nodeid; /* the kinode that was opened (reader.h), or 0 */
-    bool is_reader;  /* false for a follower (reader.h) */
-    bool is_code;    /* a process is known to run code from a mapping of this reader */
+
+    /* The open(2). */
+    int flags;
+    uint64_t nodeid;       /* the kinode that was opened (reader.h), or 0 */
+    uint64_t opened_ms;    /* loop time */
+    uint64_t opened_mzxid; /* the file's mzxid at that time */
+    pid_t opener_tid;
+    struct process opener; /* watched only if the handle may change the file */
+    struct caller *caller; /* the opener's identity; one reference, or NULL */
+    bool direct;           /* reads and writes bypass the page cache */
+    bool flushes;          /* the kernel sends FLUSH at each close(2) */
+
+    /* Reading. */
+    enum role role;
     /* The open could not be sent away from an old kinode. That kinode moves on at the first read. */
     bool wants_newest;
     /* The value of kinode->changes at this reader's last GETATTR. If the two are still equal, the reader has already
      * requested the current length. */
     uint64_t changes_seen;
-    /* How long the last read waited for the publish of appends, and the loop time at which it ended (ops_read.c). */
-    uint64_t waited_ms;
-    uint64_t waited_until_ms;
-    int flags;             /* open(2) flags */
-    uint64_t opened_ms;    /* loop time of the open */
-    uint64_t opened_mark;  /* path_age.mark of the open */
-    int64_t opened_ns;     /* date of the open (opened_path.c) */
-    uint64_t opened_mzxid; /* the file's mzxid at the open */
-    /* True if this open created the file and readers on other hosts may be waiting for its content (unfinished.h). */
-    bool owes_finish;
-    /* True if this open created the file, and its close must still be reported to other hosts. Their watchers might be
-     * waiting for CLOSE_WRITE (unfinished.c). */
-    bool owes_close;
-    enum opened_path path;
-    pid_t opener_tid;
-    struct process opener; /* watched only if the handle may change the file */
-    struct caller *caller; /* the opener's identity; one reference, or NULL */
-    struct process writers[HANDLE_WRITERS_MAX];
-    size_t writer_count;
-    bool writers_unknown; /* there are too many writers, or one is in another pid namespace */
-    bool written;         /* there are unpublished writes made through this handle */
-    uint64_t write_end;   /* offset at which the last write(2) has ended, or 0 */
-    bool truncated;       /* this handle's O_TRUNC is not yet published */
-    bool has_rights;      /* this handle's owner or mode is not yet published (rights.h) */
-    bool is_warned;       /* its new content was logged as unpublished */
-    bool sent;            /* this handle's changes are being published */
+    struct append_wait { /* the last wait of a read for the publish of appends (ops_read.c) */
+        uint64_t length_ms;
+        uint64_t end_ms;
+    } append_wait;
+
+    /* Writing. */
+    struct writing writing;
+    enum unsent unsent;
+    bool has_rights; /* this handle's owner or mode is not yet published (rights.h) */
+    bool sent;       /* this handle's changes are being published */
+    enum owed owes;
     /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error.
      * Further writes would end up in the old content. So they fail with the same error until the program starts over
      * (handle_resize). */
@@ -72,9 +97,12 @@ struct handle {
     enum err failed;     /* error of a failed publish, not yet reported to the program */
     bool is_conditional; /* writer.h: the next publish requires version_wanted */
     uint32_t version_wanted;
+
+    /* Locks and lifetimes. */
+    uint64_t opened_mark; /* path_age.mark of the open */
+    int64_t opened_ns;    /* date of the open (opened_path.c) */
+    enum opened_path path;
     bool dead;             /* the handle's locks or ephemeral node may have been lost */
-    bool direct;           /* reads and writes bypass the page cache */
-    bool flushes;          /* the kernel sends FLUSH at each close(2) */
     struct release *locks; /* one entry per lock owner that uses this handle (lock.c) */
     /* The node that is removed when this handle is closed, or NULL (lifetime.c). */
     struct owned *owned;
@@ -141,23 +169,8 @@ void handle_note_write(struct handle *handle, pid_t tid);
  * handle's mapping has changed the page. */
 void handle_note_page(struct inode *inode);
 
-/* The facts about one FLUSH of one open file. */
-struct flush_facts {
-    bool written;       /* the file has unpublished writes; O_TRUNC alone does not count */
-    bool closed;        /* the file has unpublished changes, and the last descriptor is closed */
-    int32_t flusher;    /* process that sent the FLUSH; 0 if in another pid namespace */
-    int32_t opener;     /* tgid; 0 if unknown */
-    bool opener_gone;   /* the opener has exited */
-    bool flusher_wrote; /* the process that sent the FLUSH is one of the writers */
-    bool has_copy; /* the flusher is writing new content, and has another copy of the descriptor */
-    size_t writers_alive; /* processes other than the flusher that wrote and still run */
-};
-
-/* Collects the facts about a FLUSH by thread `tid`. */
-struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *handle, pid_t tid);
-
-/* Decides whether a FLUSH publishes the file (docs/reference/filesystem.md, "When a file is published"). If the result
- * is false, the file is published at RELEASE at the latest. This function has no side effects.
+/* Decides whether a FLUSH by thread `tid` publishes the file (docs/reference/filesystem.md, "When a file is published").
+ * If the result is false, the file is published at RELEASE at the latest.
  *
  * The kernel sends a FLUSH whenever any copy of a descriptor is closed. Publishing each time would expose half-written
  * files: shells close a copy before anything is written, and `{ cat a; cat b; } > f` closes a copy after each cat. So a
@@ -168,7 +181,7 @@ struct flush_facts handle_flush_facts(const struct mount *mount, struct handle *
  * - A writer closes the file after the opener has exited.
  * - The last copy of the descriptor is closed. This covers an opener that passes the file to a child as output, and
  *   closes its own copy before the child writes. */
-bool publish_at_flush(const struct flush_facts *facts);
+bool handle_flush_publishes(const struct mount *mount, const struct handle *handle, pid_t tid);
 
 /* Call when a local operation has removed or replaced a node. The cached inode must still have its name. If the node is
  * open, this function marks it as gone. Programs can keep using the open file. */

@@ -28,7 +28,7 @@ void pages_done(struct pages *pages)
 /* Makes room for the pages before `end`. */
 static bool reserve(struct pages *pages, uint64_t end)
 {
-    size_t count = (size_t)((end + PAGE_BYTES - 1) / PAGE_BYTES);
+    size_t count = (size_t)howmany(end, PAGE_BYTES);
     if (count <= pages->count) {
         return true;
     }
@@ -47,49 +47,26 @@ static bool reserve(struct pages *pages, uint64_t end)
     return true;
 }
 
-/* Stores a page, padded with zeros after `len`. */
-static void store_page(struct pages *pages, size_t page, const uint8_t *bytes, size_t len)
-{
-    uint8_t *to = pages->bytes + page * PAGE_BYTES;
-    if (len > 0) {
-        memcpy(to, bytes, len);
-    }
-    memset(to + len, 0, PAGE_BYTES - len);
-    pages->known[page] = 1;
-}
-
 void pages_note_read(struct pages *pages, uint64_t offset, const void *bytes, size_t len,
                      size_t size)
 {
-    const uint8_t *from = bytes;
-    if (offset % PAGE_BYTES != 0 || !reserve(pages, offset + size)) {
-        return;
-    }
-    size_t page = (size_t)(offset / PAGE_BYTES);
-    for (size_t at = 0; at < size; at += PAGE_BYTES) {
-        size_t page_len = at < len ? MIN(len - at, PAGE_BYTES) : 0;
-        store_page(pages, page++, page_len > 0 ? from + at : NULL, page_len);
+    if (size > 0 && offset % PAGE_BYTES == 0 && reserve(pages, offset + size)) {
+        memset(pages->known + offset / PAGE_BYTES, 1, howmany(size, PAGE_BYTES));
+        memset(pages->bytes + offset + len, 0, roundup(size, PAGE_BYTES) - len);
+        pages_note_write(pages, offset, bytes, len);
     }
 }
 
+/* A partial write leaves a page unknown. The kernel reads such a page before it uses the page, and that read makes the
+ * page known. */
 void pages_note_write(struct pages *pages, uint64_t offset, const void *bytes, size_t len)
 {
-    const uint8_t *from = bytes;
-    if (!reserve(pages, offset + len)) {
-        return;
-    }
-    while (len > 0) {
-        size_t page = (size_t)(offset / PAGE_BYTES);
-        size_t page_len = MIN(len, PAGE_BYTES - (size_t)(offset % PAGE_BYTES));
-        /* A partial write to an unknown page is skipped. The kernel reads such a page before it uses the page, and
-         * that read makes the page known. */
-        if (pages->known[page] != 0 || page_len == PAGE_BYTES) {
-            memcpy(pages->bytes + offset, from, page_len);
+    if (len > 0 && reserve(pages, offset + len)) {
+        memcpy(pages->bytes + offset, bytes, len);
+        for (size_t page = howmany(offset, PAGE_BYTES); page < (offset + len) / PAGE_BYTES;
+             page++) {
             pages->known[page] = 1;
         }
-        from += page_len;
-        offset += page_len;
-        len -= page_len;
     }
 }
 

@@ -291,24 +291,6 @@ enum err patch_append(struct patch *patch, struct patch_place place, const void 
     return err;
 }
 
-enum err patch_apply(const struct patch *patch, const void *base, size_t base_bytes,
-                     struct buffer *out)
-{
-    size_t length = (size_t)patch_length(patch, base_bytes);
-    buffer_clear(out);
-    if (length == 0) {
-        return ERR_OK;
-    }
-    uint8_t *bytes = buffer_reserve(out, length);
-    if (bytes == NULL) {
-        return ERR_MEMORY;
-    }
-    patch_read_base(base, base_bytes, 0, bytes, length);
-    patch_apply_range(patch, base_bytes, 0, bytes, length);
-    out->len = length;
-    return ERR_OK;
-}
-
 /* `bytes` holds the part of the file that starts at `offset`, and `data` holds the part that starts at `from`. Copies
  * the overlap from `data` into `bytes`. */
 static void copy_overlap(uint64_t offset, uint8_t *bytes, size_t len, uint64_t from,
@@ -319,16 +301,6 @@ static void copy_overlap(uint64_t offset, uint8_t *bytes, size_t len, uint64_t f
     if (begin < end) {
         memcpy(bytes + (begin - offset), data->data + (begin - from), (size_t)(end - begin));
     }
-}
-
-void patch_read_base(const uint8_t *base, size_t base_bytes, uint64_t offset, uint8_t *bytes,
-                     size_t len)
-{
-    size_t copied = offset < base_bytes ? (size_t)MIN(base_bytes - offset, len) : 0;
-    if (copied > 0) {
-        memcpy(bytes, base + offset, copied);
-    }
-    memset(bytes + copied, 0, len - copied);
 }
 
 void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
@@ -345,32 +317,17 @@ void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t 
     copy_overlap(offset, bytes, len, length_before_append(patch, base_bytes), &patch->append);
 }
 
-enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes)
+enum err patch_collapse(struct patch *patch, uint64_t base_bytes, const void *whole, size_t len)
 {
-    /* Keep the truncation point, because only a truncation to 0 makes the change a replacement for readers. */
-    struct patch whole = {.truncate = true,
-                          .truncate_bytes = patch->truncate && patch->truncate_bytes < base_bytes
-                                                ? patch->truncate_bytes
-                                                : base_bytes,
-                          .set_mtime = patch->set_mtime,
-                          .mtime_ns = patch->mtime_ns,
-                          .set_atime = patch->set_atime,
-                          .atime_ns = patch->atime_ns,
-                          .kill_suid_sgid = patch->kill_suid_sgid,
-                          .by_group_member = patch->by_group_member};
-    struct buffer content = {0};
-    enum err err = patch_apply(patch, base, base_bytes, &content);
-    if (err == ERR_OK && content.len > 0) {
-        err = range_insert(&whole, 0, 0, content.data, content.len);
+    enum err err = len > 0 ? range_write(patch, 0, whole, len) : ERR_OK;
+    if (err == ERR_OK) {
+        /* Keep the truncation point, because only a truncation to 0 makes the change a replacement for readers. */
+        patch->truncate_bytes =
+            patch->truncate ? MIN(patch->truncate_bytes, base_bytes) : base_bytes;
+        patch->truncate = true;
+        buffer_done(&patch->append);
     }
-    buffer_done(&content);
-    if (err != ERR_OK) {
-        patch_done(&whole);
-        return err;
-    }
-    patch_done(patch);
-    *patch = whole;
-    return ERR_OK;
+    return err;
 }
 
 /* ---- wire ---- */

@@ -78,19 +78,13 @@ enum err patch_write(struct patch *patch, struct patch_place place, uint64_t off
                      const void *bytes, size_t len);
 enum err patch_append(struct patch *patch, struct patch_place place, const void *bytes, size_t len);
 
-/* Applies the patch to the base data and stores the result in *out. Fails with ERR_MEMORY. */
-enum err patch_apply(const struct patch *patch, const void *base, size_t base_bytes,
-                     struct buffer *out);
-
-/* patch_read_base fills `bytes` with [offset, offset + len) of the base data, padded with zeros past its end.
- * patch_apply_range applies the patch to such bytes in place. */
-void patch_read_base(const uint8_t *base, size_t base_bytes, uint64_t offset, uint8_t *bytes,
-                     size_t len);
+/* Applies the patch in place to `bytes`, which hold [offset, offset + len) of the base, padded with zeros past its end. */
 void patch_apply_range(const struct patch *patch, uint64_t base_bytes, uint64_t offset,
                        uint8_t *bytes, size_t len);
 
-/* Replaces all ranges by one that holds the whole file. If it fails with ERR_MEMORY, the patch is unchanged. */
-enum err patch_collapse(struct patch *patch, const void *base, size_t base_bytes);
+/* Replaces the ranges and the appended bytes by one range. `whole` is the patched data. If this fails with ERR_MEMORY,
+ * the patch is unchanged. */
+enum err patch_collapse(struct patch *patch, uint64_t base_bytes, const void *whole, size_t len);
 
 /* Fills in `op` from the patch. The ranges and the appended bytes are included only if `with_bytes` is set. `op` points
  * into the patch, except for op->ranges, which the caller frees. Fails with ERR_MEMORY. */

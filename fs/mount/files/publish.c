@@ -140,10 +140,11 @@ static bool is_new_content(const struct publish *publish)
 static void note_new_content(struct publish *publish)
 {
     struct change *pending = &publish->pending;
-    if (pending->new_since_ms == 0 && is_new_content(publish) && !publish->inode->gone) {
-        pending->new_since_ms = uv_now(publish->mount->loop);
-        timer_start(publish->mount, &publish->mount->publishes->late_timer, HANDLE_LATE_MS / 12,
-                    publish_on_late_timer);
+    if (pending->warn_ms == 0 && !pending->is_warned && is_new_content(publish) &&
+        !publish->inode->gone) {
+        pending->warn_ms = uv_now(publish->mount->loop) + HANDLE_LATE_MS;
+        timer_start(publish->mount, &publish->mount->publishes->timer, SOON_MS / 2,
+                    publish_on_timer);
     }
 }
 
@@ -153,7 +154,6 @@ static void show_change(struct publish *publish, uint64_t length)
     struct inode *inode = publish->inode;
     struct change *pending = &publish->pending;
     const struct growth growth = publish_growth(inode, length);
-    publish_view_drop(publish);
     if (pending->replaces_ns == 0 && !pending->precondition.is_set) {
         versions_move_on(publish->mount, inode);
     } else if (length == 0 && publish_length(inode, NULL) > 0) {
@@ -230,12 +230,13 @@ static bool can_collapse(const struct publish *publish)
 
 enum err publish_collapse(struct publish *publish)
 {
-    struct content *base = publish_base_content(publish);
-    if (base == NULL) {
+    struct content *whole = publish_patched_content(publish, &publish->pending.patch);
+    if (whole == NULL) {
         return ERR_MEMORY;
     }
-    enum err err = patch_collapse(&publish->pending.patch, base->data, base->len);
-    content_unref(base);
+    enum err err = patch_collapse(&publish->pending.patch, publish_base_length(publish->inode),
+                                  whole->data, whole->len);
+    content_unref(whole);
     count_pending_bytes(publish);
     return err;
 }
@@ -378,7 +379,6 @@ void publish_require_version(struct mount *mount, struct inode *inode, const str
     if (publish != NULL) {
         publish->pending.precondition =
             (struct precondition){.is_set = true, .version = version, .by = handle};
-        publish_view_drop(publish);
     } /* Otherwise memory ran out, and the change that follows fails. */
 }
 

@@ -145,7 +145,7 @@ bool publish_hides_appends(const struct inode *inode);
 uint64_t publish_appended_ms(const struct inode *inode);
 
 /* Returns the file's data with one reference, or NULL if memory runs out. Requires publish_is_readable. */
-struct content *publish_content(struct inode *inode);
+struct content *publish_content(const struct inode *inode);
 
 /* Reads part of the file as `viewer` sees it, replacing the contents of *out. The result is short at the end of the
  * file. Requires inode->publish, and also inode->content if publish_needs_base is true. Fails with ERR_MEMORY. */
@@ -160,7 +160,7 @@ bool publish_is_being_replaced(const struct inode *inode);
 /* True if the program has opened the file with O_TRUNC and written nothing yet. */
 bool publish_is_only_emptied(const struct inode *inode);
 /* Like publish_content, but returns the content as it was before the replacement. Requires inode->content. */
-struct content *publish_replaced_content(struct inode *inode);
+struct content *publish_replaced_content(const struct inode *inode);
 
 /* Returns the handle that has uncommitted conditional changes, or NULL. No other handle sees these changes. */
 const struct handle *publish_conditional_writer(const struct inode *inode);
@@ -198,8 +198,7 @@ struct publishes {
     uint64_t sent_bytes;       /* size of the patches sent and not answered */
     uint64_t staged_bytes;     /* size of the patches that are being sent in parts */
     uint64_t progress_ms;      /* loop time of the last progress of any publish */
-    struct timer timer;        /* for publish_soon */
-    struct timer late_timer;   /* runs while a new content is pending */
+    struct timer timer;        /* runs while a pending change has a due_ms or a warn_ms */
     struct timer finish_timer; /* unfinished.c */
     uint64_t patch_bytes;      /* size of all patches */
     uint64_t patch_bytes_max;  /* writes that would exceed it are refused */

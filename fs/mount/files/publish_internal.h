@@ -29,10 +29,11 @@ struct change {
     /* The time (CLOCK_MONOTONIC) at which this change emptied a non-empty file. 0 if the change emptied no such
      * file. */
     uint64_t replaces_ns;
-    uint64_t refills_ns;   /* the time of the first write after that, or 0 */
-    uint64_t new_since_ms; /* loop time at which this change began a new content, or 0 */
-    int64_t mtime_ns;      /* time of the last write, by mount_time_ns */
-    int64_t ctime_ns;      /* time of the last change of any kind */
+    uint64_t refills_ns; /* the time of the first write after that, or 0 */
+    uint64_t warn_ms;    /* when to log that this new content is still unpublished, or 0 */
+    bool is_warned;
+    int64_t mtime_ns; /* time of the last write, by mount_time_ns */
+    int64_t ctime_ns; /* time of the last change of any kind */
     /* True if a program may have seen these times, or earlier ones of this change. The file then gets these times,
      * because the time of the log entry can be earlier. */
     bool are_times_seen;
@@ -73,8 +74,6 @@ struct publish {
     uint64_t staged_bytes; /* its share of publishes->staged_bytes */
     uint64_t progress_ms;  /* loop time at which the last part reached the log */
     uint64_t due_ms;       /* when the delay of publish_soon ends, or 0 */
-    struct content *view;  /* cache of publish_content, or NULL */
-    uint32_t view_of;      /* inode->content_number that `view` was built on */
 };
 
 static inline bool change_is_empty(const struct change *change)
@@ -88,10 +87,12 @@ struct publish *publish_get_or_new(struct mount *mount, struct inode *inode);
 /* Publishes the pending change after a short delay, unless it then might be half written. */
 void publish_soon(struct publish *publish);
 
-/* These functions return the length and the data that the pending patch applies to. They assume that the patch in
- * flight succeeds. publish_base_content returns a content with one reference, or NULL if memory runs out. */
+/* Returns the length of the data that the pending patch applies to, if the patch in flight succeeds. */
 uint64_t publish_base_length(const struct inode *inode);
-struct content *publish_base_content(const struct publish *publish);
+
+/* Returns the committed data with the patch in flight, and then with `pending` unless that is NULL. The result has one
+ * reference, or is NULL if memory runs out. */
+struct content *publish_patched_content(const struct publish *publish, const struct patch *pending);
 
 /* These date the pending change. publish_note_write moves its mtime and ctime, publish_note_change only its ctime. */
 void publish_note_write(struct publish *publish);
@@ -119,9 +120,5 @@ void publish_free_if_done(struct publish *publish);
 /* Drops the pending changes, which must exist. `lost` is passed to handle_changes_dropped. */
 void publish_forget_pending(struct publish *publish, enum err err, enum err lost);
 
-/* Invalidates the cached view. */
-void publish_view_drop(struct publish *publish);
-
-/* The callbacks of the timers in struct publishes. */
+/* The callback of publishes->timer. */
 void publish_on_timer(struct mount *mount);
-void publish_on_late_timer(struct mount *mount);

@@ -49,7 +49,6 @@ void publish_free_if_done(struct publish *publish)
     CHECK(publish->sent.waiters == NULL && publish->pending.waiters == NULL);
     DL_DELETE2(mount->publishes->first, publish, previous, next);
     change_done(mount, &publish->pending);
-    publish_view_drop(publish);
     unnamed_free(publish->unnamed);
     inode->publish = NULL;
     inode->record->unpublished = 0;
@@ -91,7 +90,7 @@ static struct content *content_after(const struct publish *publish, const Wire__
     }
     struct content *content = base != NULL
                                   ? patched(content_take(publish->mount, publish->inode), patch)
-                                  : publish_base_content(publish);
+                                  : publish_patched_content(publish, NULL);
     if (content != NULL) {
         content->mzxid = attr->mzxid;
     }
@@ -132,7 +131,7 @@ static void apply_to_removed(struct publish *publish)
     if (patch_needs_base(&publish->sent.patch) && content_current(inode) == NULL) {
         return;
     }
-    struct content *content = publish_base_content(publish);
+    struct content *content = publish_patched_content(publish, NULL);
     if (content != NULL) {
         content->mzxid = inode->attr.mzxid;
         inode->attr.data_bytes = content->len;
@@ -159,7 +158,6 @@ static struct publish_waiter *drop_pending(struct publish *publish, enum err err
     publish->wanted = false;
     publish->due_ms = 0;
     inode->quota_length = 0;
-    publish_view_drop(publish);
     return waiters;
 }
 
@@ -197,20 +195,26 @@ static struct publish_waiter *drop_later_writes(struct publish *publish, enum er
     return NULL;
 }
 
+/* Logs changes that are lost without an error for a program. `is_closed` is false if a writer can still get one. */
+static void log_loss(const struct publish *publish, enum err err, bool is_closed)
+{
+    struct publishes *publishes = publish->mount->publishes;
+    publishes->lost_closes += is_closed ? 1 : 0;
+    log_error("publish", "lost_write", "ino=%llu error=%s lost_closes=%llu",
+              (unsigned long long)publish->inode->ino, err_name(err),
+              (unsigned long long)publishes->lost_closes);
+}
+
 static void apply_failure(struct publish *publish, enum err err)
 {
-    struct mount *mount = publish->mount;
     struct inode *inode = publish->inode;
     bool is_refused = publish->sent.refused.err != ERR_OK; /* The writer already got the error. */
     bool has_open_writer = !is_refused && handle_changes_failed(inode, err);
     if (!is_refused && !is_reported(publish->sent.waiters)) {
-        mount->publishes->lost_closes += has_open_writer ? 0 : 1;
-        log_error("publish", "lost_write", "ino=%llu error=%s lost_closes=%llu",
-                  (unsigned long long)inode->ino, err_name(err),
-                  (unsigned long long)mount->publishes->lost_closes);
+        log_loss(publish, err, !has_open_writer);
     }
     kinodes_outdate(inode);
-    kinodes_invalidate_pages(mount, inode, NULL);
+    kinodes_invalidate_pages(publish->mount, inode, NULL);
 }
 
 static void notify_waiters(struct publish_waiter *waiters, enum err err)
@@ -256,7 +260,6 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     publish->in_flight = false;
     publish->hides_appends = false;
     change_done(publish->mount, &publish->sent);
-    publish_view_drop(publish);
     if (has_appended) {
         mapped_tell_lengths(publish->mount, publish->inode);
     }
@@ -428,14 +431,11 @@ bool publish_await(struct inode *inode, struct publish_waiter *waiter)
     return true;
 }
 
-/* Removes the waiter if it is in the list. LL_DELETE is not used, because it crashes on an empty list. */
+/* Removes the waiter if it is in the list. LL_DELETE alone crashes on an empty list. */
 static void waiter_remove(struct publish_waiter **list, const struct publish_waiter *waiter)
 {
-    for (struct publish_waiter **at = list; *at != NULL; at = &(*at)->next) {
-        if (*at == waiter) {
-            *at = waiter->next;
-            return;
-        }
+    if (*list != NULL) {
+        LL_DELETE(*list, waiter);
     }
 }
 
@@ -468,8 +468,7 @@ bool publish_all(struct mount *mount)
 void publish_drop_pending(struct inode *inode)
 {
     if (inode->publish != NULL && !change_is_empty(&inode->publish->pending)) {
-        log_error("publish", "lost_write", "ino=%llu error=%s", (unsigned long long)inode->ino,
-                  err_name(ERR_SESSION_EXPIRED));
+        log_loss(inode->publish, ERR_SESSION_EXPIRED, false /* is_closed */);
         publish_forget_pending(
             inode->publish, ERR_SESSION_EXPIRED,
             patch_needs_base(&inode->publish->pending.patch) ? ERR_OK : ERR_SESSION_EXPIRED);
@@ -506,52 +505,40 @@ static bool is_whole(const struct publish *publish)
     return true;
 }
 
-void publish_on_timer(struct mount *mount)
-{
-    struct publish *publish = NULL;
-    struct publish *next = NULL;
-    bool is_any_left = false;
-    DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
-    {
-        if (publish->due_ms == 0 || !is_whole(publish)) {
-            publish->due_ms = 0;
-        } else if (publish->due_ms <= uv_now(mount->loop)) {
-            publish->pending.precondition.is_complete = true;
-            (void)publish_now(publish->inode, NULL);
-        } else {
-            is_any_left = true;
-        }
-    }
-    if (!is_any_left) {
-        timer_stop(&mount->publishes->timer);
-    }
-}
-
+/* A file that was only emptied gets no warning, because it may be a lock file. Its next write starts the clock again. */
 static void warn_of_open_writer(struct publish *publish)
 {
+    publish->pending.warn_ms = 0;
     FOR_EACH_CHANGER(publish->inode, handle)
     {
-        if (handle->written && !handle->is_warned) {
-            handle->is_warned = true;
+        if (handle->unsent == UNSENT_WRITES) {
+            publish->pending.is_warned = true;
             handle_warn(publish->mount, handle, "replacement_open",
                         "other hosts see the file only when it is closed; use >> for a log");
         }
     }
 }
 
-void publish_on_late_timer(struct mount *mount)
+void publish_on_timer(struct mount *mount)
 {
+    uint64_t now_ms = uv_now(mount->loop);
+    struct publish *publish = NULL;
+    struct publish *next = NULL;
     bool is_any_left = false;
-    for (struct publish *publish = mount->publishes->first; publish != NULL;
-         publish = publish->next) {
-        uint64_t since_ms = publish->pending.new_since_ms;
-        if (since_ms != 0 && uv_now(mount->loop) - since_ms >= HANDLE_LATE_MS) {
+    DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
+    {
+        if (publish->pending.warn_ms != 0 && publish->pending.warn_ms <= now_ms) {
             warn_of_open_writer(publish);
         }
-        is_any_left = is_any_left || since_ms != 0;
+        publish->due_ms = publish->due_ms != 0 && is_whole(publish) ? publish->due_ms : 0;
+        is_any_left = is_any_left || publish->pending.warn_ms != 0 || publish->due_ms > now_ms;
+        if (publish->due_ms != 0 && publish->due_ms <= now_ms) {
+            publish->pending.precondition.is_complete = true;
+            (void)publish_now(publish->inode, NULL);
+        }
     }
     if (!is_any_left) {
-        timer_stop(&mount->publishes->late_timer);
+        timer_stop(&mount->publishes->timer);
     }
 }
 
@@ -577,10 +564,7 @@ void publish_done(struct mount *mount)
     DL_FOREACH_SAFE2(mount->publishes->first, publish, next, next)
     {
         if (publish->unnamed == NULL) {
-            mount->publishes->lost_closes++;
-            log_error("publish", "lost_write", "ino=%llu error=%s lost_closes=%llu",
-                      (unsigned long long)publish->inode->ino, err_name(ERR_CLOSED),
-                      (unsigned long long)mount->publishes->lost_closes);
+            log_loss(publish, ERR_CLOSED, true /* is_closed */);
         }
         leave_queue(publish);
         change_done(mount, &publish->pending);

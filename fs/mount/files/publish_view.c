@@ -8,6 +8,7 @@
  */
 #include "fs/mount/files/publish_internal.h"
 
+#include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
@@ -72,7 +73,11 @@ static const struct content *base_of(const struct inode *inode, struct layers la
 static void read_range(const struct content *base, struct layers layers, uint64_t offset,
                        uint8_t *bytes, size_t len)
 {
-    patch_read_base(base->data, base->len, offset, bytes, len);
+    size_t copied = offset < base->len ? (size_t)MIN(base->len - offset, len) : 0;
+    if (copied > 0) {
+        memcpy(bytes, base->data + offset, copied);
+    }
+    memset(bytes + copied, 0, len - copied);
     patch_apply_range(layers.in_flight, base->len, offset, bytes, len);
     patch_apply_range(layers.pending, patch_length(layers.in_flight, base->len), offset, bytes,
                       len);
@@ -199,7 +204,6 @@ void publish_hide_appends(struct inode *inode)
 {
     if (inode->publish != NULL) {
         inode->publish->hides_appends = true;
-        publish_view_drop(inode->publish);
     }
     for (struct kinode *kinode = &inode->kinode; kinode != NULL; kinode = kinode->next) {
         kinode->told_bytes = 0; /* The next reply shortens the file. */
@@ -211,26 +215,17 @@ bool publish_hides_appends(const struct inode *inode)
     return inode->publish != NULL && inode->publish->hides_appends;
 }
 
-struct content *publish_base_content(const struct publish *publish)
+struct content *publish_patched_content(const struct publish *publish, const struct patch *pending)
 {
-    return make_content(publish->inode, (struct layers){.in_flight = &publish->sent.patch,
-                                                        .pending = &empty_patch});
+    return make_content(publish->inode,
+                        (struct layers){.in_flight = &publish->sent.patch,
+                                        .pending = pending != NULL ? pending : &empty_patch});
 }
 
-struct content *publish_content(struct inode *inode)
+struct content *publish_content(const struct inode *inode)
 {
-    struct publish *publish = inode->publish;
-    if (publish == NULL) {
-        return content_ref(inode->content);
-    }
-    if (publish->view_of != inode->content_number) {
-        publish_view_drop(publish);
-    }
-    if (publish->view == NULL) {
-        publish->view = make_content(inode, layers_of(inode, NULL));
-        publish->view_of = inode->content_number;
-    }
-    return publish->view != NULL ? content_ref(publish->view) : NULL;
+    return inode->publish != NULL ? make_content(inode, layers_of(inode, NULL))
+                                  : content_ref(inode->content);
 }
 
 uint64_t publish_replaces_since_ns(const struct inode *inode)
@@ -254,25 +249,19 @@ bool publish_is_only_emptied(const struct inode *inode)
     }
     FOR_EACH_CHANGER(inode, handle)
     {
-        if (handle->written) {
+        if (handle->unsent == UNSENT_WRITES) {
             return false;
         }
     }
     return true;
 }
 
-struct content *publish_replaced_content(struct inode *inode)
+struct content *publish_replaced_content(const struct inode *inode)
 {
     struct layers layers = layers_of(inode, NULL);
     layers.pending = &empty_patch;
     return patch_is_empty(layers.in_flight) ? content_ref(inode->content)
                                             : make_content(inode, layers);
-}
-
-void publish_view_drop(struct publish *publish)
-{
-    content_unref(publish->view);
-    publish->view = NULL;
 }
 
 enum err publish_read(const struct inode *inode, const struct handle *viewer, uint64_t offset,

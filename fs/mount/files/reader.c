@@ -39,20 +39,29 @@ bool reader_must_wait(const struct inode *inode, pid_t tid)
 /* Adds `step`, which is 1 or -1, to those counts of the kinode that include the open file. */
 static void count(struct kinode *kinode, const struct handle *handle, int step)
 {
+    bool is_reader = handle->role != ROLE_FOLLOWER;
     kinode->opens += step;
-    kinode->readers += handle->is_reader ? step : 0;
-    kinode->nonblocking += handle->is_reader && (handle->flags & O_NONBLOCK) != 0 ? step : 0;
-    kinode->programs +=
-        handle->is_reader && (handle_executes(handle->flags) || handle->is_code) ? step : 0;
+    kinode->readers += is_reader ? step : 0;
+    kinode->nonblocking += is_reader && (handle->flags & O_NONBLOCK) != 0 ? step : 0;
+    kinode->programs += handle->role == ROLE_PROGRAM ? step : 0;
     kinode->writers += handle_may_change(handle->flags) ? step : 0;
     kinode->replacers += (handle->flags & O_TRUNC) != 0 ? step : 0;
+}
+
+static void set_role(struct kinode *kinode, struct handle *handle, enum role role)
+{
+    count(kinode, handle, -1);
+    handle->role = role;
+    count(kinode, handle, 1);
 }
 
 static void join(struct mount *mount, struct handle *handle, struct kinode *kinode)
 {
     handle->nodeid = kinode->nodeid;
-    handle->is_reader = !handle_may_change(handle->flags) && !kinode_is_temporary(kinode->nodeid) &&
-                        reader_may_keep(mount, handle->inode);
+    if (!handle_may_change(handle->flags) && !kinode_is_temporary(kinode->nodeid) &&
+        reader_may_keep(mount, handle->inode)) {
+        handle->role = handle_executes(handle->flags) ? ROLE_PROGRAM : ROLE_READER;
+    }
     count(kinode, handle, 1);
     kinode->reserved_until_ms = 0;
 }
@@ -76,7 +85,7 @@ static enum err keep_replaced(struct mount *mount, const struct handle *handle,
 }
 
 enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
-                     uint64_t began_ns)
+                     uint64_t began_ns, const struct version *late)
 {
     struct inode *inode = handle->inode;
     if (handle_may_change(handle->flags)) {
@@ -84,16 +93,18 @@ enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *
         inode->writer_is_unnamed = inode->writer_is_unnamed && kinode->writers > 0;
     }
     join(mount, handle, kinode);
-    if (kinode->opens == 1 && handle->is_reader && reader_needs_old(inode, began_ns)) {
+    bool is_reader = handle->role != ROLE_FOLLOWER;
+    if (kinode->opens == 1 && late != NULL) {
+        version_give(mount, inode, kinode, late);
+    } else if (kinode->opens == 1 && is_reader && reader_needs_old(inode, began_ns)) {
         return keep_replaced(mount, handle, kinode);
-    }
-    if (kinode->opens == 1 && kinode->is_outdated) {
+    } else if (kinode->opens == 1 && kinode->is_outdated) {
         /* While nobody had the kinode open, the kernel was told no new length, and kept pages during local writes. */
         const struct growth growth = publish_growth(inode, 0);
         kinode->has_cached_attr = false;
-        kinode_invalidate_pages(mount, inode, kinode, handle->is_reader ? &growth : NULL);
+        kinode_invalidate_pages(mount, inode, kinode, is_reader ? &growth : NULL);
     }
-    if (!handle->is_reader) {
+    if (!is_reader) {
         readers_move_on(mount, inode, kinode);
     }
     return ERR_OK;
@@ -107,15 +118,6 @@ bool reader_may_open_late(struct mount *mount, const struct inode *inode,
            (kinode->opens == 0 || kinode->version.content == replaced->content);
 }
 
-void reader_open_late(struct mount *mount, struct handle *handle, struct kinode *kinode,
-                      const struct version *replaced)
-{
-    join(mount, handle, kinode);
-    if (kinode->opens == 1) {
-        version_give(mount, handle->inode, kinode, replaced);
-    }
-}
-
 void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode)
 {
     join(mount, handle, kinode);
@@ -126,7 +128,7 @@ void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kin
  * reader's next request. That request proves that the kernel has processed the earlier reply. */
 static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
 {
-    if (handle->is_reader && handle->changes_seen == kinode->changes) {
+    if (handle->role != ROLE_FOLLOWER && handle->changes_seen == kinode->changes) {
         kinode->is_outdated = false;
     }
 }
@@ -148,9 +150,7 @@ void reader_close(struct mount *mount, struct handle *handle)
 void reader_follow(struct mount *mount, struct handle *handle)
 {
     struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-    count(kinode, handle, -1);
-    handle->is_reader = false;
-    count(kinode, handle, 1);
+    set_role(kinode, handle, ROLE_FOLLOWER);
     readers_move_on(mount, handle->inode, kinode);
 }
 
@@ -166,11 +166,7 @@ void readers_move_on(struct mount *mount, struct inode *inode, struct kinode *ki
 
 void readers_keep(struct mount *mount, struct inode *inode)
 {
-    const struct kinode *kinode = &inode->kinode;
-    while (kinode != NULL && !(kinode_is_current(kinode) && kinode_has_only_readers(kinode))) {
-        kinode = kinode->next;
-    }
-    if (kinode == NULL || publish_length(inode, NULL) == 0) {
+    if (!kinodes_have_readers(inode) || publish_length(inode, NULL) == 0) {
         return;
     }
     const struct publish_view view = publish_view(inode);
@@ -200,14 +196,6 @@ static enum file_use use_by(struct mount *mount, struct handle *handle, struct h
     return mapped;
 }
 
-/* Protects a library like a running program. New code under a running program would crash it. */
-static void mark_as_code(struct kinode *kinode, struct handle *handle)
-{
-    count(kinode, handle, -1);
-    handle->is_code = true;
-    count(kinode, handle, 1);
-}
-
 bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t holder)
 {
     bool is_done = true;
@@ -216,7 +204,7 @@ bool readers_move_on_for_lock(struct mount *mount, struct handle *locked, pid_t 
         bool may_move = kinode != NULL && !kinode_is_current(kinode) && kinode->programs == 0;
         enum file_use use = may_move ? use_by(mount, handle, locked, holder) : USE_NONE;
         if (use == USE_CODE) {
-            mark_as_code(kinode, handle);
+            set_role(kinode, handle, ROLE_PROGRAM); /* New code would crash the process. */
         } else if (use == USE_DATA && handle_has_young_sharer(mount, handle)) {
             is_done = false;
         } else if (use == USE_DATA) {

@@ -10,6 +10,9 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/version.h"
 
+/* An open(2) or a read waits at most this long for other programs. */
+#define READER_WAIT_MS_MAX 2000u
+
 /* True if the readers of this file keep its old content when it is replaced. If not, the file needs only one kinode. */
 bool reader_may_keep(struct mount *mount, const struct inode *inode);
 
@@ -22,17 +25,15 @@ bool reader_needs_old(const struct inode *inode, uint64_t began_ns);
 /* True if thread `tid` would see half of a replacement that another process on this host will probably finish soon. */
 bool reader_must_wait(const struct inode *inode, pid_t tid);
 
-/* Registers a new open file with its kinode. If reader_needs_old is true and nobody else has the kinode open, a reader
- * gets the old content. The committed content must be loaded for that. Fails with ERR_MEMORY. */
-enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
-                     uint64_t began_ns);
-
 /* True if a reader can be given the version that was replaced while its open fetched it (nodes/fetch.h). */
 bool reader_may_open_late(struct mount *mount, const struct inode *inode,
                           const struct kinode *kinode, const struct version *replaced);
-/* Like reader_open, for such a reader. */
-void reader_open_late(struct mount *mount, struct handle *handle, struct kinode *kinode,
-                      const struct version *replaced);
+
+/* Registers a new open file with its kinode. If nobody else has the kinode open, a reader gets the version `late`, unless
+ * that is NULL. Otherwise it gets the old content if reader_needs_old is true; the committed content must be loaded for
+ * that. Fails with ERR_MEMORY. */
+enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *kinode,
+                     uint64_t began_ns, const struct version *late);
 
 /* Like reader_open, for an open file inherited from the previous mount process. */
 void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);

@@ -45,11 +45,11 @@ static void on_timer(struct mount *mount)
 {
     bool is_any_left = false;
     for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
-        if (handle->owes_finish && uv_now(mount->loop) - handle->opened_ms >= FINISH_MS) {
-            handle->owes_finish = false;
+        if (handle->owes == OWES_FINISH && uv_now(mount->loop) - handle->opened_ms >= FINISH_MS) {
+            handle->owes = OWES_CLOSE;
             send_finished(mount, handle, false /* closes */);
         }
-        is_any_left = is_any_left || handle->owes_finish;
+        is_any_left = is_any_left || handle->owes == OWES_FINISH;
     }
     if (!is_any_left) {
         timer_stop(&mount->publishes->finish_timer);
@@ -59,25 +59,23 @@ static void on_timer(struct mount *mount)
 void unfinished_made(struct mount *mount, struct handle *handle)
 {
     if (handle->inode->attr.unfinished) {
-        handle->owes_finish = true;
-        handle->owes_close = true;
+        handle->owes = OWES_FINISH;
         timer_start(mount, &mount->publishes->finish_timer, TICK_MS, on_timer);
     }
 }
 
 void unfinished_locked(struct mount *mount, struct handle *handle)
 {
-    if (handle->owes_finish) {
+    if (handle->owes == OWES_FINISH) {
         send_finished(mount, handle, false /* closes */);
     }
-    handle->owes_finish = false;
     /* Reporting the close of a lock file is not worth another log entry. */
-    handle->owes_close = false;
+    handle->owes = OWES_NOTHING;
 }
 
 void unfinished_closed(struct mount *mount, struct handle *handle)
 {
-    if (handle->owes_close && handle->inode->publish == NULL && handle->owned == NULL) {
+    if (handle->owes != OWES_NOTHING && handle->inode->publish == NULL && handle->owned == NULL) {
         send_finished(mount, handle, true /* closes */);
     }
 }

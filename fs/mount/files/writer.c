@@ -4,8 +4,6 @@
  */
 #include "fs/mount/files/writer.h"
 
-#include <utlist.h>
-
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
@@ -20,8 +18,7 @@ static enum err fail_conditional(struct handle *handle)
         bool has_other_writers = publish_has_other_writers(handle->inode, handle);
         handle->lost = ERR_BAD_VERSION;
         handle->is_conditional = false;
-        handle->written = handle->written && !has_other_writers;
-        handle->truncated = handle->truncated && !has_other_writers;
+        handle->unsent = has_other_writers ? UNSENT_NOTHING : handle->unsent;
     }
     return ERR_BAD_VERSION;
 }
@@ -66,17 +63,15 @@ enum err writer_truncate_at_open(struct mount *mount, struct handle *handle)
     }
     readers_keep(mount, handle->inode);
     enum err err = publish_set_length(mount, handle->inode, 0);
-    handle->truncated = err == ERR_OK;
+    handle->unsent = err == ERR_OK ? UNSENT_TRUNCATION : UNSENT_NOTHING;
     return err;
 }
 
 void writer_undo_truncation(struct inode *inode, pid_t tid)
 {
-    struct handle *handle = NULL;
-    struct handle *next = NULL;
-    DL_FOREACH_SAFE2(inode->handles, handle, next, next)
+    FOR_EACH_CHANGER(inode, handle)
     {
-        if (handle->opener_tid == tid && handle->truncated && !handle->written) {
+        if (handle->opener_tid == tid && handle->unsent == UNSENT_TRUNCATION) {
             publish_abandon(handle);
             (void)fail_conditional(handle);
         }

@@ -19,7 +19,7 @@
  * refused. */
 enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *handle, pid_t tid);
 
-/* Handles open(2) with O_TRUNC and sets `handle->truncated`. If a version condition fails, the open still succeeds, but
+/* Handles open(2) with O_TRUNC and sets `handle->unsent`. If a version condition fails, the open still succeeds, but
  * does not truncate. write(2) and close(2) report the failure later. Fails with the same errors as
  * publish_set_length. */
 enum err writer_truncate_at_open(struct mount *mount, struct handle *handle);

@@ -71,7 +71,7 @@ static void kill_handle(struct mount *mount, struct handle *handle)
     log_error("lease", "lost", "ino=%llu lock=%s node=%s session=gone",
               (unsigned long long)handle->inode->ino, had_lock ? "yes" : "no",
               had_node ? "yes" : "no");
-    if (handle->written || handle->truncated || publish_is_guarded(handle->inode)) {
+    if (handle->unsent != UNSENT_NOTHING || publish_is_guarded(handle->inode)) {
         publish_drop_pending(handle->inode);
     }
     /* The kernel must not answer reads through the dead handle from its cache. */

@@ -67,11 +67,11 @@ static enum writers writers_through(const struct handle *handle,
     if (!handle_has_changes(handle)) {
         return found;
     }
-    if (handle->writers_unknown) {
+    if (handle->writing.has_unknown) {
         found = holder->tgid == 0 ? WRITERS_RELATIVE : WRITERS_OTHER;
     }
-    for (size_t i = 0; i <= handle->writer_count && found != WRITERS_RELATIVE; i++) {
-        const struct process *writer = i == 0 ? &handle->opener : &handle->writers[i - 1];
+    for (size_t i = 0; i <= handle->writing.count && found != WRITERS_RELATIVE; i++) {
+        const struct process *writer = i == 0 ? &handle->opener : &handle->writing.processes[i - 1];
         if (is_relative(holder, writer->tgid)) {
             found = WRITERS_RELATIVE;
         } else if (!process_is_gone(writer)) {

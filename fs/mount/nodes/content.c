@@ -278,7 +278,6 @@ struct content *content_take(struct mount *mount, struct inode *inode)
     mount->contents.bytes -= content->len;
     set_idle(mount, inode, false);
     inode->content = NULL;
-    inode->content_number++;
     return content;
 }
 
@@ -311,7 +310,6 @@ void content_note_use(struct mount *mount, struct inode *inode)
 void content_set(struct mount *mount, struct inode *inode, struct content *content)
 {
     content_drop(mount, inode);
-    inode->content_number++;
     inode->content = content;
     mount->contents.bytes += content->len;
     content_note_use(mount, inode);

@@ -79,7 +79,6 @@ struct inode {
     } ahead;
 
     struct content *content; /* newest committed data known, or NULL; can lack chunks (content.h) */
-    uint32_t content_number; /* counts changes of `content` */
     /* The links in mount->contents, or NULL. Only a content in those lists counts toward the option cache=. */
     struct inode *idle_previous;
     struct inode *idle_next;

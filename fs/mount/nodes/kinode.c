@@ -374,15 +374,6 @@ bool kinodes_have_readers(const struct inode *inode)
     return kinode != NULL;
 }
 
-bool kinodes_are_outdated(const struct inode *inode)
-{
-    const struct kinode *kinode = &inode->kinode;
-    while (kinode != NULL && !kinode->is_outdated) {
-        kinode = kinode->next;
-    }
-    return kinode != NULL;
-}
-
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode)
 {
     const struct kinode *kinode = &inode->kinode;

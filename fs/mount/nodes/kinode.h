@@ -148,8 +148,6 @@ void kinodes_invalidate_pages(struct mount *mount, struct inode *inode,
 void kinodes_invalidate_written(struct mount *mount, struct inode *inode);
 /* True if a current kinode is open for reading only. */
 bool kinodes_have_readers(const struct inode *inode);
-/* True if the kernel may have the length of an earlier content for any kinode of the file. */
-bool kinodes_are_outdated(const struct inode *inode);
 /* True if an invalidation of any kinode of the file is pending. */
 bool kinodes_are_being_invalidated(const struct mount *mount, const struct inode *inode);
 

@@ -207,8 +207,9 @@ bool ops_is_sgid_member(fuse_req_t req, const struct inode *inode);
 /* Makes the pending change of the file clear suid and sgid, as a write by this caller does. */
 void ops_kill_privilege(fuse_req_t req, struct inode *inode);
 
-/* Records who made a change through an open file, and under which lock. If `kills_privilege` is set, the change clears
- * suid and sgid. */
+/* Records who made a change through an open file. If `kills_privilege` is set, the change clears suid and sgid.
+ * ops_note_change also records that the caller has written, and under which lock. */
+void ops_note_author(fuse_req_t req, const struct handle *handle, bool kills_privilege);
 void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege);
 
 /* ops_close.c */

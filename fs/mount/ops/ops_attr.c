@@ -438,8 +438,7 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     if (set->is_touch && ops_has_level(task->mount, FEATURE_NEW_FILES)) {
         setattr->finishes = true;
         setattr->closes = true;
-        handle->owes_finish = false;
-        handle->owes_close = false;
+        handle->owes = OWES_NOTHING;
     }
 }
 

@@ -102,9 +102,7 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     enum err err = take_error(handle, tid);
     writer_before_publish(mount, handle, tid);
-    struct flush_facts facts = handle_flush_facts(mount, handle, tid);
-    bool publishes =
-        publish_at_flush(&facts) || (handle->has_rights && !handle_has_changes(handle));
+    bool publishes = handle_flush_publishes(mount, handle, tid);
     if (publishes) {
         publish_mark_complete(handle);
     }

@@ -216,15 +216,6 @@ static void move_from_data(struct rename_task *rename, bool may_replace)
     task_call(task, REQUEST_MULTI(parts + first, 4 - first), moved);
 }
 
-static bool is_being_written(const struct inode *inode)
-{
-    const struct handle *handle = inode->handles;
-    while (handle != NULL && !handle_is_writer(handle)) {
-        handle = handle->next;
-    }
-    return handle != NULL || inode->publish != NULL;
-}
-
 /* True if the caller is allowed to copy the source's data. The check is needed because the copy does not get the
  * source's permissions. The kernel does not help here: for a rename it checks only the directory's permissions. */
 static bool may_copy(const struct task *task, const struct inode *source)
@@ -244,8 +235,9 @@ static bool can_move(struct rename_task *rename)
     const struct inode *source = ops_data_is_name(from->name) ? dir : child_of(from, from->name);
     return source != NULL &&
            (source == dir || inode_type(&source->attr, inode_face(&source->attr)) == S_IFREG) &&
-           may_copy(&from->task, source) && !is_being_written(source) && dir->publish == NULL &&
-           rename->to_parent == dir && dir->attr.lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT &&
+           may_copy(&from->task, source) && !handle_has_changers(source) &&
+           source->publish == NULL && dir->publish == NULL && rename->to_parent == dir &&
+           dir->attr.lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT &&
            (rename->flags & ~(unsigned)RENAME_NOREPLACE) == 0 &&
            ops_has_level(from->task.mount, FEATURE_POSIX);
 }

@@ -35,9 +35,6 @@
 /* A read-only open of an empty file uses the cached state if the leader does not answer within this time. */
 #define LOCK_FILE_MS 1000u
 
-/* An open waits at most this long for other programs. */
-#define WAIT_NS_MAX 2000000000u
-
 struct open_task {
     struct task task;
     uint64_t nodeid;
@@ -59,22 +56,6 @@ static bool is_direct(const struct mount *mount, const struct inode *inode, int 
            (mount->direct_maps || publish_conditional_writer(inode) != NULL);
 }
 
-static enum err empty_file(struct task *task, struct handle *handle)
-{
-    const struct fuse_ctx *caller = fuse_req_ctx(task->req);
-    enum err err = writer_truncate_at_open(task->mount, handle);
-    /* If this open did not truncate, any pending change belongs to another writer. */
-    if (err != ERR_OK || !handle->truncated) {
-        return err;
-    }
-    owner_guard(handle);
-    publish_note_author(task->inode, handle->caller, caller->pid, caller->uid);
-    if (task->kills_privilege) {
-        ops_kill_privilege(task->req, task->inode);
-    }
-    return ERR_OK;
-}
-
 /* `replaced` is the version that a reader has fetched while the file was replaced, or NULL. */
 static enum err open_file(struct task *task, struct kinode *kinode, bool created, uint64_t began_ns,
                           const struct version *replaced)
@@ -87,14 +68,14 @@ static enum err open_file(struct task *task, struct kinode *kinode, bool created
         return ERR_MEMORY;
     }
     handle->caller = caller_ref(task->caller);
-    enum err err = ERR_OK;
-    if (replaced != NULL) {
-        reader_open_late(mount, handle, kinode, replaced);
-    } else {
-        err = reader_open(mount, handle, kinode, began_ns);
-    }
+    enum err err = reader_open(mount, handle, kinode, began_ns, replaced);
     if (err == ERR_OK && (flags & O_TRUNC) != 0 && !created) {
-        err = empty_file(task, handle);
+        err = writer_truncate_at_open(mount, handle);
+    }
+    /* If this open did not truncate, any pending change belongs to another writer. */
+    if (handle->unsent == UNSENT_TRUNCATION) {
+        owner_guard(handle);
+        ops_note_author(task->req, handle, task->kills_privilege);
     }
     if (err != ERR_OK) {
         handle_close(mount, handle);
@@ -129,12 +110,6 @@ enum err ops_file_open(struct task *task, bool created)
     return open_file(task, kinode, created, clock_monotonic_ns(), NULL);
 }
 
-/* Dirty pages must be written back before O_TRUNC takes effect: a later writeback would extend the file again. */
-static void pages_written_back(struct task *task)
-{
-    task->done(task, ERR_OK);
-}
-
 static bool needs_content(const struct inode *inode, int flags)
 {
     if (!handle_may_change(flags)) {
@@ -167,10 +142,10 @@ static void fetch_content(struct task *task)
 
 void ops_open_fetch(struct task *task, void (*done)(struct task *task, enum err err))
 {
-    int flags = task->fi.flags;
     task->done = done;
-    if ((flags & O_TRUNC) != 0 && mapped_write_back_of(task->mount, task->inode)) {
-        task_reply(task, pages_written_back);
+    if ((task->fi.flags & O_TRUNC) != 0 && mapped_write_back_of(task->mount, task->inode)) {
+        /* Dirty pages must be written back first, because a later writeback would extend the file again. */
+        task_reply(task, fetch_content);
     } else {
         fetch_content(task);
     }
@@ -182,7 +157,7 @@ static void open_reply(struct task *task)
 {
     if (fuse_reply_open(task->req, &task->fi) != 0) {
         struct handle *handle = task_handle(&task->fi);
-        if (handle->truncated) {
+        if (handle->unsent == UNSENT_TRUNCATION) {
             (void)publish_now(task->inode, NULL);
         }
         handle_close(task->mount, handle);
@@ -194,7 +169,7 @@ static void open_start(struct task *task);
 
 static bool may_wait(const struct open_task *open)
 {
-    return clock_monotonic_ns() - open->began_ns < WAIT_NS_MAX;
+    return (clock_monotonic_ns() - open->began_ns) / 1000000 < READER_WAIT_MS_MAX;
 }
 
 /* True if the open can use the kinode that it has reached, and disturbs no other program. */

@@ -160,8 +160,8 @@ static void wait_for_appends(struct read_task *read)
     if (mount_is_without_leader(mount) || now_ms - read->began_ms >= mount->options->timeo_ms) {
         publish_hide_appends(task->inode);
     } else {
-        task->handle->waited_ms = now_ms - read->began_ms + 1;
-        task->handle->waited_until_ms = now_ms;
+        task->handle->append_wait =
+            (struct append_wait){.length_ms = now_ms - read->began_ms + 1, .end_ms = now_ms};
     }
     bool is_prompt = now_ms == read->began_ms && publish_hides_appends(task->inode);
     task_pause(task, is_prompt ? read_start : appends_awaited);
@@ -193,8 +193,9 @@ static void read_ended(struct task *task)
 bool ops_read_is_early(const struct mount *mount, const struct handle *handle)
 {
     uint64_t now_ms = uv_now(mount->loop);
-    return now_ms - publish_appended_ms(handle->inode) <= handle->waited_ms &&
-           now_ms - handle->waited_until_ms < MIN(FREE_FACTOR * handle->waited_ms, FREE_MS_MAX);
+    const struct append_wait *wait = &handle->append_wait;
+    return now_ms - publish_appended_ms(handle->inode) <= wait->length_ms &&
+           now_ms - wait->end_ms < MIN(FREE_FACTOR * wait->length_ms, FREE_MS_MAX);
 }
 
 void ops_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,

@@ -14,9 +14,6 @@
 /* A program is assumed to poll for changes if it calls fstat(2) twice, at least this long apart. */
 #define POLL_MS 1000u
 
-/* A request waits at most this long for other programs. */
-#define WAIT_MS_MAX 2000u
-
 struct version_task {
     struct task task;
     uint64_t nodeid;
@@ -102,7 +99,7 @@ static void decide(struct task *task)
         task_reply(task, reply_attr);
     } else if (!wants_newest(task, kinode)) {
         stay(task);
-    } else if (uv_now(task->mount->loop) - get->began_ms < WAIT_MS_MAX &&
+    } else if (uv_now(task->mount->loop) - get->began_ms < READER_WAIT_MS_MAX &&
                is_too_early(task, kinode)) {
         task_pause(task, decide);
     } else if (!publish_is_readable(task->inode, NULL)) {

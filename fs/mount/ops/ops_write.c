@@ -22,12 +22,12 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/quota.h"
 
-/* A WRITE request that has to wait. */
 struct write_task {
     struct task task;
     uint64_t offset;
     size_t size;
-    char *bytes; /* a copy of the data, or NULL if it is already in the patch */
+    const char *bytes; /* in libfuse's buffer until the request first waits, and then in `copy` */
+    char *copy;
 };
 
 bool ops_is_sgid_member(fuse_req_t req, const struct inode *inode)
@@ -46,22 +46,31 @@ void ops_kill_privilege(fuse_req_t req, struct inode *inode)
     publish_kill_suid_sgid(inode, ops_is_sgid_member(req, inode));
 }
 
-void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege)
+void ops_note_author(fuse_req_t req, const struct handle *handle, bool kills_privilege)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(req);
-    handle_note_write(handle, caller->pid);
-    owner_guard(handle);
     publish_note_author(handle->inode, handle->caller, caller->pid, caller->uid);
+    /* A change removes the file's capabilities. For named files the replicas remove them. */
+    if (unnamed_is(handle->inode)) {
+        (void)unnamed_set_xattr(handle->inode, "security.capability", NULL, 0);
+    }
     if (kills_privilege) {
         ops_kill_privilege(req, handle->inode);
     }
 }
 
+void ops_note_change(fuse_req_t req, struct handle *handle, bool kills_privilege)
+{
+    handle_note_write(handle, fuse_req_ctx(req)->pid);
+    owner_guard(handle);
+    ops_note_author(req, handle, kills_privilege);
+}
+
 /* ---- write ---- */
 
-static bool is_synchronous(const struct mount *mount, const struct fuse_file_info *fi)
+static bool is_synchronous(const struct task *task)
 {
-    return mount->options->sync || (fi->flags & (O_SYNC | O_DSYNC)) != 0;
+    return task->mount->options->sync || (task->fi.flags & (O_SYNC | O_DSYNC)) != 0;
 }
 
 static void write_reply(struct task *task)
@@ -73,11 +82,10 @@ static void write_reply(struct task *task)
 /* Makes the kernel drop its cached pages of the file if this write bypasses the page cache. Linux 6.6 and later drop the
  * pages themselves before the write, which suffices unless another program can read them again meanwhile. Returns true
  * if there is an invalidation to wait for. */
-static bool forget_pages(struct mount *mount, const struct fuse_file_info *fi)
+static bool forget_pages(const struct task *task)
 {
-    struct inode *inode = task_handle(fi)->inode;
-    return (!mount->direct_maps || kinodes_have_readers(inode)) && task_handle(fi)->direct &&
-           !fi->writepage && mapped_forget(mount, inode);
+    return (!task->mount->direct_maps || kinodes_have_readers(task->inode)) &&
+           task->handle->direct && !task->fi.writepage && mapped_forget(task->mount, task->inode);
 }
 
 /* Replies once the pages of other programs show the write. */
@@ -85,7 +93,7 @@ static void write_done(struct task *task, enum err err)
 {
     if (err != ERR_OK) {
         task_fail(task, err);
-    } else if (forget_pages(task->mount, &task->fi)) {
+    } else if (forget_pages(task)) {
         task_reply(task, write_reply);
     } else if (task->fi.writepage) {
         write_reply(task); /* An invalidation may be waiting for this page. */
@@ -96,255 +104,187 @@ static void write_done(struct task *task, enum err err)
 
 /* True if the write must go to the end of the file. The offset of such a write is ignored, because the kernel derives
  * it from a cached length that may be stale. A page written back from a mapping always keeps its offset. */
-static bool is_append(const struct fuse_file_info *fi)
+static bool is_append(const struct task *task)
 {
-    return (fi->flags & O_APPEND) != 0 && !fi->writepage;
+    return (task->fi.flags & O_APPEND) != 0 && !task->fi.writepage;
 }
 
-static enum err write_to_patch(fuse_req_t req, const char *bytes, size_t size, uint64_t offset,
-                               const struct fuse_file_info *fi)
+static uint64_t offset_in_file(const struct write_task *io)
 {
-    struct mount *mount = task_mount(req);
-    struct inode *inode = task_handle(fi)->inode;
-    enum err err = writer_begin(mount, inode, task_handle(fi), fuse_req_ctx(req)->pid);
+    return is_append(&io->task) ? publish_length(io->task.inode, io->task.handle) : io->offset;
+}
+
+/* Adds the bytes of a write(2) to the patch. */
+static enum err write_bytes(const struct write_task *io)
+{
+    const struct task *task = &io->task;
+    struct inode *inode = task->inode;
+    uint64_t end = io->offset + io->size;
+    if (end > UPLOAD_BYTES_MIN) {
+        /* Uploads use the level once they know of it. */
+        (void)ops_has_level(task->mount, FEATURE_PIECES);
+    }
+    enum err err = is_append(task)
+                       ? publish_append(task->mount, inode, io->bytes, io->size)
+                       : publish_write(task->mount, inode, io->offset, io->bytes, io->size);
     if (err != ERR_OK) {
         return err;
     }
-    if (fi->writepage) {
-        return mapped_write(mount, inode, offset, bytes, size);
-    }
-    if (offset + size > UPLOAD_BYTES_MIN) {
-        (void)ops_has_level(mount,
-                            FEATURE_PIECES); /* Uploads use the level once they know of it. */
-    }
-    err = is_append(fi) ? publish_append(mount, inode, bytes, size)
-                        : publish_write(mount, inode, offset, bytes, size);
-    if (err == ERR_OK) {
-        task_handle(fi)->write_end = offset + size;
-    }
-    if (err == ERR_OK && is_append(fi)) {
+    task->handle->writing.end = end;
+    if (is_append(task)) {
         /* The offset is the kernel's length. The kernel adds the size only when the writer next runs, so the publish
          * tells it the new length, unless that could undo a change through a writable mapping (mapped_tell_length). */
-        kinode_find(inode, task_handle(fi)->nodeid)->told_bytes =
-            inode->mapped == NULL ? offset : offset + size;
+        kinode_find(inode, task->handle->nodeid)->told_bytes =
+            inode->mapped == NULL ? io->offset : end;
     }
-    if (err == ERR_OK && !task_handle(fi)->direct) {
-        mapped_note_write(inode, offset, bytes, size);
+    if (!task->handle->direct) {
+        mapped_note_write(inode, io->offset, io->bytes, io->size);
+    }
+    ops_note_change(task->req, task->handle, task->kills_privilege);
+    return ERR_OK;
+}
+
+/* Adds the changed bytes of a page that the kernel writes back to the patch. */
+static enum err write_page(const struct write_task *io)
+{
+    const struct task *task = &io->task;
+    enum err err = mapped_write(task->mount, task->inode, io->offset, io->bytes, io->size);
+    if (err == ERR_OK) {
+        handle_note_page(task->inode);
+        owner_guard_pages(task->inode);
+        ops_note_author(task->req, task->handle, task->kills_privilege);
     }
     return err;
 }
 
-/* Records who made a successful write and under which lock, and removes the file's privileges. */
-static void note_write(fuse_req_t req, struct handle *handle, bool writepage, bool kills_privilege)
+static enum err write_to_patch(const struct write_task *io)
 {
-    if (writepage) {
-        handle_note_page(handle->inode);
-        owner_guard_pages(handle->inode);
-    } else {
-        handle_note_write(handle, fuse_req_ctx(req)->pid);
-        owner_guard(handle);
+    const struct task *task = &io->task;
+    enum err err = writer_begin(task->mount, task->inode, task->handle, ops_tid(task));
+    if (err != ERR_OK) {
+        return err;
     }
-    publish_note_author(handle->inode, handle->caller, fuse_req_ctx(req)->pid,
-                        fuse_req_ctx(req)->uid);
-    /* A write removes the file's capabilities. For named files the replicas remove them. */
-    if (unnamed_is(handle->inode)) {
-        (void)unnamed_set_xattr(handle->inode, "security.capability", NULL, 0);
-    }
-    if (kills_privilege) {
-        ops_kill_privilege(req, handle->inode);
-    }
+    return task->fi.writepage ? write_page(io) : write_bytes(io);
 }
 
-/* True if the quota may be too small for this write. A synchronous write needs no check. It is published at once, so
- * the program gets the replica's error. A page written back from a mapping is not checked either, because no program
- * would see the error. */
-static bool may_exceed_quota(struct mount *mount, const struct inode *inode, size_t size,
-                             uint64_t offset, const struct fuse_file_info *fi)
+/* Call before the write waits. Returns false if it has failed the task. */
+static bool keep_bytes(struct write_task *io)
 {
-    uint64_t end = (is_append(fi) ? publish_length(inode, task_handle(fi)) : offset) + size;
-    return !fi->writepage && !is_synchronous(mount, fi) && quota_may_be_full(mount, inode, end);
+    if (io->copy == NULL) {
+        io->copy = malloc(io->size);
+        if (io->copy == NULL) {
+            task_fail(&io->task, ERR_MEMORY);
+            return false;
+        }
+        io->bytes = memcpy(io->copy, io->bytes, io->size);
+    }
+    return true;
 }
 
-/* Replies to a write that is in the patch. */
-static void write_finish(struct task *task)
+/* Replies with the result of write_to_patch. */
+static void write_finish(struct write_task *io, enum err err)
 {
-    if (is_synchronous(task->mount, &task->fi)) {
+    struct task *task = &io->task;
+    if (err == ERR_OK && is_synchronous(task)) {
         /* Drop the cached pages once more, because a reader may have filled them while the write waited. */
-        (void)forget_pages(task->mount, &task->fi);
+        (void)forget_pages(task);
         publish_mark_complete(task->handle);
         task_publish(task, write_done);
+    } else if (err == ERR_OK && io->copy == NULL &&
+               !kinodes_will_show_write(task->mount, task->inode)) {
+        write_reply(task);
     } else {
-        write_done(task, ERR_OK);
+        write_done(task, err);
     }
-}
-
-/* Finishes a write that had to wait. */
-static void write_end(struct task *task, enum err err)
-{
-    if (err != ERR_OK) {
-        task_fail(task, err);
-        return;
-    }
-    note_write(task->req, task->handle, task->fi.writepage, task->kills_privilege);
-    write_finish(task);
-}
-
-static enum err write_of_task(const struct write_task *io)
-{
-    return write_to_patch(io->task.req, io->bytes, io->size, io->offset, &io->task.fi);
 }
 
 /* Retries after the committed content has been fetched. A patch with too many ranges needs that content to merge
  * them. */
 static void write_again(struct task *task, enum err err)
 {
-    write_end(task, err == ERR_OK ? write_of_task((void *)task) : err);
+    write_finish((void *)task, err == ERR_OK ? write_to_patch((void *)task) : err);
+}
+
+/* True if the quota may be too small for this write. A synchronous write needs no check. It is published at once, so
+ * the program gets the replica's error. A page written back from a mapping is not checked either, because no program
+ * would see the error. */
+static bool may_exceed_quota(const struct write_task *io)
+{
+    return !io->task.fi.writepage && !is_synchronous(&io->task) &&
+           quota_may_be_full(io->task.mount, io->task.inode, offset_in_file(io) + io->size);
 }
 
 /* Continues after the quota check. */
 static void write_within_quota(struct task *task)
 {
-    const struct write_task *io = (void *)task;
-    if (may_exceed_quota(task->mount, task->inode, io->size, io->offset, &task->fi)) {
-        task_fail(task, ERR_QUOTA);
-        return;
-    }
-    enum err err = write_of_task(io);
-    if (err == ERR_LIMIT) {
+    struct write_task *io = (void *)task;
+    enum err err = may_exceed_quota(io) ? ERR_QUOTA : write_to_patch(io);
+    if (err != ERR_LIMIT) {
+        write_finish(io, err);
+    } else if (keep_bytes(io)) {
         task_fetch(task, write_again);
-    } else {
-        write_end(task, err);
     }
 }
 
-/* True if an append must wait for a read, which in turn waits for earlier appends (ops_read.c). */
-static bool yields_to_read(const struct mount *mount, const struct fuse_file_info *fi)
+/* True if the write must wait for memory, or for a read that in turn waits for earlier appends (ops_read.c). */
+static bool must_pause(const struct write_task *io)
 {
-    const struct handle *handle = task_handle(fi);
-    return is_append(fi) && handle->direct && handle->inode->waiting_reads > 0 &&
-           mount_is_up_to_date(mount);
-}
-
-static bool must_pause(const struct mount *mount, const struct fuse_file_info *fi, size_t size)
-{
-    return yields_to_read(mount, fi) ||
-           (publish_will_have_room(mount, size) && mount_is_up_to_date(mount));
+    const struct task *task = &io->task;
+    bool yields = is_append(task) && task->handle->direct && task->inode->waiting_reads > 0;
+    return (yields || publish_will_have_room(task->mount, io->size)) &&
+           mount_is_up_to_date(task->mount);
 }
 
 /* Continues after the kernel has dropped its pages of the file. */
-static void write_check_quota(struct task *task)
+static void write_start(struct task *task)
 {
-    const struct write_task *io = (void *)task;
-    if (must_pause(task->mount, &task->fi, io->size)) {
-        task_pause(task, write_check_quota);
-    } else if (may_exceed_quota(task->mount, task->inode, io->size, io->offset, &task->fi)) {
-        quota_ask(task, write_within_quota);
-    } else {
+    struct write_task *io = (void *)task;
+    if (must_pause(io)) {
+        if (keep_bytes(io)) {
+            task_pause(task, write_start);
+        }
+    } else if (!may_exceed_quota(io)) {
         write_within_quota(task);
+    } else if (keep_bytes(io)) {
+        quota_ask(task, write_within_quota);
     }
-}
-
-/* Records that the program got an error for these bytes. */
-static void note_refused(struct handle *handle, size_t size, uint64_t offset,
-                         const struct fuse_file_info *fi, enum err err)
-{
-    uint64_t at = is_append(fi) ? publish_length(handle->inode, handle) : offset;
-    publish_refuse_write(handle, at, size, err);
 }
 
 static void write_ended(struct task *task)
 {
     const struct write_task *io = (void *)task;
     if (task->err != ERR_OK && task->handle != NULL) {
-        note_refused(task->handle, io->size, io->offset, &task->fi, task->err);
+        publish_refuse_write(task->handle, offset_in_file(io), io->size, task->err);
     }
-    free(io->bytes);
+    free(io->copy);
 }
 
-/* Creates the task for a write. Returns NULL if it has already replied to the request. */
-static struct write_task *write_task_new(fuse_req_t req, const struct fuse_file_info *fi,
-                                         size_t size, uint64_t offset)
+/* Returns the error with which every change through the task's open file fails now, or ERR_OK. */
+static enum err known_error(const struct task *task)
 {
-    struct write_task *io = task_new_for_file(req, fi, sizeof *io);
-    if (io != NULL) {
-        io->size = size;
-        io->offset = offset;
-        io->task.ended = write_ended;
-    }
-    return io;
-}
-
-/* Defers a write, keeping a copy of its bytes. */
-static void write_later(fuse_req_t req, const struct fuse_file_info *fi, const char *bytes,
-                        size_t size, uint64_t offset, void (*wait)(struct task *task))
-{
-    struct write_task *io = write_task_new(req, fi, size, offset);
-    if (io == NULL) {
-        return;
-    }
-    io->bytes = malloc(size);
-    if (io->bytes == NULL) {
-        task_fail(&io->task, ERR_MEMORY);
-        return;
-    }
-    memcpy(io->bytes, bytes, size);
-    wait(&io->task);
-}
-
-static void wait_for_pages(struct task *task)
-{
-    task->holds_pages = task->fi.writepage;
-    task_reply(task, write_check_quota);
-}
-
-static void wait_for_quota(struct task *task)
-{
-    quota_ask(task, write_within_quota);
-}
-
-static void wait_for_base(struct task *task)
-{
-    task_fetch(task, write_again);
+    return mount_is_without_leader(task->mount) ? ERR_NO_LEADER : task->handle->lost;
 }
 
 void ops_write(fuse_req_t req, fuse_ino_t nodeid, const char *bytes, size_t size, off_t offset,
                struct fuse_file_info *fi)
 {
-    struct mount *mount = task_mount(req);
-    struct handle *handle = task_handle(fi);
     (void)nodeid;
-    if (task_is_refused(req, handle)) {
+    struct write_task *io =
+        task_is_refused(req, task_handle(fi)) ? NULL : task_new_for_file(req, fi, sizeof *io);
+    if (io == NULL) {
         return;
     }
-    enum err err = mount_is_without_leader(mount) ? ERR_NO_LEADER : handle->lost;
-    if (err == ERR_OK && (forget_pages(mount, fi) || must_pause(mount, fi, size))) {
-        write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_pages);
-        return;
-    }
-    if (err == ERR_OK && may_exceed_quota(mount, handle->inode, size, (uint64_t)offset, fi)) {
-        write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_quota);
-        return;
-    }
-    if (err == ERR_OK) {
-        err = write_to_patch(req, bytes, size, (uint64_t)offset, fi);
-    }
-    if (err == ERR_LIMIT) {
-        write_later(req, fi, bytes, size, (uint64_t)offset, wait_for_base);
-        return;
-    }
+    io->offset = (uint64_t)offset;
+    io->size = size;
+    io->bytes = bytes;
+    io->task.ended = write_ended;
+    enum err err = known_error(&io->task);
     if (err != ERR_OK) {
-        note_refused(handle, size, (uint64_t)offset, fi, err);
-        (void)fuse_reply_err(req, err_errno(err));
-        return;
-    }
-    note_write(req, handle, fi->writepage, device_kills_privilege(mount->device));
-    if (!is_synchronous(mount, fi) && !kinodes_will_show_write(mount, handle->inode)) {
-        (void)fuse_reply_write(req, size);
-        return;
-    }
-    struct write_task *io = write_task_new(req, fi, size, (uint64_t)offset);
-    if (io != NULL) {
-        write_finish(&io->task);
+        task_fail(&io->task, err);
+    } else if (!forget_pages(&io->task)) {
+        write_start(&io->task);
+    } else if (keep_bytes(io)) {
+        task_reply(&io->task, write_start);
     }
 }
 
@@ -400,24 +340,12 @@ static enum err allocate_in_patch(const struct allocate_task *allocate)
     return err;
 }
 
-static void allocate_now(struct task *task);
-
-/* Retries after the committed content has been fetched. A patch with too many ranges needs that content to merge
- * them. */
-static void allocate_again(struct task *task, enum err err)
+/* Also runs after a fetch, because a patch with too many ranges needs the committed content to merge them. */
+static void allocate_now(struct task *task, enum err err)
 {
-    if (err == ERR_OK) {
-        allocate_now(task);
-    } else {
-        task_fail(task, err);
-    }
-}
-
-static void allocate_now(struct task *task)
-{
-    enum err err = allocate_in_patch((void *)task);
+    err = err == ERR_OK ? allocate_in_patch((void *)task) : err;
     if (err == ERR_LIMIT && content_current(task->inode) == NULL) {
-        task_fetch(task, allocate_again);
+        task_fetch(task, allocate_now);
     } else if (err != ERR_OK) {
         task_fail(task, err);
     } else {
@@ -428,11 +356,9 @@ static void allocate_now(struct task *task)
 /* Continues after the quota check. */
 static void allocate_within_quota(struct task *task)
 {
-    if (quota_may_be_full(task->mount, task->inode, ((struct allocate_task *)(void *)task)->to)) {
-        task_fail(task, ERR_QUOTA);
-    } else {
-        allocate_now(task);
-    }
+    const struct allocate_task *allocate = (void *)task;
+    allocate_now(task,
+                 quota_may_be_full(task->mount, task->inode, allocate->to) ? ERR_QUOTA : ERR_OK);
 }
 
 void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, off_t length,
@@ -457,14 +383,13 @@ void ops_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset, of
     allocate->from = (uint64_t)offset;
     allocate->to = (uint64_t)offset + (uint64_t)length;
     bool may_grow = (mode & FALLOC_FL_PUNCH_HOLE) == 0;
-    if (handle->lost != ERR_OK || mount_is_without_leader(mount)) {
-        task_fail(task, handle->lost != ERR_OK ? handle->lost : ERR_NO_LEADER);
-    } else if (may_grow && allocate->to > mount_file_bytes_max(mount)) {
+    enum err err = known_error(task);
+    if (err == ERR_OK && may_grow && allocate->to > mount_file_bytes_max(mount)) {
         task_fail(task, ERR_FILE_TOO_BIG);
-    } else if (may_grow && quota_may_be_full(mount, handle->inode, allocate->to)) {
+    } else if (err == ERR_OK && may_grow && quota_may_be_full(mount, handle->inode, allocate->to)) {
         quota_ask(task, allocate_within_quota);
     } else {
-        allocate_now(task);
+        allocate_now(task, err);
     }
 }
 

@@ -33,8 +33,9 @@ static void expect_bytes(const struct patch *applied, const void *base, size_t b
                          const void *wanted, size_t len)
 {
     struct buffer out = {0};
-    assert_int_equal(patch_apply(applied, base, base_bytes, &out), ERR_OK);
-    assert_int_equal(out.len, len);
+    assert_non_null(buffer_reserve(&out, base_bytes + len + 1));
+    memset(mempcpy(out.data, base, base_bytes), 0, len);
+    patch_apply_range(applied, base_bytes, 0, out.data, len);
     assert_int_equal(patch_length(applied, base_bytes), len);
     assert_true(len == 0 || memcmp(out.data, wanted, len) == 0);
     buffer_done(&out);
@@ -104,12 +105,13 @@ TEST_F(more_than_the_limit_is_refused_and_changes_nothing)
 
 TEST_F(too_many_ranges_are_refused_until_they_are_collapsed)
 {
+    static const char whole[PATCH_RANGES_MAX * 2];
     at = (struct patch_place){.base_bytes = 0, .bytes_max = MIB};
     for (uint64_t i = 0; i < PATCH_RANGES_MAX; i++) {
         assert_int_equal(patch_write(&patch, at, i * 2, "x", 1), ERR_OK);
     }
     assert_int_equal(patch_write(&patch, at, PATCH_RANGES_MAX * 2, "x", 1), ERR_LIMIT);
-    assert_int_equal(patch_collapse(&patch, "", 0), ERR_OK);
+    assert_int_equal(patch_collapse(&patch, 0, whole, sizeof whole - 1), ERR_OK);
     assert_int_equal(patch.range_count, 1);
     assert_int_equal(patch_write(&patch, at, PATCH_RANGES_MAX * 2, "x", 1), ERR_OK);
     assert_int_equal(patch_length(&patch, 77), PATCH_RANGES_MAX * 2 + 1);

@@ -33,7 +33,7 @@ static void rewrite(const char *text)
 static void write_through(struct handle *handle, uint64_t offset, const char *text)
 {
     file_write(offset, text);
-    handle->written = true;
+    handle->unsent = UNSENT_WRITES;
 }
 
 /* Answers the oldest write as committed at `zxid`, with the file's new version and length. */
@@ -238,7 +238,7 @@ TEST_F(a_write_beyond_the_limit_is_refused_and_changes_nothing)
 TEST_F(bytes_on_top_of_a_new_content_that_failed_do_not_end_up_in_the_old_one)
 {
     struct handle *handle = file_open(O_WRONLY | O_TRUNC, 0);
-    handle->truncated = true;
+    handle->unsent = UNSENT_TRUNCATION;
     rewrite("one");
     publish("first");
     file_write(3, "two");
@@ -257,7 +257,7 @@ TEST_F(a_new_content_of_which_a_part_was_refused_is_not_sent)
 {
     struct handle *handle = file_open(O_WRONLY | O_TRUNC, 0);
     struct handle *idle = file_open(O_WRONLY, 0);
-    handle->truncated = true;
+    handle->unsent = UNSENT_TRUNCATION;
     rewrite("new");
     publish_refuse_write(idle, 3, 5, ERR_FILE_TOO_BIG);
     publish_refuse_write(handle, 3, 5, ERR_FILE_TOO_BIG);
@@ -271,11 +271,11 @@ TEST_F(a_refused_append_undoes_the_earlier_appends_of_its_program)
     struct handle *handle = file_open(O_WRONLY | O_APPEND, 0);
     struct handle *other = file_open(O_WRONLY | O_APPEND, 0);
     assert_int_equal(publish_append(mount, file, "line\n", 5), ERR_OK);
-    handle->written = true;
-    other->written = true; /* The lines of the two handles cannot be told apart. */
+    handle->unsent = UNSENT_WRITES;
+    other->unsent = UNSENT_WRITES; /* The lines of the two handles cannot be told apart. */
     publish_refuse_write(handle, 8, 5, ERR_FILE_TOO_BIG);
     file_expect("oldline\n");
-    other->written = false;
+    other->unsent = UNSENT_NOTHING;
     publish_refuse_write(handle, 8, 5, ERR_FILE_TOO_BIG);
     file_expect("old");
     assert_int_equal(handle_take_error(handle), ERR_FILE_TOO_BIG);
@@ -396,8 +396,7 @@ static struct handle *rewrite_as(pid_t tid, int flags, const char *text)
     struct handle *handle = file_open(flags, 0);
     assert_int_equal(writer_begin(mount, file, handle, tid), ERR_OK);
     rewrite(text);
-    handle->truncated = true;
-    handle->written = true;
+    handle->unsent = UNSENT_WRITES;
     return handle;
 }
 
@@ -469,9 +468,9 @@ TEST_F(a_condition_does_not_hold_for_changes_that_others_have_begun)
 /* Makes the pending content older, and runs the timer that checks its age. */
 static void pass_time(struct publish *publish, uint64_t ms)
 {
-    publish->pending.new_since_ms -= ms;
-    timer_stop(&mount->publishes->late_timer);
-    timer_start(mount, &mount->publishes->late_timer, 1, mount->publishes->late_timer.fired);
+    publish->pending.warn_ms -= ms;
+    timer_stop(&mount->publishes->timer);
+    timer_start(mount, &mount->publishes->timer, 1, mount->publishes->timer.fired);
     uv_sleep(2);
     (void)uv_run(&env.loop, UV_RUN_NOWAIT);
 }
@@ -483,9 +482,9 @@ TEST_F(a_new_content_that_stays_open_for_a_minute_is_logged)
     file_write(0, "line");
     handle_note_write(server, 0);
     pass_time(file->publish, 1);
-    assert_false(server->is_warned);
+    assert_false(file->publish->pending.is_warned);
     pass_time(file->publish, HANDLE_LATE_MS);
-    RUN_UNTIL(server->is_warned);
+    RUN_UNTIL(file->publish->pending.is_warned);
     expect_events("");
 }
 

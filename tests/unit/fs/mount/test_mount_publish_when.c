@@ -1,47 +1,56 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/writer: which FLUSH publishes.
+ * Tests of handle_flush_publishes: which FLUSH publishes. tests/mount/reading.bats has the copies of descriptors.
  */
 #include "fs/mount/files/handle.h"
-#include "tests/lib/test.h"
 
-#define SHELL 10
-#define CAT   20
+#include <fcntl.h>
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
-/* True if a FLUSH by `flusher_` publishes a file that `opener_` has opened. Further arguments set other facts. */
-#define publishes(opener_, flusher_, ...) \
-    publish_at_flush(&(struct flush_facts){.opener = (opener_), .flusher = (flusher_), __VA_ARGS__})
-#define OWN_WRITES .written = true, .flusher_wrote = true
+#include "tests/lib/mount_fixture.h"
 
-TEST(the_opener_publishes_when_something_was_written_and_no_writer_runs)
+FIXTURE(void, mount_setup_file, mount_teardown);
+
+/* Returns a handle whose opener has exited. */
+static struct handle *open_and_exit(void)
 {
-    assert_true(publishes(CAT, CAT, OWN_WRITES));
-    assert_true(publishes(SHELL, SHELL, .written = true));
-    assert_false(publishes(SHELL, SHELL, .written = true, .writers_alive = 1));
-    /* A shell opens the file, duplicates it to descriptor 1 and closes the original. Only O_TRUNC has happened. */
-    assert_false(publishes(SHELL, SHELL, .written = false));
+    pid_t opener = fork();
+    assert_true(opener >= 0);
+    if (opener == 0) {
+        _exit(pause());
+    }
+    struct handle *handle = file_open(O_WRONLY, opener);
+    assert_int_equal(kill(opener, SIGKILL), 0);
+    assert_int_equal(waitpid(opener, NULL, 0), opener);
+    return handle;
 }
 
-TEST(the_last_close_publishes_even_if_the_file_was_only_emptied_or_the_opener_lives)
+TEST_F(the_opener_publishes_when_something_was_written_and_no_other_writer_may_run)
 {
-    assert_true(publishes(SHELL, SHELL, .closed = true));
-    assert_true(publishes(SHELL, CAT, .written = true, .closed = true));
-    assert_false(publishes(SHELL, CAT, .written = true, .closed = true, .writers_alive = 1));
+    struct handle *handle = file_open(O_WRONLY, getpid());
+    assert_false(handle_flush_publishes(mount, handle, getpid()));
+    handle_note_write(handle, getpid());
+    assert_true(handle_flush_publishes(mount, handle, getpid()));
+    handle->writing.has_unknown = true;
+    assert_false(handle_flush_publishes(mount, handle, getpid()));
 }
 
-TEST(another_writer_publishes_only_if_the_opener_is_gone)
+TEST_F(after_the_exit_of_the_opener_only_a_writer_publishes)
 {
-    assert_false(
-        publishes(SHELL, CAT, OWN_WRITES)); /* { cat a; cat b; } > f, after the first cat */
-    assert_true(publishes(SHELL, CAT, OWN_WRITES, .opener_gone = true));
-    assert_false(publishes(SHELL, CAT, OWN_WRITES, .opener_gone = true, .writers_alive = 1));
-    assert_false(publishes(SHELL, CAT, .written = true, .opener_gone = true));
+    struct handle *handle = open_and_exit();
+    handle_note_write(handle, 0);
+    assert_false(handle_flush_publishes(mount, handle, getpid()));
+    handle_note_write(handle, getpid());
+    assert_true(handle_flush_publishes(mount, handle, getpid()));
 }
 
 /* The kernel reports every process of a foreign pid namespace as pid 0, so two pids of 0 may be different processes. */
-TEST(an_unknown_flusher_or_opener_leaves_the_publish_to_the_release)
+TEST_F(an_unknown_flusher_or_opener_leaves_the_publish_to_the_release)
 {
-    assert_false(publishes(0, 0, .written = true));
-    assert_false(publishes(0, 0, OWN_WRITES, .opener_gone = true));
-    assert_false(publishes(0, CAT, OWN_WRITES));
+    struct handle *handle = file_open(O_WRONLY, 0);
+    handle_note_write(handle, getpid());
+    assert_false(handle_flush_publishes(mount, handle, 0));
+    assert_false(handle_flush_publishes(mount, handle, getpid()));
 }

@@ -64,7 +64,7 @@ static void write_by(struct handle *handle, const char *text)
 static void empty_by(struct handle *handle)
 {
     assert_int_equal(publish_set_length(mount, file, 0), ERR_OK);
-    handle->truncated = true;
+    handle->unsent = UNSENT_TRUNCATION;
 }
 
 /* Compares the events, and lets the write or the unlock among them succeed. */

@@ -29,7 +29,7 @@ static struct kinode *look_up(enum purpose purpose)
 static struct handle *open_at(struct kinode *kinode, int flags)
 {
     struct handle *handle = file_open(flags, 0);
-    assert_int_equal(reader_open(mount, handle, kinode, clock_monotonic_ns()), ERR_OK);
+    assert_int_equal(reader_open(mount, handle, kinode, clock_monotonic_ns(), NULL), ERR_OK);
     return handle;
 }
 
