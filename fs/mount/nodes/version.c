@@ -100,13 +100,17 @@ void version_move_on(struct mount *mount, struct inode *inode, struct kinode *ki
 {
     if (!kinode_is_current(kinode) && kinode->programs == 0) {
         version_drop(mount, inode, kinode, growth);
+        if (kinode->last_whole == NULL) {
+            /* The readers start anew, so they have nothing to keep until they read. */
+            kinode->last_whole = content_new(NULL, 0, 0 /* not committed */);
+        }
     }
 }
 
 void version_end(struct mount *mount, struct inode *inode, struct kinode *kinode)
 {
-    set_last_whole(kinode, NULL);
     version_move_on(mount, inode, kinode, NULL);
+    set_last_whole(kinode, NULL);
 }
 
 void version_note_read(struct kinode *kinode, uint64_t offset, const void *bytes, size_t len)

@@ -154,6 +154,14 @@ TEST_F(readers_that_have_read_part_of_a_change_do_not_go_back_behind_it)
     assert_int_equal(size_at(FILE_NODEID), 5);
 }
 
+TEST_F(readers_that_a_lock_has_moved_on_get_the_first_content_that_arrives)
+{
+    notify("newer", false /* in_place */, true /* truncated */);
+    assert_true(readers_move_on_for_lock(mount, reader, 0));
+    replace("x");
+    assert_int_equal(size_at(FILE_NODEID), 1);
+}
+
 TEST_F(readers_of_an_empty_file_get_the_first_content_that_arrives)
 {
     replace("");
