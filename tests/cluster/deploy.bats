@@ -77,6 +77,18 @@ newest() { q --json log -n 1 /config/app | jq '.changes[-1].zxid'; }
 # Ends the session of the last deploy, as its timeout would.
 expire() { q session kill "$(q --json session ls | jq '[.[] | select(.host | test("^(web|undo|above)") | not)][0].id')"; }
 
+# Deploys $T/new with the text v2, and kills the deploy while its canary web1 tries that.
+kill_at_canary()
+{
+    echo v2 >"$T/new/conf"
+    : >"$T/web1.slow"
+    start_ctl 1 deploy --canary web1 "$T/new" /config/app >"$T/killed.log" 2>&1
+    wait_for 10 grep -x v2 "$T/web1"
+    kill -KILL $!
+    expire
+    rm "$T/web1.slow"
+}
+
 @test "a folder goes to the canary and then to all, and the log says who deployed it and why" {
     two_hosts
     prints $'web1 watches /config/app, as a canary\nweb2 watches /config/app\nconf *dry run*' deploy v2 -n --canary web1
@@ -291,16 +303,11 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     two_hosts
     q create /config/app/old x
     q rollout wait -w 20 /config/app
-    : >"$T/web1.slow"
-    mkdir -p "$T/killed/dir"
-    echo v2 | tee "$T/killed/"{conf,dir/untested} >/dev/null
-    printf x >"$T/killed/old"
-    start_ctl 1 deploy --canary web1 "$T/killed" /config/app >"$T/killed.log" 2>&1
-    DEPLOY=$!
-    wait_for 10 grep -x v2 "$T/web1"
-    kill -KILL "$DEPLOY"
-    expire
-    rm "$T/web1.slow"
+    mkdir "$T/new/dir"
+    echo v2 >"$T/new/dir/untested"
+    printf x >"$T/new/old"
+    kill_at_canary
+    rm -r "$T/new/"{dir,old}
     q create -p /config/app/certs/key mine
     q create /config/app/dir/added mine
     q rm /config/app/old
@@ -331,6 +338,47 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     q create /config/app/mine text
     "${ci[@]}"
     prints text q get /config/app/mine
+}
+
+@test "changes of others that are tied to an undone one are undone as a whole, and no file is lost" {
+    mkdir "$T/new/"{dir,staged}
+    echo base | tee "$T/new/"{dir/edited,dir/later,staged/conf,staged/other} >/dev/null
+    q put -r "$T/new" /config/app
+    two_hosts
+    echo v2 >"$T/new/dir/later"
+    kill_at_canary
+    q set /config/app/dir/edited mine
+    q mv /config/app/dir /config/app/moved
+    q set /config/app/moved/later v2-edited
+    q mv /config/app/staged /config/app/ready
+    q mv /config/app/ready/conf /config/app/conf
+
+    fails 3 '*Undid an unfinished deploy*web1 refused*' deploy bad --canary web1
+    matches "$(grep -c 'also undoing' <<<"$output")" 5
+    prints $'conf\ndir\nstaged' q ls /config/app
+    for name in dir/edited dir/later staged/conf staged/other; do
+        prints base q get "/config/app/$name"
+    done
+}
+
+@test "a key that hides the writer of a killed deploy undoes it with a warning, also after a failed attempt" {
+    q key add ci --path /config/app >"$T/ci.key"
+    q key add weak --path /config/app --no-root >"$T/weak.key"
+    chmod 777 "$T/new"
+    q rm -r /config/app
+    q put -r "$T/new" /config/app
+    two_hosts
+    kill_at_canary
+    killed=$(newest)
+    echo v3 >"$T/new/conf"
+
+    # This key may take the turn, but may not bring root's files back.
+    for _ in 1 2; do
+        fails 1 "*undoing zxid $killed*" remote --key "$T/weak.key" deploy --canary web1 "$T/new" /config/app
+        not grep v2 "$T/web2"
+    done
+    prints '*Undid an unfinished deploy*' remote --key "$T/ci.key" deploy --canary web1 "$T/new" /config/app
+    not grep v2 "$T/web2"
 }
 
 @test "a deploy that only switches a link waits for the watches behind it" {

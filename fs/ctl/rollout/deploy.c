@@ -286,14 +286,22 @@ static enum err undo_earlier_deploy(struct deploy *deploy, bool has_own_key)
     return err;
 }
 
+/* Returns the state of the pin if a deploy with our key has set that state, or else 0. A deploy that has only taken the
+ * pin over has a newer turn. The table must be from before our own turn. */
+static uint64_t own_pin_zxid(const struct deploy *deploy)
+{
+    const Wire__Rollout *row = rollout_table_find(&deploy->table, path_of(deploy));
+    bool is_own =
+        row != NULL && !ctl_is_equal(row->deployer, wire_text("-")) && row->turn <= row->only_zxid;
+
+    return is_own ? row->only_zxid : 0;
+}
+
 /* Takes back what an earlier deploy has left untested, so that the canaries of neither see the other's folder. If the
  * history has lost the state to go back to, the hosts stay pinned until this deploy is accepted. */
 static enum err end_earlier_deploy(struct deploy *deploy)
 {
-    /* This table is from before the turn. It hides the deployer if that has used another key. */
-    const Wire__Rollout *row = rollout_table_find(&deploy->table, path_of(deploy));
-    uint64_t own_pin_zxid =
-        row != NULL && !ctl_is_equal(row->deployer, wire_text("-")) ? row->only_zxid : 0;
+    uint64_t own_zxid = own_pin_zxid(deploy);
     bool is_kept = false;
     enum err err = read_base(deploy, &is_kept);
 
@@ -301,7 +309,7 @@ static enum err end_earlier_deploy(struct deploy *deploy)
         return err;
     }
     if (is_kept) {
-        return undo_earlier_deploy(deploy, /* has_own_key */ own_pin_zxid == deploy->base_zxid);
+        return undo_earlier_deploy(deploy, /* has_own_key */ own_zxid == deploy->base_zxid);
     }
     return deploy->canaries.len != 0
                ? send_pin(deploy, WIRE(RolloutOp, rollout_op, .only = deploy_first_hosts(deploy)))

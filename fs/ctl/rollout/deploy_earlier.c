@@ -4,8 +4,12 @@
  *
  * A deploy's transaction fails if the path has changed since the pinned state. So it is the first entry after that state,
  * or it was never applied. An entry of somebody else is kept, unless it touches what is undone: it might then contain
- * untested data. Such an entry is undone as a whole, so that no host gets half a transaction.
+ * untested data.
+ *
+ * Invariant: an entry is kept or undone as a whole, and no kept entry touches what an undone one has changed, in
+ * whichever order they came. Otherwise hosts could get half a transaction, or a renamed file could lose both its names.
  */
+#include <stdlib.h>
 #include <string.h>
 
 #include "fs/ctl/history/journal.h"
@@ -15,6 +19,13 @@
 struct entry {
     const struct log_change *changes;
     size_t count;
+    bool is_undone;
+};
+
+/* The paths of the undone entries. */
+struct undone {
+    struct omap *paths;   /* with their ancestors */
+    struct omap *renamed; /* both names of each rename; everything below them has changed too */
 };
 
 /* Gets the i-th of the 2 * count paths of an entry, relative to the deploy's path. Returns false if there is none. */
@@ -31,19 +42,27 @@ static bool path_at(const struct entry *entry, size_t i, ProtobufCBinaryData *ou
     return true;
 }
 
-/* Adds the entry's paths and their ancestors to `undone`. None of them can be kept any more. */
-static enum err undo_entry(const struct entry *entry, struct omap *undone, struct omap *kept)
+/* True if the first `len` bytes of the path are the path itself or an ancestor. */
+static bool ends_at_name(ProtobufCBinaryData path, size_t len)
 {
+    return len == path.len || path.data[len] == '/';
+}
+
+static enum err undo_entry(struct entry *entry, const struct undone *undone)
+{
+    ProtobufCBinaryData path;
     enum err err = ERR_OK;
 
-    for (size_t i = 0; i < 2 * entry->count; i++) {
-        ProtobufCBinaryData path = wire_bytes(NULL, 0);
-        for (size_t len = path_at(entry, i, &path) ? path.len : 0; err == ERR_OK && len > 0;
-             len--) {
-            if (len == path.len || path.data[len] == '/') {
-                omap_remove(kept, path.data, len);
-                err = omap_put(undone, path.data, len, "", 0);
-            }
+    entry->is_undone = true;
+    for (size_t i = 0; err == ERR_OK && i < 2 * entry->count; i++) {
+        if (!path_at(entry, i, &path)) {
+            continue;
+        }
+        if (entry->changes[i / 2].logged->kind == WIRE__EVENT_KIND__EVENT_RENAMED) {
+            err = omap_put(undone->renamed, path.data, path.len, "", 0);
+        }
+        for (size_t len = 1; err == ERR_OK && len <= path.len; len++) {
+            err = ends_at_name(path, len) ? omap_put(undone->paths, path.data, len, "", 0) : ERR_OK;
         }
     }
     return err;
@@ -61,55 +80,113 @@ static enum err keep_entry(const struct entry *entry, struct omap *kept)
 }
 
 /* The deploy's path itself is always restored. */
-static bool touches(const struct entry *entry, const struct omap *undone)
+static bool has_path(const struct undone *undone, ProtobufCBinaryData path)
+{
+    for (size_t len = 0; len < path.len; len++) {
+        if (ends_at_name(path, len) && omap_get(undone->renamed, path.data, len) != NULL) {
+            return true;
+        }
+    }
+    return path.len == 0 || omap_get(undone->paths, path.data, path.len) != NULL;
+}
+
+static bool touches(const struct entry *entry, const struct undone *undone)
 {
     ProtobufCBinaryData path;
 
     for (size_t i = 0; i < 2 * entry->count; i++) {
-        if (path_at(entry, i, &path) &&
-            (path.len == 0 || omap_get(undone, path.data, path.len) != NULL)) {
+        if (path_at(entry, i, &path) && has_path(undone, path)) {
             return true;
         }
     }
     return false;
 }
 
-/* A key for one directory does not see the writers that have used another key. */
-static bool might_be_deploy(ProtobufCBinaryData writer, bool has_own_key)
+static void warn(const struct deploy *deploy, const struct entry *entry, const char *why)
 {
-    return rollout_is_by(writer, DEPLOY_PROGRAM) ||
-           (!has_own_key && ctl_is_equal(writer, wire_text("- - -")));
+    const Wire__LoggedChange *logged = entry->changes[0].logged;
+
+    (void)fprintf(stderr,
+                  "quorumctl: deploy %s: warning: also undoing zxid %" PRIu64 " by %s, %s\n",
+                  ESCAPED(deploy->ctl->path), logged->zxid, ESCAPED(logged->writer), why);
+}
+
+/* Undoes the first entry if it might be the deploy. A key for one directory does not see the writers that have used
+ * another key. */
+static enum err undo_deploy(const struct deploy *deploy, bool has_own_key, struct entry *first,
+                            const struct undone *undone)
+{
+    ProtobufCBinaryData writer = first->changes[0].logged->writer;
+    bool is_in_doubt = !has_own_key && ctl_is_equal(writer, wire_text("- - -"));
+
+    if (is_in_doubt) {
+        warn(deploy, first, "which this key cannot tell from an unfinished deploy");
+    }
+    return is_in_doubt || rollout_is_by(writer, DEPLOY_PROGRAM) ? undo_entry(first, undone)
+                                                                : ERR_OK;
+}
+
+/* Undoes entries until the invariant holds. Each pass but the last undoes at least one. */
+static enum err undo_touching(const struct deploy *deploy, struct entry *entries, size_t count,
+                              const struct undone *undone)
+{
+    enum err err = ERR_OK;
+
+    for (bool has_grown = true; err == ERR_OK && has_grown;) {
+        has_grown = false;
+        for (struct entry *entry = entries; err == ERR_OK && entry < entries + count; entry++) {
+            if (entry->is_undone || !touches(entry, undone)) {
+                continue;
+            }
+            if (!rollout_is_by(entry->changes[0].logged->writer, ROLLOUT_UNDO_PROGRAM)) {
+                warn(deploy, entry, "which shares files with an unfinished deploy");
+            }
+            err = undo_entry(entry, undone);
+            has_grown = true;
+        }
+    }
+    return err;
+}
+
+/* Groups the newest `count` changes of the journal into entries, the oldest first. Returns the number of entries. */
+static size_t group(const struct journal *journal, size_t count, struct entry *out)
+{
+    const struct log_change *changes = journal->changes;
+    size_t entry_count = 0;
+
+    for (size_t end = count, begin = count; end > 0; end = begin) {
+        while (begin > 0 && changes[begin - 1].logged->zxid == changes[end - 1].logged->zxid) {
+            begin--;
+        }
+        out[entry_count++] = (struct entry){.changes = changes + begin, .count = end - begin};
+    }
+    return entry_count;
 }
 
 enum err deploy_find_kept(const struct deploy *deploy, bool has_own_key, struct omap *kept)
 {
     struct journal journal = {.ctl = deploy->ctl, .scope = (const char *)deploy->ctl->path.data};
-    struct omap *undone = omap_new();
+    const struct undone undone = {.paths = omap_new(), .renamed = omap_new()};
     size_t count = 0;
-    enum err err =
-        undone != NULL ? journal_read_since(&journal, deploy->base_zxid, &count) : ERR_MEMORY;
+    enum err err = journal_read_since(&journal, deploy->base_zxid, &count);
+    struct entry *entries = calloc(count + 1, sizeof *entries);
 
-    /* The journal has the oldest change last. */
-    for (size_t end = count, begin = count; err == ERR_OK && end > 0; end = begin) {
-        const Wire__LoggedChange *logged = journal.changes[end - 1].logged;
-        while (begin > 0 && journal.changes[begin - 1].logged->zxid == logged->zxid) {
-            begin--;
-        }
-        const struct entry entry = {journal.changes + begin, end - begin};
-        bool is_deploy = end == count && might_be_deploy(logged->writer, has_own_key);
-        if (!is_deploy && !touches(&entry, undone)) {
-            err = keep_entry(&entry, kept);
-            continue;
-        }
-        if (!is_deploy && !rollout_is_by(logged->writer, ROLLOUT_UNDO_PROGRAM)) {
-            (void)fprintf(stderr,
-                          "quorumctl: deploy %s: warning: also undoing zxid %" PRIu64
-                          " by %s, which builds on an unfinished deploy\n",
-                          ESCAPED(deploy->ctl->path), logged->zxid, ESCAPED(logged->writer));
-        }
-        err = undo_entry(&entry, undone, kept);
+    if (entries == NULL || undone.paths == NULL || undone.renamed == NULL) {
+        err = ERR_MEMORY;
     }
-    omap_free(undone);
+    if (err == ERR_OK && count != 0) {
+        count = group(&journal, count, entries);
+        err = undo_deploy(deploy, has_own_key, &entries[0], &undone);
+    }
+    if (err == ERR_OK) {
+        err = undo_touching(deploy, entries, count, &undone);
+    }
+    for (size_t i = 0; err == ERR_OK && i < count; i++) {
+        err = entries[i].is_undone ? ERR_OK : keep_entry(&entries[i], kept);
+    }
+    free(entries);
+    omap_free(undone.renamed);
+    omap_free(undone.paths);
     journal_done(&journal);
     return err;
 }
