@@ -193,8 +193,8 @@ bool rights_change_group(struct rights *rights, uint32_t gid)
     return class_bits(rights) != before;
 }
 
-/* A named user becomes a member of the group, or one of the others. The members of a named group become others. */
-/* Narrows the rights for a copy that cannot have an ACL. */
+/* Narrows the rights for a copy that cannot have an ACL. A named user becomes a member of the group, or one of the
+ * others. The members of a named group become others. */
 static void drop_acl(struct rights *rights)
 {
     unsigned group = masked_perms(rights, POSIX_ACL_OWNING_GROUP | POSIX_ACL_USER);

@@ -7,8 +7,6 @@
 
 #include "fs/ctl/restore/restore_plan.h"
 
-/* maximum width of the name column; longer names shift the rest of their line */
-
 struct row {
     const char *path;
     bool is_dir;
