@@ -109,9 +109,8 @@ start_zookeeper_server()
 # four_letters ADDRESS WORD: prints the answer to a four-letter word.
 four_letters()
 {
-    local text
-    { printf %s "$2" >&5 && { IFS= read -r -d '' -t 9 text <&5 || [ $? -eq 1 ]; }; } 5<>"/dev/tcp/${1%:*}/${1##*:}" &&
-        printf %s "$text"
+    # cat exits with 1 if the server resets the connection after its answer.
+    { printf %s "$2" >&5 && { timeout 20 cat <&5 2>/dev/null || [ $? -eq 1 ]; }; } 5<>"/dev/tcp/${1%:*}/${1##*:}"
 }
 
 zookeeper_serves() { [[ $(four_letters "$1" srvr) == *$'\nMode: '* ]]; }

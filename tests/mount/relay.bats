@@ -222,8 +222,9 @@ def is_killed(_):
         said = launcher.stdout.readline()
         if b"too many sessions" in said:
             return False
+        keeper = int(said)
         launcher.send_signal(signal.SIGSTOP)  # It would end the keeper's session.
-        os.kill(int(said), signal.SIGKILL)
+        os.kill(keeper, signal.SIGKILL)
         launcher.kill()
     return True
 with ThreadPoolExecutor(16) as pool:
