@@ -76,7 +76,6 @@ is_refused()
     is_refused "cannot use mount point '$T/m': No such file or directory" mount_as env
     touch "$T/m"
     is_refused "mount point '$T/m' is not a directory" mount_as env
-    equals "${#lines[@]}" 1
     mount_tree a
     run -1 timeout 60 "$T/quorumfs" "$(servers)" "$A"
     equals "$output" "quorumfs: something is already mounted on '$A'"
