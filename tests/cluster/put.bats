@@ -4,6 +4,7 @@
 # quorumctl put, and transactions of put and restore that are larger than a log entry. FILES=20000 is the long form.
 
 load ../lib/cluster
+load ../lib/slow_clock
 
 q() { ctl 1 "$@"; }
 
@@ -169,7 +170,8 @@ END
     cp -r "$T/new" "$T/rival"
     echo rival | tee "$T/rival/a" >"$T/rival/extra"
     head -c 300000 /dev/urandom >"$T/new/sub/marker" # Only the transaction names this path.
-    python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" /config/app/sub/marker \
+    # quorumctl must not give up its replica while the request is held.
+    with_slow_clock 10 python3 "$BATS_TEST_DIRNAME/hold_request.py" "$T/proxy" "$T/1/sock" /config/app/sub/marker \
         "quorumctl --server unix:$T/1/sock put -r $T/rival /config/app" \
         quorumctl --server "unix:$T/proxy" put -r --delete "$T/new" /config/app >"$T/said"
     grep 'extra *removed' "$T/said"

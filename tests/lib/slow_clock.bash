@@ -1,22 +1,22 @@
 # shellcheck shell=bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Mounts whose timers last 20 times as long: `load ../lib/slow_clock` after ../lib/mounts. A test of what a mount does
-# before a short timer ends then has the same result on a busy machine. Leases keep their length, because they use
-# another clock, so give the mount a long session.
+# Mounts and quorumctl with slow timers: `load ../lib/slow_clock` after ../lib/ensemble. A test of what they do before a
+# short timer ends then has the same result on a busy machine. Leases keep their length, because they use another clock,
+# so the session must outlast the slow pings.
 #
-#   with_slow_clock mount_with b -o session_timeout=600 "$(servers)"
+#   with_slow_clock 20 mount_with b -o session_timeout=600 "$(servers)"
 
+# write_slow_clock LIBRARY FACTOR
 write_slow_clock()
 {
-    cc -shared -fPIC -o "$1" -x c - <<'SOURCE'
+    cc -shared -fPIC -DFACTOR="$2" -o "$1" -x c - <<'SOURCE'
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <pthread.h>
 #include <time.h>
 
 #define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
-#define FACTOR     20
 #define SECOND     1000000000LL
 #define START      (1000 * SECOND) /* so that a machine that has just booted is older than any timer */
 
@@ -35,7 +35,7 @@ int clock_gettime(clockid_t clock, struct timespec *time)
     return result;
 }
 
-/* The mount's conditions use the monotonic clock. */
+/* The programs' conditions use the monotonic clock. */
 int pthread_cond_clockwait(pthread_cond_t *condition, pthread_mutex_t *mutex, clockid_t clock, const struct timespec *until)
 {
     const struct timespec later = real(until);
@@ -49,10 +49,10 @@ int pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *mutex, co
 SOURCE
 }
 
-# with_slow_clock COMMAND...: the programs that the command starts get the slow clock.
+# with_slow_clock FACTOR COMMAND...: the timers of the programs that the command starts last so many times as long.
 with_slow_clock()
 {
-    local library=$BATS_FILE_TMPDIR/slow_clock.so
-    [ -e "$library" ] || write_slow_clock "$library"
-    LD_PRELOAD=$library "$@"
+    local library=$BATS_FILE_TMPDIR/slow_clock_$1.so
+    [ -e "$library" ] || write_slow_clock "$library" "$1"
+    LD_PRELOAD=$library "${@:2}"
 }

@@ -14,8 +14,8 @@ setup()
     OPTIONS="-o inotify=off" mount_tree a
 }
 
-# Mounts $B with empty caches, behind the counter of round trips. Its clock is slow, because a mount reads further ahead
-# if answers are prompt, and defers a change of owner and mode only for 100 ms.
+# Mounts $B with empty caches, behind the counter of round trips. Its clock is slow, because the counter holds back pongs
+# too, and because a mount reads further ahead if answers are prompt, and defers a change of mode only for 100 ms.
 mount_distant()
 {
     if [ -S "$T/distant" ]; then
@@ -24,7 +24,7 @@ mount_distant()
         in_background python3 -SP "$BATS_TEST_DIRNAME/distant.py" "$T/distant" "$T/1/sock" "$T/control"
         wait_for 10 test -S "$T/distant"
     fi
-    with_slow_clock mount_with b -o session_timeout=600 "unix:$T/distant"
+    with_slow_clock 200 mount_with b -o session_timeout=600 "unix:$T/distant"
 }
 
 # costs_at_most ROUND_TRIPS LINE: this line of shell succeeds, and waits at most this often for the replica.

@@ -40,7 +40,7 @@ PYTHON
 }
 
 # Mounts $B with a slow clock. It takes a frozen replica for busy during ten seconds.
-mount_patient() { with_slow_clock mount_with b -o inotify=off,session_timeout=600 "$(servers)"; }
+mount_patient() { with_slow_clock 20 mount_with b -o inotify=off,session_timeout=600 "$(servers)"; }
 
 @test "no EINTR: a handled signal does not interrupt a request to a busy replica" {
     local pid
