@@ -29,7 +29,7 @@ static enum err adopt_kinodes(struct mount *mount)
     enum err err = ERR_OK;
     for (uint64_t i = 0; err == ERR_OK && i < handover->head->node_count; i++) {
         struct handover_node *record = &handover->nodes[i];
-        if (!kinode_is_record(record)) {
+        if (kinode_record_ino(record) == 0) {
             continue;
         }
         struct inode *inode = inode_find(mount, kinode_record_ino(record));
@@ -60,7 +60,7 @@ enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err),
     enum err err = promises != NULL ? ERR_OK : ERR_MEMORY;
     for (uint64_t i = 0; err == ERR_OK && i < handover->head->node_count; i++) {
         struct handover_node *record = &handover->nodes[i];
-        if (record->ino == 0 || kinode_is_record(record)) {
+        if (record->ino == 0 || kinode_record_ino(record) != 0) {
             continue;
         }
         if (kinode_is_temporary(record->ino << 1)) {

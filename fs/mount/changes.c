@@ -24,7 +24,6 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/listing.h"
-#include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/refill.h"
@@ -39,15 +38,18 @@ static void keep_xattrs(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *inode = inode_find(mount, attr->ino);
     if (inode == NULL || !inode->promised || mount->events_missing ||
-        inode->xattrs.azxid != inode->attr.azxid || inode->xattrs.cached.len == 0 ||
+        inode->xattrs.azxid != inode->attr.azxid || inode->xattrs.cached == NULL ||
         attr->azxid <= inode->attr.azxid) {
         return;
     }
-    /* A write removes the capabilities of a file. */
-    if (memmem(inode->xattrs.cached.data, inode->xattrs.cached.len, XATTR_NAME_CAPS,
-               strlen(XATTR_NAME_CAPS)) == NULL) {
-        inode->xattrs.azxid = attr->azxid;
+    for (size_t i = 0; i < inode->xattrs.cached->n_xattrs; i++) {
+        const ProtobufCBinaryData name = inode->xattrs.cached->xattrs[i]->name;
+        if (name.len == strlen(XATTR_NAME_CAPS) &&
+            memcmp(name.data, XATTR_NAME_CAPS, name.len) == 0) {
+            return; /* A write removes the capabilities of a file. */
+        }
     }
+    inode->xattrs.azxid = attr->azxid;
 }
 
 /* Handles a change of one name in the directory `ino`. The name was created or removed, or it now refers to a different
@@ -65,10 +67,7 @@ static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *at
     }
     stale_names(mount, parent);
     names_forget(mount, parent, name->data, name->len);
-    if (parent->nlookup[FACE_DIR] > 0) {
-        uint64_t nodeid = inode_nodeid(mount, parent->ino, FACE_DIR);
-        order_inode(mount, nodeid, false /* attr_only: its listing is cached as pages */);
-    }
+    stale_dir(mount, parent, false /* attr_only */);
 }
 
 /* Drops the parent's cached listing, because it contains the old attributes. */
@@ -137,13 +136,12 @@ static void name_lost(struct mount *mount, uint64_t ino, const Wire__Attr *left,
     }
     if (left == NULL) {
         removed_note(mount, inode);
-        moved_note(mount, inode);
         stale_inode(mount, inode, true /* attr_only */);
     } else {
         attr_changed(mount, left);
         inode_lose_name(inode, parent, name->data, name->len);
-        moved_note(mount, inode);
     }
+    inode->moved_mark = mount->change_count;
 }
 
 static void set_name(struct mount *mount, uint64_t ino, uint64_t parent,
@@ -152,7 +150,7 @@ static void set_name(struct mount *mount, uint64_t ino, uint64_t parent,
     struct inode *inode = inode_find(mount, ino);
     if (inode != NULL && !inode_is_named(inode, parent, name->data, name->len)) {
         inode_set_name(inode, parent, name->data, name->len);
-        moved_note(mount, inode);
+        inode->moved_mark = mount->change_count;
     }
 }
 
@@ -211,14 +209,12 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
             kill_handles(inode);
         }
         removed_note(mount, inode);
-        moved_note(mount, inode);
+        inode->moved_mark = mount->change_count;
     }
     if (inode->content != NULL && !inode->gone && inode->content->mzxid != inode->attr.mzxid) {
         content_drop(mount, inode);
     }
-    stale_names(mount, inode);
-    names_forget_all(inode);
-    stale_inode(mount, inode, false /* attr_only */);
+    stale_all(mount, inode);
     if (was_linked && inode->name != NULL) {
         /* Forget the file's recorded name, because the missed changes might have removed that hard link. */
         inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name));
@@ -231,7 +227,7 @@ static void forget_gone(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = inode_find(mount, ino);
     if (inode != NULL && inode->gone) {
-        lifetime_forget(mount, inode);
+        lifetime_drop(mount, inode->owned);
     }
 }
 

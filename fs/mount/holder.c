@@ -26,6 +26,7 @@
 #include "common/logging.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/process.h"
+#include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/replay/replayer.h"
 
@@ -313,21 +314,13 @@ static int wait_for_end(struct watch *watch)
     }
 }
 
-/* True if the mount is dead: its process is gone, but it has not been unmounted. */
-static bool is_dead(const char *mountpoint)
-{
-    struct statvfs found;
-    return statvfs(mountpoint, &found) != 0 && (errno == ENOTCONN || errno == ECONNABORTED);
-}
-
 /* Waits before a restart. Returns false if SIGTERM or SIGINT arrives. */
 static bool pause_before(unsigned failures)
 {
     const sigset_t set = ending_signals();
     uint64_t ms = failures == 0 ? 0 : (uint64_t)PAUSE_MS << (failures < 16 ? failures : 16);
     ms = ms < PAUSE_MS_MAX ? ms : PAUSE_MS_MAX;
-    const struct timespec time = {.tv_sec = (time_t)(ms / 1000),
-                                  .tv_nsec = (long)(ms % 1000) * 1000000};
+    const struct timespec time = timespec_of((int64_t)ms * 1000000);
     return ms == 0 || sigtimedwait(&set, NULL, &time) < 0;
 }
 
@@ -364,7 +357,7 @@ static bool needs_restart(const struct watch *watch, bool is_killed, const char 
     if (watch->asked_to_end) {
         mountpoint_detach_dead(mountpoint);
     }
-    return has_begun && !watch->asked_to_end && is_dead(mountpoint);
+    return has_begun && !watch->asked_to_end && mountpoint_is_dead(mountpoint);
 }
 
 int holder_wait(pid_t pid, const char *mountpoint)

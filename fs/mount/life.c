@@ -212,8 +212,9 @@ static void report_start(struct life *life, const char *text)
 }
 
 /* Reports life->error. */
-static void fail_start(struct life *life)
+static void fail_start(void *arg)
 {
+    struct life *life = arg;
     report_start(life, life->error.len > 0 ? (const char *)life->error.data : "out of memory");
     life->exit_code = 1;
     if (life->mount.client != NULL) {
@@ -254,11 +255,6 @@ static void on_serving(void *arg)
     }
 }
 
-static void on_init_failed(void *arg)
-{
-    fail_start(arg);
-}
-
 static void on_invalidated(void *arg)
 {
     order_progress(arg);
@@ -272,7 +268,7 @@ static enum err mount_now(struct life *life)
     const struct device_users users = {.operations = &dispatch_table,
                                        .birth_ns = dispatch_birth_ns,
                                        .serving = on_serving,
-                                       .failed = on_init_failed,
+                                       .failed = fail_start,
                                        .ended = on_ended,
                                        .arg = life,
                                        .descriptor = holder_device()};
@@ -303,7 +299,7 @@ static void follow_session(struct life *life)
         changes_attached(mount);
     }
     lease_attached(mount);
-    lock_attached(mount);
+    lock_query_tickets(mount, false /* only_due */);
 }
 
 /* Continues the takeover after the replica has reported the state of the inherited nodes. */

@@ -16,6 +16,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "common/disk.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/nodes/inode.h"
 
@@ -28,14 +29,8 @@ static bool notify_process(const char *mountpoint, bool read_only)
         return false;
     }
     int fd = open(path, O_WRONLY | O_CLOEXEC);
-    bool written = fd >= 0 && write(fd, line, strlen(line)) == (ssize_t)strlen(line);
-    int error = errno;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
     free(path);
-    errno = error;
-    return written;
+    return fd >= 0 && disk_close(fd, disk_write_all(fd, line, strlen(line))) == 0;
 }
 
 static bool set_flags(const char *mountpoint, unsigned long flags)

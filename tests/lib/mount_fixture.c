@@ -525,6 +525,12 @@ void device_forget_attr(struct device *device, uint64_t nodeid)
     (void)nodeid;
 }
 
+bool device_lists_attrs(const struct device *device)
+{
+    (void)device;
+    return true;
+}
+
 bool device_kills_privilege(const struct device *device)
 {
     (void)device;

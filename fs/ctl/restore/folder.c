@@ -21,6 +21,7 @@
 #include <xxhash.h>
 
 #include "common/clock.h"
+#include "common/kind.h"
 #include "common/limits.h"
 #include "fs/ctl/core/rights.h"
 
@@ -52,26 +53,6 @@ static uint64_t stamp_of(const struct stat *status)
 
 /* ---- names ---- */
 
-static Wire__Kind kind_of(mode_t mode)
-{
-    switch (mode & S_IFMT) {
-    case S_IFDIR:
-        return WIRE__KIND__KIND_DIR;
-    case S_IFLNK:
-        return WIRE__KIND__KIND_SYMLINK;
-    case S_IFIFO:
-        return WIRE__KIND__KIND_FIFO;
-    case S_IFSOCK:
-        return WIRE__KIND__KIND_SOCKET;
-    case S_IFCHR:
-        return WIRE__KIND__KIND_CHAR_DEVICE;
-    case S_IFBLK:
-        return WIRE__KIND__KIND_BLOCK_DEVICE;
-    default:
-        return WIRE__KIND__KIND_FILE;
-    }
-}
-
 static enum err read_target(struct folder *folder, const char *path, struct subtree_node *node)
 {
     char target[PATH_BYTES_MAX];
@@ -92,7 +73,7 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
     bool is_top = entry->fts_level == FTS_ROOTLEVEL;
     size_t dir = is_top ? 0 : (size_t)entry->fts_parent->fts_number;
     Wire__Attr attr =
-        *WIRE(Attr, attr, .ino = FIRST_INO + subtree->count, .kind = kind_of(status->st_mode),
+        *WIRE(Attr, attr, .ino = FIRST_INO + subtree->count, .kind = kind_of_mode(status->st_mode),
               .mode = status->st_mode & ALLPERMS, .uid = status->st_uid, .gid = status->st_gid,
               .rdev = (uint32_t)status->st_rdev);
     char *path = NULL;

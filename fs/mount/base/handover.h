@@ -66,7 +66,9 @@ struct handover_file {
     int32_t flags;           /* open(2) flags */
     uint32_t open_flags;     /* flags of the reply to OPEN */
     int32_t opener_tid;
-    uint32_t locked; /* locks were taken through this file and might still be held */
+    /* Locks were taken through this file and might still be held. They are lost if the mount process is killed, and the
+ * next process must then refuse to serve the file. */
+    uint32_t locked;
 };
 
 /* A position between two changes, as in a Watch. The watchers on this host have heard of all changes before it. */
@@ -119,6 +121,7 @@ struct handover {
     struct handover_content *contents;
     /* The lookup count of all aliases of a directory, at the index of its handover_node. An older program cuts it off. */
     uint64_t *aliases;
+    struct handover_file *requested; /* the open file of the last request that had one (opened.c) */
     int fd;
     /* The heads of the two free lists: the index of the first free record + 1, or 0 if the list is empty. A free record
      * links to the next one in the same way, through nlookup[0] or handle_address. */

@@ -17,8 +17,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-
-#define NS_PER_S 1000000000u
+#include "fs/mount/base/timer.h"
 
 /* The worker thread is checked every CHECK_NS. Its job is abandoned if ASLEEP_CHECKS_MAX checks in a row find the
  * thread asleep. */
@@ -82,16 +81,12 @@ static void *work(void *arg)
 static struct worker *worker_new(void)
 {
     struct worker *new = calloc(1, sizeof *new);
-    pthread_condattr_t clock;
     pthread_t thread;
     if (new == NULL) {
         return NULL;
     }
     new->process = getpid();
-    (void)pthread_condattr_init(&clock);
-    (void)pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&new->changed, &clock);
-    (void)pthread_condattr_destroy(&clock);
+    (void)pthread_cond_init(&new->changed, NULL);
     if (pthread_create(&thread, NULL, work, new) != 0) {
         worker_free(new);
         return NULL;
@@ -120,10 +115,9 @@ static bool is_asleep(void)
 /* The caller must hold the mutex, which is released during the wait. */
 static void wait_a_moment(const struct job *job)
 {
-    uint64_t until_ns = clock_monotonic_ns() + CHECK_NS;
-    const struct timespec until = {.tv_sec = (time_t)(until_ns / NS_PER_S),
-                                   .tv_nsec = (long)(until_ns % NS_PER_S)};
-    while (!job->is_done && pthread_cond_timedwait(&worker->changed, &mutex, &until) == 0) {
+    const struct timespec until = timespec_of((int64_t)(clock_monotonic_ns() + CHECK_NS));
+    while (!job->is_done &&
+           pthread_cond_clockwait(&worker->changed, &mutex, CLOCK_MONOTONIC, &until) == 0) {
     }
 }
 

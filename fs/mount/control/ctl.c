@@ -302,13 +302,10 @@ static void policy_answered(struct task *task, enum err err, const Wire__Answer 
         /* A missing directory is not an error yet, because an earlier line might create it. The new node then shares
          * that directory's lifetime. If no line creates the directory, the transaction fails at this line. */
         err = ERR_OK;
-    } else if (err == ERR_TIMEOUT) {
-        /* No change has been sent yet, so report a refusal. ERR_TIMEOUT would claim that the outcome is unknown. */
-        err = ERR_NO_LEADER;
     }
     if (err != ERR_OK) {
         ctl->failed_part = ctl->multi ? ctl->policy_at + 1 : 0;
-        task_fail_in_order(task, err);
+        task_fail_in_order(task, task_refusal(err));
         return;
     }
     ctl->policy_at++;
@@ -324,8 +321,7 @@ static void placed(struct task *task, enum err err, const Wire__Answer *answer)
         err = ctl_line_place(&ctl->lines[i], (const char *)root.data, root.len);
     }
     if (err != ERR_OK) {
-        /* No change has been sent yet, so report a refusal. ERR_TIMEOUT would claim that the outcome is unknown. */
-        task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
+        task_fail_in_order(task, task_refusal(err));
     } else {
         ask_policies(ctl);
     }

@@ -11,7 +11,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -81,7 +80,6 @@ static void wake(struct stream *stream)
 {
     struct task *reader = stream->reader;
     if (reader != NULL && (has_lines(stream) || stream->err != ERR_OK)) {
-        stream->reader = NULL;
         if (has_lines(stream)) {
             reply_lines(stream, reader->req, stream->reader_size);
             task_end(reader);
@@ -89,11 +87,7 @@ static void wake(struct stream *stream)
             task_fail(reader, stream->err);
         }
     }
-    if (stream->poll != NULL) {
-        (void)fuse_lowlevel_notify_poll(stream->poll);
-        fuse_pollhandle_destroy(stream->poll);
-        stream->poll = NULL;
-    }
+    own_wake(&stream->poll);
 }
 
 static enum err begin(struct stream *stream, uint64_t zxid, uint32_t skip);
@@ -296,13 +290,7 @@ static void stream_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
 
 static void reader_ended(struct task *task)
 {
-    struct stream *stream = NULL;
-    DL_FOREACH(task->mount->own->streams, stream)
-    {
-        if (stream->reader == task) {
-            stream->reader = NULL;
-        }
-    }
+    stream_of(&task->fi)->reader = NULL;
 }
 
 static void stream_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
@@ -325,6 +313,7 @@ static void stream_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t of
     }
     struct task *task = task_new(req, NULL, sizeof *task);
     if (task != NULL) {
+        task->fi = *fi;
         stream->reader_size = size;
         task->ended = reader_ended;
         stream->reader = task;
@@ -360,14 +349,7 @@ static void stream_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     struct stream *stream = stream_of(fi);
     (void)nodeid;
     start_once(stream);
-    if (handle != NULL) {
-        if (stream->poll != NULL) {
-            fuse_pollhandle_destroy(stream->poll);
-        }
-        stream->poll = handle;
-    }
-    bool ready = has_lines(stream) || stream->err != ERR_OK;
-    (void)fuse_reply_poll(req, ready ? POLLIN | POLLRDNORM : 0);
+    own_reply_poll(req, handle, has_lines(stream) || stream->err != ERR_OK, &stream->poll);
 }
 
 static void stream_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
@@ -376,10 +358,7 @@ static void stream_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_i
     (void)nodeid;
     CHECK(stream->reader == NULL);
     stop(stream, ERR_CLOSED);
-    if (stream->poll != NULL) {
-        fuse_pollhandle_destroy(stream->poll);
-        stream->poll = NULL;
-    }
+    own_wake(&stream->poll);
     if (stream->asks) {
         stream->closed = true;
     } else {

@@ -13,6 +13,7 @@
 
 #include "common/parse.h"
 #include "fs/mount/kernel/device.h"
+#include "fs/mount/tasks/reply.h"
 
 /* One of the mount's own files. Either `text` or `operations` is set. */
 struct own_file {
@@ -133,42 +134,17 @@ static void own_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info
     (void)fuse_reply_attr(req, &attr, CACHE_SECONDS);
 }
 
-/* Lists ".", ".." and then the files. Directory entry n has the cookie n + 1. Even with `plus` the entries carry no
- * nodeid, so the kernel does not count them as lookups. */
-static void list(fuse_req_t req, size_t size, off_t offset, bool plus)
-{
-    static const char *const dots[] = {".", ".."};
-    char bytes[2048];
-    size_t len = 0;
-    size = size < sizeof bytes ? size : sizeof bytes;
-    for (size_t i = (size_t)offset; i < 1 + FILE_COUNT; i++) {
-        const struct own_file *file = i < 2 ? &files[0] : &files[i - 1];
-        const char *name = i < 2 ? dots[i] : file->name;
-        struct fuse_entry_param entry = {.attr = stat_of(nodeid_of(file, 0))};
-        off_t cookie = (off_t)(i + 1);
-        size_t need =
-            plus ? fuse_add_direntry_plus(req, bytes + len, size - len, name, &entry, cookie)
-                 : fuse_add_direntry(req, bytes + len, size - len, name, &entry.attr, cookie);
-        if (need > size - len) {
-            break;
-        }
-        len += need;
-    }
-    (void)fuse_reply_buf(req, bytes, len);
-}
-
 static void own_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
                         struct fuse_file_info *fi)
 {
     (void)nodeid, (void)fi;
-    list(req, size, offset, false /* plus */);
-}
-
-static void own_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
-                            struct fuse_file_info *fi)
-{
-    (void)nodeid, (void)fi;
-    list(req, size, offset, true /* plus */);
+    struct dirents dirents = dirents_begin(req, size, offset);
+    dirents_add_dots(&dirents, OWN_NODEID, OWN_NODEID);
+    for (size_t i = 1; i < FILE_COUNT; i++) {
+        dirents_add_name(&dirents, files[i].name, nodeid_of(&files[i], 0), files[i].mode,
+                         COOKIE_PARENT + i);
+    }
+    (void)dirents_reply(&dirents);
 }
 
 /* ---- text files ---- */
@@ -240,6 +216,25 @@ bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle)
     return fuse_reply_open(req, fi) == 0;
 }
 
+void own_reply_poll(fuse_req_t req, struct fuse_pollhandle *handle, bool is_ready,
+                    struct fuse_pollhandle **poller)
+{
+    if (handle != NULL && *poller != NULL) {
+        fuse_pollhandle_destroy(*poller);
+    }
+    *poller = handle != NULL ? handle : *poller;
+    (void)fuse_reply_poll(req, is_ready ? POLLIN | POLLRDNORM : 0);
+}
+
+void own_wake(struct fuse_pollhandle **poller)
+{
+    if (*poller != NULL) {
+        (void)fuse_lowlevel_notify_poll(*poller);
+        fuse_pollhandle_destroy(*poller);
+        *poller = NULL;
+    }
+}
+
 const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid)
 {
     const struct own_file *file = file_of(nodeid);
@@ -247,28 +242,6 @@ const struct fuse_lowlevel_ops *own_operations(fuse_ino_t nodeid)
 }
 
 /* ---- operations common to all files ---- */
-
-static void own_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
-{
-    (void)nodeid, (void)fi;
-    (void)fuse_reply_err(req, 0);
-}
-
-static void own_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
-{
-    (void)nodeid, (void)datasync, (void)fi;
-    (void)fuse_reply_err(req, 0);
-}
-
-static void own_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                     struct fuse_pollhandle *handle)
-{
-    (void)nodeid, (void)fi;
-    if (handle != NULL) {
-        fuse_pollhandle_destroy(handle);
-    }
-    (void)fuse_reply_poll(req, POLLIN | POLLRDNORM);
-}
 
 static void own_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
@@ -282,37 +255,13 @@ static void own_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     (void)(size == 0 ? fuse_reply_xattr(req, 0) : fuse_reply_buf(req, NULL, 0));
 }
 
-static void own_flock(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, int operation)
-{
-    (void)nodeid, (void)fi, (void)operation;
-    (void)fuse_reply_err(req, ENOLCK);
-}
-
-static void own_setlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                      struct flock *lock, int sleep)
-{
-    (void)nodeid, (void)fi, (void)lock, (void)sleep;
-    (void)fuse_reply_err(req, ENOLCK);
-}
-
-static void own_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                      struct flock *lock)
-{
-    (void)nodeid, (void)fi, (void)lock;
-    (void)fuse_reply_err(req, ENOLCK);
-}
-
 const struct fuse_lowlevel_ops own_files = {
     .lookup = own_lookup,
     .getattr = own_getattr,
     .readdir = own_readdir,
-    .readdirplus = own_readdirplus,
-    .flush = own_flush,
-    .fsync = own_fsync,
-    .poll = own_poll,
+    .flush = reply_flush,
+    .fsync = reply_fsync,
+    .poll = reply_poll,
     .getxattr = own_getxattr,
     .listxattr = own_listxattr,
-    .flock = own_flock,
-    .setlk = own_setlk,
-    .getlk = own_getlk,
 };

@@ -39,6 +39,11 @@ void own_reply_text(struct task *task, struct buffer *text, enum err err);
  * RELEASE follows. */
 bool own_reply_stream(fuse_req_t req, struct fuse_file_info *fi, void *handle);
 
+/* own_reply_poll answers a POLL, and keeps its handle in *poller. own_wake notifies that poller, if there is one. */
+void own_reply_poll(fuse_req_t req, struct fuse_pollhandle *handle, bool is_ready,
+                    struct fuse_pollhandle **poller);
+void own_wake(struct fuse_pollhandle **poller);
+
 /* ---- the files ---- */
 
 /* Each of these functions replies to the OPEN with own_reply_text. Only members_text sends a request to the replica.

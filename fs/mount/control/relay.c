@@ -16,7 +16,6 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -71,15 +70,6 @@ static void free_if_unused(struct relay *relay)
     }
 }
 
-static void wake(struct relay *relay)
-{
-    if (relay->poll != NULL) {
-        (void)fuse_lowlevel_notify_poll(relay->poll);
-        fuse_pollhandle_destroy(relay->poll);
-        relay->poll = NULL;
-    }
-}
-
 /* The caller reads the remaining output, and then the end of the file. */
 static void end(struct relay *relay)
 {
@@ -87,7 +77,7 @@ static void end(struct relay *relay)
     if (relay->stream != NULL) {
         stream_close(relay->stream);
     }
-    wake(relay);
+    own_wake(&relay->poll);
 }
 
 static size_t waiting_bytes(const struct relay *relay)
@@ -128,7 +118,7 @@ static void settle(struct relay *relay, enum err err)
     } else if (err != ERR_OK) {
         end(relay);
     } else if (relay->output.len != 0) {
-        wake(relay);
+        own_wake(&relay->poll);
     }
 }
 
@@ -373,14 +363,7 @@ static void relay_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info 
 {
     struct relay *relay = relay_of(fi);
     (void)nodeid;
-    if (handle != NULL) {
-        if (relay->poll != NULL) {
-            fuse_pollhandle_destroy(relay->poll);
-        }
-        relay->poll = handle;
-    }
-    bool is_ready = relay->output.len != 0 || relay->has_ended;
-    (void)fuse_reply_poll(req, is_ready ? POLLIN | POLLRDNORM : 0);
+    own_reply_poll(req, handle, relay->output.len != 0 || relay->has_ended, &relay->poll);
 }
 
 static void relay_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)

@@ -6,25 +6,14 @@
 
 #include <sys/param.h>
 
+#include "fs/mount/base/timer.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/rights.h"
-
-#define NS_PER_S 1000000000
 
 /* The value of st_blksize. It must not be much larger, because gdbm uses st_blksize as its page size. The four pages of
  * an empty gdbm database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python
  * writes text in pieces of this size. cp(1) writes at least 128 KiB at a time anyway. */
 #define BLOCK_BYTES (16 * 1024)
-
-static struct timespec timespec_of(int64_t ns)
-{
-    struct timespec time = {.tv_sec = ns / NS_PER_S, .tv_nsec = ns % NS_PER_S};
-    if (time.tv_nsec < 0) {
-        time.tv_nsec += NS_PER_S;
-        time.tv_sec--;
-    }
-    return time;
-}
 
 /* Permission bits. A plain node shown as a directory gets search permission where it has read permission. The data
  * file of a directory is never executable. */

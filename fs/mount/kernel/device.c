@@ -46,6 +46,13 @@
 #define NOTIFY_INC_EPOCH            8
 #define SETATTR_KILL_SUIDGID        (1u << 11) /* FATTR_KILL_SUIDGID */
 
+enum init {
+    INIT_AWAITED,
+    INIT_DIFFERS,  /* our reply differs from that of the previous process */
+    INIT_ANSWERED, /* users.serving is still to be called */
+    INIT_DONE,
+};
+
 struct device {
     struct mount *mount;
     struct device_users users;
@@ -53,7 +60,6 @@ struct device {
     struct fuse_session *session;
     int fd;
     bool polled;
-    bool ready;     /* INIT has just been answered */
     unsigned minor; /* minor device number of the mount */
     uv_poll_t poll;
     struct fuse_in_header *request; /* the current request; has DEVICE_REQUEST_BYTES */
@@ -62,19 +68,16 @@ struct device {
     uint64_t init_unique;
     uint32_t init_flags;
     uint32_t init_flags2;
-    bool init_answered;
+    enum init init;
 
     /* True if the FUSE connection was inherited from the previous process. */
     bool is_inherited;
-    bool init_differs; /* our INIT reply differs from that of the previous process */
     struct process old_workers[HANDOVER_WORKERS_MAX];
 
-    struct opened *opened;
+    struct opened opened;
     struct latency latency;
-    bool kill_privilege;       /* the current request asks to clear suid and sgid */
-    struct statx_asked *statx; /* STATX requests not answered yet */
-    uint64_t unique;           /* id of the current request */
-    uint64_t stream_unique;    /* id of an OPEN whose reply gets FOPEN_STREAM */
+    bool kill_privilege;    /* the current request asks to clear suid and sgid */
+    uint64_t stream_unique; /* id of an OPEN whose reply gets FOPEN_STREAM */
 };
 
 /* ---- inspecting and patching messages ---- */
@@ -158,7 +161,7 @@ static ssize_t read_request(struct device *device)
     }
     int result = is_old_worker(device, (pid_t)header->pid)
                      ? -EIO
-                     : opened_request(device->opened, device->request, (size_t)got);
+                     : opened_request(&device->opened, device->request, (size_t)got);
     if (result == OPENED_PASS) {
         return got;
     }
@@ -185,16 +188,16 @@ static void process_request(struct device *device, size_t len)
 {
     struct fuse_in_header *header = device->request;
     size_t body_len = len - sizeof *header;
+    latency_begin(&device->latency, header->opcode == FUSE_TMPFILE ? FUSE_CREATE : header->opcode,
+                  header->unique);
     if (header->opcode == FUSE_INIT) {
         note_init(device, header, body_len);
     } else if (header->opcode == FUSE_TMPFILE) {
         /* Handle it as a CREATE. The handler recognizes it by the name TMPFILE_NAME, which the kernel sends. */
         header->opcode = FUSE_CREATE;
     } else if (header->opcode == OPCODE_STATX) {
-        statx_ask(&device->statx, header, device->users.birth_ns(device->mount, header->nodeid));
+        header->opcode = FUSE_GETATTR;
     }
-    device->unique = header->unique;
-    latency_begin(&device->latency, header->opcode, header->unique);
     device->kill_privilege = asks_to_kill_privilege(header->opcode, header + 1, body_len);
     device->mount->requests += header->opcode != FUSE_FORGET &&
                                header->opcode != FUSE_BATCH_FORGET &&
@@ -218,8 +221,9 @@ static ssize_t write_init(struct device *device, const struct iovec *iov)
     struct fuse_init_in *saved = saved_init(device);
     /* The kernel already got its INIT reply from the previous process, so only compare the flags. */
     if (device->is_inherited) {
-        device->init_differs =
+        bool differs =
             out.flags != saved->flags || out.flags2 != (saved->flags2 & ~FUSE_2_HAS_RESEND);
+        device->init = differs ? INIT_DIFFERS : INIT_ANSWERED;
         return (ssize_t)(iov[0].iov_len + iov[1].iov_len);
     }
     /* Save the negotiated flags in the copy of INIT, so that the next process negotiates the same flags. */
@@ -233,19 +237,20 @@ static ssize_t write_answer(struct device *device, const struct iovec *iov, int 
 {
     const struct fuse_out_header *header = iov[0].iov_base;
     size_t body_len = count == 2 ? iov[1].iov_len : 0;
-    ssize_t written = 0;
-    if (statx_answer(&device->statx, device->fd, iov, count, &written)) {
-        return written;
+    if (latency_answered(&device->latency, header->unique) == OPCODE_STATX &&
+        body_len == sizeof(struct fuse_attr_out)) {
+        const struct fuse_attr_out *out = iov[1].iov_base;
+        return statx_write(device->fd, header->unique, out,
+                           device->users.birth_ns(device->mount, out->attr.ino));
     }
     if (header->unique == device->stream_unique && body_len == sizeof(struct fuse_open_out)) {
         device->stream_unique = 0;
         struct fuse_open_out *out = iov[1].iov_base;
         out->open_flags |= FOPEN_STREAM; /* libfuse 3.14 does not know this flag. */
     }
-    if (!device->init_answered && header->unique == device->init_unique && header->error == 0 &&
-        body_len == sizeof(struct fuse_init_out)) {
-        device->init_answered = true;
-        device->ready = true;
+    if (device->init == INIT_AWAITED && header->unique == device->init_unique &&
+        header->error == 0 && body_len == sizeof(struct fuse_init_out)) {
+        device->init = INIT_ANSWERED;
         return write_init(device, iov);
     }
     return intercept_bypass(device->fd, iov, count);
@@ -260,14 +265,13 @@ static ssize_t on_write(void *arg, const struct iovec *iov, int count)
         return intercept_bypass(device->fd, iov, count);
     }
     /* The INIT that a new process repeats shows programs nothing. The replay still needs the earlier value. */
-    if (device->mount->client != NULL && device->init_answered) {
+    if (device->mount->client != NULL && device->init != INIT_AWAITED) {
         device->mount->handover->head->zxid_seen = client_zxid_seen(device->mount->client);
     }
-    opened_answer(device->opened, iov, count);
+    opened_answer(&device->opened, iov, count);
     ssize_t written = write_answer(device, iov, count);
     int error = errno;
-    opened_answered(device->opened, unique, written >= 0);
-    latency_answered(&device->latency, unique);
+    opened_answered(&device->opened, unique, written >= 0);
     errno = error;
     return written;
 }
@@ -325,7 +329,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
         }
         process_request(device, (size_t)got);
         /* The first request is INIT. A mount that has not seen its reply would miss all other replies too. */
-        if (!device->init_answered) {
+        if (device->init == INIT_AWAITED) {
             refuse_libfuse(device);
             return;
         }
@@ -333,8 +337,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             device_stop(device);
             return;
         }
-        if (device->ready) {
-            device->ready = false;
+        if (device->init == INIT_ANSWERED) {
+            device->init = INIT_DONE;
             device->users.serving(device->users.arg);
         }
     }
@@ -391,7 +395,7 @@ static enum err repeat_init(struct device *device)
         memcpy(device->request, head->init, head->init_bytes);
         process_request(device, head->init_bytes);
     }
-    if (!device->ready || device->init_differs) {
+    if (device->init != INIT_ANSWERED) {
         log_warn("device", "disagrees", "%s",
                  "cannot take over the FUSE connection of an earlier version");
         return ERR_INVALID;
@@ -436,7 +440,7 @@ enum err device_resume(struct device *device)
     if (!notify(device, DEVICE_NOTIFY_RESEND) && errno != ENODEV) {
         return ERR_IO;
     }
-    device->ready = false;
+    device->init = INIT_DONE;
     device->users.serving(device->users.arg);
     return poll_begin(device);
 }
@@ -448,7 +452,7 @@ int device_descriptor(const struct device *device)
 
 bool device_is_idle(const struct device *device)
 {
-    return opened_is_idle(device->opened);
+    return opened_is_idle(&device->opened);
 }
 
 /* Takes over the inherited connection, or mounts a new one. */
@@ -512,9 +516,8 @@ static void device_free(struct device *device)
     for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
         process_close(&device->old_workers[i]);
     }
-    opened_free(device->opened);
+    opened_done(&device->opened);
     latency_done(&device->latency);
-    statx_done(&device->statx);
     free(device->request);
     free(device);
 }
@@ -528,17 +531,14 @@ enum err device_open(struct mount *mount, const struct device_users *users, stru
     device->mount = mount;
     device->users = *users;
     device->error = error;
+    device->opened.handover = mount->handover;
     device->is_inherited = users->descriptor >= 0;
     for (size_t i = 0; device->is_inherited && i < HANDOVER_WORKERS_MAX; i++) {
         device->old_workers[i] = process_open(mount->handover->head->workers[i]);
     }
     mount->device = device;
     device->request = malloc(DEVICE_REQUEST_BYTES);
-    enum err err =
-        device->request != NULL ? opened_new(mount->handover, &device->opened) : ERR_MEMORY;
-    if (err == ERR_OK) {
-        err = open_session(device, error);
-    }
+    enum err err = device->request != NULL ? open_session(device, error) : ERR_MEMORY;
     if (err != ERR_OK) {
         mount->device = NULL;
         device_free(device);
@@ -628,7 +628,12 @@ bool device_kills_privilege(const struct device *device)
     return device->kill_privilege;
 }
 
+bool device_lists_attrs(const struct device *device)
+{
+    return device->request->opcode == FUSE_READDIRPLUS;
+}
+
 void device_mark_stream(struct device *device)
 {
-    device->stream_unique = device->unique;
+    device->stream_unique = device->request->unique;
 }

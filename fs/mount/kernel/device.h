@@ -28,8 +28,8 @@ struct latency;
 /* Callbacks and parameters of the device. */
 struct device_users {
     const struct fuse_lowlevel_ops *operations; /* userdata is the mount */
-    /* Returns the birth time of the node with this nodeid, or 0 if it is unknown. */
-    int64_t (*birth_ns)(struct mount *mount, uint64_t nodeid);
+    /* Returns the birth time of the node with this st_ino, or 0 if it is unknown. */
+    int64_t (*birth_ns)(struct mount *mount, uint64_t st_ino);
     void (*serving)(void *arg); /* INIT is done: requests are served */
     void (*failed)(void *arg);  /* INIT has failed; the `error` of device_open says why */
     void (*ended)(void *arg);   /* the kernel has released the mount */
@@ -84,3 +84,6 @@ void device_mark_stream(struct device *device);
 
 /* True if the current request asks to clear suid and sgid. */
 bool device_kills_privilege(const struct device *device);
+
+/* True if the current request is a READDIRPLUS. */
+bool device_lists_attrs(const struct device *device);

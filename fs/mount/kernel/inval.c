@@ -30,6 +30,7 @@
 #include "common/limits.h"
 #include "common/logging.h"
 #include "common/table.h"
+#include "fs/mount/base/timer.h"
 
 /* Maximum number of queued names. */
 #define NAMES_WAITING_MAX 4096u
@@ -108,9 +109,7 @@ static void queue_wait(struct queue *queue)
         CHECK(pthread_cond_wait(&queue->arrived, &queue->mutex) == 0);
         return;
     }
-    uint64_t until_ms = first->due_ms;
-    const struct timespec until = {.tv_sec = (time_t)(until_ms / 1000),
-                                   .tv_nsec = (long)(until_ms % 1000) * 1000000};
+    const struct timespec until = timespec_of((int64_t)first->due_ms * 1000000);
     int result = pthread_cond_clockwait(&queue->arrived, &queue->mutex, CLOCK_MONOTONIC, &until);
     CHECK(result == 0 || result == ETIMEDOUT);
 }
@@ -293,9 +292,9 @@ static enum err queue_put(struct queue *queue, const struct item *like, size_t c
     return err;
 }
 
-/* Returns the highest number N such that all items up to N have taken effect. */
-static uint64_t queue_done(struct queue *queue)
+uint64_t inval_inodes_done(struct inval *inval)
 {
+    struct queue *queue = &inval->inodes;
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
     uint64_t first = queue->items != NULL ? queue->items->number : queue->last_number + 1;
     if (queue->running != NULL) {
@@ -424,11 +423,6 @@ void inval_inode_forget(struct inval *inval, uint64_t nodeid)
 uint64_t inval_inodes_queued(const struct inval *inval)
 {
     return inval->inodes.last_number; /* Only the event loop thread changes this field. */
-}
-
-uint64_t inval_inodes_done(struct inval *inval)
-{
-    return queue_done(&inval->inodes);
 }
 
 bool inval_inode_waits(struct inval *inval, uint64_t nodeid)

@@ -5,6 +5,7 @@
  */
 #include "fs/mount/kernel/latency.h"
 
+#include "fs/mount/kernel/statx.h"
 #include <linux/fuse.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -62,13 +63,17 @@ void latency_done(struct latency *latency)
     }
 }
 
-void latency_begin(struct latency *latency, uint32_t kind, uint64_t unique)
+void latency_begin(struct latency *latency, uint32_t opcode, uint64_t unique)
 {
-    kind = kind == FUSE_RENAME2 ? FUSE_RENAME : kind;
-    bool is_known = kind < LATENCY_KINDS && names[kind] != NULL;
+    uint32_t kind = opcode == FUSE_RENAME2   ? FUSE_RENAME
+                    : opcode == OPCODE_STATX ? FUSE_GETATTR
+                                             : opcode;
+    bool is_known = latency_name(kind) != NULL;
 
-    latency->current = (struct latency_request){
-        .unique = is_known ? unique : 0, .kind = kind, .since_ns = is_known ? uv_hrtime() : 0};
+    latency->current = (struct latency_request){.unique = is_known ? unique : 0,
+                                                .opcode = opcode,
+                                                .kind = kind,
+                                                .since_ns = is_known ? uv_hrtime() : 0};
 }
 
 void latency_end(struct latency *latency)
@@ -90,7 +95,7 @@ static void count_answered(struct latency *latency, const struct latency_request
     histogram_add(&latency->kinds[request->kind].time, (uv_hrtime() - request->since_ns) / 1000);
 }
 
-void latency_answered(struct latency *latency, uint64_t unique)
+uint32_t latency_answered(struct latency *latency, uint64_t unique)
 {
     struct latency_request *waiting = NULL;
 
@@ -98,13 +103,15 @@ void latency_answered(struct latency *latency, uint64_t unique)
         count_answered(latency, &latency->current);
         latency->kinds[latency->current.kind].from_memory++;
         latency->current.unique = 0;
-        return;
+        return latency->current.opcode;
     }
     HASH_FIND(hh, latency->waiting, &unique, sizeof unique, waiting);
+    uint32_t opcode = waiting != NULL ? waiting->opcode : 0;
     if (waiting != NULL) {
         count_answered(latency, waiting);
         waiting_free(latency, waiting);
     }
+    return opcode;
 }
 
 const struct latency_kind *latency_of(const struct latency *latency, uint32_t kind)

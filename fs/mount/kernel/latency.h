@@ -20,7 +20,8 @@ struct latency_kind {
 struct latency_request {
     uint64_t unique; /* the kernel's number of the request */
     uint64_t since_ns;
-    uint32_t kind;
+    uint32_t opcode;
+    uint32_t kind; /* the opcode under which the request is counted */
     UT_hash_handle hh;
 };
 
@@ -35,10 +36,11 @@ struct latency {
 void latency_done(struct latency *latency);
 
 /* Call before the handler of a request runs. */
-void latency_begin(struct latency *latency, uint32_t kind, uint64_t unique);
+void latency_begin(struct latency *latency, uint32_t opcode, uint64_t unique);
 /* Call after the handler has returned. An unanswered request then counts as waiting. */
 void latency_end(struct latency *latency);
-void latency_answered(struct latency *latency, uint64_t unique);
+/* Returns the opcode of the request, or 0 if it was not counted. */
+uint32_t latency_answered(struct latency *latency, uint64_t unique);
 
 /* Returns NULL if no request of this kind has been answered. */
 const struct latency_kind *latency_of(const struct latency *latency, uint32_t kind);

@@ -86,14 +86,17 @@ char *mountpoint_find(const char *path)
     return absolute;
 }
 
-void mountpoint_detach_dead(const char *path)
+/* stat(2) cannot detect a dead mount, because the kernel may still have the root's attributes cached. */
+bool mountpoint_is_dead(const char *path)
 {
     struct statvfs found;
+    return statvfs(path, &found) != 0 && (errno == ENOTCONN || errno == ECONNABORTED);
+}
+
+void mountpoint_detach_dead(const char *path)
+{
     char *absolute = mountpoint_find(path);
-    /* Use statvfs(3). stat(2) cannot detect a dead mount, because the kernel may still have the root's attributes
-     * cached. */
-    if (absolute != NULL && statvfs(absolute, &found) != 0 &&
-        (errno == ENOTCONN || errno == ECONNABORTED)) {
+    if (absolute != NULL && mountpoint_is_dead(absolute)) {
         mountpoint_detach(absolute, true /* force */);
     }
     free(absolute);

@@ -30,6 +30,9 @@ void mountpoint_explain_failure(const char *path, struct buffer *error);
  * caller frees the result. */
 char *mountpoint_find(const char *path);
 
+/* True if the mount's process is gone, but the mount has not been unmounted. */
+bool mountpoint_is_dead(const char *path);
+
 /* Unmounts a dead mount of ours on this path, if there is one. */
 void mountpoint_detach_dead(const char *path);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tracks open files, their locks and requests in flight. The record of an open file lasts from its OPEN to the reply to
+ * Tracks open files and requests in flight. The record of an open file lasts from its OPEN to the reply to
  * its RELEASE.
  */
 #include "fs/mount/kernel/opened.h"
@@ -11,49 +11,20 @@
 #include <stdlib.h>
 #include <sys/xattr.h>
 
-#include <utlist.h>
-
 #include "common/table.h"
-#include "fs/mount/base/mount.h"
 #include "fs/mount/kernel/statx.h"
 
 #define UNIQUE_RESENT (1ull << 63)
 
 #define FLAG_EXCHANGE (1u << 1) /* of renameat2(2) */
 
-/* A request that is not yet answered: the OPEN or RELEASE of a file, a lock, or a change of names or attributes. */
+/* A request that is not yet answered: the OPEN or RELEASE of a file, or a change of names or attributes. */
 struct request {
     uint64_t unique;
     UT_hash_handle hh;
     struct handover_file *file; /* the file that the request opens or releases, or NULL */
     bool is_release;
-    struct handover_file *locks; /* the file that the request locks, or NULL */
-    uint64_t lock_owner;
 };
-
-/* Records that an owner holds locks that were taken through this open file. */
-struct held_lock {
-    struct held_lock *prev;
-    struct held_lock *next;
-    struct handover_file *file;
-    uint64_t owner; /* the kernel's lock owner: a process, or for flock(2) the open file */
-};
-
-struct opened {
-    struct handover *handover;
-    struct request *requests;
-    struct held_lock *held_locks;
-};
-
-enum err opened_new(struct handover *handover, struct opened **out)
-{
-    *out = calloc(1, sizeof **out);
-    if (*out == NULL) {
-        return ERR_MEMORY;
-    }
-    (*out)->handover = handover;
-    return ERR_OK;
-}
 
 static void request_end(struct opened *opened, struct request *request)
 {
@@ -61,21 +32,11 @@ static void request_end(struct opened *opened, struct request *request)
     free(request);
 }
 
-static void held_lock_free(struct opened *opened, struct held_lock *held)
+void opened_done(struct opened *opened)
 {
-    DL_DELETE(opened->held_locks, held);
-    free(held);
-}
-
-void opened_free(struct opened *opened)
-{
-    while (opened != NULL && opened->requests != NULL) {
+    while (opened->requests != NULL) {
         request_end(opened, opened->requests);
     }
-    while (opened != NULL && opened->held_locks != NULL) {
-        held_lock_free(opened, opened->held_locks);
-    }
-    free(opened);
 }
 
 /* Returns OPENED_PASS, or -ENOMEM. */
@@ -141,63 +102,6 @@ static uint64_t *file_number_in(const struct fuse_in_header *header, void *body)
     }
 }
 
-/* ---- locks ----
- *
- * The record of an open file says whether it has locks. The locks are lost if the mount process is killed, and the next
- * process must then refuse to serve that file. */
-
-static void lock_taken(struct opened *opened, const struct request *request)
-{
-    request->locks->locked = 1;
-    for (const struct held_lock *other = opened->held_locks; other != NULL; other = other->next) {
-        if (other->file == request->locks && other->owner == request->lock_owner) {
-            return;
-        }
-    }
-    struct held_lock *held = malloc(sizeof *held);
-    if (held != NULL) { /* If malloc fails, the file counts as locked until it is closed. */
-        *held = (struct held_lock){.file = request->locks, .owner = request->lock_owner};
-        DL_PREPEND(opened->held_locks, held);
-    }
-}
-
-/* Returns a lock that was taken through this open file, or NULL. */
-static struct held_lock *held_lock_of(const struct opened *opened, const struct handover_file *file)
-{
-    struct held_lock *held = NULL;
-    DL_SEARCH_SCALAR(opened->held_locks, held, file, file);
-    return held;
-}
-
-/* Forgets all locks of this owner on a node, whichever open file they were taken through. */
-static void locks_freed(struct opened *opened, uint64_t nodeid, uint64_t owner)
-{
-    struct held_lock *held = NULL;
-    struct held_lock *next = NULL;
-    DL_FOREACH_SAFE(opened->held_locks, held, next)
-    {
-        struct handover_file *file = held->file;
-        bool is_same_node = ((file->nodeid ^ nodeid) & ~NODEID_SLOT_BITS) == 0;
-        if (is_same_node && held->owner == owner) {
-            held_lock_free(opened, held);
-            file->locked = held_lock_of(opened, file) != NULL ? 1 : 0;
-        }
-    }
-}
-
-static void file_closed(struct opened *opened, struct handover_file *file)
-{
-    struct held_lock *held = NULL;
-    struct held_lock *next = NULL;
-    DL_FOREACH_SAFE(opened->held_locks, held, next)
-    {
-        if (held->file == file) {
-            held_lock_free(opened, held);
-        }
-    }
-    handover_file_free(opened->handover, file);
-}
-
 /* ---- requests that may be resent ---- */
 
 /* True if the request would fail when executed a second time. */
@@ -226,33 +130,6 @@ static bool must_not_repeat(uint32_t opcode, const void *body, size_t len)
     return false;
 }
 
-/* Tracks the effect of a request on an open file and its locks. Returns OPENED_PASS, or -ENOMEM. */
-static int track(struct opened *opened, const struct fuse_in_header *header,
-                 struct handover_file *file)
-{
-    const struct fuse_lk_in *lock = (const void *)(header + 1);
-    const struct fuse_flush_in *flush = (const void *)(header + 1);
-    bool is_lock = header->opcode == FUSE_SETLK || header->opcode == FUSE_SETLKW;
-    if (header->opcode == FUSE_RELEASE) {
-        /* If memory runs out, the mount keeps the file open forever, because the kernel does not retry a RELEASE. */
-        return request_add(
-            opened, (struct request){.unique = header->unique, .file = file, .is_release = true});
-    }
-    if (is_lock && lock->lk.type != F_UNLCK) {
-        return request_add(
-            opened,
-            (struct request){.unique = header->unique, .locks = file, .lock_owner = lock->owner});
-    }
-    if (is_lock && lock->lk.start == 0 && lock->lk.end >= INT64_MAX) {
-        /* Only an unlock of the whole range is certain to release all of the owner's locks. */
-        locks_freed(opened, header->nodeid, lock->owner);
-    } else if (header->opcode == FUSE_FLUSH) {
-        /* Closing a file releases the process's locks on it. */
-        locks_freed(opened, header->nodeid, flush->lock_owner);
-    }
-    return OPENED_PASS;
-}
-
 /* Replaces the file number in the request with the address of the handle. The return value is that of
  * opened_request. */
 static int translate(struct opened *opened, const struct fuse_in_header *header, uint64_t *number)
@@ -263,12 +140,17 @@ static int translate(struct opened *opened, const struct fuse_in_header *header,
         *number <= handover->head->file_count ? &handover->files[*number - 1] : NULL;
     if (file == NULL || file->nodeid == 0 || file->handle_address == 0) {
         if (is_release && file != NULL && file->nodeid != 0) {
-            file_closed(opened, file);
+            handover_file_free(handover, file);
         }
         return is_release ? 0 : -EIO;
     }
     *number = file->handle_address;
-    return track(opened, header, file);
+    handover->requested = file;
+    /* If memory runs out, the mount keeps the file open forever, because the kernel does not retry a RELEASE. */
+    return is_release ? request_add(opened, (struct request){.unique = header->unique,
+                                                             .file = file,
+                                                             .is_release = true})
+                      : OPENED_PASS;
 }
 
 int opened_request(struct opened *opened, void *message, size_t len)
@@ -306,11 +188,7 @@ int opened_request(struct opened *opened, void *message, size_t len)
 
 bool opened_is_idle(const struct opened *opened)
 {
-    const struct request *request = opened->requests;
-    while (request != NULL && request->locks != NULL) {
-        request = request->hh.next; /* A lock request can go on waiting in the next process. */
-    }
-    return request == NULL;
+    return opened->requests == NULL;
 }
 
 static struct request *request_find(struct opened *opened, uint64_t unique)
@@ -329,9 +207,6 @@ void opened_answer(struct opened *opened, const struct iovec *iov, int count)
         /* The outcome is unknown. The previous process might have executed the request already, which would explain
          * this error. */
         header->error = -ETIMEDOUT;
-    }
-    if (request != NULL && request->locks != NULL && header->error == 0) {
-        lock_taken(opened, request);
     }
     if (request == NULL || request->file == NULL || request->is_release || header->error != 0 ||
         count != 2 || iov[1].iov_len < sizeof(struct fuse_open_out)) {
@@ -360,7 +235,7 @@ void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered)
     }
     if (request->file != NULL &&
         (request->is_release || !is_delivered || request->file->handle_address == 0)) {
-        file_closed(opened, request->file);
+        handover_file_free(opened->handover, request->file);
     }
     request_end(opened, request);
 }

@@ -10,14 +10,15 @@
 
 #include <sys/uio.h>
 
-#include "common/err.h"
 #include "fs/mount/base/handover.h"
 
-struct opened;
+/* Starts zeroed, except for `handover`. */
+struct opened {
+    struct handover *handover;
+    struct request *requests;
+};
 
-/* `handover` must outlive *out. Fails with ERR_MEMORY. */
-enum err opened_new(struct handover *handover, struct opened **out);
-void opened_free(struct opened *opened);
+void opened_done(struct opened *opened);
 
 #define OPENED_PASS 1
 

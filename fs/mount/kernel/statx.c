@@ -1,18 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Converts STATX requests to GETATTR, and their replies back.
+ * Converts the reply to a GETATTR into one to a STATX.
  */
 #include "fs/mount/kernel/statx.h"
 
 #include <linux/fuse.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-#include "common/table.h"
+#include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/intercept.h"
-
-#define NS_PER_S 1000000000
 
 /* The reply. The kernel's struct fuse_statx has the layout of struct statx. */
 struct statx_out {
@@ -23,44 +20,15 @@ struct statx_out {
     struct statx stat;
 };
 
-/* A request that has not been answered. */
-struct statx_asked {
-    UT_hash_handle hh;
-    uint64_t unique;
-    int64_t birth_ns;
-};
-
-void statx_ask(struct statx_asked **asked, struct fuse_in_header *header, int64_t birth_ns)
-{
-    struct statx_asked *request = calloc(1, sizeof *request);
-    if (request == NULL) {
-        return;
-    }
-    request->unique = header->unique;
-    request->birth_ns = birth_ns;
-    HASH_ADD(hh, *asked, unique, sizeof request->unique, request);
-    if (request->hh.tbl == NULL) {
-        free(request);
-        return;
-    }
-    header->opcode = FUSE_GETATTR;
-}
-
 static struct statx_timestamp time_of(uint64_t seconds, uint32_t ns)
 {
     return (struct statx_timestamp){.tv_sec = (int64_t)seconds, .tv_nsec = ns};
 }
 
-static struct statx_timestamp birth_of(int64_t ns)
-{
-    int64_t rest = ns % NS_PER_S;
-    rest = rest < 0 ? rest + NS_PER_S : rest;
-    return time_of((uint64_t)((ns - rest) / NS_PER_S), (uint32_t)rest);
-}
-
 static struct statx_out convert(const struct fuse_attr_out *known, int64_t birth_ns)
 {
     const struct fuse_attr *attr = &known->attr;
+    const struct timespec birth = timespec_of(birth_ns);
     return (struct statx_out){
         .valid = known->attr_valid,
         .valid_nsec = known->attr_valid_nsec,
@@ -74,7 +42,7 @@ static struct statx_out convert(const struct fuse_attr_out *known, int64_t birth
                  .stx_size = attr->size,
                  .stx_blocks = attr->blocks,
                  .stx_atime = time_of(attr->atime, attr->atimensec),
-                 .stx_btime = birth_of(birth_ns),
+                 .stx_btime = time_of((uint64_t)birth.tv_sec, (uint32_t)birth.tv_nsec),
                  .stx_ctime = time_of(attr->ctime, attr->ctimensec),
                  .stx_mtime = time_of(attr->mtime, attr->mtimensec),
                  .stx_rdev_major = major(attr->rdev),
@@ -82,37 +50,11 @@ static struct statx_out convert(const struct fuse_attr_out *known, int64_t birth
     };
 }
 
-bool statx_answer(struct statx_asked **asked, int fd, const struct iovec *iov, int count,
-                  ssize_t *out_written)
+ssize_t statx_write(int fd, uint64_t unique, const struct fuse_attr_out *known, int64_t birth_ns)
 {
-    const struct fuse_out_header *header = iov[0].iov_base;
-    struct statx_asked *request = NULL;
-    HASH_FIND(hh, *asked, &header->unique, sizeof header->unique, request);
-    if (request == NULL) {
-        return false;
-    }
-    int64_t birth_ns = request->birth_ns;
-    HASH_DEL(*asked, request);
-    free(request);
-    if (count != 2 || iov[1].iov_len != sizeof(struct fuse_attr_out)) {
-        return false; /* an error */
-    }
-    struct statx_out out = convert(iov[1].iov_base, birth_ns);
-    struct fuse_out_header longer = *header;
-    longer.len = (uint32_t)(sizeof longer + sizeof out);
-    const struct iovec parts[] = {{.iov_base = &longer, .iov_len = sizeof longer},
+    struct statx_out out = convert(known, birth_ns);
+    struct fuse_out_header header = {.len = sizeof header + sizeof out, .unique = unique};
+    const struct iovec parts[] = {{.iov_base = &header, .iov_len = sizeof header},
                                   {.iov_base = &out, .iov_len = sizeof out}};
-    *out_written = intercept_bypass(fd, parts, 2);
-    return true;
-}
-
-void statx_done(struct statx_asked **asked)
-{
-    struct statx_asked *request = NULL;
-    struct statx_asked *next = NULL;
-    HASH_ITER(hh, *asked, request, next)
-    {
-        HASH_DEL(*asked, request);
-        free(request);
-    }
+    return intercept_bypass(fd, parts, 2);
 }

@@ -8,7 +8,6 @@
 #include "fs/mount/locks/lease.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -16,15 +15,13 @@
 
 #include "common/check.h"
 #include "common/logging.h"
+#include "fs/mount/base/timer.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/tasks/task.h"
-
-#define MS_PER_S  1000u
-#define NS_PER_MS 1000000u
 
 /* A time in the past, which makes the timer fire in the next turn of the loop. */
 #define AT_ONCE_MS 1u
@@ -54,8 +51,7 @@ bool lease_is_needed(const struct mount *mount)
 /* Uses a timerfd, because the lease's clock keeps running during suspend and the loop's clock does not. */
 static void timer_set(struct mount *mount, uint64_t at_ms)
 {
-    const struct itimerspec at = {.it_value = {.tv_sec = (time_t)(at_ms / MS_PER_S),
-                                               .tv_nsec = (long)(at_ms % MS_PER_S * NS_PER_MS)}};
+    const struct itimerspec at = {.it_value = timespec_of((int64_t)at_ms * 1000000)};
     CHECK(timerfd_settime(mount->lease->fd, TFD_TIMER_ABSTIME, &at, NULL) == 0);
 }
 

@@ -69,8 +69,11 @@ static void detach(struct owned *owned)
     }
 }
 
-static void owned_free(struct mount *mount, struct owned *owned)
+void lifetime_drop(struct mount *mount, struct owned *owned)
 {
+    if (owned == NULL) {
+        return;
+    }
     struct inode *inode = owned->inode;
     detach(owned);
     free(owned);
@@ -118,7 +121,7 @@ static void send_removals(struct mount *mount)
             return;
         }
         lifetimes->removals++;
-        owned_free(mount, lifetimes->ending);
+        lifetime_drop(mount, lifetimes->ending);
     }
 }
 
@@ -149,11 +152,6 @@ void lifetime_closed(struct mount *mount, struct handle *handle)
     }
 }
 
-void lifetime_forget(struct mount *mount, struct inode *inode)
-{
-    lifetime_drop(mount, inode->owned);
-}
-
 /* It is harmless if the mount has already handled this removal. That happens if the replica has promised to report
  * changes of the node, because it then sends the removal event before it answers the operation. */
 void lifetime_removed(struct mount *mount, uint64_t ino)
@@ -161,7 +159,7 @@ void lifetime_removed(struct mount *mount, uint64_t ino)
     struct inode *inode = ino != 0 ? inode_find(mount, ino) : NULL;
     if (inode != NULL) {
         removed_note(mount, inode);
-        lifetime_forget(mount, inode);
+        lifetime_drop(mount, inode->owned);
     }
 }
 
@@ -171,16 +169,9 @@ void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *na
     DL_FOREACH2(mount->lifetimes->living, owned, next)
     {
         if (inode_is_named(owned->inode, parent, name, name_len)) {
-            owned_free(mount, owned);
+            lifetime_drop(mount, owned);
             return;
         }
-    }
-}
-
-void lifetime_drop(struct mount *mount, struct owned *owned)
-{
-    if (owned != NULL) {
-        owned_free(mount, owned);
     }
 }
 
@@ -252,7 +243,7 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
     }
     if (inode->attr.owner == 0 || inode->gone || inode->owned != NULL) {
         /* The node needs no tracking, for example because it is removed with an enclosing ephemeral directory. */
-        owned_free(mount, owned);
+        lifetime_drop(mount, owned);
         return;
     }
     inode_ref(inode);
@@ -290,11 +281,11 @@ static uint64_t forget_all(struct mount *mount)
 {
     uint64_t count = 0;
     while (mount->lifetimes->living != NULL) {
-        owned_free(mount, mount->lifetimes->living);
+        lifetime_drop(mount, mount->lifetimes->living);
         count++;
     }
     while (mount->lifetimes->ending != NULL) {
-        owned_free(mount, mount->lifetimes->ending);
+        lifetime_drop(mount, mount->lifetimes->ending);
     }
     return count;
 }

@@ -41,10 +41,6 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 /* Removes the node that the handle owns. Call when the handle is closed or dead. */
 void lifetime_closed(struct mount *mount, struct handle *handle);
 
-/* Stops watching the owner of a node that is gone. If the node had an owner, this function drops a reference to the
- * inode. That might free the inode. */
-void lifetime_forget(struct mount *mount, struct inode *inode);
-
 /* Call when a local operation has removed the node `ino`. Does nothing if `ino` is 0. */
 void lifetime_removed(struct mount *mount, uint64_t ino);
 
@@ -53,7 +49,7 @@ void lifetime_removed(struct mount *mount, uint64_t ino);
 void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *name,
                             size_t name_len);
 
-/* Frees the lifetime that was chosen for a node whose creation failed. `owned` may be NULL. */
+/* Frees the lifetime of a node that is gone, or whose creation failed. This might free the inode. `owned` may be NULL. */
 void lifetime_drop(struct mount *mount, struct owned *owned);
 
 /* Call when the session has ended; the ensemble has removed its nodes. */

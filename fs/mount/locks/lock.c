@@ -150,7 +150,7 @@ static void reply_granted(struct task *task)
         return;
     }
     if (!status.lease_valid) {
-        return; /* lock_attached queries the ticket again. */
+        return; /* The ticket is queried again after the attach. */
     }
     struct release *noted = note_of(lock);
     /* The note is missing if a close by another thread has released the lock. */
@@ -159,6 +159,8 @@ static void reply_granted(struct task *task)
         noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
         noted->fence = lock->zxid;
         noted->lock.holder = lock->wanted.holder;
+        noted->record = lock->record;
+        owner_record(task->handle, noted);
         lease_watch(task->mount);
     }
     task_reply_ok(task);
@@ -283,11 +285,6 @@ void lock_query_tickets(struct mount *mount, bool only_due)
             query_ticket(lock);
         }
     }
-}
-
-void lock_attached(struct mount *mount)
-{
-    lock_query_tickets(mount, false /* only_due */);
 }
 
 /* ---- sending a lock request ---- */
@@ -452,6 +449,7 @@ static struct lock_task *lock_task_new(fuse_req_t req, const struct fuse_file_in
     struct lock_task *lock = task_new_for_file(req, fi, sizeof *lock);
     if (lock != NULL) {
         lock->wanted = *wanted;
+        lock->record = lock->task.mount->handover->requested;
         lock->task.ended = ended;
         DL_APPEND2(lock->task.mount->locks->tasks, lock, previous, next);
     }
@@ -526,19 +524,6 @@ static void check_names(struct task *task)
     }
 }
 
-static void synced(struct task *task, enum err err, const Wire__Answer *answer)
-{
-    (void)answer;
-    if (err != ERR_OK) {
-        /* ERR_TIMEOUT would mean that the outcome is unknown. But the lock has not been requested yet, so report a
-         * refusal. */
-        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
-    } else {
-        /* After a reconnect, task_reply waits until the missed changes are known. */
-        task_reply(task, check_names);
-    }
-}
-
 void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted)
 {
     struct lock_task *lock = lock_task_new(req, fi, wanted);
@@ -558,7 +543,7 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
         change(lock);
     } else if (lock->task.handle->path == PATH_UNCHECKED) {
         lock->task.has_no_deadline = wanted->wait;
-        task_call(&lock->task, REQUEST_SYNC(), synced);
+        task_barrier_for_change(&lock->task, check_names);
     } else {
         check_names(&lock->task);
     }

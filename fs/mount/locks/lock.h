@@ -16,12 +16,13 @@ struct lock_task {
     struct lock_task *previous; /* in mount->locks->tasks */
     struct lock_task *next;
     struct lock_wanted wanted;
-    bool asks;         /* the request has begun to lock or unlock; false for a query */
-    bool awaits_turn;  /* waits for earlier unlocks */
-    bool query_is_due; /* a ticket query is due, but the client's queue was full */
-    uint64_t ticket;   /* identifies the request in the ensemble's queue, or 0 */
-    uint64_t session;  /* the session that owns the ticket */
-    uint64_t zxid;     /* zxid of the entry that requested the lock */
+    struct handover_file *record; /* of the open file, or NULL */
+    bool asks;                    /* the request has begun to lock or unlock; false for a query */
+    bool awaits_turn;             /* waits for earlier unlocks */
+    bool query_is_due;            /* a ticket query is due, but the client's queue was full */
+    uint64_t ticket;              /* identifies the request in the ensemble's queue, or 0 */
+    uint64_t session;             /* the session that owns the ticket */
+    uint64_t zxid;                /* zxid of the entry that requested the lock */
 };
 
 /* Takes or releases a lock, and replies to the kernel. */
@@ -34,16 +35,11 @@ void lock_query(fuse_req_t req, const struct fuse_file_info *fi, const struct lo
 /* Handles a LOCK_GRANTED event. */
 void lock_granted(struct mount *mount, const Wire__Event *event);
 
-/* Call when a replica answers again. Queries the state of all queued lock requests, because events may have been
- * missed. */
-void lock_attached(struct mount *mount);
-
 /* Call when the session has ended. Fails all lock requests that are queued in the ensemble. */
 void lock_session_lost(struct mount *mount);
 
-/* ---- for release.c ---- */
-
-/* Asks the replica whether the queued lock requests (tickets) have been granted. If `only_due` is set, repeats only the
+/* Asks the replica whether the queued lock requests (tickets) have been granted. Call when a replica answers again,
+ * because events may have been missed. If `only_due` is set, repeats only the
  * queries that did not fit into the client's queue. */
 void lock_query_tickets(struct mount *mount, bool only_due);
 

@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "fs/mount/nodes/moved.h"
 
 /* A file gets a barrier once it has been open for this long. Most files are closed sooner, and cost no request. This is
  * also the shortest time between two barriers. */
@@ -19,11 +18,21 @@ static int64_t now_ns(const struct mount *mount)
     return MAX(mount_time_ns(mount), clock_realtime_ns());
 }
 
+/* The kernel references all directories on the path to an open file, so the mount receives their events too. */
+static bool has_moved(struct mount *mount, const struct inode *inode, uint64_t mark)
+{
+    for (unsigned steps = 0; inode != NULL && inode->moved_mark <= mark && steps < INODE_DEPTH_MAX;
+         steps++) {
+        inode = inode_parent(mount, inode);
+    }
+    return inode != NULL && inode->moved_mark > mark;
+}
+
 void opened_path_settle(struct mount *mount, struct handle *handle)
 {
     if (handle->path == PATH_UNCHECKED) {
-        bool has_moved = moved_since(mount, handle->inode, handle->opened_mark);
-        handle->path = has_moved ? PATH_DOUBTFUL : PATH_CONFIRMED;
+        handle->path =
+            has_moved(mount, handle->inode, handle->opened_mark) ? PATH_DOUBTFUL : PATH_CONFIRMED;
     }
 }
 

@@ -28,6 +28,7 @@ struct release *owner_take(struct handle *handle, Wire__LockSpace space, uint64_
     struct release *found = owner_find(handle, space, owner);
     if (found != NULL) {
         DL_DELETE2(handle->locks, found, previous, next);
+        owner_record(handle, found);
     }
     return found;
 }
@@ -60,6 +61,13 @@ bool owner_holds(const struct handle *handle)
     const struct release *noted = NULL;
     DL_SEARCH_SCALAR(handle->locks, noted, state, OWNER_GRANTED);
     return noted != NULL;
+}
+
+void owner_record(const struct handle *handle, const struct release *noted)
+{
+    if (noted->record != NULL) {
+        noted->record->locked = owner_holds(handle) || handle->dead;
+    }
 }
 
 /* Returns the newest fence of the locks taken through this handle. If `process` is not 0, only the byte-range locks of

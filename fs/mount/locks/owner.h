@@ -20,6 +20,9 @@ struct release *owner_take(struct handle *handle, Wire__LockSpace space, uint64_
 /* True if a program has been told that it holds a lock through this handle. */
 bool owner_holds(const struct handle *handle);
 
+/* Saves owner_holds for the next mount process. Call when `noted` has been granted. */
+void owner_record(const struct handle *handle, const struct release *noted);
+
 /* These functions tie a change to a lock (Request.fence).
  *
  * Call owner_guard after a change through `handle`. The function uses the newest lock taken through that handle. If the

@@ -53,7 +53,8 @@ struct release {
     bool writes;             /* the owner has held a write lock (lock.c) */
     /* Fence of the owner's newest lock. 0 if the owner might have no lock left (lock.c). */
     uint64_t fence;
-    bool only_publishes; /* publish the writes, but do not unlock */
+    struct handover_file *record; /* of the open file once the lock is granted, or NULL */
+    bool only_publishes;          /* publish the writes, but do not unlock */
     bool begun;
     bool sent;
     uint64_t session; /* the session at release_begin */

@@ -124,7 +124,7 @@ static void inode_free(struct mount *mount, struct inode *inode)
     listing_drop(mount, inode);
     HASH_DEL(mount->inodes, inode);
     handover_node_free(mount->handover, inode->record);
-    buffer_done(&inode->xattrs.cached);
+    wire_free((ProtobufCMessage *)inode->xattrs.cached);
     free(inode->name);
     free(inode);
 }
@@ -152,10 +152,7 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
     }
     if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
         /* The listing of the node's directory now shows another file type. */
-        const struct inode *parent = inode_find(mount, attr->parent);
-        if (parent != NULL && parent->nlookup[FACE_DIR] > 0) {
-            order_inode(mount, inode_nodeid(mount, parent->ino, FACE_DIR), false /* attr_only */);
-        }
+        stale_dir(mount, inode_find(mount, attr->parent), false /* attr_only */);
     }
     if (inode->attr.azxid < attr->azxid) {
         /* The node can reappear. This host's key gives access to one subtree, and the node might have been moved out of
@@ -220,9 +217,10 @@ bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *at
     return true;
 }
 
-void inode_ref(struct inode *inode)
+struct inode *inode_ref(struct inode *inode)
 {
     inode->refs++;
+    return inode;
 }
 
 void inode_unref(struct mount *mount, struct inode *inode)

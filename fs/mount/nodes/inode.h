@@ -44,7 +44,9 @@ struct inode {
      * a change of the file leaves those pages valid. */
     bool pages;
     bool has_range_locks; /* lock.c: programs of this host have requested range locks */
-    uint64_t moved_mark;  /* mount->change_count when another host last removed a name (moved.h) */
+    /* mount->change_count when another host last renamed the node or removed one of its names. A path that the kernel
+ * has resolved before that may be out of date. */
+    uint64_t moved_mark;
     /* The dentry of a directory (ops_moved.c). */
     struct dentry {
         uint64_t parent;   /* the nodeid in which the kernel has it, or was last asked to put it */
@@ -99,7 +101,7 @@ struct inode {
     uint64_t quota_length;
     /* The stored extended attributes (ops_xattr.c). */
     struct inode_xattrs {
-        struct buffer cached;
+        Wire__Answer *cached;   /* only its `xattrs` are set; owned, or NULL */
         uint64_t azxid;         /* attr.azxid when they were cached; 0 if they are not */
         bool showed_capability; /* the kernel has read a file capability and not removed it */
     } xattrs;
@@ -162,7 +164,7 @@ struct inode *inode_adopt(struct mount *mount, struct handover_node *record);
  * kernel keeps using the old nodeid. Returns false if that node already has an inode or if memory runs out. */
 bool inode_become(struct mount *mount, struct inode *inode, const Wire__Attr *attr);
 
-void inode_ref(struct inode *inode);
+struct inode *inode_ref(struct inode *inode);               /* Returns `inode`. */
 void inode_unref(struct mount *mount, struct inode *inode); /* `inode` may be NULL */
 
 /* Records one name of the node; the node may have other names too. If memory runs out, the name becomes unknown. */

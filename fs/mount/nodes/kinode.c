@@ -10,7 +10,6 @@
 #include "fs/mount/nodes/kinode.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include <utlist.h>
@@ -425,14 +424,9 @@ enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino
     return ERR_OK;
 }
 
-bool kinode_is_record(const struct handover_node *record)
-{
-    return record->ino << 1 >= NODEID_SLOT_ONE && record->nlookup[RECORD_INO] != 0;
-}
-
 uint64_t kinode_record_ino(const struct handover_node *record)
 {
-    return record->nlookup[RECORD_INO];
+    return record->ino << 1 >= NODEID_SLOT_ONE ? record->nlookup[RECORD_INO] : 0;
 }
 
 enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record)

@@ -163,9 +163,7 @@ void kinodes_done(struct mount *mount, struct inode *inode);
  * Fails with ERR_MEMORY. */
 enum err kinodes_renumber(struct mount *mount, struct inode *inode, uint64_t ino);
 
-/* True if this record of the handover memory belongs to an additional kinode. kinode_record_ino returns the ino of that
- * kinode's file. */
-bool kinode_is_record(const struct handover_node *record);
+/* If this record of the handover memory belongs to an additional kinode, returns the ino of its file. Otherwise 0. */
 uint64_t kinode_record_ino(const struct handover_node *record);
 /* Takes over an additional kinode from the previous process. Fails with ERR_MEMORY. */
 enum err kinode_adopt(struct mount *mount, struct inode *inode, struct handover_node *record);

@@ -152,11 +152,6 @@ bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_in
            (low < listing->count || listing->end);
 }
 
-void listing_begun(struct inode *inode)
-{
-    inode->listing.running++;
-}
-
 void listing_outdated(struct inode *inode)
 {
     uint64_t now_ms = clock_monotonic_ms();

@@ -67,10 +67,9 @@ bool listing_find(const struct listing *listing, uint64_t cookie, size_t *out_in
  * reply was sent. The thread might store that reply only after the invalidation for the change. The stale names would
  * then stay in the cache forever.
  *
- * These functions record that a listing has begun, that a name has changed, and that a listing has ended. listing_ended
+ * These functions record that a name has changed, and that a listing in listing.running has ended. listing_ended
  * returns true if the kernel may have cached stale parts. In that case the mount must invalidate the kernel's listing
  * before it reports the end of the directory. */
-void listing_begun(struct inode *inode);
 void listing_outdated(struct inode *inode);
 bool listing_ended(struct inode *inode);
 

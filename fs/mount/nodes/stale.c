@@ -8,23 +8,26 @@
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
 
+void stale_dir(struct mount *mount, const struct inode *inode, bool attr_only)
+{
+    if (inode != NULL && inode->nlookup[FACE_DIR] > 0) {
+        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), attr_only);
+    }
+}
+
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only)
 {
     if (!attr_only) {
         stale_data(mount, inode, NULL);
         return;
     }
-    if (inode->nlookup[FACE_DIR] > 0) {
-        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), true /* attr_only */);
-    }
+    stale_dir(mount, inode, true /* attr_only */);
     kinodes_invalidate_attr(mount, inode);
 }
 
 void stale_data(struct mount *mount, struct inode *inode, const struct growth *growth)
 {
-    if (inode->nlookup[FACE_DIR] > 0) {
-        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), false /* attr_only */);
-    }
+    stale_dir(mount, inode, false /* attr_only */);
     kinodes_outdate(inode);
     kinodes_invalidate_pages(mount, inode, growth);
 }
@@ -44,30 +47,21 @@ void stale_names(struct mount *mount, struct inode *dir)
     dir->names.mark = mount->change_count;
 }
 
-void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len)
-{
-    listing_drop(mount, dir);
-    names_forget(mount, dir, name, len);
-}
-
 void stale_data_name(struct mount *mount, struct inode *inode)
 {
     if (!inode_may_be_dir(&inode->attr)) {
         return;
     }
     stale_names(mount, inode);
-    if (inode->nlookup[FACE_DIR] > 0) {
-        uint64_t nodeid = inode_nodeid(mount, inode->ino, FACE_DIR);
-        order_inode(mount, nodeid, false /* attr_only: its listing is cached as pages */);
-    }
+    stale_dir(mount, inode, false /* attr_only */);
 }
 
 void stale_other_face(struct mount *mount, struct inode *inode, enum face face, bool had_data)
 {
     if (face == FACE_DIR) {
         kinodes_invalidate_attr(mount, inode);
-    } else if (inode->nlookup[FACE_DIR] > 0) {
-        order_inode(mount, inode_nodeid(mount, inode->ino, FACE_DIR), true /* attr_only */);
+    } else {
+        stale_dir(mount, inode, true /* attr_only */);
     }
     if (had_data != (inode->attr.data_bytes > 0)) {
         stale_data_name(mount, inode);

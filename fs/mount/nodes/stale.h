@@ -6,6 +6,10 @@
 
 #include "fs/mount/nodes/inode.h"
 
+/* Invalidates the kernel's attributes of a directory, and also its listing unless `attr_only` is set. `inode` may be
+ * NULL. */
+void stale_dir(struct mount *mount, const struct inode *inode, bool attr_only);
+
 /* Invalidates the attributes of the inode, and also its data unless `attr_only` is set. This covers both faces of the
  * inode (file and directory), if the kernel references them. */
 void stale_inode(struct mount *mount, struct inode *inode, bool attr_only);
@@ -18,10 +22,6 @@ void stale_all(struct mount *mount, struct inode *inode);
 
 /* Drops the listing of a directory in which names have changed. */
 void stale_names(struct mount *mount, struct inode *dir);
-
-/* Forgets one name that an operation of this host has changed. The kernel needs no invalidation, because it requested
- * the change. */
-void stale_name(struct mount *mount, struct inode *dir, const char *name, size_t len);
 
 /* Invalidates the listing of a node shown as a directory, which has DATA_NAME only while the node has data. So call
  * this function when the data has become empty or non-empty on this host. */

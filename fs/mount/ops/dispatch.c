@@ -17,7 +17,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/limits.h"
 #include "common/logging.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/unnamed.h"
@@ -85,17 +84,20 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
      : inode_is_own(parent) ? own_files.op       \
                             : ops_##op)
 
+#define FOR_LOCK BY_NODE
+
 /* The error for an operation that the chosen table lacks. */
-#define BY_NODE_REFUSAL (view_has(nodeid) ? EROFS : EPERM)
-#define BY_NAME_REFUSAL (view_has(parent) ? EROFS : EPERM)
+#define FOR_LOCK_REFUSAL ENOLCK
+#define BY_NODE_REFUSAL  (view_has(nodeid) ? EROFS : EPERM)
+#define BY_NAME_REFUSAL  (view_has(parent) ? EROFS : EPERM)
 
 /* A read-only mount refuses the operations marked CHANGES. Replay workers are exempt, because their operations change
  * nothing. WRITE and FALLOCATE are marked READS because ops_open has already refused to open the file for writing. */
 #define READS   true
 #define CHANGES (is_worker(req) || ops_may_change(req))
 
-/* Defines on_OP, which passes a request to its handler. `is_allowed` is READS or CHANGES. `choose` is BY_NODE or
- * BY_NAME. The parameter list of on_OP follows, and then the arguments for the handler. */
+/* Defines on_OP, which passes a request to its handler. `is_allowed` is READS or CHANGES. `choose` is BY_NODE,
+ * BY_NAME or FOR_LOCK. The parameter list of on_OP follows, and then the arguments for the handler. */
 #define DISPATCH(op, is_allowed, choose, parameters, ...)   \
     static void on_##op parameters                          \
     {                                                       \
@@ -122,16 +124,15 @@ DISPATCH(release, READS, BY_NODE, NODE(FI), nodeid, fi)
 DISPATCH(setattr, CHANGES, BY_NODE, NODE(struct stat *attr, int valid, FI), nodeid, attr, valid, fi)
 DISPATCH(read, READS, BY_NODE, NODE(size_t size, off_t offset, FI), nodeid, size, offset, fi)
 DISPATCH(readdir, READS, BY_NODE, NODE(size_t size, off_t offset, FI), nodeid, size, offset, fi)
-DISPATCH(readdirplus, READS, BY_NODE, NODE(size_t size, off_t offset, FI), nodeid, size, offset, fi)
 DISPATCH(write, READS, BY_NODE, NODE(const char *bytes, size_t size, off_t offset, FI), nodeid,
          bytes, size, offset, fi)
 DISPATCH(fallocate, READS, BY_NODE, NODE(int mode, off_t offset, off_t length, FI), nodeid, mode,
          offset, length, fi)
 DISPATCH(fsync, READS, BY_NODE, NODE(int datasync, FI), nodeid, datasync, fi)
 DISPATCH(fsyncdir, READS, BY_NODE, NODE(int datasync, FI), nodeid, datasync, fi)
-DISPATCH(flock, READS, BY_NODE, NODE(FI, int operation), nodeid, fi, operation)
-DISPATCH(setlk, READS, BY_NODE, NODE(FI, struct flock *lock, int sleep), nodeid, fi, lock, sleep)
-DISPATCH(getlk, READS, BY_NODE, NODE(FI, struct flock *lock), nodeid, fi, lock)
+DISPATCH(flock, READS, FOR_LOCK, NODE(FI, int operation), nodeid, fi, operation)
+DISPATCH(setlk, READS, FOR_LOCK, NODE(FI, struct flock *lock, int sleep), nodeid, fi, lock, sleep)
+DISPATCH(getlk, READS, FOR_LOCK, NODE(FI, struct flock *lock), nodeid, fi, lock)
 DISPATCH(poll, READS, BY_NODE, NODE(FI, struct fuse_pollhandle *handle), nodeid, fi, handle)
 DISPATCH(getxattr, READS, BY_NODE, NODE(const char *name, size_t size), nodeid, name, size)
 DISPATCH(listxattr, READS, BY_NODE, NODE(size_t size), nodeid, size)
@@ -208,7 +209,6 @@ const struct fuse_lowlevel_ops dispatch_table = {
     .init = on_init,
     .lookup = on_lookup,
     .forget = ops_forget,
-    .forget_multi = ops_forget_multi,
     .getattr = on_getattr,
     .setattr = on_setattr,
     .readlink = on_readlink,
@@ -231,7 +231,7 @@ const struct fuse_lowlevel_ops dispatch_table = {
     .poll = on_poll,
     .opendir = ops_opendir,
     .readdir = on_readdir,
-    .readdirplus = on_readdirplus,
+    .readdirplus = on_readdir,
     .fsyncdir = on_fsyncdir,
     .statfs = ops_statfs,
     .getxattr = on_getxattr,

@@ -10,9 +10,9 @@
 #include "common/limits.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/stat.h"
+#include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"
-#include "fs/mount/nodes/stale.h"
 #include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
@@ -69,7 +69,7 @@ bool ops_may_change(fuse_req_t req)
 
 struct inode *ops_take_answer(const struct task *task, const Wire__Answer *answer)
 {
-    return answer != NULL ? task_take_answer(task->mount, answer, false /* make */) : NULL;
+    return task_take_answer(task->mount, answer, false /* make */);
 }
 
 void ops_finish(struct task *task, enum err err, void (*reply)(struct task *task))
@@ -118,7 +118,8 @@ bool ops_has_level(struct mount *mount, uint32_t level)
 
 void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len)
 {
-    stale_name(mount, parent, name, len);
+    listing_drop(mount, parent);
+    names_forget(mount, parent, name, len);
     refill_forget(mount, parent->ino, name, len);
     replay_touch(mount, parent->ino, name, len);
     if (*parent->dentry.aliases > 0) {

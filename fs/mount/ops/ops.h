@@ -138,12 +138,9 @@ void ops_create_again(struct task *task);
 /* ops_lookup.c */
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
 void ops_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t count);
-void ops_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets);
 void ops_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void ops_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
                  struct fuse_file_info *fi);
-void ops_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
-                     struct fuse_file_info *fi);
 void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
 
 /* ops_moved.c: follows where the kernel has the dentry of a directory. `parent` is a nodeid. */

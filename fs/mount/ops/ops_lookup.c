@@ -1,35 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * LOOKUP, FORGET, READDIR, READDIRPLUS, READLINK: from names to nodes.
- *
- * Cookies of a listing: 1 after ".", 2 after "..", 3 after DATA_NAME. The replica assigns all others (16 and up,
- * stable as long as the entry exists).
  */
 #include "fs/mount/ops/ops.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/recognized.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
-#include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
+#include "fs/mount/nodes/stale.h"
 #include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/reply.h"
 #include "fs/mount/tasks/retry.h"
-
-#define COOKIE_SELF   1u
-#define COOKIE_PARENT 2u
-#define COOKIE_DATA   3u
 
 /* ---- lookup ---- */
 
@@ -63,19 +55,16 @@ static void lookup_found(struct named_task *named)
 static void lookup_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct named_task *named = (void *)task;
-    struct inode *inode =
-        answer != NULL ? task_take_answer(task->mount, answer, err == ERR_OK) : NULL;
+    err = task_take_node(task, err, answer);
     if (err == ERR_NO_NODE) {
         named->no_node = true;
         lookup_found(named);
     } else if (err == ERR_STALE) {
         retry_fail_lookup(task);
-    } else if (err != ERR_OK || inode == NULL) {
-        task_fail_in_order(task, err != ERR_OK ? err : ERR_MEMORY);
+    } else if (err != ERR_OK) {
+        task_fail_in_order(task, err);
     } else {
-        task->inode = inode;
-        inode_ref(inode);
-        content_take_small(task->mount, inode, answer);
+        content_take_small(task->mount, task->inode, answer);
         lookup_found(named);
     }
 }
@@ -98,10 +87,7 @@ static bool lookup_known(struct named_task *named)
     }
     named->task.mark = mount->change_count;
     named->no_node = ino == NAMES_NO_NODE;
-    named->task.inode = inode;
-    if (inode != NULL) {
-        inode_ref(inode);
-    }
+    named->task.inode = inode != NULL ? inode_ref(inode) : NULL;
     return true;
 }
 
@@ -147,14 +133,7 @@ static void ino_found(struct task *task, enum err err, const Wire__Answer *answe
         task_look_up(task, answer->attr->parent, "", 0, ino_found);
         return;
     }
-    err = err == ERR_NO_NODE ? ERR_STALE : err;
-    task->inode = err == ERR_OK ? task_take_answer(task->mount, answer, true /* make */) : NULL;
-    if (task->inode == NULL) {
-        task_fail_in_order(task, err == ERR_OK ? ERR_MEMORY : err);
-        return;
-    }
-    inode_ref(task->inode);
-    task_reply(task, ino_reply);
+    ops_finish(task, task_take_node(task, err == ERR_NO_NODE ? ERR_STALE : err, answer), ino_reply);
 }
 
 static void look_up_ino(fuse_req_t req, fuse_ino_t nodeid, bool wants_parent)
@@ -221,14 +200,6 @@ void ops_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t count)
     fuse_reply_none(req);
 }
 
-void ops_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_data *forgets)
-{
-    for (size_t i = 0; i < count; i++) {
-        ops_forget_nodeid(task_mount(req), forgets[i].ino, forgets[i].nlookup);
-    }
-    fuse_reply_none(req);
-}
-
 /* ---- listing ---- */
 
 void ops_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
@@ -241,67 +212,22 @@ void ops_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 struct list_task {
     struct task task;
     uint64_t nodeid;
-    uint64_t offset;
-    size_t size;
-    bool plus; /* with attributes */
-};
-
-/* A READDIR reply that is being built. */
-struct fill {
-    struct list_task *list;
-    char *bytes;
-    size_t len;
-    bool full;
+    struct dirents dirents;
     enum err err;        /* set if entries were left out because memory ran out */
     bool counts_lookups; /* entries carry attributes, so each one counts as a lookup */
 };
 
-/* True if an entry with this name still fits. Otherwise marks the reply as full. */
-static bool fill_has_room(struct fill *fill, const char *name)
-{
-    const struct list_task *list = fill->list;
-    size_t need = list->plus ? fuse_add_direntry_plus(list->task.req, NULL, 0, name, NULL, 0)
-                             : fuse_add_direntry(list->task.req, NULL, 0, name, NULL, 0);
-    fill->full = fill->full || need > list->size - fill->len;
-    return !fill->full;
-}
-
-static void fill_add(struct fill *fill, const char *name, const struct fuse_entry_param *entry,
-                     uint64_t cookie)
-{
-    const struct list_task *list = fill->list;
-    if (!fill_has_room(fill, name)) {
-        return;
-    }
-    size_t room = list->size - fill->len;
-    size_t need = list->plus ? fuse_add_direntry_plus(list->task.req, fill->bytes + fill->len, room,
-                                                      name, entry, (off_t)cookie)
-                             : fuse_add_direntry(list->task.req, fill->bytes + fill->len, room,
-                                                 name, &entry->attr, (off_t)cookie);
-    CHECK_OP(need, <=, room);
-    fill->len += need;
-}
-
 /* Adds ".", ".." and DATA_NAME, which are not children. They have no nodeid, so they do not count as lookups. */
-static void fill_special_names(struct fill *fill)
+static void fill_special_names(struct list_task *list)
 {
-    const struct list_task *list = fill->list;
     const struct mount *mount = list->task.mount;
     const struct inode *inode = list->task.inode;
-    struct fuse_entry_param entry = {.attr.st_mode = S_IFDIR};
-    if (list->offset < COOKIE_SELF) {
-        entry.attr.st_ino = inode_nodeid(mount, inode->ino, FACE_DIR);
-        fill_add(fill, ".", &entry, COOKIE_SELF);
-    }
-    if (list->offset < COOKIE_PARENT) {
-        uint64_t parent = inode->ino == mount->root_ino ? mount->root_ino : inode->attr.parent;
-        entry.attr.st_ino = inode_nodeid(mount, parent, FACE_DIR);
-        fill_add(fill, "..", &entry, COOKIE_PARENT);
-    }
-    if (list->offset < COOKIE_DATA && publish_length(inode, NULL) > 0) {
-        entry.attr.st_mode = S_IFREG;
-        entry.attr.st_ino = inode_nodeid(mount, inode->ino, FACE_FILE);
-        fill_add(fill, DATA_NAME, &entry, COOKIE_DATA);
+    uint64_t parent = inode->ino == mount->root_ino ? mount->root_ino : inode->attr.parent;
+    dirents_add_dots(&list->dirents, inode_nodeid(mount, inode->ino, FACE_DIR),
+                     inode_nodeid(mount, parent, FACE_DIR));
+    if (publish_length(inode, NULL) > 0) {
+        dirents_add_name(&list->dirents, DATA_NAME, inode_nodeid(mount, inode->ino, FACE_FILE),
+                         S_IFREG, COOKIE_DATA);
     }
 }
 
@@ -314,37 +240,36 @@ static bool may_look_up(const struct list_task *list, const struct listing_entry
            (known == NULL || !ops_moved_is_elsewhere(list->task.mount, known, list->nodeid));
 }
 
-static void fill_child(struct fill *fill, const struct listing *listing, size_t index)
+static void fill_child(struct list_task *list, const struct listing *listing, size_t index)
 {
     const struct listing_entry *child = &listing->entries[index];
-    uint64_t cookie = listing_cookie(fill->list->task.inode, index);
-    const struct task *task = &fill->list->task;
+    uint64_t cookie = listing_cookie(list->task.inode, index);
+    const struct task *task = &list->task;
     struct mount *mount = task->mount;
     struct fuse_entry_param entry = {0};
-    if (!fill->counts_lookups || !may_look_up(fill->list, child)) {
+    if (!list->counts_lookups || !may_look_up(list, child)) {
         /* The page stays cached when a plain node gains or loses children, although its type can change then. */
         const struct inode *known = inode_find(mount, child->attr.ino);
         enum face face = inode_face(known != NULL ? &known->attr : &child->attr);
-        entry.attr.st_ino = inode_nodeid(mount, child->attr.ino, face);
-        entry.attr.st_mode = inode_type(&child->attr, face);
-        fill_add(fill, child->name, &entry, cookie);
+        dirents_add_name(&list->dirents, child->name, inode_nodeid(mount, child->attr.ino, face),
+                         inode_type(&child->attr, face), cookie);
         return;
     }
     /* Create the inode only if its directory entry fits into the reply. An inode outside the reply would be
      * unreferenced and freed again. Freeing it would release the replica's promise to report changes of the node. */
-    struct inode *inode = fill_has_room(fill, child->name)
+    struct inode *inode = dirents_has_room(&list->dirents, child->name)
                               ? inode_take(mount, &child->attr, listing->grant, true /* make */)
                               : NULL;
     if (inode == NULL) {
-        fill->err = fill->full ? ERR_OK : ERR_MEMORY;
-        fill->full = true;
+        list->err = list->dirents.is_full ? ERR_OK : ERR_MEMORY;
+        list->dirents.is_full = true;
         return;
     }
     inode_set_name(inode, task->inode->ino, child->name, strlen(child->name));
     uint64_t nodeid = ops_nodeid_of_name(mount, inode, inode_face(&inode->attr), FOR_ANYTHING);
-    ops_moved_offer(inode, fill->list->nodeid);
+    ops_moved_offer(inode, list->nodeid);
     ops_reference_entry(mount, inode, nodeid, &entry);
-    fill_add(fill, child->name, &entry, cookie);
+    dirents_add(&list->dirents, child->name, &entry, cookie);
     if (listing->grant != 0 && task->inode->promised) {
         names_learn(mount, task->inode, child->name, strlen(child->name), inode->ino);
     }
@@ -375,9 +300,8 @@ static void reply_end(struct task *task)
     struct inode *inode = task->inode;
     /* Drop the cached page, which also releases the promises that are no longer needed. */
     listing_drop(task->mount, inode);
-    if (listing_ended(inode) && inode->nlookup[FACE_DIR] > 0) {
-        order_inode(task->mount, inode_nodeid(task->mount, inode->ino, FACE_DIR),
-                    false /* attr_only */);
+    if (listing_ended(inode)) {
+        stale_dir(task->mount, inode, false /* attr_only */);
         task_reply(task, task_reply_ok);
     } else {
         task_reply_ok(task);
@@ -389,37 +313,30 @@ static void readdir_reply(struct list_task *list, size_t from)
 {
     struct task *task = &list->task;
     struct listing *listing = task->inode->listing.page;
-    struct fill fill = {.list = list,
-                        .bytes = malloc(list->size),
-                        .counts_lookups = list->plus && !listing_is_changing(task->inode)};
+    struct dirents *dirents = &list->dirents;
     size_t to = from;
-    if (fill.bytes == NULL) {
-        task_fail(task, ERR_MEMORY);
+    list->counts_lookups = dirents->plus && !listing_is_changing(task->inode);
+    fill_special_names(list);
+    while (to < listing->count && !dirents->is_full) {
+        fill_child(list, listing, to);
+        to += !dirents->is_full;
+    }
+    if (dirents->len == 0 && list->err != ERR_OK) {
+        task_fail(task, list->err);
         return;
     }
-    fill_special_names(&fill);
-    while (to < listing->count && !fill.full) {
-        fill_child(&fill, listing, to);
-        to += !fill.full;
-    }
-    if (fill.len == 0) {
-        free(fill.bytes);
-        if (fill.full) { /* An empty reply would mean the end of the directory. */
-            task_fail(task, fill.err != ERR_OK ? fill.err : ERR_INVALID);
-        } else {
-            reply_end(task);
-        }
+    if (dirents->len == 0 && !dirents->is_full) {
+        reply_end(task);
         return;
     }
-    if (list->offset == 0) {
-        listing_begun(task->inode);
+    if (dirents->offset == 0) {
+        task->inode->listing.running++;
     }
-    if (fuse_reply_buf(task->req, fill.bytes, fill.len) != 0 && fill.counts_lookups) {
+    if (!dirents_reply(dirents) && list->counts_lookups) {
         undo_lookups(list, from, to);
     } else if (to == listing->count && !listing->end) {
         listing_drop(task->mount, task->inode);
     }
-    free(fill.bytes);
     task_end(task);
 }
 
@@ -431,7 +348,7 @@ static uint64_t server_cookie(uint64_t offset)
 static void readdir_done(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct list_task *list = (void *)task;
-    uint64_t cookie = server_cookie(list->offset);
+    uint64_t cookie = server_cookie(list->dirents.offset);
     if (err == ERR_STALE) {
         task_reply_ok(task); /* The directory has just been removed. */
         return;
@@ -459,8 +376,10 @@ static bool may_begin_with(const struct listing *listing, off_t offset)
     return offset != 0 || (listing->grant != 0 && !listing->has_links);
 }
 
-static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset, bool plus)
+void ops_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
+                 struct fuse_file_info *fi)
 {
+    (void)fi;
     struct inode *inode = ops_inode(req, nodeid, NULL);
     struct list_task *list = inode != NULL ? task_new(req, inode, sizeof *list) : NULL;
     uint64_t cookie = server_cookie((uint64_t)offset);
@@ -469,9 +388,7 @@ static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
         return;
     }
     list->nodeid = nodeid;
-    list->offset = (uint64_t)offset;
-    list->size = size;
-    list->plus = plus;
+    list->dirents = dirents_begin(req, size, offset);
     if (offset == 0) {
         inode->names.was_listed = true;
         prefetch_note_listing(list->task.mount, inode, list->task.caller);
@@ -490,37 +407,15 @@ static void list_names(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off
     }
 }
 
-void ops_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
-                 struct fuse_file_info *fi)
-{
-    (void)fi;
-    list_names(req, nodeid, size, offset, false /* plus */);
-}
-
-void ops_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
-                     struct fuse_file_info *fi)
-{
-    (void)fi;
-    list_names(req, nodeid, size, offset, true /* plus */);
-}
-
 /* ---- symlinks ---- */
 
 static void readlink_fetched(struct task *task, enum err err)
 {
-    char target[PATH_BYTES_MAX];
-    const struct content *content = task->inode->content;
-    if (err == ERR_OK && (content->len == 0 || content->len >= sizeof target)) {
-        err = ERR_MALFORMED;
-    }
     if (err != ERR_OK) {
         task_fail(task, err);
-        return;
+    } else {
+        reply_target(task, task->inode->content->data, task->inode->content->len);
     }
-    memcpy(target, content->data, content->len);
-    target[content->len] = '\0';
-    (void)fuse_reply_readlink(task->req, target);
-    task_end(task);
 }
 
 void ops_readlink(fuse_req_t req, fuse_ino_t nodeid)

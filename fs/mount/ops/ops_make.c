@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/kind.h"
 #include "common/version.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unfinished.h"
@@ -37,33 +38,11 @@ static void make_ended(struct task *task)
     ops_name_ended(task);
 }
 
-static Wire__Kind kind_of(mode_t mode)
-{
-    switch (mode & S_IFMT) {
-    case S_IFREG:
-        return WIRE__KIND__KIND_FILE;
-    case S_IFDIR:
-        return WIRE__KIND__KIND_DIR;
-    case S_IFLNK:
-        return WIRE__KIND__KIND_SYMLINK;
-    case S_IFIFO:
-        return WIRE__KIND__KIND_FIFO;
-    case S_IFSOCK:
-        return WIRE__KIND__KIND_SOCKET;
-    case S_IFCHR:
-        return WIRE__KIND__KIND_CHAR_DEVICE;
-    case S_IFBLK:
-        return WIRE__KIND__KIND_BLOCK_DEVICE;
-    default:
-        return WIRE__KIND__KIND_NONE;
-    }
-}
-
 static void fill_create(const struct make_task *make, Wire__CreateOp *create)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(make->at.task.req);
     const Wire__Attr *parent = &make->at.parent->attr;
-    create->kind = kind_of(make->mode);
+    create->kind = kind_of_mode(make->mode);
     create->mode = make->mode & 07777u;
     if (create->kind != WIRE__KIND__KIND_SYMLINK) {
         /* The mount applies the umask itself. A default ACL overrides the umask, and the kernel does not know whether
@@ -120,8 +99,7 @@ static void parent_answered(struct task *task, enum err err, const Wire__Answer 
         (void)ops_take_answer(task, answer);
         make_in((void *)task);
     } else {
-        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
-        task_fail_in_order(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
+        task_fail_in_order(task, task_refusal(err));
     }
 }
 
@@ -153,16 +131,11 @@ static void make_node(struct make_task *make)
 static enum err take_made(struct make_task *make, enum err err, const Wire__Answer *answer)
 {
     struct task *task = &make->at.task;
-    struct inode *inode =
-        answer != NULL ? task_take_answer(task->mount, answer, err == ERR_OK) : NULL;
+    err = task_take_node(task, err, answer);
     if (err != ERR_OK) {
         return ops_name_error(err);
     }
-    if (inode == NULL) {
-        return answer == NULL || answer->attr == NULL ? ERR_MALFORMED : ERR_MEMORY;
-    }
-    task->inode = inode;
-    inode_ref(inode);
+    struct inode *inode = task->inode;
     if (S_ISDIR(make->mode) && inode->promised && inode->attr.children == 0) {
         names_learn_empty(task->mount, inode);
     }
@@ -248,15 +221,13 @@ void ops_create_again(struct task *task)
 static void found_made(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct make_task *make = (void *)task;
-    struct inode *inode =
-        answer != NULL ? task_take_answer(task->mount, answer, err == ERR_OK) : NULL;
+    struct inode *inode = task_take_answer(task->mount, answer, err == ERR_OK);
     if (err == ERR_NO_NODE && ++make->tries < CREATE_TRIES_MAX) {
         lifetime_drop(task->mount, make->owned);
         make->owned = NULL;
         make_in(make);
     } else if (err == ERR_OK && inode != NULL && may_open(task, inode)) {
-        task->inode = inode;
-        inode_ref(inode);
+        task->inode = inode_ref(inode);
         prefetch_note_open(task->mount, inode, task->caller, false /* reads */);
         ops_open_fetch(task, found_opened);
     } else if (err != ERR_OK && err != ERR_NO_NODE) {
@@ -297,7 +268,7 @@ static struct make_task *make_task(fuse_req_t req, fuse_ino_t parent, const char
 
 void ops_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
 {
-    if (S_ISDIR(mode) || S_ISLNK(mode) || kind_of(mode) == WIRE__KIND__KIND_NONE) {
+    if (S_ISDIR(mode) || S_ISLNK(mode) || kind_of_mode(mode) == WIRE__KIND__KIND_NONE) {
         (void)fuse_reply_err(req, EINVAL);
         return;
     }

@@ -296,8 +296,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
         return;
     }
     rename->flags = flags;
-    rename->to_parent = to_parent;
-    inode_ref(to_parent);
+    rename->to_parent = inode_ref(to_parent);
     rename->to_name_len = strlen(to_name);
     memcpy(rename->to_name, to_name, rename->to_name_len + 1);
     rename->from.task.ended = rename_ended;
@@ -403,7 +402,6 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
         return;
     }
     struct task *task = &named->task;
-    task->inode = inode;
-    inode_ref(inode);
+    task->inode = inode_ref(inode);
     retry_check_dirs(task, named->parent, inode, link_checked);
 }

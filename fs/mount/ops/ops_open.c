@@ -341,8 +341,7 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
 {
     (void)answer;
     if (err != ERR_OK && handle_may_change(task->fi.flags)) {
-        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
-        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
+        task_fail(task, task_refusal(err));
     } else {
         /* The barrier comes too late for a second try, whose path is not checked again. */
         bool is_first = ((struct open_task *)(void *)task)->attempt <= ATTEMPT_UNASKED;

@@ -188,16 +188,12 @@ static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
     }
 }
 
-static void replay_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void replay_remove(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     const struct replay_op *op = ordered_at(req, parent, name);
-    (void)fuse_reply_err(req, op != NULL && op->what.kind == REPLAY_UNLINK ? 0 : EIO);
-}
-
-static void replay_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
-{
-    const struct replay_op *op = ordered_at(req, parent, name);
-    (void)fuse_reply_err(req, op != NULL && op->what.kind == REPLAY_RMDIR ? 0 : EIO);
+    (void)fuse_reply_err(
+        req,
+        op != NULL && (op->what.kind == REPLAY_UNLINK || op->what.kind == REPLAY_RMDIR) ? 0 : EIO);
 }
 
 static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,
@@ -285,8 +281,8 @@ const struct fuse_lowlevel_ops ops_replayer = {
     .mkdir = replay_mkdir,
     .symlink = replay_symlink,
     .create = replay_create,
-    .unlink = replay_unlink,
-    .rmdir = replay_rmdir,
+    .unlink = replay_remove,
+    .rmdir = replay_remove,
     .rename = replay_rename,
     .open = replay_open_node,
     .fallocate = replay_fallocate,

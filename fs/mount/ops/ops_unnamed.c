@@ -14,6 +14,7 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/nodes/virtual.h"
+#include "fs/mount/tasks/reply.h"
 #include "fs/mount/tasks/xattr.h"
 
 /* ---- open ---- */
@@ -44,8 +45,7 @@ static enum err make(struct tmpfile_task *tmpfile)
                          .birth_ns = now_ns, .atime_ns = now_ns),
                     &inode);
     if (err == ERR_OK) {
-        task->inode = inode;
-        inode_ref(inode);
+        task->inode = inode_ref(inode);
         err = ops_file_open(task, true /* created */);
     }
     return err;
@@ -108,8 +108,7 @@ void ops_tmpfile(fuse_req_t req, fuse_ino_t parent_nodeid, mode_t mode, struct f
     if (tmpfile == NULL) {
         return;
     }
-    tmpfile->parent = parent;
-    inode_ref(parent);
+    tmpfile->parent = inode_ref(parent);
     tmpfile->mode = mode;
     tmpfile->task.fi = *fi;
     tmpfile->task.ended = tmpfile_ended;
@@ -136,11 +135,11 @@ static const Wire__XattrOp *find(const struct inode *inode, const char *name)
 static void unnamed_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, size_t size)
 {
     const Wire__XattrOp *xattr = find(ops_inode(req, nodeid, NULL), name);
-    if (xattr != NULL) {
-        xattr_reply(req, size, xattr->value.data, xattr->value.len);
-    } else {
-        (void)fuse_reply_err(req, ENODATA);
-    }
+    struct buffer value = {0};
+    xattr_reply(req, size,
+                xattr != NULL ? buffer_append(&value, xattr->value.data, xattr->value.len)
+                              : ERR_XATTR_NONE,
+                &value);
 }
 
 static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
@@ -152,12 +151,7 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
     for (size_t n = 0; err == ERR_OK && (xattr = unnamed_xattr(inode, n)) != NULL; n++) {
         err = xattr_list_add(req, &names, xattr->name.data, xattr->name.len);
     }
-    if (err == ERR_OK) {
-        xattr_reply(req, size, names.data, names.len);
-    } else {
-        (void)fuse_reply_err(req, ENOMEM);
-    }
-    buffer_done(&names);
+    xattr_reply(req, size, err, &names);
 }
 
 /* Sets the mode from the ACL. If the ACL is equivalent to a mode, the ACL itself is not stored. */
@@ -206,18 +200,10 @@ static void unnamed_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *n
     (void)fuse_reply_err(req, is_fine ? 0 : err_errno(err));
 }
 
-/* An unnamed file need not survive a crash of this host, so there is nothing to sync. */
-static void unnamed_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync,
-                          struct fuse_file_info *fi)
-{
-    (void)nodeid, (void)datasync, (void)fi;
-    (void)fuse_reply_err(req, 0);
-}
-
 const struct fuse_lowlevel_ops ops_unnamed = {
     .getxattr = unnamed_getxattr,
     .listxattr = unnamed_listxattr,
     .setxattr = unnamed_setxattr,
     .removexattr = unnamed_removexattr,
-    .fsync = unnamed_fsync,
+    .fsync = reply_fsync, /* An unnamed file need not survive a crash of this host. */
 };

@@ -54,31 +54,14 @@ static struct xattr_task *xattr_of(struct task *task)
     return (void *)task;
 }
 
-/* ---- replies ---- */
-
-static void reply_bytes(struct task *task, const void *bytes, size_t len)
-{
-    xattr_reply(task->req, xattr_of(task)->size, bytes, len);
-    task_end(task);
-}
-
-/* Replies with `out`, or with the error, and frees `out`. */
-static void reply_buffer(struct task *task, enum err err, struct buffer *out)
-{
-    if (err != ERR_OK) {
-        task_fail(task, err);
-    } else {
-        reply_bytes(task, out->data, out->len);
-    }
-    buffer_done(out);
-}
-
 /* ---- reading ---- */
 
 static void reply_virtual(struct task *task, const Wire__Attr *attr, const Wire__Answer *asked)
 {
     struct buffer out = {0};
-    reply_buffer(task, virtual_write(xattr_of(task)->name, attr, asked, &out), &out);
+    xattr_reply(task->req, xattr_of(task)->size,
+                virtual_write(xattr_of(task)->name, attr, asked, &out), &out);
+    task_end(task);
 }
 
 /* Applies the answer of an XattrsRead. Returns false if the task has failed. */
@@ -102,25 +85,11 @@ static void virtual_answered(struct task *task, enum err err, const Wire__Answer
     }
 }
 
-/* ---- stored attributes: inode->xattrs.cached holds names and values, each prefixed by its be32 length ---- */
+/* ---- stored attributes ---- */
 
 static bool are_cached(const struct inode *inode)
 {
     return inode->promised && inode->xattrs.azxid != 0 && inode->xattrs.azxid == inode->attr.azxid;
-}
-
-static ProtobufCBinaryData next_bytes(const struct buffer *xattrs, size_t *at)
-{
-    size_t len = get_be32(xattrs->data + *at);
-    uint8_t *bytes = xattrs->data + *at + 4;
-    *at += 4 + len;
-    return (ProtobufCBinaryData){.data = bytes, .len = len};
-}
-
-static enum err append_bytes(struct buffer *xattrs, const ProtobufCBinaryData *bytes)
-{
-    enum err err = buffer_append_be32(xattrs, (uint32_t)bytes->len);
-    return err == ERR_OK ? buffer_append(xattrs, bytes->data, bytes->len) : err;
 }
 
 static bool is_capability(struct task *task)
@@ -128,64 +97,44 @@ static bool is_capability(struct task *task)
     return strcmp(xattr_of(task)->name, XATTR_CAPABILITY) == 0;
 }
 
-/* Replies with the value of the task's attribute. If the task has no name, replies with all names, each with a NUL. */
-static void reply_stored(struct task *task, const struct buffer *xattrs)
+/* Replies with the value of the task's attribute, or with all names if the task has none. `stored` may be NULL. */
+static void reply_stored(struct task *task, const Wire__Answer *stored)
 {
-    const ProtobufCBinaryData wanted = wire_text(xattr_of(task)->name);
-    struct buffer names = {0};
-    enum err err = ERR_OK;
-    for (size_t at = 0; at < xattrs->len && err == ERR_OK;) {
-        const ProtobufCBinaryData name = next_bytes(xattrs, &at);
-        const ProtobufCBinaryData value = next_bytes(xattrs, &at);
-        if (wanted.len == 0) {
-            err = xattr_list_add(task->req, &names, name.data, name.len);
-        } else if (name.len == wanted.len && memcmp(name.data, wanted.data, name.len) == 0) {
-            task->inode->xattrs.showed_capability =
-                task->inode->xattrs.showed_capability || is_capability(task);
-            reply_bytes(task, value.data, value.len);
-            return;
-        }
+    struct buffer out = {0};
+    enum err err =
+        xattr_write(task->req, xattr_of(task)->name, stored, true /* has_capability */, &out);
+    if (err == ERR_OK && is_capability(task)) {
+        task->inode->xattrs.showed_capability = true;
     }
-    reply_buffer(task, wanted.len == 0 ? err : ERR_XATTR_NONE, &names);
+    xattr_reply(task->req, xattr_of(task)->size, err, &out);
+    task_end(task);
 }
 
-static enum err take_stored(struct inode *inode, const Wire__Answer *answer)
+static void cache_stored(struct inode *inode, const Wire__Answer *answer)
 {
-    enum err err = ERR_OK;
-    inode->xattrs.azxid = 0;
-    buffer_clear(&inode->xattrs.cached);
-    for (size_t i = 0; i < answer->n_xattrs && err == ERR_OK; i++) {
-        err = append_bytes(&inode->xattrs.cached, &answer->xattrs[i]->name);
-        if (err == ERR_OK) {
-            err = append_bytes(&inode->xattrs.cached, &answer->xattrs[i]->value);
-        }
-    }
-    return err;
+    const Wire__Answer *list =
+        WIRE(Answer, answer, .xattrs = answer->xattrs, .n_xattrs = answer->n_xattrs);
+    struct buffer packed = {0};
+    ProtobufCMessage *copy = NULL;
+    bool is_kept = wire_pack(&list->base, &packed) == ERR_OK &&
+                   packed.len <= CACHED_XATTRS_BYTES_MAX &&
+                   wire_unpack(&wire__answer__descriptor, packed.data, packed.len, &copy) == ERR_OK;
+    wire_free((ProtobufCMessage *)inode->xattrs.cached);
+    inode->xattrs.cached = (Wire__Answer *)copy;
+    inode->xattrs.azxid = is_kept ? answer->attr->azxid : 0;
+    buffer_done(&packed);
 }
 
 static void stored_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    struct mount *mount = task->mount;
-    struct inode *inode = task->inode;
     if (!take_answer(task, err, answer)) {
         return;
     }
-    inode_ref(inode);
-    err = take_stored(inode, answer);
     /* Do not cache an answer that was made for a particular user, because the cache serves all users. */
-    if (err == ERR_OK && inode->xattrs.cached.len <= CACHED_XATTRS_BYTES_MAX &&
-        task->caller == NULL) {
-        inode->xattrs.azxid = answer->attr->azxid;
+    if (task->caller == NULL) {
+        cache_stored(task->inode, answer);
     }
-    if (err == ERR_OK) {
-        reply_stored(task, &task->inode->xattrs.cached);
-    } else {
-        task_fail(task, err);
-    }
-    if (inode->xattrs.azxid == 0) {
-        buffer_done(&inode->xattrs.cached);
-    }
-    inode_unref(mount, inode);
+    reply_stored(task, answer);
 }
 
 /* Creates the task for a request about one attribute, or about all attributes if `name` is empty. Returns NULL if it
@@ -217,12 +166,11 @@ static bool has_stored(struct task *task)
 
 static void get_stored(struct task *task)
 {
-    static const struct buffer none;
     /* Hide the capabilities of a file with unpublished writes, because the publish will remove them. */
     if ((task->inode->publish != NULL && is_capability(task)) || !has_stored(task)) {
-        reply_stored(task, &none);
+        reply_stored(task, NULL);
     } else if (are_cached(task->inode)) {
-        reply_stored(task, &task->inode->xattrs.cached);
+        reply_stored(task, task->inode->xattrs.cached);
     } else {
         task_read(task, REQUEST_XATTRS(AT_INO(task->inode->ino)), stored_answered);
     }

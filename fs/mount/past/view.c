@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -41,29 +40,15 @@ static void view_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     }
 }
 
-static void list(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset, bool plus)
-{
-    struct view_task *view = view_task_new(req, nodeid, "");
-    if (view != NULL) {
-        view->size = size;
-        view->offset = (uint64_t)offset;
-        view->plus = plus;
-        (view->node->key.kind == VIEW_PAST ? view_past_list : view_moments_list)(view);
-    }
-}
-
 static void view_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
                          struct fuse_file_info *fi)
 {
     (void)fi;
-    list(req, nodeid, size, offset, false /* plus */);
-}
-
-static void view_readdirplus(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
-                             struct fuse_file_info *fi)
-{
-    (void)fi;
-    list(req, nodeid, size, offset, true /* plus */);
+    struct view_task *view = view_task_new(req, nodeid, "");
+    if (view != NULL) {
+        view->dirents = dirents_begin(req, size, offset);
+        (view->node->key.kind == VIEW_PAST ? view_past_list : view_moments_list)(view);
+    }
 }
 
 static void reply_attr(struct task *task, const Wire__Attr *attr)
@@ -93,18 +78,9 @@ static void view_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_inf
 
 static void target_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    char target[PATH_BYTES_MAX];
-    if (!view_task_accept(task, err, answer)) {
-        return;
+    if (view_task_accept(task, err, answer)) {
+        reply_target(task, answer->data.data, answer->data.len);
     }
-    if (answer->data.len == 0 || answer->data.len >= sizeof target) {
-        task_fail(task, ERR_MALFORMED);
-        return;
-    }
-    memcpy(target, answer->data.data, answer->data.len);
-    target[answer->data.len] = '\0';
-    (void)fuse_reply_readlink(task->req, target);
-    task_end(task);
 }
 
 static void view_readlink(fuse_req_t req, fuse_ino_t nodeid)
@@ -120,53 +96,22 @@ static void view_readlink(fuse_req_t req, fuse_ino_t nodeid)
  * The view shows the stored attributes, including POSIX ACLs, and the virtual attributes (virtual.h). It leaves out
  * file capabilities, because they grant privileges as set-user-ID does. */
 
-static bool is_named(const Wire__Xattr *xattr, const char *name)
+static void reply_xattrs(struct view_task *view, const Wire__Answer *answer)
 {
-    return xattr->name.len == strlen(name) && memcmp(xattr->name.data, name, xattr->name.len) == 0;
-}
-
-static enum err write_value(const char *name, const Wire__Answer *answer, struct buffer *out)
-{
-    if (virtual_is_known(name)) {
-        return virtual_write(name, answer->attr, answer, out);
-    }
-    for (size_t i = 0; i < answer->n_xattrs; i++) {
-        const Wire__Xattr *xattr = answer->xattrs[i];
-        if (is_named(xattr, name) && !is_named(xattr, XATTR_CAPABILITY)) {
-            return buffer_append(out, xattr->value.data, xattr->value.len);
-        }
-    }
-    return ERR_XATTR_NONE;
-}
-
-static enum err write_names(fuse_req_t req, const Wire__Answer *answer, struct buffer *out)
-{
-    enum err err = ERR_OK;
-    for (size_t i = 0; i < answer->n_xattrs && err == ERR_OK; i++) {
-        const Wire__Xattr *xattr = answer->xattrs[i];
-        if (!is_named(xattr, XATTR_CAPABILITY)) {
-            err = xattr_list_add(req, out, xattr->name.data, xattr->name.len);
-        }
-    }
-    return err;
+    struct buffer out = {0};
+    enum err err =
+        answer != NULL && virtual_is_known(view->name)
+            ? virtual_write(view->name, answer->attr, answer, &out)
+            : xattr_write(view->task.req, view->name, answer, false /* has_capability */, &out);
+    xattr_reply(view->task.req, view->size, err, &out);
+    task_end(&view->task);
 }
 
 static void xattrs_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    const struct view_task *view = view_of(task);
-    struct buffer out = {0};
-    if (!view_task_accept(task, err, answer)) {
-        return;
+    if (view_task_accept(task, err, answer)) {
+        reply_xattrs(view_of(task), answer);
     }
-    err = view->name[0] != '\0' ? write_value(view->name, answer, &out)
-                                : write_names(task->req, answer, &out);
-    if (err != ERR_OK) {
-        task_fail(task, err);
-    } else {
-        xattr_reply(task->req, view->size, out.data, out.len);
-        task_end(task);
-    }
-    buffer_done(&out);
 }
 
 /* An empty name asks for the list of names. */
@@ -179,11 +124,8 @@ static void view_getxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, s
     view->size = size;
     if (view->node->has_xattrs || (view->node->key.kind == VIEW_PAST && virtual_is_known(name))) {
         task_call(&view->task, REQUEST_XATTRS(AT_VIEW(view->node)), xattrs_answered);
-    } else if (name[0] != '\0') {
-        task_fail(&view->task, ERR_XATTR_NONE);
     } else {
-        xattr_reply(req, size, NULL, 0);
-        task_end(&view->task);
+        reply_xattrs(view, NULL);
     }
 }
 
@@ -282,29 +224,7 @@ static void view_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_inf
     (void)fuse_reply_err(req, 0);
 }
 
-/* ---- operations without an effect ---- */
-
-static void view_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
-{
-    (void)nodeid, (void)fi;
-    (void)fuse_reply_err(req, 0);
-}
-
-static void view_fsync(fuse_req_t req, fuse_ino_t nodeid, int datasync, struct fuse_file_info *fi)
-{
-    (void)datasync;
-    view_flush(req, nodeid, fi);
-}
-
-static void view_poll(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi,
-                      struct fuse_pollhandle *handle)
-{
-    (void)nodeid, (void)fi;
-    if (handle != NULL) {
-        fuse_pollhandle_destroy(handle);
-    }
-    (void)fuse_reply_poll(req, POLLIN | POLLRDNORM);
-}
+/* ---- locks ---- */
 
 /* Grants every shared lock without recording it, because SQLite and Samba need shared locks. No conflict can arise,
  * because exclusive locks are refused. */
@@ -334,16 +254,15 @@ const struct fuse_lowlevel_ops view_operations = {
     .getattr = view_getattr,
     .readlink = view_readlink,
     .readdir = view_readdir,
-    .readdirplus = view_readdirplus,
     .getxattr = view_getxattr,
     .listxattr = view_listxattr,
     .open = view_open,
     .read = view_read,
     .release = view_release,
-    .flush = view_flush,
-    .fsync = view_fsync,
-    .fsyncdir = view_fsync,
-    .poll = view_poll,
+    .flush = reply_flush,
+    .fsync = reply_fsync,
+    .fsyncdir = reply_fsync,
+    .poll = reply_poll,
     .flock = view_flock,
     .setlk = view_setlk,
     .getlk = view_getlk,

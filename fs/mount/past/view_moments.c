@@ -198,17 +198,16 @@ static void list_times(struct view_task *view, const Wire__History *history)
 {
     const int64_t last = clock_realtime_ns() / NS_PER_HOUR;
     const int64_t first = (first_time_ns(view, history) - 1) / NS_PER_HOUR + 1;
-    if (!view_list_begin(view)) {
-        return;
-    }
-    int64_t after = view->offset < (uint64_t)last ? (int64_t)view->offset : last;
-    for (int64_t hour = after < first ? first : after + 1; hour <= last && !view->is_full; hour++) {
+    view_list_begin(view);
+    int64_t after = view->dirents.offset < (uint64_t)last ? (int64_t)view->dirents.offset : last;
+    for (int64_t hour = after < first ? first : after + 1; hour <= last && !view->dirents.is_full;
+         hour++) {
         if (hour % DAY_HOURS == 0 || hour > last - DAY_HOURS) {
             char name[TIME_NAME_BYTES];
             name_time(hour * NS_PER_HOUR, name);
             /* Make up an st_ino, because finding the real one would cost a request for each moment. */
             uint64_t st_ino = view_node_st_ino(view->node, (uint64_t)hour, FACE_FILE);
-            view_list_add_name(view, name, st_ino, S_IFDIR, (uint64_t)hour);
+            dirents_add_name(&view->dirents, name, st_ino, S_IFDIR, (uint64_t)hour);
         }
     }
     view_list_end(view);
@@ -221,11 +220,10 @@ void view_moments_list(struct view_task *view)
         view->dir = node->key.ino;
         view->found = list_times;
         find_history(&view->task);
-    } else if (view_list_begin(view)) {
-        if (view->offset <= VIEW_COOKIE_PARENT) {
-            view_list_add_name(view, VIEW_MOMENTS_NAME, view_node_st_ino(node, 0, FACE_FILE),
-                               S_IFDIR, VIEW_COOKIE_PARENT + 1);
-        }
+    } else {
+        view_list_begin(view);
+        dirents_add_name(&view->dirents, VIEW_MOMENTS_NAME, view_node_st_ino(node, 0, FACE_FILE),
+                         S_IFDIR, COOKIE_PARENT + 1);
         view_list_end(view);
     }
 }

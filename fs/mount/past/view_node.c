@@ -15,7 +15,6 @@
 #include <utlist.h>
 
 #include "common/check.h"
-#include "common/clock.h"
 #include "common/limits.h"
 
 _Static_assert(sizeof(struct view_key) == 32, "the key has no padding");

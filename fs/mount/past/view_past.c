@@ -1,16 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Looks up and lists the names in a directory of the past.
- *
- * A listing uses the same cookies as in the live tree. DATA_NAME has the cookie 3, and the replica's cookies start at
- * 16.
  */
 #include <string.h>
 
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/past/view_task.h"
-
-#define COOKIE_DATA (VIEW_COOKIE_PARENT + 1)
 
 /* The approximate size of a directory entry in the replica's answer, divided by its size in a READDIR reply. */
 #define PAGE_FACTOR 4u
@@ -101,17 +96,18 @@ static void list_child(struct view_task *view, const char *name, const Wire__Att
                        enum face face, uint64_t cookie)
 {
     struct fuse_entry_param entry;
-    if (view->plus && view_list_has_room(view, name) && fill_child(view, name, attr, &entry)) {
-        view_list_add(view, name, &entry, cookie);
+    if (view->dirents.plus && dirents_has_room(&view->dirents, name) &&
+        fill_child(view, name, attr, &entry)) {
+        dirents_add(&view->dirents, name, &entry, cookie);
     } else {
-        view_list_add_name(view, name, view_node_st_ino(view->node, attr->ino, face),
-                           inode_type(attr, face), cookie);
+        dirents_add_name(&view->dirents, name, view_node_st_ino(view->node, attr->ino, face),
+                         inode_type(attr, face), cookie);
     }
 }
 
 static bool lists_data(const struct view_task *view, const Wire__Answer *answer)
 {
-    return view->offset < COOKIE_DATA && answer->attr->data_bytes > 0;
+    return view->dirents.offset < COOKIE_DATA && answer->attr->data_bytes > 0;
 }
 
 static void page_answered(struct task *task, enum err err, const Wire__Answer *answer)
@@ -122,17 +118,18 @@ static void page_answered(struct task *task, enum err err, const Wire__Answer *a
     }
     if (!listing_is_well_formed(answer)) {
         task_fail(task, ERR_MALFORMED);
-    } else if (!answer->end && answer->n_entries == 0 && view->offset >= VIEW_COOKIE_PARENT &&
+    } else if (!answer->end && answer->n_entries == 0 && view->dirents.offset >= COOKIE_PARENT &&
                !lists_data(view, answer)) {
         /* None of the names in this page existed at the requested moment. Fetch the next page, because an empty reply
          * would end the listing. */
-        view->offset = answer->next_cookie;
+        view->dirents.offset = answer->next_cookie;
         view_past_list(view);
-    } else if (view_list_begin(view)) {
+    } else {
+        view_list_begin(view);
         if (lists_data(view, answer)) {
             list_child(view, DATA_NAME, answer->attr, FACE_FILE, COOKIE_DATA);
         }
-        for (size_t i = 0; i < answer->n_entries && !view->is_full; i++) {
+        for (size_t i = 0; i < answer->n_entries && !view->dirents.is_full; i++) {
             const Wire__Entry *entry = answer->entries[i];
             char name[NAME_BYTES_SHOWN + 1];
             memcpy(name, entry->name.data, entry->name.len);
@@ -145,8 +142,8 @@ static void page_answered(struct task *task, enum err err, const Wire__Answer *a
 
 void view_past_list(struct view_task *view)
 {
-    uint64_t cookie = view->offset > COOKIE_DATA ? view->offset : 0;
-    size_t bytes = view->plus ? view->size : PAGE_FACTOR * view->size;
+    uint64_t cookie = view->dirents.offset > COOKIE_DATA ? view->dirents.offset : 0;
+    size_t bytes = view->dirents.plus ? view->dirents.size : PAGE_FACTOR * view->dirents.size;
     task_call(&view->task,
               REQUEST_CHILDREN(AT_VIEW(view->node), .cookie = cookie, .bytes_max = (uint32_t)bytes),
               page_answered);

@@ -5,7 +5,6 @@
 #include "fs/mount/past/view_task.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "fs/mount/files/stat.h"
@@ -16,7 +15,6 @@ static void ended(struct task *task)
 {
     view_node_unref(task->mount, view_of(task)->node);
     buffer_done(&view_of(task)->path);
-    free(view_of(task)->reply);
 }
 
 struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *name)
@@ -129,68 +127,20 @@ void view_reply_entry(struct view_task *view, const struct fuse_entry_param *ent
 
 /* ---- listings ---- */
 
-/* Returns the st_ino of "..". If the parent is outside the view, its st_ino is its nodeid. */
-static uint64_t parent_st_ino(const struct view_node *node)
-{
-    const struct view_node *parent = node->parent;
-    return parent != NULL ? view_node_st_ino(parent, parent->key.ino, FACE_DIR) : node->key.parent;
-}
-
-bool view_list_begin(struct view_task *view)
+void view_list_begin(struct view_task *view)
 {
     const struct view_node *node = view->node;
-    view->reply = malloc(view->size);
-    if (view->reply == NULL) {
-        task_fail(&view->task, ERR_MEMORY);
-        return false;
-    }
-    if (view->offset == 0) {
-        view_list_add_name(view, ".", view_node_st_ino(node, node->key.ino, FACE_DIR), S_IFDIR, 1);
-    }
-    if (view->offset < VIEW_COOKIE_PARENT) {
-        view_list_add_name(view, "..", parent_st_ino(node), S_IFDIR, VIEW_COOKIE_PARENT);
-    }
-    return true;
-}
-
-bool view_list_has_room(struct view_task *view, const char *name)
-{
-    size_t need = view->plus ? fuse_add_direntry_plus(view->task.req, NULL, 0, name, NULL, 0)
-                             : fuse_add_direntry(view->task.req, NULL, 0, name, NULL, 0);
-    view->is_full = view->is_full || need > view->size - view->reply_len;
-    return !view->is_full;
-}
-
-void view_list_add(struct view_task *view, const char *name, const struct fuse_entry_param *entry,
-                   uint64_t cookie)
-{
-    char *end = view->reply + view->reply_len;
-    size_t room = view->size - view->reply_len;
-    if (!view_list_has_room(view, name)) {
-        return;
-    }
-    view->reply_len +=
-        view->plus
-            ? fuse_add_direntry_plus(view->task.req, end, room, name, entry, (off_t)cookie)
-            : fuse_add_direntry(view->task.req, end, room, name, &entry->attr, (off_t)cookie);
-}
-
-void view_list_add_name(struct view_task *view, const char *name, uint64_t st_ino, mode_t type,
-                        uint64_t cookie)
-{
-    const struct fuse_entry_param entry = {.attr = {.st_ino = st_ino, .st_mode = type}};
-    view_list_add(view, name, &entry, cookie);
+    const struct view_node *parent = node->parent;
+    /* Outside the view, the st_ino of a directory is its nodeid. */
+    dirents_add_dots(&view->dirents, view_node_st_ino(node, node->key.ino, FACE_DIR),
+                     parent != NULL ? view_node_st_ino(parent, parent->key.ino, FACE_DIR)
+                                    : node->key.parent);
 }
 
 /* Sends the listing. If the caller has been killed, the kernel drops the reply. The lookup counts of the listed nodes
  * then stay too high. Such nodes are evicted when the node table is full. */
 void view_list_end(struct view_task *view)
 {
-    struct task *task = &view->task;
-    if (view->reply_len == 0 && view->is_full) {
-        task_fail(task, ERR_INVALID); /* An empty reply would mean the end of the directory. */
-    } else {
-        (void)fuse_reply_buf(task->req, view->reply, view->reply_len);
-        task_end(task);
-    }
+    (void)dirents_reply(&view->dirents);
+    task_end(&view->task);
 }

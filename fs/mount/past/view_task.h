@@ -7,7 +7,7 @@
 #pragma once
 
 #include "fs/mount/past/view.h"
-#include "fs/mount/tasks/task.h"
+#include "fs/mount/tasks/reply.h"
 
 /* How long the kernel caches names and attributes. The kernel checks the attributes before using cached pages or
  * listings. So an expired part of the history stays readable for at most this time. */
@@ -18,12 +18,8 @@ struct view_task {
     /* The node of the request, or the directory for a lookup. One reference, or NULL. */
     struct view_node *node;
 
-    size_t size;     /* size of the kernel's buffer */
-    uint64_t offset; /* position in a listing */
-    bool plus;       /* READDIRPLUS */
-    char *reply;     /* the READDIR reply that is being built */
-    size_t reply_len;
-    bool is_full; /* an entry did not fit into `reply` */
+    size_t size; /* size of the kernel's buffer for an extended attribute */
+    struct dirents dirents;
 
     /* The following fields belong to view_moments.c. DIR is the directory whose past is shown (view.h). view_past.c
      * also uses `path`, for the path of a child. */
@@ -73,18 +69,8 @@ void view_reply_entry(struct view_task *view, const struct fuse_entry_param *ent
 
 /* ---- listings ---- */
 
-#define VIEW_COOKIE_PARENT 2u /* cookie of ".."; other entries have higher cookies */
-
-/* Begins the reply, and adds "." and ".." if the offset calls for them. Returns false if the task has failed. */
-bool view_list_begin(struct view_task *view);
-/* True if an entry with this name fits into the reply. After one false result, all later calls return false too. */
-bool view_list_has_room(struct view_task *view, const char *name);
-/* Adds a directory entry if it fits. If entry->ino is not 0, the kernel counts the entry as a lookup. */
-void view_list_add(struct view_task *view, const char *name, const struct fuse_entry_param *entry,
-                   uint64_t cookie);
-/* Adds a directory entry if it fits. The kernel does not count this entry as a lookup. */
-void view_list_add_name(struct view_task *view, const char *name, uint64_t st_ino, mode_t type,
-                        uint64_t cookie);
+/* Adds "." and ".." to view->dirents. */
+void view_list_begin(struct view_task *view);
 /* Sends the reply and ends the task. */
 void view_list_end(struct view_task *view);
 

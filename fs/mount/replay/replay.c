@@ -17,7 +17,6 @@
 #include <utlist.h>
 
 #include "common/check.h"
-#include "common/clock.h"
 #include "common/logging.h"
 #include "common/text.h"
 #include "fs/mount/kernel/order.h"
@@ -116,14 +115,11 @@ struct lost {
 static void log_lost(const struct replay *replay, const struct replay_name *name,
                      const struct inode *node, const char *reason)
 {
-    char dir[PATH_MAX] = "";
-    bool has_name = name->parent != REPLAY_NOWHERE;
-    const char *last = has_name ? name->name : node->name;
-    replay_path(replay, has_name ? name->parent : node->attr.parent, dir, sizeof dir);
+    const struct inode *dir = inode_find(replay->mount, name->parent);
     struct buffer path = {0};
     struct buffer word = {0};
-    if (buffer_printf(&path, "%s/%s%s%s", replay->mount->options->mountpoint, dir,
-                      dir[0] != '\0' ? "/" : "", last != NULL ? last : "") == ERR_OK &&
+    if (inode_path(replay->mount, dir != NULL ? dir : node, &path) == ERR_OK &&
+        (dir == NULL || buffer_printf(&path, "/%s", name->name) == ERR_OK) &&
         text_escape(&word, path.data, path.len, true /* blanks_too */) == ERR_OK) {
         log_warn("replay", "event_lost", "path=%.*s reason=%s", (int)word.len,
                  (const char *)word.data, reason);

@@ -67,8 +67,7 @@ static struct replay_op *op_new(struct replay *replay, enum replay_kind kind, st
         replay->stats.dropped++;
         return NULL;
     }
-    inode_ref(node);
-    op->node = node;
+    op->node = inode_ref(node);
     op->used_nodeid = node->named;
     op->what = what_of(replay, kind, node, face);
     return op;
@@ -373,8 +372,9 @@ static void queue_move(struct replay *replay, struct replay_op *op,
     }
 }
 
-void replay_queue_move(struct replay *replay, const struct replay_subject *from,
-                       const struct replay_subject *to)
+/* Queues a rename of from->node. Either name may be in a directory that the kernel does not reference. */
+static void queue_rename(struct replay *replay, const struct replay_subject *from,
+                         const struct replay_subject *to)
 {
     struct inode *node = from->node;
     struct replay_op *op = op_new(replay, REPLAY_RENAME, node, inode_face(&node->attr));
@@ -421,7 +421,7 @@ static void replay_other(struct replay *replay, const Wire__Event *event, bool i
         queue_removal(replay, &from);
     } else if (!is_node_known) {
         const struct replay_subject to = subject_of(event, other);
-        replay_queue_move(replay, &from, &to);
+        queue_rename(replay, &from, &to);
     }
 }
 

@@ -116,8 +116,6 @@ static inline bool replay_moves_dir(const struct replay_op *op)
 
 /* ---- replay_place.c ---- */
 
-/* Writes the path of the directory `ino`, relative to the mount point, as far as the path is known. */
-void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t path_bytes);
 /* Fills in the worker's order for an operation that starts now. */
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order);
@@ -151,9 +149,6 @@ void replay_queue_difference(struct replay *replay, const struct copy *old,
 /* Queues WRITE, ATTR, TOUCH or CLOSE, unless nobody can be watching or a queued operation can stand for it. */
 void replay_queue_change(struct replay *replay, enum replay_kind kind,
                          const struct replay_subject *subject);
-/* Queues a rename of from->node. Either name may be in a directory that the kernel does not reference. */
-void replay_queue_move(struct replay *replay, const struct replay_subject *from,
-                       const struct replay_subject *to);
 /* Queues the events that tell the watchers of the node itself to look again. They are current up to `zxid`. */
 void replay_queue_rescan(struct replay *replay, struct inode *node, uint64_t zxid);
 

@@ -94,11 +94,6 @@ static void set_path(const struct replay *replay, uint64_t ino, bool by_node, ch
     memmove(path, path + at, path_bytes - at);
 }
 
-void replay_path(const struct replay *replay, uint64_t ino, char *path, size_t path_bytes)
-{
-    set_path(replay, ino, false /* by_node */, path, path_bytes);
-}
-
 /* Fills in the place at which a worker finds `name`. `nodeid` is the node that has the name, or 0. */
 static void set_place(struct replay *replay, const struct replay_name *name, uint64_t nodeid,
                       bool by_node, struct replay_place *out)

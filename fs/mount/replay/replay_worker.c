@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #include "common/check.h"
-#include "common/clock.h"
 #include "common/logging.h"
 #include "fs/mount/mirror/copy.h"
 

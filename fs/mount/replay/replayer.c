@@ -9,6 +9,8 @@
  */
 #include "fs/mount/replay/replayer.h"
 
+#include "common/disk.h"
+#include "fs/mount/base/timer.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
@@ -25,7 +27,6 @@
 #include <unistd.h>
 
 #define CONTROL_FD 3 /* the socket to the daemon, in the zygote and in each worker */
-#define NS_PER_S   1000000000
 
 /* ---- descriptors over sockets ---- */
 
@@ -83,15 +84,6 @@ static int open_beneath(int dir, const char *path, int flags)
     return (int)syscall(SYS_openat2, dir, path, &how, sizeof how);
 }
 
-/* Closes the descriptor and returns `result`. errno stays as it is. */
-static int close_and_return(int fd, int result)
-{
-    int error = errno;
-    (void)close(fd);
-    errno = error;
-    return result;
-}
-
 /* Returns `fd` if its file is on this device and has this nodeid. Otherwise closes `fd` and returns -1. A nodeid of 0
  * matches any file. */
 static int checked(int fd, dev_t device, uint64_t nodeid)
@@ -100,7 +92,7 @@ static int checked(int fd, dev_t device, uint64_t nodeid)
     if (fd >= 0 && (fstat(fd, &found) != 0 || found.st_dev != device ||
                     (nodeid != 0 && found.st_ino != nodeid))) {
         errno = ENOENT;
-        return close_and_return(fd, -1);
+        return disk_close(fd, -1);
     }
     return fd;
 }
@@ -124,24 +116,17 @@ static int open_place(int root, const struct replay_order *order, const struct r
     return checked(open_beneath(root, path, O_PATH | O_DIRECTORY), order->device, place->nodeid);
 }
 
-static struct timespec time_of(int64_t ns)
-{
-    int64_t rest = ns % NS_PER_S;
-    rest = rest < 0 ? rest + NS_PER_S : rest;
-    return (struct timespec){.tv_sec = (ns - rest) / NS_PER_S, .tv_nsec = rest};
-}
-
 /* Sets the times of the node itself, whatever its type. Setting both times raises ATTRIB. Setting only mtime raises
  * MODIFY. */
 static int touch(int dir, const struct replay_order *order, bool both)
 {
-    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, time_of(order->what.mtime_ns)};
+    struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, timespec_of(order->what.mtime_ns)};
     if (both) {
-        times[0] = time_of(order->what.atime_ns);
+        times[0] = timespec_of(order->what.atime_ns);
     }
     int fd = checked(open_beneath(dir, order->at.name, O_PATH | O_NOFOLLOW), order->device,
                      order->what.nodeid);
-    return fd < 0 ? -1 : close_and_return(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
+    return fd < 0 ? -1 : disk_close(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
 }
 
 /* Raises MODIFY. Uses fallocate(2), because the reply to FALLOCATE carries no file size. A size in the reply could be
@@ -163,11 +148,12 @@ static int do_write(int dir, const struct replay_order *order)
     if (fd < 0) {
         return touch(dir, order, kind != REPLAY_WRITE /* both */);
     }
-    const struct timespec times[2] = {time_of(order->what.atime_ns), time_of(order->what.mtime_ns)};
+    const struct timespec times[2] = {timespec_of(order->what.atime_ns),
+                                      timespec_of(order->what.mtime_ns)};
     if (kind == REPLAY_TOUCH) {
-        return close_and_return(fd, futimens(fd, times));
+        return disk_close(fd, futimens(fd, times));
     }
-    return close_and_return(fd, kind == REPLAY_WRITE ? modify(fd) : 0);
+    return disk_close(fd, kind == REPLAY_WRITE ? modify(fd) : 0);
 }
 
 /* Creates the file, but opens and closes it only if it has content. An empty new file may still be unfinished, and
@@ -203,7 +189,7 @@ static int do_rename(int root, int dir, const struct replay_order *order)
          * programs inside it get a valid path again. */
         (void)fstatat(to, order->to.name, &found, AT_SYMLINK_NOFOLLOW);
     }
-    return close_and_return(to, result);
+    return disk_close(to, result);
 }
 
 static int do_in(int root, int dir, const struct replay_order *order)
@@ -251,7 +237,7 @@ static int work_on(const char *mountpoint, const struct replay_order *order)
             error = errno;
         } else {
             int dir = open_place(root, order, &order->at);
-            error = dir >= 0 && close_and_return(dir, do_in(root, dir, order)) == 0 ? 0 : errno;
+            error = dir >= 0 && disk_close(dir, do_in(root, dir, order)) == 0 ? 0 : errno;
             (void)close(root);
         }
         uses_clone = uses_clone || error == EROFS;
@@ -301,11 +287,7 @@ static _Noreturn void zygote_run(const char *mountpoint)
 static bool write_file(const char *path, const char *text)
 {
     int fd = open(path, O_WRONLY | O_CLOEXEC);
-    bool done = fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return done;
+    return fd >= 0 && disk_close(fd, disk_write_all(fd, text, strlen(text))) == 0;
 }
 
 /* Becomes root in a new user namespace that maps only this user. */

@@ -11,7 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/mount/nodes/moved.h"
 #include "fs/mount/nodes/names.h"
 
 /* A walk is dropped if its thread has made no lookup for this long, or to make room. */
@@ -214,7 +213,7 @@ static bool has_path_to(const struct task *task, const struct inode *node)
 static bool has_changed(struct mount *mount, const struct walk_step *step)
 {
     const struct inode *node = inode_find(mount, step->ino);
-    if (node == NULL || node->gone || moved_itself_since(node, step->mark)) {
+    if (node == NULL || node->gone || node->moved_mark > step->mark) {
         return true;
     }
     /* After a reconnect the mount knows only that the directory has changed, and has forgotten its names. */
@@ -245,24 +244,12 @@ static void path_synced(struct task *task)
     }
 }
 
-static void barrier_answered(struct task *task, enum err err, const Wire__Answer *answer)
-{
-    (void)answer;
-    if (err != ERR_OK) {
-        /* ERR_TIMEOUT would mean that the outcome is unknown. But nothing was changed, so report a refusal. */
-        task_fail(task, err == ERR_TIMEOUT ? ERR_NO_LEADER : err);
-    } else {
-        /* After a reconnect, task_reply waits until the missed changes are known. */
-        task_reply(task, path_synced);
-    }
-}
-
 /* `then` is called at once if `is_needed` is false. Without a leader the change fails at once anyway. */
 static void check_path(struct task *task, bool is_needed, void (*then)(struct task *task))
 {
     task->then = then;
     if (is_needed && !mount_is_without_leader(task->mount)) {
-        task_call(task, REQUEST_SYNC(), barrier_answered);
+        task_barrier_for_change(task, path_synced);
     } else {
         then(task);
     }

@@ -9,7 +9,6 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -258,6 +257,9 @@ void task_reply(struct task *task, void (*reply)(struct task *task))
 
 struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, bool make)
 {
+    if (answer == NULL) {
+        return NULL;
+    }
     const Wire__Attr *attr =
         answer->n_parts > 0 ? answer->parts[answer->n_parts - 1]->attr : answer->attr;
     struct inode *inode = attr != NULL ? inode_take(mount, attr, answer->grant, make) : NULL;
@@ -268,6 +270,19 @@ struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, 
         (void)inode_take(mount, answer->to_parent_attr, answer->grant, false /* make */);
     }
     return inode;
+}
+
+enum err task_take_node(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    struct inode *inode = task_take_answer(task->mount, answer, err == ERR_OK);
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (inode == NULL) {
+        return answer == NULL || answer->attr == NULL ? ERR_MALFORMED : ERR_MEMORY;
+    }
+    task->inode = inode_ref(inode);
+    return ERR_OK;
 }
 
 static void call_answered(void *arg, enum err err, const Wire__Answer *answer)
@@ -388,6 +403,22 @@ void task_barrier(struct task *task, void (*then)(struct task *task))
 {
     task->then = then;
     task_call(task, REQUEST_SYNC(), barrier_answered);
+}
+
+static void change_barrier_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    (void)answer;
+    if (err != ERR_OK) {
+        task_fail(task, task_refusal(err));
+    } else {
+        task_reply(task, task->reply);
+    }
+}
+
+void task_barrier_for_change(struct task *task, void (*then)(struct task *task))
+{
+    task->reply = then;
+    task_call(task, REQUEST_SYNC(), change_barrier_answered);
 }
 
 /* ---- pauses ---- */

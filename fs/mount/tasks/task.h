@@ -183,6 +183,16 @@ void task_look_up(struct task *task, uint64_t ino, const char *name, size_t name
  * request. On an error the task fails instead. */
 void task_barrier(struct task *task, void (*then)(struct task *task));
 
+/* Like task_barrier, before a change. After a reconnect it also waits until the missed changes are known. */
+void task_barrier_for_change(struct task *task, void (*then)(struct task *task));
+
+/* Returns the error for a change whose preparation has failed. ERR_TIMEOUT would mean that the outcome is unknown, but
+ * nothing was changed. So it becomes a refusal. */
+static inline enum err task_refusal(enum err err)
+{
+    return err == ERR_TIMEOUT ? ERR_NO_LEADER : err;
+}
+
 /* Calls `then` after a millisecond. Used by tasks that wait briefly for other programs on this host. */
 void task_pause(struct task *task, void (*then)(struct task *task));
 
@@ -201,10 +211,14 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
  * write. Does nothing with the option `hard`. */
 void task_limit_wait(struct task *task);
 
-/* Copies all attributes in an answer to the cached inodes. Returns the inode of the answer's main node, or NULL. If
+/* Copies all attributes in an answer, which may be NULL, to the cached inodes. Returns the inode of the answer's main node, or NULL. If
  * `make` is set, a missing inode is created for that node. The main node of a transaction is the node of its last
  * part. */
 struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, bool make);
+
+/* Like task_take_answer, for a call that has ended with `err`. If that is ERR_OK, the main node becomes task->inode.
+ * Returns `err`, ERR_MALFORMED or ERR_MEMORY. */
+enum err task_take_node(struct task *task, enum err err, const Wire__Answer *answer);
 
 /* Fails all tasks at shutdown, after their calls have ended. */
 void task_fail_all(struct mount *mount);

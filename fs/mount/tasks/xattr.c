@@ -20,15 +20,16 @@ enum err xattr_check_name(const char *name)
     return ERR_UNSUPPORTED;
 }
 
-void xattr_reply(fuse_req_t req, size_t size, const void *bytes, size_t len)
+void xattr_reply(fuse_req_t req, size_t size, enum err err, struct buffer *value)
 {
-    if (size == 0) {
-        (void)fuse_reply_xattr(req, len);
-    } else if (size < len) {
-        (void)fuse_reply_err(req, ERANGE);
+    if (err != ERR_OK || (size != 0 && size < value->len)) {
+        (void)fuse_reply_err(req, err != ERR_OK ? err_errno(err) : ERANGE);
+    } else if (size == 0) {
+        (void)fuse_reply_xattr(req, value->len);
     } else {
-        (void)fuse_reply_buf(req, bytes, len);
+        (void)fuse_reply_buf(req, (const char *)value->data, value->len);
     }
+    buffer_done(value);
 }
 
 /* Only a process with CAP_SYS_ADMIN sees the names of `trusted.*` attributes. */
@@ -45,4 +46,25 @@ enum err xattr_list_add(fuse_req_t req, struct buffer *list, const void *name, s
     }
     enum err err = buffer_append(list, name, len);
     return err == ERR_OK ? buffer_append_u8(list, 0) : err;
+}
+
+static bool is_named(const Wire__Xattr *xattr, const char *name)
+{
+    return xattr->name.len == strlen(name) && memcmp(xattr->name.data, name, xattr->name.len) == 0;
+}
+
+enum err xattr_write(fuse_req_t req, const char *name, const Wire__Answer *answer,
+                     bool has_capability, struct buffer *out)
+{
+    enum err err = ERR_OK;
+    for (size_t i = 0; answer != NULL && i < answer->n_xattrs && err == ERR_OK; i++) {
+        const Wire__Xattr *xattr = answer->xattrs[i];
+        bool is_shown = has_capability || !is_named(xattr, XATTR_CAPABILITY);
+        if (is_shown && name[0] == '\0') {
+            err = xattr_list_add(req, out, xattr->name.data, xattr->name.len);
+        } else if (is_shown && is_named(xattr, name)) {
+            return buffer_append(out, xattr->value.data, xattr->value.len);
+        }
+    }
+    return name[0] == '\0' ? err : ERR_XATTR_NONE;
 }

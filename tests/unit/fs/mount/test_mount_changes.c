@@ -35,15 +35,15 @@ TEST_F(a_new_name_invalidates_the_listing)
 
 TEST_F(a_listing_that_began_before_a_change_is_invalidated_at_its_end)
 {
-    listing_begun(root);
+    root->listing.running++;
     assert_false(listing_ended(root));
     deliver(CREATED, 50, "new", );
-    listing_begun(root);
+    root->listing.running++;
     assert_false(listing_ended(root));
     assert_false(listing_is_changing(root)); /* No listing was in progress at the change. */
-    listing_begun(root);
+    root->listing.running++;
     deliver(CREATED, 50, "new", );
-    listing_begun(root);
+    root->listing.running++;
     assert_true(listing_is_changing(root));
     /* Both listings count as affected, because the mount cannot tell which of them began before the change. */
     assert_true(listing_ended(root));

@@ -156,7 +156,7 @@ TEST_F(a_lost_session_does_not_affect_files_without_locks)
 static void query_ticket(uint64_t session, bool lease_valid)
 {
     locks_queue();
-    lock_attached(mount);
+    lock_query_tickets(mount, false /* only_due */);
     expect_events("query 90");
     env.status.session = session;
     env.status.lease_valid = lease_valid;
@@ -168,7 +168,7 @@ static void query_ticket(uint64_t session, bool lease_valid)
 static void expect_grant_after_attach(void)
 {
     env.status.lease_valid = true;
-    lock_attached(mount);
+    lock_query_tickets(mount, false /* only_due */);
     locks_answer("query");
     expect_events("query 90; fcntl -> OK");
 }

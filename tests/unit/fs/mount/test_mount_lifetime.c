@@ -175,7 +175,7 @@ TEST_F(a_pending_removal_is_dropped_if_the_node_is_gone)
     env.call_err = ERR_LIMIT;
     child_end();
     RUN_UNTIL(watched_count(mount) == 0);
-    lifetime_forget(mount, inode);
+    lifetime_drop(mount, inode->owned);
     expect_nothing_left();
 }
 

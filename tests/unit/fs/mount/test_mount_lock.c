@@ -198,7 +198,7 @@ TEST_F(a_waiting_ticket_is_queried_when_the_client_has_room)
 {
     locks_queue();
     env.call_err = ERR_LIMIT;
-    lock_attached(mount);
+    lock_query_tickets(mount, false /* only_due */);
     env.call_err = ERR_OK;
     locks_wait();
     expect_events("query 90");

@@ -53,7 +53,7 @@ TEST_F(a_change_of_a_name_forgets_only_that_name)
     changes_event(mount, EVENT(CREATED, .parent = 1, .ino = 30, .name = wire_text("a")));
     assert_int_equal(known(root, "a"), 0);
     assert_int_equal(known(root, "b"), 21);
-    stale_name(mount, root, "b", 1);
+    names_forget(mount, root, "b", 1);
     assert_int_equal(known(root, "b"), 0);
 }
 

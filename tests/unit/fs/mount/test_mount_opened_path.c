@@ -4,7 +4,6 @@
  */
 #include "fs/mount/locks/opened_path.h"
 
-#include "fs/mount/nodes/moved.h"
 #include "tests/lib/locks.h"
 
 FIXTURE(void, locks_setup, locks_teardown);
@@ -18,7 +17,7 @@ static void learn_of_rename_over_file(void)
 {
     mount->change_count++;
     file->gone = true;
-    moved_note(mount, file);
+    file->moved_mark = mount->change_count;
 }
 
 /* Waits for the barrier in the background. */

@@ -207,7 +207,7 @@ static void list(off_t offset, size_t size)
 {
     size_t calls = env.call_count;
     buffer_clear(&env.events);
-    ops_readdirplus(fixture_request("list"), ROOT_NODEID, size, offset, NULL);
+    ops_readdir(fixture_request("list"), ROOT_NODEID, size, offset, NULL);
     if (env.call_count > calls) {
         expect_events("children");
         fixture_answer(&env.call[calls], ERR_OK, fixture_page(CHILDREN, 7, true));

@@ -12,15 +12,14 @@
 
 static int request(uint32_t opcode)
 {
-    struct opened *opened = NULL;
+    struct opened opened = {0};
     struct {
         struct fuse_in_header header;
         struct fuse_copy_file_range_in body;
     } message = {.header = {.len = sizeof message, .opcode = opcode, .unique = 2},
                  .body = {.fh_in = 1, .fh_out = 2}};
-    assert_int_equal(opened_new(NULL, &opened), ERR_OK);
-    int result = opened_request(opened, &message, sizeof message);
-    opened_free(opened);
+    int result = opened_request(&opened, &message, sizeof message);
+    opened_done(&opened);
     return result;
 }
 
