@@ -541,7 +541,7 @@ static uint64_t least(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static void take_clock(struct replica *replica, int64_t clock_ns)
+void replica_clock(struct replica *replica, int64_t clock_ns)
 {
     uint64_t self = replica->identity.id;
     replica->loop->clock_ns = clock_ns;
@@ -651,7 +651,7 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
 {
     uint64_t deadline = now_ms + FORMING_MS;
     replica_time(replica, now_ms);
-    take_clock(replica, time_ns);
+    replica_clock(replica, time_ns);
     if (replica->raft != NULL) {
         deadline = run_steps(replica);
     } else if (replica->options.lacks_store) {

@@ -32,6 +32,10 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
  * time. */
 void replica_time(struct replica *replica, uint64_t now_ms);
 
+/* Sets the wall clock between two turns. Call it before reporting forwarded commands. They are dated at once, and the
+ * time of the last turn can lie before their callers began. */
+void replica_clock(struct replica *replica, int64_t clock_ns);
+
 /* ---- events: log ---- */
 void replica_log_saved(struct replica *replica, const struct log_saved *saved);
 

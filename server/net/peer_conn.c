@@ -383,6 +383,9 @@ static void on_frame(void *arg, const struct frame *frame)
     enum err err =
         wire_unpack(&wire__peer_message__descriptor, frame->message, frame->message_len, &unpacked);
     const Wire__PeerMessage *message = (const Wire__PeerMessage *)unpacked;
+    if (err == ERR_OK && message->body_case == WIRE__PEER_MESSAGE__BODY_FORWARD) {
+        replica_clock(conn->conns->replica, clock_realtime_ns());
+    }
     if (err == ERR_OK && conn->dialed != NULL) {
         err = take_refusal(conn, message);
     } else if (err == ERR_OK) {

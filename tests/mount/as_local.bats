@@ -125,6 +125,15 @@ assert [(lock['pid'], lock['program']) for lock in locks] == [(os.getpid(), 'my-
 PYTHON
 }
 
+@test "a change is dated after its call began, whichever replica it goes through" {
+    python <<'PYTHON'
+for round, mount in enumerate((A, B) * 10):
+    began = time.time_ns()
+    os.mkdir(f'{mount}/{round}')
+    assert os.stat(f'{mount}/{round}').st_ctime_ns >= began, round
+PYTHON
+}
+
 @test "a file can be locked if another host replaces, moves or removes it just after the open" {
     python <<'PYTHON'
 moves = (lambda d: os.rename(f'{d}/other', f'{d}/f'), lambda d: os.rename(f'{d}/f', f'{d}/g'),
