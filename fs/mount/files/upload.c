@@ -14,6 +14,8 @@
  *   1. The chunks sent are equal to the same bytes of the change's patch.
  *   2. A stage is dropped only when none of its parts is in flight, because a late part would create it again.
  *   3. A publish with unsent parts has one in flight, whatever the window says. So its timeout always runs.
+ *   4. All pieces of a chunk go in one session. A stage ends with its session, and the replicas cannot tell the later
+ *      pieces of a last chunk from a short chunk.
  */
 #include "fs/mount/files/upload.h"
 
@@ -49,6 +51,7 @@ struct upload {
     struct stage stage;
     struct patch_cursor cursor; /* the next part; not used for chunks */
     size_t chunk_sent;          /* bytes of the last chunk that are sent, or 0 if all are */
+    uint64_t session;           /* in which a part has reached the stage, or 0 */
     enum err err;               /* the first failure; nothing is sent after it */
     struct flight flights[FLIGHTS_MAX];
 };
@@ -184,6 +187,10 @@ static bool send_chunk(struct upload *upload)
     if (upload->done == NULL ? !may_go_ahead : number > count) {
         return false;
     }
+    if (upload->session != 0 && upload->session != mount_status(upload->mount).session) {
+        upload->err = ERR_STAGE_LOST;
+        return false;
+    }
     number %= count;
     size_t at = number * DATA_CHUNK_BYTES + upload->chunk_sent;
     size_t left = MIN(content->len - at, DATA_CHUNK_BYTES - upload->chunk_sent);
@@ -268,6 +275,9 @@ static void flight_answered(void *arg, enum err err, const Wire__Answer *answer)
     upload_window_answered(&uploads->window, flight->bytes, flight->sent_ms,
                            uv_now(upload->mount->loop));
     flight->upload = NULL;
+    if (err == ERR_OK) {
+        upload->session = mount_status(upload->mount).session;
+    }
     upload->err = upload->err != ERR_OK ? upload->err : err;
     if (upload->publish == NULL) {
         drop_when_answered(upload);

@@ -172,6 +172,29 @@ TEST_F(parts_follow_once_if_the_stage_has_ended_with_its_session)
     expect_parts_after(ERR_STAGE_LOST);
 }
 
+/* The replicas would take the remaining pieces for a short last chunk, and so for a complete file. */
+TEST_F(no_chunk_is_continued_in_another_session)
+{
+    struct inode *other = fixture_file(20, 3);
+
+    mount->feature_level = FEATURE_PIECES;
+    mount->publishes->uploads.window = (struct upload_window){0};
+    env.status.session = 1;
+    write_mibs(file, 0, "ab");
+    write_mibs(other, 0, "x");
+    assert_true(publish_now(other, NULL));
+    answer_many(1, "chunk 1 b");
+    expect_events("chunk 1 b:16K; chunk 0 x:16K; chunk 0 x:24K; chunk 0 x:24K");
+
+    env.status.session = 2;
+    for (size_t i = 0; i < 3; i++) {
+        answer_error("chunk 0 x", ERR_SESSION_EXPIRED);
+    }
+    expect_events("drop"); /* of the other file */
+    close_file();
+    assert_int_not_equal(fixture_call("chunk 1 b")->stage, env.call[0].stage);
+}
+
 static size_t unanswered_count(void)
 {
     size_t count = 0;
