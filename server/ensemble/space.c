@@ -249,9 +249,11 @@ bool space_stands_aside(const struct replica *replica)
 
 bool space_allows_flush(const struct replica *replica)
 {
-    const struct disk_use *use = &replica->space.use;
+    struct disk_use use;
 
-    return PLANT(REPLAY_FLUSHES, true, use->total == 0 || use->free > use->unflushed);
+    /* space.use lacks the rows of this turn, which may be all that a replay has. */
+    replica->env.disk_use(replica->env.context, &use);
+    return PLANT(REPLAY_FLUSHES, true, use.total == 0 || use.free > use.unflushed);
 }
 
 static void follow_shortage(struct replica *replica, bool is_short)
