@@ -177,8 +177,8 @@ void leadership_leave(struct replica *replica)
     }
 }
 
-/* The clients of this replica must attach elsewhere, which takes two syncs. Their leases cannot cover that and the
- * election too. So the replica stays until the successor has renewed them. */
+/* The clients of this replica must attach elsewhere, which takes two syncs. Mounts below FEATURE_EARLY_LEASES renew no
+ * lease meanwhile, and theirs cannot cover the election too. So the replica stays until the successor has renewed them. */
 static void linger(struct replica *replica)
 {
     struct leadership *own = &replica->leadership;

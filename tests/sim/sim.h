@@ -108,7 +108,9 @@ struct sim_scene {
     uint64_t leaders;                /* how many terms had a leader before the scene */
     uint64_t leaders_max;            /* how many more may have one */
     bool leases_may_end;
-    bool loses_entries;      /* no entry or command reaches another replica */
+    bool
+        has_old_clients; /* like mounts of feature level 14, they renew no lease while they attach */
+    bool loses_entries;  /* no entry or command reaches another replica */
     struct sim_node *victim; /* the node that the scene is about, or NULL */
     uint64_t doomed_session; /* the session of client 0, if that client is not healthy */
     unsigned step;           /* how far the script has come */

@@ -261,7 +261,8 @@ static void ponged(struct sim_client *client, const Wire__Pong *pong)
     if (client->attached) {
         take_mark(client, pong->applied_zxid, pong->mark);
     }
-    if (confirmed == 0 || client->ping - confirmed >= SIM_PINGS) {
+    if (confirmed == 0 || client->ping - confirmed >= SIM_PINGS ||
+        (!client->attached && client->sim->scene.has_old_clients)) {
         return;
     }
     /* A real client never renews an ended lease by a ping. But a ready leader must not depend on that, so its

@@ -245,13 +245,16 @@ static void check_emptied(struct sim *sim)
     if (sim->scene.step == 0 && node->up && space->run.active_bytes > DISK_BYTES / 16) {
         node->space.work_us = 0;
         node->space.reserve_bytes = 0;
+        /* The reclaim after a start must end before the replay, or it would hold back every flush. */
+        node->slow_sync_us = 30000;
         next_step(sim);
     } else if (sim->scene.step == 1   ? space->run.needed != 0 && step_lasts_us(sim) > 5 * SECOND_US
                : sim->scene.step == 2 ? remove_bulks(sim)
                                       : sim->scene.step == 3 && write_bulks(sim, 0, 4)) {
         next_step(sim);
     }
-    if ((sim->scene.step == 1 || sim->scene.step == 2) && node->up) {
+    /* The other files take whatever is freed, until the store has shrunk. */
+    if (sim->scene.step != 0 && space->files_bytes > DISK_BYTES / 4 && node->up) {
         fill(node, DISK_BYTES / 48); /* enough for the log, but less than a flush */
     }
     if (sim->scene.step == 1 && space->reopens > 1) {

@@ -164,6 +164,8 @@ static void flush_end(struct sim_node *node)
         return; /* A checkpoint has overtaken this flush. */
     }
     uint64_t bytes = bytes_of(run->flushing, node->flushed);
+    sim_trace(node->sim, "node %" PRIu64 " flushes %" PRIu64 " bytes, and has %" PRIu64 " free",
+              node->id, bytes, sim_space_free(node));
     if (bytes > sim_space_free(node)) {
         note_full(node);
         run->needed = MIN(bytes, total_of(node) / FLUSH_PART) + total_of(node) / MARGIN_PART;
