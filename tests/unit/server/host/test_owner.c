@@ -52,9 +52,18 @@ static bool is_given(const char *name)
     return found.st_uid == USER_UID;
 }
 
+/* Only root can change the owner of a file. */
+static void skip_without_root(void)
+{
+    if (geteuid() != 0) {
+        skip();
+    }
+}
+
 static void give(void)
 {
     char config_path[128];
+    skip_without_root();
     set_path(config_path, "etc/quorumd.conf");
     assert_int_equal(owner_give(&config, config_path, USER, &error), ERR_OK);
     assert_int_equal(error.len, 0);
@@ -125,6 +134,7 @@ TEST_F(a_new_disk_is_given_to_the_user)
 
 TEST_F(the_folder_of_a_missing_disk_is_not_made)
 {
+    skip_without_root();
     set_path(config.data, "other/new");
     assert_int_equal(owner_give(&config, "/x", USER, &error), ERR_NO_NODE);
     assert_non_null(strstr((const char *)error.data, "mount its disk"));
@@ -136,6 +146,7 @@ TEST_F(the_folder_of_a_missing_disk_is_not_made)
 /* This happens in a container, whose volume belongs to the user. */
 TEST_F(a_missing_folder_inside_a_folder_of_the_user_is_no_error)
 {
+    skip_without_root();
     assert_int_equal(chown(path_of("other"), USER_UID, USER_UID), 0);
     set_path(config.data, "other/new");
     give();
@@ -182,6 +193,7 @@ TEST_F(only_regular_files_below_our_folders_are_given_to_the_user)
 
 TEST_F(a_replica_that_runs_as_another_user_keeps_its_files)
 {
+    skip_without_root();
     int fd = open(path_of("data/lock"), O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     assert_int_equal(flock(fd, LOCK_EX), 0);
     assert_true(dprintf(fd, "%d\n", (int)getpid()) > 0);
