@@ -80,6 +80,11 @@ serves_all()
     [ ! -e "$T/1/data/store/incoming" ]
 }
 
+@test "a data folder of feature level 15 is served with its deploys, its pin and its history" {
+    serves_all 15
+    prints '*deploy v1*deploy v2*' ctl 1 log --all /past
+}
+
 @test "a check outside of a transaction is answered, as by earlier releases" {
     start_ensemble 1
     timeout 60 "$PYTHON" - "${CLIENT_PORTS[1]}" <<'PYTHON'
