@@ -189,7 +189,8 @@ void sim_save_crash(struct sim_node *node);
 
 /* ---- the disk of a node that is down (sim_sectors.c) ---- */
 
-/* Checks, on a copy of the disk, that the previous vote survives a crash that ruins all sectors of a new one. */
+/* Checks, on a copy of the disk, that a new vote survives a bad sector, and that the previous vote survives a crash
+ * that ruins all sectors of the new one. */
 void sim_sectors_check_vote(struct sim_node *node);
 /* Corrupts one sector of a random file with zeros, random bytes or one flipped bit. */
 void sim_sectors_spoil_one(struct sim_node *node);

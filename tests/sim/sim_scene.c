@@ -23,6 +23,7 @@
 #define LINK_BYTES_MS    250u                 /* 2 Mbit/s */
 #define LARGE_WRITES_US  (15 * SIM_SECOND_US) /* large writes begin during this time */
 #define BEHIND_US        (7 * SIM_SECOND_US) /* a replica with a hanging disk serves at most this long */
+#define RENEWAL_US       (2 * SIM_SECOND_US) /* a lease that passes the entries is at most this old */
 #define NAP_SESSION_MS   1000u
 #define NAP_US           1300000u /* the longest silence of a client with such a session */
 #define EXPIRY_LATE_US   (2 * SIM_SECOND_US)
@@ -168,6 +169,9 @@ static void check_links(struct sim *sim)
     struct sim_client *client = &sim->client[0];
     bool is_writing = false;
 
+    if (!sim->rates.has_one_lane && sim->now_us > client->lease_us + RENEWAL_US) {
+        sim_failed(sim, "a lease waits behind entries", client->id, client->lease_us);
+    }
     for (size_t i = 0; i < SIM_WINDOW; i++) {
         is_writing |= client->write[i].sequence != 0 && client->write[i].kind == SIM_WRITE_LARGE;
     }

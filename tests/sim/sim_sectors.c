@@ -139,6 +139,27 @@ void sim_sectors_check_last_group(struct sim_node *node)
     sim_disk_free(disk);
 }
 
+/* Checks, on a copy of the disk, that the vote of this term survives the zeroing of any one sector. */
+static void check_vote_copies(struct sim_node *node, struct sim_disk *original, uint64_t term,
+                              uint64_t len)
+{
+    for (uint64_t at = 0; at < len; at += SECTOR_BYTES) {
+        struct sim_disk *disk = sim_disk_copy(original);
+        struct log_options options = {.folder = SIM_LOG_FOLDER,
+                                      .io = sim_disk_io(disk),
+                                      .segment_bytes = node->sim->rates.segment_bytes};
+        struct log_state state;
+        struct log *log = NULL;
+        sim_disk_zero(disk, SIM_LOG_FOLDER "/vote", at, SECTOR_BYTES);
+        CHECK(log_open(&options, &log, &state, NULL) == ERR_OK);
+        if (state.vote_is_lost || state.term != term) {
+            sim_failed(node->sim, "a bad sector took a vote", node->id, term);
+        }
+        log_close(log);
+        sim_disk_free(disk);
+    }
+}
+
 void sim_sectors_check_vote(struct sim_node *node)
 {
     static const char path[] = SIM_LOG_FOLDER "/vote";
@@ -156,6 +177,7 @@ void sim_sectors_check_vote(struct sim_node *node)
     CHECK(buffer_append(&before, bytes, len) == ERR_OK);
     CHECK(log_save_term(log, old.term + 1, node->id) == ERR_OK);
     log_close(log);
+    check_vote_copies(node, disk, old.term + 1, len);
     for (uint64_t at = 0; at < len; at += SECTOR_BYTES) {
         if (memcmp(before.data + at, sim_disk_bytes(disk, path, &len) + at, SECTOR_BYTES) != 0) {
             flip_in(node->sim, disk, path, at / SECTOR_BYTES);
