@@ -107,9 +107,10 @@ endif
 ifdef PLANTS
 HARDENING += -DQUORUMFS_PLANTS
 endif
-# For `make release`, whose programs must not depend on the folder of the build.
+# For `make release`, whose programs must not depend on the folder of the build. The shell fills in the folder, so that
+# the flags stay the same in the copy of the sources that packaging/deb.sh makes.
 ifdef REPRODUCIBLE
-HARDENING += -ffile-prefix-map=$(CURDIR)=.
+HARDENING += -ffile-prefix-map="$$PWD"=.
 endif
 C_FLAGS := -std=gnu11 -g -fPIE -pthread $(HARDENING) $(strip $(TARGET_FLAGS) $(CPPFLAGS_ALL))
 LD_FLAGS := -pie -pthread -Wl,--as-needed $(strip $(TARGET_FLAGS) $(LINKING))
@@ -231,7 +232,7 @@ endef
 # The unit tests run a second time under sanitizers, unless this build has sanitizers or needs an emulator.
 ifeq ($(SAN)$(QUORUMFS_CROSS),)
 check: export QUORUMFS_SAN_UNIT := build/san-unit
-check: also_sanitized = && $(parallel) SAN=address,undefined SAN_UNIT=1 unit-programs
+check: also_sanitized = && $(parallel) SAN=address,undefined SAN_UNIT=1 PGO= unit-programs
 endif
 check: ## build and run all tests; the last line is `N passed, N failed`
 	$(call run_tests,everything $(also_sanitized))

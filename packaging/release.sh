@@ -12,8 +12,7 @@ umask 022
 folder=$(realpath -m "$1")
 cd "$(dirname "$0")/.."
 
-# The real path, because the compiler has to recognise it.
-work=$(realpath "$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-release.XXXXXX")")
+work=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-release.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM HUP
 
