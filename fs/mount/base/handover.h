@@ -119,7 +119,8 @@ struct handover {
     struct handover_version *versions;
     struct handover_access *access;
     struct handover_content *contents;
-    /* The lookup count of all aliases of a directory, at the index of its handover_node. An older program cuts it off. */
+    /* The lookup count of all aliases of a directory, at the index of its handover_node. An older program cuts it
+     * off. */
     uint64_t *aliases;
     struct handover_file *requested; /* the open file of the last request that had one (opened.c) */
     int fd;

@@ -36,7 +36,8 @@ struct mirror_status {
     uint64_t age_ms;   /* how far the file is behind the tree */
     uint64_t left_out; /* nodes whose data the file lacks */
     int save_errno;    /* of the last save */
-    /* While offline, the time of the copy by CLOCK_BOOTTIME. It wraps around if it lies before the boot, and is never 0. */
+    /* While offline, the time of the copy by CLOCK_BOOTTIME. It wraps around if it lies before the boot, and is never
+     * 0. */
     uint64_t offline_since_ms;
 };
 

@@ -67,7 +67,8 @@ void device_abort(const struct device *device);
 /* Stops reading requests and calls `ended`, as if the kernel had unmounted. */
 void device_stop(struct device *device);
 
-/* Ends the FUSE session and unmounts if still mounted. The event loop does that in its next turn. `device` may be NULL. */
+/* Ends the FUSE session and unmounts if still mounted. The event loop does that in its next turn. `device` may be
+ * NULL. */
 void device_close(struct device *device);
 
 /* Latency statistics of the kernel's requests. */

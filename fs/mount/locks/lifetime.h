@@ -49,7 +49,8 @@ void lifetime_removed(struct mount *mount, uint64_t ino);
 void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *name,
                             size_t name_len);
 
-/* Frees the lifetime of a node that is gone, or whose creation failed. This might free the inode. `owned` may be NULL. */
+/* Frees the lifetime of a node that is gone, or whose creation failed. This might free the inode. `owned` may be
+ * NULL. */
 void lifetime_drop(struct mount *mount, struct owned *owned);
 
 /* Call when the session has ended; the ensemble has removed its nodes. */

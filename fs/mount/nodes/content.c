@@ -3,7 +3,7 @@
  * Holds file contents, and derives each version from the one before it.
  *
  * Invariant 1: mount->contents.bytes is the sum of the lengths of all inode->content. The idle contents, which are in
- * mount->contents.idle_small and mount->contents.idle_large, total at most options->cache_bytes. Every evictable content is idle.
+ * the two lists of mount->contents, total at most options->cache_bytes. Every evictable content is idle.
  * Invariant 2: contents that share a block are complete, and each is a prefix of the first block->used bytes.
  */
 #include "fs/mount/nodes/content.h"

@@ -68,8 +68,8 @@ struct inode {
         struct listing *page; /* a page of the children, or NULL */
         uint32_t running;     /* number of listings that the kernel has in progress */
         uint32_t ends;        /* number of replies that ended a listing (listing_cookie) */
-        /* Until this time (CLOCK_MONOTONIC), the kernel may still store parts of an outdated listing. 0 if no name has ever
- * changed during a listing. */
+        /* Until this time (CLOCK_MONOTONIC), the kernel may still store parts of an outdated listing. 0 if no name has
+         * ever changed during a listing. */
         uint64_t changing_until_ms;
     } listing;
 
@@ -110,8 +110,8 @@ struct inode {
 /* The name under which a directory's own data appears as a file in that directory. */
 #define DATA_NAME ".znode-data"
 
-/* The directory in the mount's root that holds the mount's own files (control/own.h). The nodeids of those files have the
- * highest bit set, unlike the nodeids of the tree. */
+/* The directory in the mount's root that holds the mount's own files (control/own.h). The nodeids of those files have
+ * the highest bit set, unlike the nodeids of the tree. */
 #define OWN_NAME   ".quorumfs"
 #define OWN_NODEID (1ull << 63)
 

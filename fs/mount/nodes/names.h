@@ -26,8 +26,8 @@ void names_learn_empty(struct mount *mount, struct inode *dir);
 
 /* These functions cache the names of a listing. Call names_end_listing only if the directory has not changed since the
  * first page, if dir->names.number is still the result of names_begin_listing, and if names_learn_listed has returned
- * true for all names. Lookups of other names then need no request, but only if dir->names.was_listed is set. Reading ahead must
- * not make a program miss a new file that it has been told about. */
+ * true for all names. Lookups of other names then need no request, but only if dir->names.was_listed is set. Reading
+ * ahead must not make a program miss a new file that it has been told about. */
 uint64_t names_begin_listing(struct mount *mount, struct inode *dir);
 bool names_learn_listed(struct mount *mount, struct inode *dir, const void *name, size_t len,
                         uint64_t ino);

@@ -84,6 +84,7 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
      : inode_is_own(parent) ? own_files.op       \
                             : ops_##op)
 
+/* Locks differ only in their refusal. */
 #define FOR_LOCK BY_NODE
 
 /* The error for an operation that the chosen table lacks. */

@@ -58,7 +58,8 @@ struct view_nodes {
     struct view_node *by_key;
     struct view_node *unreferenced; /* the least recently used first */
     size_t bytes;
-    /* The inode generation of all entries. It makes NFS file handles from an earlier FUSE connection fail with ESTALE. */
+    /* The inode generation of all entries. It makes NFS file handles from an earlier FUSE connection fail with
+     * ESTALE. */
     uint32_t generation;
 };
 

@@ -211,9 +211,9 @@ void task_await_publish(struct task *task, void (*done)(struct task *task, enum 
  * write. Does nothing with the option `hard`. */
 void task_limit_wait(struct task *task);
 
-/* Copies all attributes in an answer, which may be NULL, to the cached inodes. Returns the inode of the answer's main node, or NULL. If
- * `make` is set, a missing inode is created for that node. The main node of a transaction is the node of its last
- * part. */
+/* Copies all attributes in an answer, which may be NULL, to the cached inodes. Returns the inode of the answer's main
+ * node, or NULL. If `make` is set, a missing inode is created for that node. The main node of a transaction is the node
+ * of its last part. */
 struct inode *task_take_answer(struct mount *mount, const Wire__Answer *answer, bool make);
 
 /* Like task_take_answer, for a call that has ended with `err`. If that is ERR_OK, the main node becomes task->inode.
