@@ -16,7 +16,7 @@
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
-#define TURN_CHANGES 5000u /* changes per turn: about 5 ms */
+#define TURN_CHANGES 1500u /* changes per turn: about 8 ms if all the work is watch events */
 #define WATCHERS     8u    /* this many watch events cost as much work as one change */
 
 /* Records a directory's number of children in the list of the largest directories. */
