@@ -1,8 +1,9 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# A replica serves one request at a time, so no turn of its event loop may take 20 ms of processor time, whatever
-# clients do. For a long run of the last test, set SESSIONS=9000 PING_SECONDS=10.
+# A replica serves one request at a time, so no turn of its event loop should take 20 ms of processor time, whatever
+# clients do. Beside other tests the limit is 50 ms (turns.bash). For a long run of the last test, set SESSIONS=9000
+# PING_SECONDS=10.
 
 load ../lib/cluster
 load ../lib/turns

@@ -63,20 +63,15 @@ with_turns() { echo "env LD_PRELOAD=$TURNS_LIBRARY TURNS=$T/$1/turns"; }
 turns_begin() { truncate -s 0 "$T"/[1-9]/turns; }
 longest_turn() { cat "$T"/[1-9]/turns | sort -n | awk 'END { printf "%.1f", $1 / 1000 }'; }
 
-# turns_stay_short COMMAND...: runs the command up to three times. In at least one run, every turn must be shorter than
-# the limit. The limit is 20 ms with BUSY_MS=0. By default it is 50 ms, because more work piles up on a busy machine,
-# where a turn lasts up to three times as long.
+# turns_stay_short COMMAND...: every turn during the command must be shorter than the limit. The limit is 20 ms with
+# BUSY_MS=0. By default it is 50 ms, because more work piles up on a busy machine, where a turn lasts up to three times
+# as long.
 turns_stay_short()
 {
-    local try longest
-    for try in 1 2 3; do
-        turns_begin
-        "$@"
-        longest=$(longest_turn)
-        echo "# $*: $longest ms" >&3
-        if [ "${longest%.*}" -lt $((20 + BUSY_MS / 100)) ]; then
-            return 0
-        fi
-    done
-    return 1
+    local longest
+    turns_begin
+    "$@"
+    longest=$(longest_turn)
+    echo "# $*: $longest ms" >&3
+    [ "${longest%.*}" -lt $((20 + BUSY_MS / 100)) ]
 }
