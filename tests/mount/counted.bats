@@ -4,6 +4,7 @@
 # The lines `calls` and `requests` of the mount's status count them.
 
 load ../lib/mounts
+load ../lib/slow_clock
 
 : "${REPLICAS:=1}"
 
@@ -31,13 +32,13 @@ def cost(code, name="requests"):
     """Returns the number of requests that the code causes, without those that read the count."""
     def count():
         return figure(B, name)  # The kernel has queued the RELEASE of each earlier close before this read.
+    count()  # The first read of the status finds its attributes in the kernel, so it is cheaper than the others.
     first, before = count(), count()
     exec(code, globals())
     return count() - before - (before - first)
 
 def costs(requests, code):
-    """Other processes may add requests meanwhile, so a higher count is retried; a lower count fails."""
-    found = next((found for found in map(cost, [code] * 5) if found <= requests), "more")
+    found = cost(code)
     assert found == requests, (code, found)
     assert cost(code, "calls") <= 0, code
 '
@@ -74,17 +75,22 @@ costs(200, "for i in range(100): os.stat('d/f2')")
 PYTHON
 }
 
+# Such a chmod is free only within 10 ms of the creation. With the slow clock these last 10 s.
 @test "a chmod to the mode that a new file already has is not sent" {
+    umount "$B"
+    with_slow_clock 1000 mount_with b -o session_timeout=600 "$(servers)"
     python <<'PYTHON'
 def calls_for(mode):
+    name = str(mode)
+    assert not os.path.exists(name)
     before = figure(B, 'calls')
-    fd = os.open(f'{B}/{time.monotonic_ns()}', O_WRONLY | O_CREAT | O_EXCL, 0o600)
+    fd = os.open(name, O_WRONLY | O_CREAT | O_EXCL, 0o600)
     if mode:
         os.fchmod(fd, mode)
     os.fstat(fd)  # This sends a deferred mode.
     return figure(B, 'calls') - before
-# Retry: a chmod to the same mode is free only within 10 ms of the creation, and other processes may add requests.
-wait_until(lambda: calls_for(None) == calls_for(0o600) == calls_for(0o640) - 1)
+calls = calls_for(None), calls_for(0o600), calls_for(0o640)
+assert calls[0] == calls[1] == calls[2] - 1, calls
 PYTHON
 }
 
