@@ -9,6 +9,7 @@
  * include it or omit it.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "server/zk/zk_list.h"
 
@@ -19,6 +20,7 @@
 /* Maximum number of attempts to read a node's data. No log entries are applied during the last attempt. */
 #define DATA_ATTEMPTS_MAX 3u
 #define EPHEMERALS_PAGE   200u /* nodes per turn; each takes several lookups, perhaps on disk */
+#define PARTS_AHEAD       200u /* parts of a multiRead whose sizes are looked up in one turn */
 #define DIR_COST          8u   /* finding a directory costs as much as reading this many names */
 
 /* ---- getData ---- */
@@ -129,6 +131,28 @@ static enum err fail_part(struct zk_listing *listing, size_t before, enum err er
     return out.err;
 }
 
+/* Reserves space for this part and the next ones. Otherwise the next part would copy this one into a larger buffer,
+ * which takes too long for one turn. If memory is short, the part that needs it reports the error. */
+static void reserve_parts(struct replica *replica, struct zk_listing *listing)
+{
+    struct buffer *packet = &listing->packet;
+    struct jute_in in = listing->request;
+    struct buffer unescaped = {0};
+    struct jute_bytes path;
+    struct node_attr node;
+    int32_t type = 0;
+    size_t bytes = PART_HEADER_BYTES; /* the end mark */
+
+    for (size_t i = 0; i < PARTS_AHEAD && next_part(&in, &type, &path); i++) {
+        path = zk_path_unescaped(path, &unescaped);
+        if (type == ZK_GET_DATA && zk_look_up(replica, listing->client, &path, &node) == ERR_OK) {
+            bytes += PART_HEADER_BYTES + LENGTH_BYTES + node.data_bytes + ZK_STAT_BYTES;
+        }
+    }
+    buffer_done(&unescaped);
+    (void)buffer_reserve(packet, MIN(bytes, packet->max - packet->len));
+}
+
 /* Writes the result of a getData part, in pages if the data is long. Clears *out_end if the part needs another turn. */
 static enum err put_data_part(struct replica *replica, struct zk_listing *listing,
                               const struct jute_bytes *path, bool *out_end)
@@ -148,6 +172,9 @@ static enum err put_data_part(struct replica *replica, struct zk_listing *listin
     if (is_by_pages && listing->call == NULL) {
         /* Return unfinished, because zk_gather_at_once cannot read in pages. The read then becomes a listing. */
         return ERR_OK;
+    }
+    if (is_by_pages && listing->attempts == 0) {
+        reserve_parts(replica, listing);
     }
     if (listing->attempts == 0) {
         zk_put_multi_header(&out, ZK_GET_DATA, false, ZK_OK);
