@@ -62,7 +62,7 @@ make_tree()
     local objects=(build/release/obj/common/{clock,word}.o)
     symbols() { (cd "$1" && nm --defined-only -j "${objects[@]}"); }
     mkdir "$T/source"
-    cp -r "$BATS_TEST_DIRNAME"/../../{Makefile,common} "$T/source"
+    (cd "$BATS_TEST_DIRNAME/../.." && cp -r --parents Makefile common packaging/libraries.sh "$T/source")
     (cd "$T/source" && git init -q && git add . && git commit -qm all)
     git clone -q "file://$T/source" "$A/clone"
     prints '' git -C "$A/clone" status --porcelain
