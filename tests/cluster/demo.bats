@@ -11,7 +11,7 @@ setup()
     unset RUN # Never use the developer's own ensemble.
     ensemble_setup
     export RUN="$T/with blank"
-    PORT=$(free_ports 1 0 1 2 707 708 709) # every port that up.sh uses
+    PORT=$(free_ports 1 0 1 2 707 708 709 710 711 712) # every port that up.sh uses
     export PORT
 }
 

@@ -63,7 +63,7 @@ says()
     for i in 2 3; do
         wait_for 10 shows "$i" '.leader > 1 and (.members[0] | .is_up == false and .role == "voter" and .lag == null)'
         ctl "$i" status | grep -E '^ *1 +voter +down +- +- +- +- +127'
-        get "$i" /status | jq -e '.members[0] | .role == "voter" and .lag == -1'
+        get "$i" /status | is_true '.members[0] | .role == "voter" and .lag == -1'
         wait_for 10 has_metric "$i" 'member_lag_entries\{member="3"\} [0-9]+'
         run -1 has_metric "$i" 'member_lag_entries\{member="1"\} .*'
     done

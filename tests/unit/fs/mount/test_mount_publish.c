@@ -346,8 +346,8 @@ TEST_F(a_large_patch_waits_for_room_in_the_stages_and_small_ones_overtake_it)
     publish_large();
     for (uint64_t ino = 20; ino < 22; ino++) {
         struct inode *inode = fixture_file(ino, 3);
-        assert_int_equal(
-            publish_write(mount, inode, 0, zeros, ino == 20 ? sizeof zeros : 30 * KIB), ERR_OK);
+        assert_int_equal(publish_write(mount, inode, 0, zeros, ino == 20 ? sizeof zeros : 30 * KIB),
+                         ERR_OK);
         assert_true(publish_now(inode, NULL));
     }
     expect_events("write 0:30K ino=21");
