@@ -177,7 +177,7 @@ TEST_F(the_log_keeps_an_entry_until_all_its_events_are_sent)
     replica->now_ms += 1000;
     (void)upkeep_turn(replica);
     assert_in_range(fixture->first_wanted, 1, replica->applied_index + 1);
-    replica_fixture_turn(fixture);
+    replica_fixture_run_until_idle(fixture);
 }
 
 /* A mark is the hash of a log entry. A client that remembered a wrong mark would later conclude that the ensemble was
@@ -187,7 +187,7 @@ TEST_F(clients_get_no_mark_until_all_events_of_an_entry_are_sent)
     assert_int_not_equal(restored_mark(fixture->replica), 0);
     begin_to_notify(fixture);
     assert_int_equal(restored_mark(fixture->replica), 0);
-    replica_fixture_turn(fixture);
+    replica_fixture_run_until_idle(fixture);
     assert_false(replica_is_notifying(fixture->replica));
     assert_int_not_equal(restored_mark(fixture->replica), 0);
 }
