@@ -30,7 +30,7 @@
 #define WINDOW_MIN 24u
 
 /* A client's own queue may take as long again as a lone command, but within these bounds. */
-#define QUEUE_US_MIN 3000u
+#define QUEUE_US_MIN 1500u
 #define QUEUE_US_MAX 50000u
 
 struct held {

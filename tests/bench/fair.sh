@@ -3,13 +3,14 @@
 #
 # Measures what a client that writes as fast as it can and a light client cost each other, for docs/performance.md. The
 # light client writes 100 bytes through another replica, once a second or every 10 ms. Each load runs for SECONDS_EACH
-# seconds (3) alone, and as long beside each light client, on three new replicas. Then measures small writes beside each
-# kind of upload, with 2 Mbit/s between the replicas; that needs root. ONLY=small, large or uploads runs one part.
+# seconds (2) alone, and as long beside each light client, on three new replicas. The figures are medians of ROUNDS (5)
+# such rounds. Then measures small writes beside each kind of upload, with 2 Mbit/s between the replicas; that needs root.
+# ONLY=small, large or uploads runs one part.
 set -eu
 
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
-: "${SECONDS_EACH:=3}"
+: "${SECONDS_EACH:=2}" "${ROUNDS:=5}"
 . tests/lib/netns.bash
 ROW='%-28s %9s %9s %9s %9s %9s %6s %9s %9s\n'
 
@@ -35,22 +36,27 @@ beside()
     wait "$pid"
 }
 
-percent() { echo "$((100 * $(value ops_per_s <"$T/heavy") / $1)) %"; }
+# figure FILE KEY: prints the median of KEY in the results that the rounds have collected in FILE.
+figure() { median_of "$2" <<<"${RESULTS[$1]}"; }
+
+percent() { echo "$((100 * $(figure "heavy$1" ops_per_s) / $(figure heavy0 ops_per_s))) %"; }
 
 # measure NAME NODES-PER-REQUEST OPTION...
 measure()
 {
-    local alone idle seldom busy
-    beside 0 "${@:3}"
-    alone=$(value ops_per_s <"$T/heavy")
-    idle=$(value p50_us <"$T/light")
-    beside 1000 "${@:3}"
-    seldom=$(percent "$alone")
-    beside 10 "${@:3}"
-    busy=$(value p50_us <"$T/light")
+    local -A RESULTS=()
+    local round pause alone idle busy
+    for ((round = 0; round < ROUNDS; round++)); do
+        for pause in 0 1000 10; do
+            beside "$pause" "${@:3}"
+            RESULTS[heavy$pause]+=$(<"$T/heavy")$'\n'
+            RESULTS[light$pause]+=$(<"$T/light")$'\n'
+        done
+    done
+    alone=$(figure heavy0 ops_per_s) idle=$(figure light0 p50_us) busy=$(figure light10 p50_us)
     # shellcheck disable=SC2059
-    printf "$ROW" "$1" $((alone * $2)) "$seldom" "$(percent "$alone")" "$idle" "$busy" "$(ratio "$busy" "$idle")" \
-        "$(value p99_us <"$T/light")" $((1000000 / alone))
+    printf "$ROW" "$1" $((alone * $2)) "$(percent 1000)" "$(percent 10)" "$idle" "$busy" "$(ratio "$busy" "$idle")" \
+        "$(figure light10 p99_us)" $((1000000 / alone))
 }
 
 heading()
