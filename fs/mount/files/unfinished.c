@@ -81,13 +81,13 @@ void unfinished_closed(struct mount *mount, struct handle *handle)
 }
 
 /* True if another host has just written the file's first content, and the file has not been renamed or changed
- * since. */
+ * since. The age can be negative, because the mount only estimates the ensemble's clock. */
 static bool is_just_finished(const struct mount *mount, const struct inode *inode)
 {
     const Wire__Attr *attr = &inode->attr;
     int64_t age_ns = mount_time_ns(mount) - attr->ctime_ns;
     return attr->kind == WIRE__KIND__KIND_FILE && attr->version == 1 &&
-           attr->azxid == attr->mzxid && inode->written_nodeid == 0 && age_ns >= 0 &&
+           attr->azxid == attr->mzxid && inode->written_nodeid == 0 && age_ns > -RELATED_FILES_NS &&
            age_ns < RELATED_FILES_NS;
 }
 
