@@ -186,6 +186,24 @@ assert os.getcwd() == f'{B}/taken/job/sub'
 PYTHON
 }
 
+@test "making the name of a directory that another host has moved gives EEXIST while a rename waits for the replica" {
+    mkdir -p "$A/new/job" "$A/taken" "$A/one" "$A/two"
+    touch "$A/one/f" "$A/file"
+    sync "$B"
+    python <<'PYTHON'
+os.chdir(f'{B}/new/job')
+os.rename(f'{A}/new/job', f'{A}/taken/job')
+sync(B)
+assert not os.path.exists(f'{B}/taken/other')  # This reads the directory ahead, without a lookup of the job.
+assert os.path.exists(f'{B}/one/f') and os.path.exists(f'{B}/file') and not os.path.exists(f'{B}/two/f')
+with deaf():
+    result = start(os.rename, f'{B}/one/f', f'{B}/two/f')
+    for call in (os.mkdir,), (os.mkfifo,), (os.symlink, 'target'), (os.link, f'{B}/file'):
+        assert error_of(*call, f'{B}/taken/job') == errno.EEXIST, call
+assert not result()
+PYTHON
+}
+
 @test "two directories that another host has exchanged can be renamed over each other" {
     mkdir -p "$A/p/d" "$A/q/d"
     sync "$B"

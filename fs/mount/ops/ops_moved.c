@@ -83,6 +83,12 @@ static bool has_returned_offer(const struct mount *mount, const struct walk *wal
            dir->nlookup[FACE_DIR] <= (dir->dentry.is_moving ? dir->dentry.nlookup : 0);
 }
 
+/* The kernel does not retry the lookup of a name that mkdir(2) and the like will make. */
+static bool is_last_try(const struct walk *walk)
+{
+    return walk != NULL && (walk->attempt != ATTEMPT_FIRST || process_makes_name(walk->tid));
+}
+
 static void reply_alias(struct named_task *named)
 {
     struct task *task = &named->task;
@@ -105,8 +111,8 @@ static void reply_moved(struct task *task)
         walk->call_hash = process_call_hash(walk->tid);
     }
     bool is_elsewhere = ops_moved_is_elsewhere(task->mount, dir, named->parent_nodeid);
-    bool is_last_try = walk != NULL && walk->attempt != ATTEMPT_FIRST;
-    bool needs_alias = is_elsewhere && (is_last_try || is_above(task->mount, dir, named->parent));
+    bool needs_alias =
+        is_elsewhere && (is_last_try(walk) || is_above(task->mount, dir, named->parent));
     /* The offer stays while the second try passes other directories, because a rename walks two paths. */
     if (walk != NULL && (is_elsewhere || walk->offered == nodeid)) {
         walk->offered = is_elsewhere && !needs_alias ? nodeid : 0;
