@@ -18,7 +18,7 @@
 
 #define FLAG_EXCHANGE (1u << 1) /* of renameat2(2) */
 
-/* A request that is not yet answered: the OPEN or RELEASE of a file, or a change of names or attributes. */
+/* A request that is not yet answered: the OPEN or RELEASE of a file, an append, or a change of names or attributes. */
 struct request {
     uint64_t unique;
     UT_hash_handle hh;
@@ -162,8 +162,8 @@ int opened_request(struct opened *opened, void *message, size_t len)
     if (header->opcode > OPCODE_STATX) {
         return -ENOSYS;
     }
-    if ((header->unique & UNIQUE_RESENT) != 0 &&
-        must_not_repeat(header->opcode, body, len - sizeof *header)) {
+    bool is_once = must_not_repeat(header->opcode, body, len - sizeof *header);
+    if (is_once && (header->unique & UNIQUE_RESENT) != 0) {
         return -ETIMEDOUT;
     }
     if (fails_if_repeated(header->opcode, body, len - sizeof *header)) {
@@ -182,6 +182,9 @@ int opened_request(struct opened *opened, void *message, size_t len)
     if (result == OPENED_PASS && header->opcode == FUSE_COPY_FILE_RANGE) {
         struct fuse_copy_file_range_in *copy = body;
         result = translate(opened, header, &copy->fh_out);
+    }
+    if (result == OPENED_PASS && is_once) {
+        result = request_add(opened, (struct request){.unique = header->unique});
     }
     return result;
 }

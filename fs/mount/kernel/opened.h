@@ -36,6 +36,6 @@ int opened_request(struct opened *opened, void *message, size_t len);
 void opened_answer(struct opened *opened, const struct iovec *iov, int count);
 void opened_answered(struct opened *opened, uint64_t unique, bool is_delivered);
 
-/* True if no request in flight opens or closes a file, and none creates or removes a name or an attribute. A restart
- * must wait for such requests. The new mount process could not determine whether they were executed. */
+/* True if no request in flight opens, closes or appends to a file, and none creates or removes a name or an attribute.
+ * A restart must wait for such requests. The new mount process could not determine whether they were executed. */
 bool opened_is_idle(const struct opened *opened);

@@ -1,31 +1,44 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/kernel/opened: libfuse gets no request whose file number was not translated.
+ * A reload of the mount waits for the requests that the next process could not repeat.
  */
 #include "fs/mount/kernel/opened.h"
-#include "tests/lib/test.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/fuse.h>
 
-#define OPCODE_COPY_FILE_RANGE_64 53u
+#include "tests/lib/test.h"
 
-static int request(uint32_t opcode)
+#define RESENT (UINT64_C(1) << 63)
+
+static int send_write(struct opened *opened, uint64_t unique, uint32_t flags)
 {
-    struct opened opened = {0};
     struct {
         struct fuse_in_header header;
-        struct fuse_copy_file_range_in body;
-    } message = {.header = {.len = sizeof message, .opcode = opcode, .unique = 2},
-                 .body = {.fh_in = 1, .fh_out = 2}};
-    int result = opened_request(&opened, &message, sizeof message);
-    opened_done(&opened);
-    return result;
+        struct fuse_write_in in;
+    } request = {{.opcode = FUSE_WRITE, .unique = unique}, {.flags = flags}};
+
+    return opened_request(opened, &request, sizeof request);
 }
 
-TEST(a_request_that_is_newer_than_the_program_is_refused)
+TEST(a_reload_waits_for_an_append_because_a_resent_one_fails)
 {
-    assert_int_equal(request(OPCODE_COPY_FILE_RANGE_64), -ENOSYS);
-    assert_int_equal(request(OPCODE_COPY_FILE_RANGE_64 + 100), -ENOSYS);
-    assert_int_equal(request(FUSE_STATFS), 1);
+    struct opened opened = {0};
+
+    assert_int_equal(send_write(&opened, 2 | RESENT, O_WRONLY | O_APPEND), -ETIMEDOUT);
+    assert_true(opened_is_idle(&opened));
+    assert_int_equal(send_write(&opened, 4, O_WRONLY | O_APPEND), OPENED_PASS);
+    assert_false(opened_is_idle(&opened));
+    opened_answered(&opened, 4, true /* is_delivered */);
+    assert_true(opened_is_idle(&opened));
+}
+
+TEST(a_reload_does_not_wait_for_a_write_that_can_be_resent)
+{
+    struct opened opened = {0};
+
+    assert_int_equal(send_write(&opened, 2, O_WRONLY), OPENED_PASS);
+    assert_true(opened_is_idle(&opened));
+    assert_int_equal(send_write(&opened, 2 | RESENT, O_WRONLY), OPENED_PASS);
 }
