@@ -58,6 +58,17 @@ PYTHON
     done
 }
 
+@test "a mount on a directory stays, and older watchers get their events, if another host writes into that directory" {
+    mkdir "$A/d"
+    watch_b d
+    mount -t tmpfs hiding "$B/d"
+    mkdir "$A/d/new"
+    sync "$B"
+    wait_for 20 is_idle
+    umount "$B/d"
+    wait_for 20 has_events 1 'CREATE,ISDIR d/new'
+}
+
 @test "programs of this host that use the same names meanwhile see no error" {
     mkdir "$A/d"
     watch_b d

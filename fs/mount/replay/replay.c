@@ -325,7 +325,8 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
     replay_order_ended(replay, op->order);
     /* Keep op->order set during the calls that queue operations, so that no other worker takes `op` meanwhile. */
     bool is_done = error == 0 || is_superseded(op) || (error == ENOENT && follow_node(replay, op));
-    if (!is_done &&
+    /* The last try goes by nodeid. It would move the dentry of a covered directory, and so detach the mount on top. */
+    if (!is_done && error != EXDEV &&
         (op->changed_here || (error == ESTALE && ++op->collisions < REPLAY_COLLISIONS_MAX) ||
          ++op->failures < REPLAY_TRIES)) {
         op->order = NULL;

@@ -225,24 +225,31 @@ static int do_in(int root, int dir, const struct replay_order *order)
     return -1;
 }
 
+/* Returns an errno, or 0. */
+static int try_order(const char *mountpoint, const struct replay_order *order, bool as_clone)
+{
+    int root = open_root(mountpoint, order, as_clone);
+    if (root < 0) {
+        return errno;
+    }
+    int dir = open_place(root, order, &order->at);
+    int error = dir >= 0 && disk_close(dir, do_in(root, dir, order)) == 0 ? 0 : errno;
+    (void)close(root);
+    return error;
+}
+
 /* Carries out an order and returns an errno, or 0. If the mount point has been made read-only (remount.c), the worker
- * switches permanently to a writable clone of the mount. */
+ * switches permanently to a writable clone of the mount. A clone also shows the nodes that other mounts cover; EXDEV
+ * means that it has not helped. */
 static int work_on(const char *mountpoint, const struct replay_order *order)
 {
     static bool uses_clone;
-    int error = EROFS;
-    for (int i = 0; i < 2 && error == EROFS; i++) {
-        int root = open_root(mountpoint, order, uses_clone);
-        if (root < 0) {
-            error = errno;
-        } else {
-            int dir = open_place(root, order, &order->at);
-            error = dir >= 0 && disk_close(dir, do_in(root, dir, order)) == 0 ? 0 : errno;
-            (void)close(root);
-        }
-        uses_clone = uses_clone || error == EROFS;
+    int error = try_order(mountpoint, order, uses_clone);
+    if (error == EROFS && !uses_clone) {
+        uses_clone = true;
+        return try_order(mountpoint, order, true /* as_clone */);
     }
-    return error;
+    return error == EXDEV && try_order(mountpoint, order, true /* as_clone */) == 0 ? 0 : error;
 }
 
 /* Runs until the daemon closes its end of the socket. Between orders the worker has no file of the mount open. */
