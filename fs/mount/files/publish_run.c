@@ -237,7 +237,8 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     publish->mount->publishes->staged_bytes -= publish->staged_bytes;
     publish->staged_bytes = 0;
     if (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
-        err = ERR_MALFORMED;
+        /* The answer to a resent write has no node if the file has been removed since. */
+        err = answer != NULL && publish->unnamed == NULL ? ERR_STALE : ERR_MALFORMED;
     }
     if (err == ERR_OK && publish->unnamed != NULL) {
         err = unnamed_created(publish, answer);

@@ -186,6 +186,16 @@ TEST_F(a_removed_file_lives_on_for_programs_that_have_it_open)
     file_expect("more than before");
 }
 
+TEST_F(a_resent_write_succeeds_although_its_file_has_been_removed_since)
+{
+    rewrite("more than before");
+    publish("close");
+    answer_ok("write", .zxid = 5);
+    expect_events("write truncate 0:more than before; close -> OK");
+    assert_true(file->gone);
+    file_expect("more than before");
+}
+
 TEST_F(a_cancelled_waiter_is_not_called)
 {
     rewrite("one");
