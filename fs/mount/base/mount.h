@@ -49,7 +49,7 @@ enum reclaim {
     RECLAIM_RUNS_AGAIN, /* one runs, and more promises must be reclaimed after it */
 };
 
-/* What the calls to the replica have shown (mount_note_outage). Each state includes the one before it. */
+/* The outage that calls to the replica have shown (mount_note_outage). Each state includes the one before it. */
 enum outage {
     OUTAGE_NONE,
     OUTAGE_NO_LEADER,  /* a write has failed, and no leader has been known since */
@@ -113,7 +113,7 @@ struct mount {
     enum reclaim reclaim;
     enum outage outage;
 
-    /* What the mirror shows (mirroring.c). */
+    /* The state that the mirror shows (mirroring.c). */
     struct copy *copy;  /* the copy of the subtree that answers reads, or NULL */
     bool awaits_switch; /* the replica's messages are held back until the next state is whole */
     bool is_switching;  /* `copy` is ahead of the mount's caches, and must not answer */

@@ -25,7 +25,7 @@ enum opened_path {
     PATH_DOUBTFUL,  /* the path may have been out of date, so locks are refused */
 };
 
-/* What an open file sees when its file is replaced (reader.h). */
+/* The role decides which content an open file sees after a replacement (reader.h). */
 enum role {
     ROLE_FOLLOWER,
     ROLE_READER,
@@ -39,7 +39,7 @@ enum unsent {
     UNSENT_WRITES,
 };
 
-/* What the creator of a new file must still report to other hosts (unfinished.h). */
+/* The report that the creator of a new file still owes to other hosts (unfinished.h). */
 enum owed {
     OWES_NOTHING,
     OWES_CLOSE,  /* their watchers might be waiting for CLOSE_WRITE */
