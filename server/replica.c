@@ -94,6 +94,10 @@ void replica_snapshot_ended(struct replica *replica, uint64_t id, uint64_t index
     retention_snapshot_ended(replica, id, index);
     if (index == 0) {
         space_snapshot_failed(replica);
+        /* A snapshot includes the removed files that are kept for readers. */
+        if (rebuild_peer_lacks_room(replica, id)) {
+            removed_nodes_expire_idle(replica->removed_nodes);
+        }
     }
     replica_signal(replica,
                    (struct raft_event){.type = RAFT_EV_SNAPSHOT_ENDED, .peer = id, .index = index});

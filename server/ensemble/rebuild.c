@@ -143,11 +143,18 @@ static bool may_drop(const struct replica *replica, uint64_t index)
            choose_source(replica) != 0 && PLANT(DROP_ALONE, true, is_majority_ahead(replica));
 }
 
+/* Returns the free space that a snapshot of this size needs on a disk of this size. */
+static uint64_t space_needed(uint64_t snapshot_bytes, uint64_t disk_bytes)
+{
+    uint64_t margin = disk_headroom(disk_bytes) / MARGIN_PART;
+
+    return snapshot_bytes <= UINT64_MAX - margin ? snapshot_bytes + margin : UINT64_MAX;
+}
+
 bool rebuild_take_offer(struct replica *replica, uint64_t index, uint64_t bytes)
 {
     const struct disk_use *use = &replica->space.use;
-    uint64_t margin = disk_headroom(use->total) / MARGIN_PART;
-    uint64_t needed = bytes <= UINT64_MAX - margin ? bytes + margin : UINT64_MAX;
+    uint64_t needed = space_needed(bytes, use->total);
 
     if (use->total == 0 || needed <= use->free) {
         return true;
@@ -167,6 +174,15 @@ bool rebuild_take_offer(struct replica *replica, uint64_t index, uint64_t bytes)
         pause_asking(replica);
     }
     return false;
+}
+
+bool rebuild_peer_lacks_room(const struct replica *replica, uint64_t id)
+{
+    const struct disk_use *use = &replica->space.use;
+    const struct peer *peer = peers_find(replica->peers, id);
+
+    return peer != NULL && upkeep_has_report(replica, peer) && peer->disk_bytes != 0 &&
+           peer->disk_free_bytes < space_needed(use->store + use->unflushed, peer->disk_bytes);
 }
 
 void rebuild_received(struct replica *replica)

@@ -13,5 +13,8 @@ void rebuild_turn(struct replica *replica);
  * received. If it fits only in place of the store, has the store dropped first. */
 bool rebuild_take_offer(struct replica *replica, uint64_t index, uint64_t bytes);
 
+/* True if peer `id` reports less free space than a snapshot of this replica's store needs. */
+bool rebuild_peer_lacks_room(const struct replica *replica, uint64_t id);
+
 /* Call when a snapshot has been received. */
 void rebuild_received(struct replica *replica);

@@ -51,6 +51,7 @@ struct removed_nodes {
     struct tree *tree;
     const struct watches *watches;
     uint64_t now_ms;
+    uint64_t used_ms_min; /* entries that were last used before this time have expired early */
     struct removed_node *by_key;
     struct removed_node *by_id;
     struct list small;
@@ -213,7 +214,8 @@ static void drop_oldest(struct removed_nodes *removed, struct list *list, uint64
     for (unsigned i = 0; i < DROPPED_MAX && list->first != NULL; i++) {
         struct removed_node *oldest = list->first;
         uint64_t keep_ms = list->bytes > bytes_max ? ms_min : REMOVED_NODES_KEEP_MS;
-        if (removed->now_ms - oldest->used_ms < keep_ms) {
+        if (removed->now_ms - oldest->used_ms < keep_ms &&
+            oldest->used_ms >= removed->used_ms_min) {
             return;
         }
         if (!oldest->is_inline) {
@@ -228,6 +230,11 @@ void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms)
     removed->now_ms = now_ms;
     drop_oldest(removed, &removed->small, REMOVED_NODES_BYTES_MAX, 0);
     drop_oldest(removed, &removed->large, KEPT_DATA_BYTES_MAX, KEPT_DATA_MS_MIN);
+}
+
+void removed_nodes_expire_idle(struct removed_nodes *removed)
+{
+    removed->used_ms_min = removed->now_ms - MIN(removed->now_ms, KEPT_DATA_MS_MIN);
 }
 
 void removed_nodes_make_room(struct removed_nodes *removed)

@@ -36,6 +36,9 @@ enum err removed_nodes_read(struct removed_nodes *removed, const struct node_att
  * a log entry is half applied. Must not be called from within tree_apply. */
 void removed_nodes_expire(struct removed_nodes *removed, uint64_t now_ms);
 
+/* Lets removed_nodes_expire also drop everything that has by now been idle for more than KEPT_DATA_MS_MIN. */
+void removed_nodes_expire_idle(struct removed_nodes *removed);
+
 /* Drops the nodes early, because the disk is needed. Data of several chunks stays for KEPT_DATA_MS_MIN. */
 void removed_nodes_make_room(struct removed_nodes *removed);
 

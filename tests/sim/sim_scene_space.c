@@ -263,14 +263,15 @@ static void check_emptied(struct sim *sim)
     expect_step(sim, 4, "an emptied tree stays full");
 }
 
-/* A follower misses a peak that does not fit on its disk. The other follower may be down for a while. */
+/* A follower misses a peak that does not fit on its disk. Neither do the removed nodes that the others keep for readers
+ * afterwards. The other follower may be down for a while. */
 static void check_peak(struct sim *sim)
 {
     struct sim_node *victim = sim->scene.victim;
     struct sim_node *other = follower_after(sim, victim);
     unsigned step = sim->scene.step;
 
-    if (step == 0 && write_bulks(sim, 0, 32) && victim->up) {
+    if (step == 0 && write_bulks(sim, 0, 8) && victim->up) {
         fill(victim, 0);
         next_step(sim);
     } else if ((step == 1 && write_bulks(sim, 0, 72)) || (step == 2 && remove_bulks(sim)) ||

@@ -87,6 +87,20 @@ TEST_F(removed_and_replaced_files_are_kept_for_a_while)
     assert_null(removed_nodes_find(removed, second, 0));
 }
 
+TEST_F(idle_files_can_expire_early_and_the_others_keep_their_time)
+{
+    uint64_t idle = make(fixture, "/a", large);
+    uint64_t recent = make(fixture, "/b", large);
+    assert_ok(fixture_remove_any(fixture, "/a"));
+    removed_nodes_expire(removed, 1);
+    assert_ok(fixture_remove_any(fixture, "/b"));
+    removed_nodes_expire(removed, 1 + KEPT_DATA_MS_MIN);
+    removed_nodes_expire_idle(removed);
+    removed_nodes_expire(removed, REMOVED_NODES_KEEP_MS - 1);
+    assert_null(removed_nodes_find(removed, idle, 0));
+    expect_kept(recent, large);
+}
+
 TEST_F(a_file_that_no_mount_knows_is_not_kept)
 {
     uint64_t ino = make(fixture, "/a", "data");
