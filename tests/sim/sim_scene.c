@@ -117,6 +117,9 @@ static void check_restart(struct sim *sim)
 
     if (scene->victim == NULL && sim->now_us >= scene->step_us) {
         scene->victim = sim_scene_leader(sim);
+        if (scene->victim == NULL) {
+            sim_failed(sim, "equally slow replicas have no leader", new_leaders(sim), 0);
+        }
         sim_node_time(scene->victim);
         replica_leave(scene->victim->replica);
         sim_node_soon(scene->victim);
