@@ -287,6 +287,7 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     prints '*3 hosts run*' deploy v2 -w 20
     gives '[.paths[].path] == ["/config/app"]' remote --key "$T/ci.key" --json rollout status /config/app
 
+    : >"$T/web1" # It has this text from the first deploy, so `stall` would not wait.
     stall web1 not-above --canary web1
     expire
     rm "$T/web1.slow"
