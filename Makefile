@@ -381,6 +381,12 @@ $(BUILD)/obj/%.o: %.c $(BUILD)/flags | $(WIRE).h
 
 $(call objects,$(SOURCES_tests) $(SOURCES_testlib) $(SOURCES_standin)): | test-libraries
 
+# The sanitized unit tests spend most of their time in these files, so optimising them saves more than it costs.
+ifdef SAN_UNIT
+hot_sources := common/% server/log/% server/raft/% server/tree/% server/zk/% tests/lib/%
+$(call objects,$(filter $(hot_sources),$(SOURCES_common) $(SOURCES_server) $(SOURCES_testlib))): private C_FLAGS += -O1
+endif
+
 # Optimization takes half of a unit test's compile time, and no unit test computes for long.
 $(BUILD)/obj/tests/unit/%.o: private C_FLAGS += -O0 -U_FORTIFY_SOURCE
 

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/rounds.h"
 #include "tests/lib/test.h"
 
 #define SEEDS      100u
@@ -97,16 +98,17 @@ static int by_value(const void *a, const void *b)
 
 static void check_failover(size_t nodes)
 {
+    const size_t seeds = test_rounds(SEEDS);
     uint64_t ms[SEEDS];
 
-    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+    for (uint64_t seed = 0; seed < seeds; seed++) {
         ms[seed] = failover_ms(nodes, seed);
     }
-    qsort(ms, SEEDS, sizeof(ms[0]), by_value);
+    qsort(ms, seeds, sizeof(ms[0]), by_value);
     fprintf(stderr, "%zu nodes: median %" PRIu64 " ms, 95%% %" PRIu64 " ms, most %" PRIu64 " ms\n",
-            nodes, ms[SEEDS / 2], ms[SEEDS * 95 / 100], ms[SEEDS - 1]);
-    assert_true(ms[SEEDS / 2] <= MEDIAN_MAX);
-    assert_true(ms[SEEDS * 95 / 100] <= P95_MAX);
+            nodes, ms[seeds / 2], ms[seeds * 95 / 100], ms[seeds - 1]);
+    assert_true(ms[seeds / 2] <= MEDIAN_MAX);
+    assert_true(ms[seeds * 95 / 100] <= P95_MAX);
 }
 
 TEST(a_killed_leader_is_replaced_within_100_ms_among_three)

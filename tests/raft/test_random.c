@@ -10,8 +10,9 @@
 
 #include "tests/lib/asserts.h"
 #include "tests/lib/raft_ensemble.h"
+#include "tests/lib/rounds.h"
 
-#define SEEDS        300u
+#define SEEDS        test_rounds(300)
 #define STEPS        10000u
 #define HEAL_MS_MAX  20000u
 #define PACKETS_MAX  400u

@@ -3,6 +3,7 @@
  * The tree caches the last path, and the names of busy directories. Neither cache may change a result, least of all
  * that of a permission check.
  */
+#include "tests/lib/rounds.h"
 #include "tests/lib/tree_steps.h"
 
 TREE_FIXTURE(FEATURE_LEVEL_MAX, NULL);
@@ -85,7 +86,7 @@ TEST_F(a_lookup_finds_the_names_that_a_failed_transaction_had_removed)
 
 /* ---- the last path ---- */
 
-#define SEEDS 40u
+#define SEEDS test_rounds(40)
 #define STEPS 300u
 
 #define ANN      "\6digest\0\3ann"

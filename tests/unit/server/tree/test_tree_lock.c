@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 
+#include "tests/lib/rounds.h"
 #include "tests/lib/tree_steps.h"
 
 #define SESSIONS 3u
@@ -671,7 +672,7 @@ static void expect_locks_on(size_t byte)
 TEST_F(random_locks_agree_with_the_model)
 {
     random_state = 4242;
-    for (size_t i = 0; i < 20000; i++) {
+    for (size_t i = 0; i < test_rounds(20000); i++) {
         request_random_range(fixture_random(&random_state));
         for (size_t byte = 0; byte < FILE_BYTES; byte++) {
             expect_locks_on(byte);

@@ -7,10 +7,11 @@
 
 #include "server/zk/zk_internal.h"
 #include "tests/lib/asker.h"
+#include "tests/lib/rounds.h"
 
 #define NAMES       21000u /* possible names in each directory */
 #define DIRS        2u
-#define ROUNDS      15u
+#define ROUNDS      test_rounds(15)
 #define CHANGES_MAX 30u /* changes in one entry */
 
 REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
