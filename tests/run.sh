@@ -39,8 +39,10 @@ if [ -n "${QUORUMFS_SAN:-}${QUORUMFS_EMULATOR:-}" ]; then
     export SLOWNESS="${SLOWNESS:-4}"
 fi
 
+sim_seeds=$((${SEEDS:-400} / 16)) # a part of the seeds of `make sim`
 if [ -n "${SOAK:-}" ]; then
     export CROWD_READS="${CROWD_READS:-100000}"
+    sim_seeds=$((2 * sim_seeds))
 fi
 
 # Prints the time limit of a test file, in seconds.
@@ -69,7 +71,7 @@ select_tests()
     esac
 }
 
-# Runs one file into $results. The simulator gets an eighth of the seeds of `make sim`.
+# Runs one file into $results.
 run_file()
 {
     name=$(printf '%s' "$1" | tr '/' '-')
@@ -79,7 +81,7 @@ run_file()
         select_tests "$1"
         set -- "$1" tests/bats.bash -t "$tags" "$source"
         ;;
-    */sim/sim) set -- "$1" "$1" "$((${SEEDS:-400} / 8))" "${FIRST:-1}" ;;
+    */sim/sim) set -- "$1" "$1" "$sim_seeds" "${FIRST:-1}" ;;
     *.sh) set -- "$1" "$1" ;;
     *)
         # shellcheck disable=SC2086 # words are wanted

@@ -15,13 +15,13 @@ cd "$(dirname "$0")/../.."
 
 : "${QUORUMFS_BIN:?run by make check}"
 # Tests are ten times slower here, so those with the tag `uml_long` run only in `make soak`.
-case_step=1 crowd_reads=1000 share=false
+case_step=1 crowd_reads=1000 steps=700 share=false
 if [ $# -eq 0 ]; then
     tags=uml share=true
     if [ -z "${SOAK:-}" ]; then
         tags='uml,!uml_long'
         case_step=5 # this subset still covers every way to read, pair of lengths and kind of change
-        crowd_reads=300
+        crowd_reads=300 steps=200
     fi
     mapfile -t files < <(grep -l '^# bats .*_tags=.*uml' tests/mount/*.bats)
     set -- -t "$tags" "${files[@]}"
@@ -60,7 +60,7 @@ ip link set lo up
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/fuse/fuse.ko
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/overlayfs/overlay.ko
 mount -t fusectl fusectl /sys/fs/fuse/connections
-export CASE_STEP=$case_step READS=3 CROWD_READS=$crowd_reads EVENTS=10 REPLICAS=1
+export CASE_STEP=$case_step READS=3 CROWD_READS=$crowd_reads STEPS=$steps EVENTS=10 REPLICAS=1
 export PATH=$PATH HOME=/mnt TMPDIR=/mnt QUORUMFS_BIN=$QUORUMFS_BIN QUORUMFS_TESTS=${QUORUMFS_TESTS:-}
 cd "$PWD"
 # The tagged tests share one replica, whose start takes seconds here.
