@@ -90,7 +90,8 @@ json_t *plan_json(const struct plan *plan)
     json_t *changes = rows != NULL ? json_array() : NULL;
     struct buffer path = {0};
 
-    for (size_t i = 0; i < count && subtree_join(plan->today->top, rows[i].path, &path) == ERR_OK;
+    for (size_t i = 0;
+         rows != NULL && i < count && subtree_join(plan->today->top, rows[i].path, &path) == ERR_OK;
          i++) {
         (void)json_array_append_new(
             changes, OBJECT(FIELD("path", path),

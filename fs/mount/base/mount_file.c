@@ -80,7 +80,8 @@ static size_t take_value(char *text, char **out_rest)
 static char *find_value(const char *text, const char *name)
 {
     char *copy = strdup(text);
-    const char *value = getenv(name) != NULL ? getenv(name) : "";
+    const char *inherited = getenv(name);
+    const char *value = inherited != NULL ? inherited : "";
     size_t value_len = strlen(value);
     for (char *rest = copy; rest != NULL && *rest != '\0';) {
         char *line = rest + strspn(rest, BLANKS LINE_BREAKS);

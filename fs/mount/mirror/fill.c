@@ -91,11 +91,11 @@ static void send_call(struct fill *fill, struct copy_node *node, Wire__Request__
     fill->call_bytes += call->bytes;
 }
 
-static void forget_call(struct fill_call *call)
+static void forget_call(struct fill *fill, struct fill_call *call)
 {
-    DL_DELETE(call->fill->calls, call);
-    call->fill->call_count--;
-    call->fill->call_bytes -= call->bytes;
+    DL_DELETE(fill->calls, call);
+    fill->call_count--;
+    fill->call_bytes -= call->bytes;
     call->fill = NULL;
 }
 
@@ -197,7 +197,7 @@ static void handle_answer(struct fill *fill, const struct fill_call *call,
         move_on(fill, call, answer);
     }
     struct copy_node *node = copy_find(fill->copy, call->ino);
-    if (node != NULL && fits(fill->copy, call, answer)) {
+    if (node != NULL && answer != NULL && fits(fill->copy, call, answer)) {
         take_answer(fill, call, node, answer);
     } else if (node != NULL) {
         take_miss(fill, call, node);
@@ -209,7 +209,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     struct fill_call *call = arg;
     struct fill *fill = call->fill;
     if (fill != NULL) {
-        forget_call(call);
+        forget_call(fill, call);
         backlog_note_zxid(fill->backlog, answer != NULL ? answer->zxid : 0);
         handle_answer(fill, call, err == ERR_OK ? answer : NULL);
         fill->progress(fill->arg);
@@ -274,7 +274,7 @@ void fill_stop(struct fill *fill)
 {
     while (fill->calls != NULL) {
         client_cancel(fill->mount->client, fill->calls->call);
-        forget_call(fill->calls);
+        forget_call(fill, fill->calls);
     }
     fill->copy = NULL;
     fill->is_verified = false;

@@ -299,6 +299,7 @@ void content_note_use(struct mount *mount, struct inode *inode)
     /* The kind that takes more room gives way. So one pass over large files does not evict all configuration. */
     while (small->bytes + large->bytes > mount->options->cache_bytes) {
         struct inode *oldest = (large->bytes >= small->bytes ? large : small)->first;
+        CHECK(oldest != NULL);
         if (content_is_evictable(oldest)) {
             content_drop(mount, oldest);
         } else {
