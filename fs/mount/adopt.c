@@ -110,9 +110,7 @@ struct recovery {
 static void use_content(struct mount *mount, struct inode *inode)
 {
     versions_recover(mount, inode);
-    if (inode->mapped == NULL) {
-        mapped_tell_lengths(mount, inode); /* The file may have grown. */
-    }
+    mapped_catch_up(mount, inode);
 }
 
 static void content_fetched(struct fetch_waiter *waiter, enum err err)
@@ -147,6 +145,7 @@ static void resume_readers(struct mount *mount, struct inode *inode)
     versions_resume(mount, inode);
     /* Writers come first in the list, and its head links back to the last open file. */
     if (!handle_may_change(inode->handles->previous->flags)) {
+        mapped_catch_up(mount, inode);
         recover_content(mount, inode);
     }
 }

@@ -16,6 +16,7 @@
 #include "common/logging.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/files/handle.h"
+#include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
@@ -91,6 +92,14 @@ static void update_content(struct mount *mount, struct inode *inode, const Wire_
     }
 }
 
+static void take_last_byte(struct inode *inode, const Wire__Event *event)
+{
+    if (event->last_byte.len > 0) {
+        inode->last_byte = event->last_byte.data[0];
+        inode->last_byte_mzxid = event->attr->mzxid;
+    }
+}
+
 static void data_changed(struct mount *mount, const Wire__Event *event)
 {
     Wire__Attr attr = *event->attr;
@@ -107,10 +116,7 @@ static void data_changed(struct mount *mount, const Wire__Event *event)
         stale_data_name(mount, inode);
     }
     update_content(mount, inode, event);
-    if (event->last_byte.len > 0) {
-        inode->last_byte = event->last_byte.data[0];
-        inode->last_byte_mzxid = attr.mzxid;
-    }
+    take_last_byte(inode, event);
     const struct growth growth = publish_growth(inode, old_bytes);
     stale_data(mount, inode, &growth);
 }
@@ -195,6 +201,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
     /* Take a reference. The code below drops the pending changes, which might hold the last reference to the inode. */
     inode_ref(inode);
     bool was_linked = inode->attr.links > 1;
+    uint64_t old_bytes = inode->attr.data_bytes;
     if (event->kind == WIRE__EVENT_KIND__EVENT_REVOKED) {
         inode->promised = false;
     } else if (event->attr != NULL) {
@@ -202,6 +209,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
             kill_handles(inode);
         }
         (void)inode_take(mount, event->attr, 0, false /* make */);
+        take_last_byte(inode, event);
     } else {
         /* The node no longer exists. If the ensemble was restored, a new node might get the same ino, so the open files
          * must not be used. changes_restored marks a restore by setting azxid to 0. */
@@ -215,6 +223,11 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         content_drop(mount, inode);
     }
     stale_all(mount, inode);
+    if (inode->attr.data_bytes > old_bytes) {
+        mapped_tell_lengths(mount, inode);
+    } else {
+        mapped_catch_up(mount, inode); /* An answer may have brought the length before the event. */
+    }
     if (was_linked && inode->name != NULL) {
         /* Forget the file's recorded name, because the missed changes might have removed that hard link. */
         inode_lose_name(inode, inode->attr.parent, inode->name, strlen(inode->name));
@@ -336,8 +349,10 @@ void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *
     inode->xattrs.azxid = 0;
     changes_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC,
                               .ino = inode->ino, .attr = &state));
-    content_drop(
-        mount, inode); /* An equal mzxid proves nothing after a restore. The mirror has the data. */
+    content_drop(mount, inode); /* An equal mzxid proves nothing after a restore. */
+    if (kinodes_have_readers(inode) && mirror_give_content(mount, inode)) {
+        mapped_catch_up(mount, inode);
+    }
 }
 
 void changes_new_root(struct mount *mount, const Wire__Attr *attr, uint64_t grant)

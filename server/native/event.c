@@ -96,6 +96,19 @@ static void add_data(struct event_target *target, const struct native_client *na
     }
 }
 
+/* Returns the last byte of the node's data, if the client may get it. `byte` holds it, and is filled only once. */
+static ProtobufCBinaryData last_byte_for(struct replica *replica, const struct client *client,
+                                         const struct node_attr *attr, struct buffer *byte)
+{
+    if (!client->origin.trusted || client->origin.no_root) {
+        return wire_bytes(NULL, 0);
+    }
+    if (byte->len == 0 && attr->data_bytes > 0) {
+        (void)read_small_data(replica->tree, attr, attr->data_bytes - 1, attr->data_bytes, byte);
+    }
+    return wire_bytes(byte->data, byte->len);
+}
+
 /* Revokes a subtree promise if its directory has left the scope of the client's key. Otherwise confine.c would hide the
  * changes, and the mirror would not know that it is old. */
 static void check_subtree(struct replica *replica, struct client *client, uint64_t zxid)
@@ -132,12 +145,8 @@ static void send_event(void *arg, struct watcher *watcher)
     if (needs_data(target, native)) {
         add_data(target, native, &event);
     }
-    if (change->kind == CHANGE_DATA && client->origin.trusted && !client->origin.no_root) {
-        if (target->last_byte.len == 0 && change->attr.data_bytes > 0) {
-            (void)read_small_data(target->replica->tree, &change->attr, change->attr.data_bytes - 1,
-                                  change->attr.data_bytes, &target->last_byte);
-        }
-        event.last_byte = wire_bytes(target->last_byte.data, target->last_byte.len);
+    if (change->kind == CHANGE_DATA) {
+        event.last_byte = last_byte_for(target->replica, client, &change->attr, &target->last_byte);
     }
     native_send_event(target->replica, client, &event);
 }
@@ -377,10 +386,15 @@ static void resync(struct replica *replica, struct client *client, const Wire__R
         return;
     }
     Wire__Attr wire_attr;
-    native_send_event(replica, client,
-                      WIRE(Event, event, .zxid = replica->applied_index,
-                           .kind = WIRE__EVENT_KIND__EVENT_RESYNC, .ino = known->ino,
-                           .attr = err == ERR_OK ? attr_to_wire(&attr, &wire_attr) : NULL));
+    struct buffer byte = {0};
+    Wire__Event *event =
+        WIRE(Event, event, .zxid = replica->applied_index, .kind = WIRE__EVENT_KIND__EVENT_RESYNC,
+             .ino = known->ino, .attr = err == ERR_OK ? attr_to_wire(&attr, &wire_attr) : NULL);
+    if (err == ERR_OK && attr.mzxid > known->zxid) {
+        event->last_byte = last_byte_for(replica, client, &attr, &byte);
+    }
+    native_send_event(replica, client, event);
+    buffer_done(&byte);
     if (err == ERR_OK && attr.links > 1) {
         struct naming naming = {
             .replica = replica, .client = client, .known_zxid = known->zxid, .attr = &attr};

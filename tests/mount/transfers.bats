@@ -16,7 +16,7 @@ setup()
     mount_far 60
 }
 
-# mount_far TIMEO
+# mount_far TIMEO[,OPTION...]
 mount_far() { mount_with b -o "timeo=$1,session_timeout=60" "unix:$T/valve.sock"; }
 
 # be_impatient [TIMEO]
@@ -53,6 +53,11 @@ def stop():
 
 def go_on():
     count[1] = 0
+
+def break_link():
+    '''Drops the bytes that have been stopped, and their connection.'''
+    count[2] += 1
+    go_on()
 
 def rest(fd):
     return b''.join(iter(lambda: os.read(fd, MIB), b''))
@@ -221,6 +226,117 @@ for name, flags in ('a', O_WRONLY), ('a+', O_RDWR):
     os.fsync(log)
     sync(B)
     assert os.sendfile(os.memfd_create('sink'), follower, None, 99) == 22
+PYTHON
+}
+
+@test "sendfile reaches the lines that were appended during a broken connection or a restart of the mount" {
+    python "${HOLDERS[b]}" <<'PYTHON'
+import signal, subprocess
+def crash():
+    os.kill(int(subprocess.check_output(['pgrep', '-P', sys.argv[1]])), signal.SIGKILL)
+    break_link()
+
+write(f'{A}/log', b'first\n')
+sync(B)
+follower, sink = os.open(f'{B}/log', O_RDONLY), os.memfd_create('sink')
+assert os.sendfile(sink, follower, None, 99) == 6
+for trouble in break_link, crash, break_link:
+    stop()
+    write(f'{A}/log', b'missed\n', 'a')
+    trouble()
+    sync(B)
+    assert os.sendfile(sink, follower, None, 99) == 7, trouble
+PYTHON
+}
+
+@test "a writer goes on if another host removes its file while a new mount program takes over" {
+    python "${HOLDERS[b]}" <<'PYTHON'
+import signal, subprocess
+holder = int(sys.argv[1])
+server = int(subprocess.check_output(['pgrep', '-P', sys.argv[1]]))
+modes = O_WRONLY, O_RDWR, O_WRONLY | O_APPEND
+for mode in modes:
+    write(f'{A}/{mode}', b'first\n')
+sync(B)
+files = [os.open(f'{B}/{mode}', mode) for mode in modes] + [os.open(f'{B}/new', O_WRONLY | O_CREAT)]
+os.kill(holder, signal.SIGSTOP)
+os.kill(server, signal.SIGKILL)
+wait_until(lambda: b') Z ' in read(f'/proc/{server}/stat'))
+for name in *modes, 'new':
+    os.unlink(f'{A}/{name}')
+os.kill(holder, signal.SIGCONT)
+for fd in files:
+    os.write(fd, b'more')
+    os.ftruncate(fd, 2)
+    assert (os.fstat(fd).st_size, os.fstat(fd).st_nlink) == (2, 0)
+    os.close(fd)
+PYTHON
+}
+
+@test "a call whose answer is lost succeeds, although another host removes or moves the new name meanwhile" {
+    # The replay of one case would hold the directory's lock while the link is stopped for the next.
+    umount "$B"
+    wait "${HOLDERS[b]}"
+    mount_far 60,inotify=off
+    python <<'PYTHON'
+def make_file(path):
+    fd = os.open(path, O_RDWR | O_CREAT | O_EXCL)
+    assert os.write(fd, b'text') == 4 and os.pread(fd, 9, 0) == b'text'
+    os.fsync(fd)
+    os.close(fd)
+
+def name_file(path):
+    give_name(unnamed, path)
+    assert os.pread(unnamed, 9, 0) == b'text'
+    os.write(unnamed, b'more')
+    os.close(unnamed)
+
+def link(path):
+    give_name(old, path)
+
+def remove(path):
+    (os.rmdir if os.path.isdir(path) else os.unlink)(path)
+
+def move(path):
+    os.rename(path, f'{path}.moved')
+
+write(f'{B}/old')
+old = os.open(f'{B}/old', O_RDONLY)
+unnamed = os.open(B, O_TMPFILE | O_RDWR)
+os.write(unnamed, b'text')
+makers = os.mkdir, os.mkfifo, make_file, lambda path: os.symlink('x', path), link
+# The move of a file from O_TMPFILE is in docs/known-faults.md.
+cases = [(name_file, remove)] + [(maker, change) for maker in makers for change in (remove, move)]
+for name, (maker, change) in enumerate(cases):
+    sync(B)
+    assert os.fstat(old) and not os.path.lexists(f'{B}/{name}')
+    stop()
+    pid = fork(maker, f'{B}/{name}')
+    wait_until(os.path.lexists, f'{A}/{name}')
+    change(f'{A}/{name}')
+    break_link()
+    join(pid)
+    sync(B)
+    assert not os.path.lexists(f'{B}/{name}'), name
+PYTHON
+}
+
+@test "a copy whose answer is lost returns its length, although another host changes the target meanwhile" {
+    python <<'PYTHON'
+def copy(source, target):
+    assert os.copy_file_range(source, target, MIB) == len(data)
+
+data = make('source', 1)
+for change in os.unlink, lambda path: write(path, b'short'):
+    write(f'{B}/target')
+    files = os.open(f'{B}/source', O_RDONLY), os.open(f'{B}/target', O_WRONLY)
+    sync(B)
+    stop()
+    pid = fork(copy, *files)
+    wait_until(lambda: os.path.getsize(f'{A}/target') == len(data))
+    change(f'{A}/target')
+    break_link()
+    join(pid)
 PYTHON
 }
 

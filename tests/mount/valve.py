@@ -3,7 +3,8 @@
 
     valve.sock   the mount connects here
     valve.to     a link to the socket of the replica for the next connection
-    valve.bytes  two numbers of 64 bits: the bytes that have passed, and the number at which they stop
+    valve.bytes  three numbers of 64 bits: the bytes that have passed, the number at which they stop, and a number
+                 whose change breaks the connection at its next bytes
 """
 import contextlib
 import os
@@ -16,16 +17,19 @@ from mounts import T, mmap
 
 def counters() -> memoryview:
     fd = os.open(f'{T}/valve.bytes', os.O_RDWR | os.O_CREAT)
-    os.ftruncate(fd, 16)
-    return memoryview(mmap.mmap(fd, 16)).cast('q')
+    os.ftruncate(fd, 24)
+    return memoryview(mmap.mmap(fd, 24)).cast('q')
 
 
 def copy(source: socket.socket, sink: socket.socket, count: memoryview | None) -> None:
+    breaks = count[2] if count is not None else 0
     with contextlib.suppress(OSError):
         while data := source.recv(65536):
-            while count is not None and 0 < count[1] <= count[0]:
-                time.sleep(0.005)  # poll
             if count is not None:
+                while 0 < count[1] <= count[0] and count[2] == breaks:
+                    time.sleep(0.005)  # poll
+                if count[2] != breaks:
+                    break
                 count[0] += len(data)
             sink.sendall(data)
     with contextlib.suppress(OSError):

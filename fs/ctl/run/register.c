@@ -96,10 +96,13 @@ static enum err make_once(struct keeper *keeper, struct registration *registrati
                               .data = registration->data};
     const struct buffer *path = &registration->path;
     Wire__Answer *answer = NULL;
-    enum err err = node_create(keeper->ctl, AT_PATH(path->data, path->len), &node, &answer);
+    enum err err = ERR_OK;
 
-    if (err == ERR_OK && answer->attr == NULL) {
-        err = ERR_MALFORMED;
+    /* The answer to a resent create has no node if somebody has removed it since. */
+    while (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
+        ctl_free(answer);
+        answer = NULL;
+        err = node_create(keeper->ctl, AT_PATH(path->data, path->len), &node, &answer);
     }
     if (err == ERR_OK) {
         registration->ino = answer->attr->ino;

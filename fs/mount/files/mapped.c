@@ -115,6 +115,13 @@ void mapped_tell_lengths(struct mount *mount, struct inode *inode)
     }
 }
 
+void mapped_catch_up(struct mount *mount, struct inode *inode)
+{
+    if (inode->mapped == NULL) {
+        mapped_tell_lengths(mount, inode);
+    }
+}
+
 bool mapped_forget(struct mount *mount, struct inode *inode)
 {
     if (inode->pages) {

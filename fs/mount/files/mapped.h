@@ -33,6 +33,8 @@ void mapped_note_published(struct inode *inode);
 void mapped_tell_length(struct mount *mount, struct inode *inode, struct kinode *kinode);
 /* Does so for all kinodes. */
 void mapped_tell_lengths(struct mount *mount, struct inode *inode);
+/* Does so for a file that may or may not have grown, and so only if it can have no writable mapping. */
+void mapped_catch_up(struct mount *mount, struct inode *inode);
 
 /* These functions queue an invalidation, which makes the kernel write back and drop its cached pages (order.h):
  * - mapped_forget does so for this file.

@@ -236,9 +236,13 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     publish->sent_bytes = 0;
     publish->mount->publishes->staged_bytes -= publish->staged_bytes;
     publish->staged_bytes = 0;
-    if (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
-        /* The answer to a resent write has no node if the file has been removed since. */
-        err = answer != NULL && publish->unnamed == NULL ? ERR_STALE : ERR_MALFORMED;
+    if (err == ERR_OK && answer == NULL) {
+        err = ERR_MALFORMED;
+    } else if (err == ERR_OK && answer->attr == NULL) {
+        /* The answer to a resent write or link has no node if the file has been removed since. */
+        err = ERR_STALE;
+        unnamed_free(publish->unnamed);
+        publish->unnamed = NULL;
     }
     if (err == ERR_OK && publish->unnamed != NULL) {
         err = unnamed_created(publish, answer);

@@ -195,8 +195,10 @@ static void learn_name(struct named_task *named)
     if (named->is_data || !parent->promised || parent->names.mark > named->task.mark) {
         return;
     }
-    names_learn(named->task.mount, parent, named->name, named->name_len,
-                named->no_node ? NAMES_NO_NODE : inode->ino);
+    if (!named->may_have_changed) {
+        names_learn(named->task.mount, parent, named->name, named->name_len,
+                    named->no_node ? NAMES_NO_NODE : inode->ino);
+    }
     if (!named->no_node) {
         inode_set_name(inode, parent->ino, named->name, named->name_len);
     }

@@ -37,6 +37,8 @@ struct named_task {
     size_t name_len;
     char name[NAME_BYTES_SHOWN + 1];
     bool no_node; /* the name is known not to exist */
+    /* Another change of the directory may have followed the task's own, so the name must not be cached. */
+    bool may_have_changed;
     bool is_data; /* the name is DATA_NAME, and task.inode == parent */
     /* ops_data.c: the next step, once the directory's attributes are known */
     void (*known)(struct named_task *named);
@@ -163,6 +165,8 @@ void ops_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode
                 struct fuse_file_info *fi);
 
 /* ops_name.c */
+/* Call when the task has made its name. `answer` may be NULL. */
+void ops_name_made(struct named_task *named, const Wire__Answer *answer);
 void ops_unlink(fuse_req_t req, fuse_ino_t parent, const char *name);
 void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
 void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,

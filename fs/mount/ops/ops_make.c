@@ -127,11 +127,33 @@ static void make_node(struct make_task *make)
     }
 }
 
+/* The answer to a resent create has no node if another host has removed it since. The call has succeeded all the same,
+ * so the caller gets a removed node that only this host knows. */
+static enum err take_removed(struct make_task *make)
+{
+    struct task *task = &make->at.task;
+    Wire__CreateOp create = WIRE__CREATE_OP__INIT;
+    int64_t now_ns = mount_time_ns(task->mount);
+    fill_create(make, &create);
+    const Wire__Attr *attr =
+        WIRE(Attr, attr, .ino = kinode_temporary_nodeid(task->mount) >> 1, .kind = create.kind,
+             .mode = create.mode, .uid = create.uid, .gid = create.gid, .rdev = create.rdev,
+             .atime_ns = now_ns, .mtime_ns = now_ns, .ctime_ns = now_ns, .birth_ns = now_ns);
+    struct inode *inode = inode_take(task->mount, attr, 0 /* no promise */, true /* make */);
+    if (inode == NULL) {
+        return ERR_MEMORY;
+    }
+    inode->gone = true;
+    task->inode = inode_ref(inode);
+    return ERR_OK;
+}
+
 /* Applies the answer of a CreateOp to the cache. */
 static enum err take_made(struct make_task *make, enum err err, const Wire__Answer *answer)
 {
     struct task *task = &make->at.task;
-    err = task_take_node(task, err, answer);
+    bool is_removed = err == ERR_OK && answer != NULL && answer->attr == NULL;
+    err = is_removed ? take_removed(make) : task_take_node(task, err, answer);
     if (err != ERR_OK) {
         return ops_name_error(err);
     }
@@ -141,7 +163,7 @@ static enum err take_made(struct make_task *make, enum err err, const Wire__Answ
     }
     lifetime_made(task->mount, inode, make->owned);
     make->owned = NULL;
-    ops_name_changed(task->mount, make->at.parent, make->at.name, make->at.name_len);
+    ops_name_made(&make->at, answer);
     return ERR_OK;
 }
 

@@ -24,6 +24,13 @@ static bool is_newest_change(const struct mount *mount, const struct inode *dir,
            !mount->events_missing && dir->attr.pzxid == answer->zxid;
 }
 
+void ops_name_made(struct named_task *named, const Wire__Answer *answer)
+{
+    struct mount *mount = named->task.mount;
+    ops_name_changed(mount, named->parent, named->name, named->name_len);
+    named->may_have_changed = !is_newest_change(mount, named->parent, answer);
+}
+
 /* ---- removing ---- */
 
 struct remove_task {
@@ -309,9 +316,8 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
 
 static void unnamed_linked(struct task *task, enum err err)
 {
-    const struct named_task *named = (void *)task;
     if (err == ERR_OK) {
-        ops_name_changed(task->mount, named->parent, named->name, named->name_len);
+        ops_name_made((void *)task, NULL);
     }
     ops_finish(task, err, ops_reply_entry);
 }
@@ -345,14 +351,13 @@ static enum err link_error(enum err err)
 
 static void linked(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    const struct named_task *named = (void *)task;
     (void)ops_take_answer(task, answer);
     if (err != ERR_OK) {
         task_fail_in_order(task, link_error(err));
         return;
     }
     ops_notify_other_kinodes(task->mount, task->inode, REPLAY_ATTR, task->inode->named);
-    ops_name_changed(task->mount, named->parent, named->name, named->name_len);
+    ops_name_made((void *)task, answer);
     task_reply(task, ops_reply_entry);
 }
 

@@ -429,10 +429,17 @@ static bool overlaps(const struct handle *from, off_t offset_from, const struct 
            offset_to < offset_from + (off_t)len;
 }
 
+struct copy_task {
+    struct task task;
+    uint64_t bytes; /* The answer to a resent copy shows the target as it is by then. */
+};
+
 static void copied(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    if (err == ERR_OK && (answer->n_parts != 2 || answer->parts[1]->attr == NULL)) {
+    if (err == ERR_OK && answer->n_parts != 2) {
         err = ERR_MALFORMED;
+    } else if (err == ERR_OK && answer->parts[1]->attr == NULL) {
+        err = ERR_STALE;
     }
     if (err != ERR_OK) {
         /* Make the kernel copy the data itself if either file was written meanwhile, or if the replicas cannot copy
@@ -446,7 +453,7 @@ static void copied(struct task *task, enum err err, const Wire__Answer *answer)
     stale_other_face(task->mount, task->inode, FACE_FILE, false /* had_data */);
     kinodes_invalidate_pages(task->mount, task->inode, NULL);
     replay_published(task->mount, task->inode);
-    (void)fuse_reply_write(task->req, answer->parts[1]->attr->data_bytes);
+    (void)fuse_reply_write(task->req, ((struct copy_task *)(void *)task)->bytes);
     task_end(task);
 }
 
@@ -473,10 +480,11 @@ void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_fr
         (void)fuse_reply_err(req, EOPNOTSUPP);
         return;
     }
-    struct task *task = task_new_for_file(req, fi_to, sizeof *task);
-    if (task == NULL) {
+    struct copy_task *copy = task_new_for_file(req, fi_to, sizeof *copy);
+    if (copy == NULL) {
         return;
     }
+    copy->bytes = from->inode->attr.data_bytes;
     Wire__Part *parts[] = {
         WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK,
              .check = WIRE(CheckOp, check_op, .at = AT_INO(from->inode->ino), .if_version = true,
@@ -488,5 +496,5 @@ void ops_copy_file_range(fuse_req_t req, fuse_ino_t nodeid_from, off_t offset_fr
                            .kill_suid_sgid = fuse_req_ctx(req)->uid != 0,
                            .by_group_member = ops_is_sgid_member(req, to->inode))),
     };
-    task_call(task, REQUEST_MULTI(parts, 2), copied);
+    task_call(&copy->task, REQUEST_MULTI(parts, 2), copied);
 }
