@@ -18,6 +18,7 @@
 
 #include "common/logging.h"
 #include "common/plant.h"
+#include "common/text.h"
 #include "common/version.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
@@ -33,7 +34,7 @@
 #define ENDING_PAUSE_MS    5u /* pause between the parts of a close, to let other commands in */
 #define TOUCH_SESSIONS_MAX 8192u
 #define TOUCH_ROUNDS_MAX   256u
-#define CLOSE_BYTES_MAX    1024u /* no longer entry closes a session or removes a key */
+#define CLOSE_BYTES_MAX    1024u /* no longer entry closes or attaches a session, or removes a key */
 
 /* A touch that the leader has received. A touch is one replica's list of active sessions. Before the leader confirms
  * the touch, a majority must answer a new round of heartbeats. No disk is involved, so slow disks end no lease. */
@@ -82,8 +83,43 @@ static struct touch_round *round_of(struct leases *leases, uint64_t number)
 
 /* ---- touches ---- */
 
-/* Marks the session that an entry closes. Returns false if it is not known which sessions the entry ends. */
-static bool mark_closed(const struct replica *replica, const struct raft_entry *entry)
+static void mark_holders(const struct replica *replica, const Wire__KeyOp *removal)
+{
+    char name[KEY_NAME_BYTES_MAX + 1];
+    struct tree_client_key key;
+
+    text_plain(name, sizeof name, removal->name.data, removal->name.len);
+    if (tree_client_key_find(replica->tree, name, &key)) {
+        sessions_mark_closing(replica->sessions, key.id, replica->now_ms);
+    }
+}
+
+/* Marks the sessions that an operation may end. *removes_key is true if a later operation removes a key, and is set if
+ * this one does. */
+static void mark_op(const struct replica *replica, const Wire__Op *op, bool *removes_key)
+{
+    struct session *session = NULL;
+    bool may_end = false;
+
+    if (op->body_case == WIRE__OP__BODY_SESSION_CLOSE) {
+        session = sessions_find(replica->sessions, op->session_close->session);
+        may_end = session != NULL && op->session_close->epoch >= session->epoch;
+    } else if (op->body_case == WIRE__OP__BODY_SESSION_ATTACH) {
+        /* The session may change to the key that is removed. */
+        session = sessions_find(replica->sessions, op->session_attach->session);
+        may_end = session != NULL && *removes_key && op->session_attach->key != session->key;
+    } else if (op->body_case == WIRE__OP__BODY_KEY && op->key->remove) {
+        *removes_key = true;
+        mark_holders(replica, op->key);
+    }
+    if (may_end) {
+        session->close_asked_ms = replica->now_ms;
+    }
+}
+
+/* Like mark_op, for an entry. Returns false if it is not known which sessions the entry ends. */
+static bool mark_closed(const struct replica *replica, const struct raft_entry *entry,
+                        bool *removes_key)
 {
     ProtobufCMessage *message = NULL;
 
@@ -94,16 +130,11 @@ static bool mark_closed(const struct replica *replica, const struct raft_entry *
         return false;
     }
     const Wire__Op *op = ((const Wire__Command *)message)->op;
-    Wire__Op__BodyCase kind = op != NULL ? op->body_case : WIRE__OP__BODY__NOT_SET;
-    struct session *session = kind == WIRE__OP__BODY_SESSION_CLOSE
-                                  ? sessions_find(replica->sessions, op->session_close->session)
-                                  : NULL;
-    if (session != NULL && op->session_close->epoch >= session->epoch) {
-        session->close_asked_ms = replica->now_ms;
+    if (op != NULL) {
+        mark_op(replica, op, removes_key);
     }
-    bool removes_key = kind == WIRE__OP__BODY_KEY && op->key->remove;
     wire_free(message);
-    return !removes_key;
+    return true;
 }
 
 /* Marks the sessions that the backlog closes. The backlog is the unapplied entries. An administrator's close among
@@ -111,11 +142,12 @@ static bool mark_closed(const struct replica *replica, const struct raft_entry *
 static bool mark_backlog(const struct replica *replica)
 {
     struct raft_status raft;
+    bool removes_key = false;
 
     raft_status(replica->raft, &raft);
-    for (uint64_t index = replica->applied_index + 1; index <= raft.last_index; index++) {
+    for (uint64_t index = raft.last_index; index > replica->applied_index; index--) {
         const struct raft_entry *entry = raft_entry_at(replica->raft, index);
-        if (entry == NULL || !mark_closed(replica, entry)) {
+        if (entry == NULL || !mark_closed(replica, entry, &removes_key)) {
             return false;
         }
     }

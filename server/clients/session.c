@@ -215,6 +215,13 @@ void sessions_check_keys(struct sessions *sessions, struct tree *tree)
     }
 }
 
+void sessions_mark_closing(struct sessions *sessions, uint64_t key, uint64_t now_ms)
+{
+    for (struct session *session = sessions->all; session != NULL; session = session->hh.next) {
+        session->close_asked_ms = session->key == key ? now_ms : session->close_asked_ms;
+    }
+}
+
 void sessions_extend_all(struct sessions *sessions, uint64_t now_ms)
 {
     sessions->first_expiry_ms = 0;

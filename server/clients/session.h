@@ -85,6 +85,9 @@ bool sessions_extend(struct sessions *sessions, uint64_t id, uint64_t now_ms);
 /* Marks the sessions whose key is no longer in the tree, so that they expire at once. */
 void sessions_check_keys(struct sessions *sessions, struct tree *tree);
 
+/* Records a proposed close for the sessions of a key whose removal is in the log, so that they are not extended. */
+void sessions_mark_closing(struct sessions *sessions, uint64_t key, uint64_t now_ms);
+
 /* Restarts the full timeout of every session. A new leader calls this, because it does not know when each session was
  * last active. */
 void sessions_extend_all(struct sessions *sessions, uint64_t now_ms);
