@@ -36,6 +36,19 @@ static bool is_overdue(const struct replica *replica, uint64_t since_ms)
     return replica->now_ms - since_ms >= (is_full ? GOAL_FULL_DISK_MS : GOAL_MS);
 }
 
+/* True if it is not up to this replica to reach its goal. Only a leader can send the missing entries, and a new leader
+ * can apply them only when its first entry is committed. */
+static bool waits_for_ensemble(const struct replica *replica)
+{
+    struct raft_status raft;
+
+    if (replica->role != RAFT_LEADER) {
+        return replica->leader == 0;
+    }
+    replica_raft_status(replica, &raft);
+    return !raft.leader_ready;
+}
+
 void lag_turn(struct replica *replica)
 {
     struct lag *lag = &replica->lag;
@@ -50,8 +63,8 @@ void lag_turn(struct replica *replica)
         lag->is_behind = lag->is_behind && is_overdue(replica, lag->goal_ms);
         lag->goal_index = others;
         lag->goal_ms = replica->now_ms;
-    } else if (replica->leader == 0 && !lag->is_behind) {
-        lag->goal_ms = replica->now_ms; /* Only a leader could send the missing entries. */
+    } else if (!lag->is_behind && waits_for_ensemble(replica)) {
+        lag->goal_ms = replica->now_ms;
     } else if (is_overdue(replica, lag->goal_ms)) {
         lag->is_behind = true;
     }
