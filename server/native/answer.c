@@ -135,11 +135,12 @@ static struct parts *parts_to_wire(const struct tree_result *result)
 void answer_write(struct replica *replica, struct client *client, uint64_t call,
                   const struct tree_result *result, bool tell_me)
 {
-    Wire__Answer *answer = WIRE(
-        Answer, answer, .call = call, .err = (int32_t)result->err, .zxid = result->zxid,
-        .name = wire_bytes(result->name.bytes, result->name.len), .queued = result->queued,
-        .removed_nodes = result->removed_nodes, .removed_ino = result->removed ? result->ino : 0,
-        .time_ns = tree_applied_time_ns(replica->tree));
+    Wire__Answer *answer =
+        WIRE(Answer, answer, .call = call, .err = (int32_t)result->err, .zxid = result->zxid,
+             .name = wire_bytes(result->name.bytes, result->name.len), .queued = result->queued,
+             .removed_nodes = result->removed_nodes,
+             .removed_ino = result->removed || result->removed_since ? result->ino : 0,
+             .time_ns = tree_applied_time_ns(replica->tree));
     Wire__Attr attrs[4];
 
     /* A client with tell_me has asked for the events of its own write. Such a client does not cache the answer, so it

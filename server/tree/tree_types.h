@@ -233,7 +233,8 @@ struct tree_result {
     struct node_name name; /* create: the name, with its sequence number */
     /* the command created `ino` or a new name for it, and did nothing else */
     bool created;
-    bool removed; /* the command removed the node `ino` */
+    bool removed;       /* the command removed the node `ino` */
+    bool removed_since; /* a repeated or canceled create: its node `ino` no longer exists */
     /* The number of nodes that a recursive removal removed. If the removal failed, `name` holds the path of the node
      * that could not be removed. */
     uint64_t removed_nodes;

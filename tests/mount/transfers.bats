@@ -283,12 +283,16 @@ def make_file(path):
     fd = os.open(path, O_RDWR | O_CREAT | O_EXCL)
     assert os.write(fd, b'text') == 4 and os.pread(fd, 9, 0) == b'text'
     os.fsync(fd)
+    fcntl.flock(fd, LOCK_EX)
+    assert os.listxattr(fd) == []
     os.close(fd)
 
 def name_file(path):
     give_name(unnamed, path)
     assert os.pread(unnamed, 9, 0) == b'text'
     os.write(unnamed, b'more')
+    fcntl.flock(unnamed, LOCK_EX)
+    assert os.listxattr(unnamed) == []
     os.close(unnamed)
 
 def link(path):

@@ -96,16 +96,11 @@ static enum err make_once(struct keeper *keeper, struct registration *registrati
                               .data = registration->data};
     const struct buffer *path = &registration->path;
     Wire__Answer *answer = NULL;
-    enum err err = ERR_OK;
+    enum err err = node_create(keeper->ctl, AT_PATH(path->data, path->len), &node, &answer);
 
-    /* The answer to a resent create has no node if somebody has removed it since. */
-    while (err == ERR_OK && (answer == NULL || answer->attr == NULL)) {
-        ctl_free(answer);
-        answer = NULL;
-        err = node_create(keeper->ctl, AT_PATH(path->data, path->len), &node, &answer);
-    }
     if (err == ERR_OK) {
-        registration->ino = answer->attr->ino;
+        registration->ino = answer->attr != NULL ? answer->attr->ino : answer->removed_ino;
+        err = registration->ino != 0 ? ERR_OK : ERR_MALFORMED;
     }
     ctl_free(answer);
     return err;

@@ -238,14 +238,12 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     publish->staged_bytes = 0;
     if (err == ERR_OK && answer == NULL) {
         err = ERR_MALFORMED;
-    } else if (err == ERR_OK && answer->attr == NULL) {
-        /* The answer to a resent write or link has no node if the file has been removed since. */
-        err = ERR_STALE;
-        unnamed_free(publish->unnamed);
-        publish->unnamed = NULL;
     }
     if (err == ERR_OK && publish->unnamed != NULL) {
         err = unnamed_created(publish, answer);
+    }
+    if (err == ERR_OK && answer->attr == NULL) {
+        err = ERR_STALE; /* The file was removed before the call was resent. */
     }
     if (err == ERR_OK && patch_is_empty(&publish->sent.patch)) { /* only rights */
         (void)inode_take(publish->mount, answer->attr, answer->grant, false /* make */);

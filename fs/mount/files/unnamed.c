@@ -111,9 +111,15 @@ enum err unnamed_created(struct publish *publish, const Wire__Answer *answer)
     if (answer->parent_attr != NULL) {
         (void)inode_take(publish->mount, answer->parent_attr, answer->grant, false /* make */);
     }
-    if (!inode_become(publish->mount, publish->inode, answer->attr)) {
+    /* The answer to a resent call has only the ino if another host has removed the file since. */
+    Wire__Attr removed = publish->inode->attr;
+    removed.ino = answer->removed_ino;
+    removed.mzxid = removed.azxid = answer->zxid;
+    const Wire__Attr *attr = answer->attr != NULL ? answer->attr : &removed;
+    if (attr->ino == 0 || !inode_become(publish->mount, publish->inode, attr)) {
         return ERR_TIMEOUT;
     }
+    publish->inode->promised = publish->inode->promised || attr == &removed;
     unnamed_free(publish->unnamed);
     publish->unnamed = NULL;
     publish->wanted = true; /* Publish writes made meanwhile. */

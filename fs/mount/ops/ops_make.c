@@ -128,22 +128,24 @@ static void make_node(struct make_task *make)
 }
 
 /* The answer to a resent create has no node if another host has removed it since. The call has succeeded all the same,
- * so the caller gets a removed node that only this host knows. */
-static enum err take_removed(struct make_task *make)
+ * so the caller gets the removed node, with the attributes that it has asked for. */
+static enum err take_removed(struct make_task *make, const Wire__Answer *answer)
 {
     struct task *task = &make->at.task;
     Wire__CreateOp create = WIRE__CREATE_OP__INIT;
     int64_t now_ns = mount_time_ns(task->mount);
     fill_create(make, &create);
     const Wire__Attr *attr =
-        WIRE(Attr, attr, .ino = kinode_temporary_nodeid(task->mount) >> 1, .kind = create.kind,
-             .mode = create.mode, .uid = create.uid, .gid = create.gid, .rdev = create.rdev,
-             .atime_ns = now_ns, .mtime_ns = now_ns, .ctime_ns = now_ns, .birth_ns = now_ns);
+        WIRE(Attr, attr, .ino = answer->removed_ino, .mzxid = answer->zxid, .azxid = answer->zxid,
+             .kind = create.kind, .mode = create.mode, .uid = create.uid, .gid = create.gid,
+             .rdev = create.rdev, .atime_ns = now_ns, .mtime_ns = now_ns, .ctime_ns = now_ns,
+             .birth_ns = now_ns);
     struct inode *inode = inode_take(task->mount, attr, 0 /* no promise */, true /* make */);
     if (inode == NULL) {
         return ERR_MEMORY;
     }
     inode->gone = true;
+    inode->promised = true; /* No host can change it any more. */
     task->inode = inode_ref(inode);
     return ERR_OK;
 }
@@ -152,8 +154,8 @@ static enum err take_removed(struct make_task *make)
 static enum err take_made(struct make_task *make, enum err err, const Wire__Answer *answer)
 {
     struct task *task = &make->at.task;
-    bool is_removed = err == ERR_OK && answer != NULL && answer->attr == NULL;
-    err = is_removed ? take_removed(make) : task_take_node(task, err, answer);
+    bool is_removed = err == ERR_OK && answer != NULL && answer->removed_ino != 0;
+    err = is_removed ? take_removed(make, answer) : task_take_node(task, err, answer);
     if (err != ERR_OK) {
         return ops_name_error(err);
     }

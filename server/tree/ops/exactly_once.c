@@ -234,6 +234,7 @@ static void fill_in(struct apply *apply, const struct saved_answer *saved)
     place_init(at);
     fill_in_parts(apply, saved);
     if (!saved->has_node || !load_now(apply->tree, saved->ino, saved->zxid, at->node)) {
+        out->removed_since = saved->has_node && saved->created;
         return;
     }
     at->has_node = true;
