@@ -407,13 +407,16 @@ struct call *client_call(struct client *client, Wire__Request *request,
 void calls_answer(struct client *client, Wire__Answer *answer)
 {
     enum err err = err_from_number(answer->err);
-    struct call *call = call_find(client, answer->call);
 
+    client->status.replica_zxid = MAX(client->status.replica_zxid, answer->zxid);
+    if (client->phase != PHASE_OPENED) {
+        promises_note_unattached(client, answer->zxid); /* Its callback may cancel the call. */
+    }
+    struct call *call = call_find(client, answer->call);
     /* These answers overtake the events that are held back. */
     if (call != NULL && !call->for_mirror) {
         client_note_seen(client, answer->zxid);
     }
-    client->status.replica_zxid = MAX(client->status.replica_zxid, answer->zxid);
     client->status.quotas = answer->quotas;
     client->status.histories = answer->histories;
     if (client->close.call != 0 && answer->call == client->close.call) {

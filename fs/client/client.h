@@ -81,6 +81,9 @@ struct client_options {
      * reconnect, a mount must call client_reclaim for the nodes that it has cached. */
     void (*event)(void *arg, const Wire__Event *event);
     void (*state)(void *arg, enum client_state state);
+    /* No events arrive while the session is not attached. `outdated` is then called before each answer that shows a
+     * newer state. A mount must call client_reclaim, or its caches would show an older state beside that answer. */
+    void (*outdated)(void *arg);
     /* Sees each event, answer and pong first, but not the answers to calls with Request.for_mirror. It may hold back any
      * message but a pong: it then returns true, owns the message (wire_free), and must hold back all later ones too,
      * until it has passed this one to client_deliver. */

@@ -45,6 +45,7 @@ struct client_promises {
         void (*done)(void *arg, enum err err);
         void *arg;
     } reclaim;
+    uint64_t outdated_zxid; /* the state for which this connection has last called `outdated` */
 };
 
 struct key_renewal {
@@ -146,6 +147,8 @@ void hold_end(struct client *client, struct call *call);
 
 /* ---- promises.c ---- */
 void promises_reclaimed(struct client *client, const Wire__Reclaimed *reclaimed);
+/* Call for an answer to a session that is not attached. */
+void promises_note_unattached(struct client *client, uint64_t zxid);
 void promises_detached(struct client *client);
 /* Sends the pending Forget messages and the next Reclaim messages. */
 void promises_send(struct client *client);

@@ -148,8 +148,17 @@ void promises_send(struct client *client)
     }
 }
 
+void promises_note_unattached(struct client *client, uint64_t zxid)
+{
+    if (client->options.outdated != NULL && zxid > client->promises.outdated_zxid) {
+        client->promises.outdated_zxid = zxid;
+        client->options.outdated(client->options.arg);
+    }
+}
+
 void promises_detached(struct client *client)
 {
+    client->promises.outdated_zxid = 0;
     buffer_clear(&client->promises.forgets);
     reclaim_end(client, ERR_CLOSED);
 }

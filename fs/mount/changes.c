@@ -317,7 +317,7 @@ static void on_reclaimed(void *arg, enum err err)
         changes_reclaim(mount);
         return;
     }
-    if (err == ERR_OK) {
+    if (err == ERR_OK && mount_status(mount).is_attached) {
         mount->events_missing = false;
         replay_resume(mount);
     }
@@ -407,8 +407,7 @@ void changes_reclaim(struct mount *mount)
                 (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
         }
     }
-    /* Reclaim the promises. If no leader is known, the reclaim fails with ERR_CLOSED, because the session is not
-     * attached. The mount then serves from possibly stale caches, and repeats the reclaim after the attach. */
+    /* After ERR_CLOSED the mount serves from possibly stale caches. The attach repeats the reclaim. */
     enum err err = client_reclaim(mount->client, promises, count, on_reclaimed, mount);
     mount->reclaim = err == ERR_OK ? RECLAIM_RUNS : RECLAIM_NONE;
     if (err != ERR_OK) {

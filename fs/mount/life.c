@@ -472,6 +472,14 @@ static void on_state(void *arg, enum client_state state)
     }
 }
 
+static void on_outdated(void *arg)
+{
+    struct life *life = arg;
+    if (life->phase == LIFE_SERVING && life->mount.copy == NULL) {
+        changes_reclaim(&life->mount);
+    }
+}
+
 static void on_event(void *arg, const Wire__Event *event)
 {
     struct life *life = arg;
@@ -631,6 +639,7 @@ static enum err start(struct life *life)
                                      .zxid_seen = mount->handover->head->zxid_seen,
                                      .timeout_ms = life->options->session_timeout_ms,
                                      .event = on_event,
+                                     .outdated = on_outdated,
                                      .state = on_state,
                                      .holds = life->options->mirror != NULL ? on_message : NULL,
                                      .arg = life};

@@ -36,7 +36,7 @@ int mount_setup_empty(void **state)
     env.options.mountpoint = mountpoint;
     env.options.timeo_ms = 10000;
     env.options.cache_bytes = CONTENT_CACHE_BYTES_MAX;
-    env.status = (struct client_status){.leader = 1, .replica = 1};
+    env.status = (struct client_status){.leader = 1, .replica = 1, .is_attached = true};
     assert_int_equal(uv_loop_init(&env.loop), 0);
     mount->options = &env.options;
     mount->loop = &env.loop;

@@ -38,6 +38,27 @@ has_recorded() { [ "$(recorded "$1")" -ge "$2" ]; }
     wait_for 10 is_figure "$A" state ok
 }
 
+@test "a mount that moves to a replica without a leader shows no later change before an earlier one" {
+    start_ensemble 3
+    OPTIONS='-o timeo=20' mount_tree a
+    mkdir "$A/app"
+    echo old >"$A/app/conf"
+    ctl 1 create --dir /news
+    has "$A/app/conf" old
+    stat "$A/news"
+    kill -STOP "${MOUNT_PIDS[a]}"
+    kill_replica 1
+    wait_for 20 ctl 2 set /app/conf new
+    ctl 2 create /news/ready yes
+    wait_for 10 has_recorded 2 "$(applied 2)"
+    end_replicas
+    start_replica 2
+    wait_for 10 contains "$T/2/log" event=serving_stale
+    kill -CONT "${MOUNT_PIDS[a]}"
+    has "$A/news/ready" yes
+    has "$A/app/conf" new
+}
+
 @test "a program that crashes without a majority is replaced, and no replica shows the mount an older state" {
     start_ensemble 3
     OPTIONS='-o timeo=1' mount_tree a 1
