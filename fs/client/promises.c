@@ -144,7 +144,8 @@ void promises_send(struct client *client)
     send_forgets(client);
     send_reclaims(client);
     if (reclaim->promises != NULL && reclaim->sent == reclaim->count && reclaim->unanswered == 0) {
-        reclaim_end(client, ERR_OK);
+        /* After a success the owner would start new work, which a closing client cannot end. */
+        reclaim_end(client, client_is_closing(client) ? ERR_CLOSED : ERR_OK);
     }
 }
 

@@ -722,6 +722,21 @@ TEST_F(a_reclaim_ends_with_the_connection)
     assert_int_equal(reclaim(&promise, 1), ERR_CLOSED);
 }
 
+TEST_F(a_reclaim_that_is_answered_during_the_close_fails)
+{
+    bench_attach_without_answers(1);
+    struct client_promise promise = {.ino = 4, .zxid = 2};
+    assert_int_equal(reclaim(&promise, 1), ERR_OK);
+    RUN_UNTIL(first->reclaim_messages == 1);
+    client_close(bench.client, bench_closed, NULL);
+    expect_requests(first, "session_close 0");
+    fake_reclaimed(first, first->reclaim_batch);
+    RUN_UNTIL(bench.reclaims_ended == 1);
+    assert_int_equal(bench.reclaim_err, ERR_CLOSED);
+    fake_answer(first, 0, ERR_OK);
+    RUN_UNTIL(bench.closed);
+}
+
 TEST_F(a_close_ends_the_session_and_all_calls)
 {
     bench_attach_without_answers(1);
