@@ -325,6 +325,22 @@ for name, (maker, change) in enumerate(cases):
 PYTHON
 }
 
+@test "a rename moves the file that another host has just put in the place of the known one" {
+    python <<'PYTHON'
+write(f'{B}/from', b'old')
+assert not os.path.exists(f'{B}/to')
+sync(A, B)
+stop()
+os.unlink(f'{A}/from')
+write(f'{A}/from', b'new')
+pid = fork(os.rename, f'{B}/from', f'{B}/to')
+wait_until(os.path.exists, f'{A}/to')
+go_on()
+join(pid)
+assert read(f'{B}/to') == b'new'
+PYTHON
+}
+
 @test "a copy whose answer is lost returns its length, although another host changes the target meanwhile" {
     python <<'PYTHON'
 def copy(source, target):

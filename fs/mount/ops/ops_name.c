@@ -185,6 +185,10 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         task_fail_in_order(task, ops_name_error(err));
         return;
     }
+    if (inode != NULL) {
+        /* If another host has just made the node, only the replay that ops_name_changed drops may reference it. */
+        inode_ref(inode);
+    }
     bool exchange = (rename->flags & RENAME_EXCHANGE) != 0;
     if (!exchange) {
         note_replaced(rename, answer);
@@ -199,6 +203,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
             ops_moved_renamed(inode, inode_nodeid(mount, rename->to_parent->ino, FACE_DIR));
         }
         notify_other_kinodes(mount, inode, REPLAY_RENAME);
+        inode_unref(mount, inode);
     }
     /* The answer describes only one of the two exchanged nodes, so look up the other. The rename is already committed,
      * so it succeeds even if that lookup cannot start. */
