@@ -325,19 +325,19 @@ for name, (maker, change) in enumerate(cases):
 PYTHON
 }
 
-@test "a rename moves the file that another host has just put in the place of the known one" {
+@test "a rename moves the node that another host has just put in the place of the known one" {
     python <<'PYTHON'
 write(f'{B}/from', b'old')
 assert not os.path.exists(f'{B}/to')
 sync(A, B)
 stop()
 os.unlink(f'{A}/from')
-write(f'{A}/from', b'new')
+os.symlink('new', f'{A}/from')
 pid = fork(os.rename, f'{B}/from', f'{B}/to')
-wait_until(os.path.exists, f'{A}/to')
+wait_until(os.path.lexists, f'{A}/to')
 go_on()
 join(pid)
-assert read(f'{B}/to') == b'new'
+assert os.readlink(f'{B}/to') == 'new'
 PYTHON
 }
 
