@@ -246,6 +246,8 @@ TEST_F(a_slow_sync_is_reported_while_it_runs_and_after_it)
     uint64_t begin_ms = clock_monotonic_ms();
     submit(2, 2, 1);
     CHECK(sem_wait(&sync_has_begun) == 0);
+    /* Drops the time of a sync of the file `end` that came first. On a busy disk it can be as long. */
+    assert_false(log_thread_poll(thread, &report));
     do {
         assert_false(log_thread_poll(thread, &report));
     } while (report.sync_us_max < 20000);
