@@ -314,6 +314,24 @@ SCRIPT
     exec 5<&- 6<&- 7<&-
 }
 
+@test "a reader gets no mixture if its file is replaced and then removed while the killed program is away" {
+    head -c 3000000 /dev/zero >"$B/large"
+    echo one | tee "$B/small" >"$B/unchanged"
+    sync "$A"
+    exec 5<"$A/large" 6<"$A/small" 7<"$A/unchanged"
+    kill -STOP "${HOLDERS[a]}"
+    kill_server a
+    yes | head -c 4000000 >"$B/large"
+    echo another text >"$B/small"
+    rm "$B"/{large,small,unchanged}
+    kill -CONT "${HOLDERS[a]}"
+    wait_for 30 sync "$A"
+    [ "$(cat <&7)" = one ]
+    fails_with "Input/output error" cat <&6
+    cmp - <(head -c 3000000 /dev/zero) <&5
+    exec 5<&- 6<&- 7<&-
+}
+
 @test "a reader gets EIO, and no mixture, if its file is replaced while the killed program is away" {
     echo one >"$B/f"
     sync "$A"

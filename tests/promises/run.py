@@ -81,6 +81,8 @@ def play_round(world, subjects, seed, number):
                 world.settle()
     shutil.rmtree(f'{world.near.root}/{number}')
     sync(world.near.root)
+    for host in world.hosts.values():
+        host.expect_no_crash()
 
 
 def main(seed, seconds, *names):

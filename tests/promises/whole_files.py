@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Readers see whole files: they keep the old content of a file that is written anew, and never see it half written."""
+import contextlib
 import mmap
 import os
 
 from program import Program
-from world import read, sync, write
+from world import PATIENT, read, sync, write
 
 SIZES = [100] * 10 + [9000] * 10 + [200_000] * 3 + [2_500_000]
 FILES = 2  # of each writer
@@ -107,4 +108,30 @@ def change_is_replaced_before_it_arrives(world, path, random):
         assert start + reader.read() in (old, old + added), 'the reader gets a mixture'
 
 
-SCENES = [change_is_replaced_before_it_arrives]
+def mount_crashes_while_files_change(world, path, random):
+    host = world.host('crashing', 3, PATIENT)
+    old = {name: content(ord('a'), random.choice(SIZES[-14:])) for name in 'abcdef'}
+
+    def change_files():
+        for name in random.choices(list(old), k=len(old)):
+            file = f'{world.near.root}/{path}/{name}'
+            new = random.choice([file, f'{file}.new'])
+            write(new, content(random.randrange(ord('b'), ord('z')), random.choice(SIZES[-14:])))
+            os.rename(new, file)
+
+    for name, data in old.items():
+        write(f'{world.near.root}/{path}/{name}', data)
+    sync(host.root)
+    with contextlib.ExitStack() as files:
+        readers = {name: files.enter_context(open(f'{host.root}/{path}/{name}', 'rb', buffering=0)) for name in old}
+        starts = {name: reader.read(30) for name, reader in readers.items()}
+        with host.crashed():
+            change_files()
+            change_files()
+        for name, reader in readers.items():
+            with contextlib.suppress(OSError):
+                assert starts[name] + reader.read() == old[name], f'the reader of {name} gets a mixture'
+    host.unmount()
+
+
+SCENES = [change_is_replaced_before_it_arrives, mount_crashes_while_files_change]

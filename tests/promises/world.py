@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Three replicas, and the hosts that mount their tree. promises.bats has written the configurations into $T."""
 import collections
+import contextlib
 import ctypes
 import os
+import re
 import signal
 import subprocess
 import time
@@ -117,6 +119,24 @@ class Host:
 
     def reload(self):
         self.holder.send_signal(signal.SIGHUP)
+
+    @contextlib.contextmanager
+    def crashed(self):
+        """Kills the serving process. Its successor starts after the block."""
+        pid = self.holder.pid
+        self.holder.send_signal(signal.SIGSTOP)
+        try:
+            os.kill(int(read(f'/proc/{pid}/task/{pid}/children').split()[0]), signal.SIGKILL)
+            yield
+        finally:
+            self.holder.send_signal(signal.SIGCONT)
+        wait_until(lambda: error_of(sync, self.root) == 0, f'{self.name} works again')
+
+    def expect_no_crash(self):
+        """Programs may not notice a crash, because the holder starts another process. Only the test sends SIGKILL."""
+        crash = re.search(rb'^.*(at=check|Sanitizer|runtime error|event=mount_again(?!.*signal=9$)).*',
+                          read(f'{self.root}.log'), re.MULTILINE)
+        assert crash is None, f'{self.name} has crashed: {crash[0].decode()}'
 
     def status(self, name):
         lines = read(f'{self.root}/.quorumfs/status').decode().splitlines()

@@ -278,6 +278,10 @@ void versions_resume(struct mount *mount, struct inode *inode)
         former.mtime_ns = saved->attr->mtime_ns;
         former.ctime_ns = saved->attr->ctime_ns;
         inode->attr = inode->gone ? *saved->attr : inode->attr;
+    } else if (inode->gone) {
+        /* A fetch gets the last content of a removed file. These fields show whether it has replaced the readers' one. */
+        inode->attr.mzxid = record->mzxid;
+        inode->attr.data_bytes = record->bytes;
     }
     if (record->mzxid != 0 && record->mzxid != inode->attr.mzxid && !inode->gone) {
         keep_former(mount, inode, &former);
