@@ -112,7 +112,8 @@ note_failure()
     local at=$1 i
     {
         echo "$2"
-        for ((i = 1; i < ${#FUNCNAME[@]} - 3; i++)); do
+        for ((i = 1; i < ${#FUNCNAME[@]} - 2; i++)); do
+            [ "${FUNCNAME[i]}" != run_test ] || break
             echo "  ${BASH_SOURCE[i]##*/}, line $at"
             at=${BASH_LINENO[i]}
         done
@@ -158,6 +159,7 @@ end_file()
         [ ! -e "$work/skip" ] || status=0
         for name in "${names[@]}"; do
             tell "$status" "$name"
+            rm -f "$work/trace" "$work/output" # they are the same for all tests
         done
     fi
     teardown_file >&2
@@ -177,7 +179,9 @@ run_file()
     folders=("${!names[@]}")
     mkdir "$work/file" "${folders[@]/#/$work/}"
     trap end_file EXIT
+    trap 'note_failure "$LINENO" "$BASH_COMMAND"' ERR
     setup_file >"$work/output" 2>&1
+    trap - ERR
     BATS_TEST_COMPLETED=1
     for i in "${!names[@]}"; do
         [ ! -e "$work/skip" ] || rm "$work/skip"

@@ -132,9 +132,20 @@ setup_file()
     on_disk 5 <<<'systemctl enable nginx ssh quorumfs-watch@nginx quorumfs@q'
 }
 
+# show_journals N...: prints the end of the journals after a failure.
+show_journals()
+{
+    local i
+    [ -z "${BATS_TEST_COMPLETED:-}" ] || return 0
+    for i; do
+        at "$i" journalctl --boot --no-pager --lines 50 || true
+    done
+}
+
 teardown_file()
 {
     [ -n "${T:-}" ] || return 0
+    show_journals 1 2 3
     [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
     ensemble_teardown
 }
@@ -159,13 +170,8 @@ setup() { :; }
 
 teardown()
 {
-    local i
     [ -n "${HAS_BEGUN:-}" ] || return 0
-    if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
-        for i in 1 4 5; do
-            at "$i" journalctl --boot --no-pager --lines 50 || true
-        done
-    fi
+    show_journals 1 4 5
     podman stop --ignore --time 0 m4 m5
 }
 
