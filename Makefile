@@ -241,7 +241,7 @@ unit: ## run the unit tests and the tests of the Raft core; needs no root
 	$(call run_tests,unit-programs,unit raft,unit)
 
 cluster-tests: ## run the tests that start replicas
-	$(call run_tests,everything,cluster)
+	$(call run_tests,all $(TOOLS) $(CLIENTS),cluster)
 
 # For tests/debian13.sh and tests/arm64.sh, which name the other build in OTHER_QUORUMD.
 mixed-tests:
@@ -268,7 +268,7 @@ coverage: ## run the tests, and show the lines of the programs that none reaches
 	@tests/coverage.sh
 
 mount-tests: ## run the tests that mount the tree
-	$(call run_tests,everything,mount)
+	$(call run_tests,all $(TOOLS) $(CLIENTS),mount)
 
 sim: ## run the simulator (SEEDS=400 FIRST=1, or one SEED=n)
 	@packaging/deps.sh test

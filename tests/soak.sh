@@ -20,7 +20,7 @@ check        make check
 old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers locks" make mount-tests
 faults       make soak-faults
 promises     make soak-promises
-sanitizers   make SAN=address,undefined mount-tests
+sanitizers   make SAN=address,undefined mount-tests && make SAN=address,undefined soak-promises SECONDS=300
 upgrade      tests/upgrade.sh
 packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bats
 release      tests/bats.bash tests/release/reproducible.bats
