@@ -50,6 +50,29 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     [ "$(grep -c '^not ok' <<<"$output")" -eq 2 ]
 }
 
+@test "a failure of setup_file fails all tests of the file, and names its command first and once" {
+    echo 'setup_file() { echo noise; test -e missing; }' >tests/mount/a.bats
+    add_test a '' true
+    add_test a '' true
+    run ! tests/bats.bash tests/mount/a.bats
+    [ "$(grep -c '^not ok' <<<"$output")" -eq 2 ]
+    [ "${lines[2]}" = '# test -e missing' ]
+    [ "${lines[3]}" = '#   a.bats, line 1' ]
+    [ "$(grep -c noise <<<"$output")" -eq 1 ]
+}
+
+@test "the end of a test ends its own processes, but not another process that has got one of their pids" {
+    local stranger
+    sleep 1000 3>&- &
+    stranger=$!
+    cp -r "$BATS_TEST_DIRNAME/lib" tests
+    printf '%s\n' 'load ../lib/ensemble' 'setup() { ensemble_setup; }' 'teardown() { ensemble_teardown; }' >tests/mount/a.bats
+    add_test a '' "in_background sleep 1000; echo \$! >own; OTHERS+=($stranger); HOLDERS[a]=$stranger"
+    run -0 tests/bats.bash tests/mount/a.bats
+    [ ! -e "/proc/$(<own)" ]
+    kill "$stranger"
+}
+
 @test "bats, bash and Python files are linted unless they are listed as old" {
     mkdir -p .ci packaging/demo tests/lib build
     rm tests/run.sh tests/bats.bash

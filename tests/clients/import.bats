@@ -303,7 +303,7 @@ is_anew() { [ "$(ctl 1 get /app/a/n000000)" = anew ]; }
 
 @test "--follow waits for a source that is down, and continues after its restart" {
     ln -s "$(readlink "$BATS_FILE_TMPDIR/zookeeper")" "$T/zookeeper1"
-    kill -9 "$ZOOKEEPER_PID" 2>/dev/null || true
+    signal_ours KILL "$ZOOKEEPER_PID"
     # An import with --follow keeps waiting after --timeout. An import without --follow fails at that point.
     ctl_in_background --timeout 5 import --follow "${AUTH[@]}" "zk://$ZOOKEEPER/app"
     wait_for 20 grep -q 'no server of the source answers; waiting for it' "$T/ctl.err"

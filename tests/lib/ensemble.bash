@@ -19,7 +19,8 @@ PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 # BUSY_MS=0. SLOWNESS multiplies this and the timeouts of wait_for; run.sh sets it for sanitizers and emulators.
 export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 
-# A descriptor that never has data: `read -t` on it sleeps without starting a process.
+# A descriptor that never has data: `read -t` on it sleeps without starting a process. It also marks the processes of
+# this test file, which inherit it.
 exec {IDLE}<> <(:)
 
 # pause SECONDS: sleeps without starting a process.
@@ -39,18 +40,15 @@ ensemble_setup()
 
 ensemble_teardown()
 {
-    local i name
+    local i
     if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
         tail -n 5 "$T"/[0-9]*/log "$T"/*.log 2>/dev/null || true
     fi
     if [ ${#MOUNTS[@]} -ne 0 ]; then
         umount "${MOUNTS[@]/#/$T/}" 2>/dev/null || umount -l "${MOUNTS[@]/#/$T/}" 2>/dev/null || true
     fi
-    for i in "${OTHERS[@]}"; do
-        end_process "$i"
-    done
-    for name in "${!HOLDERS[@]}"; do
-        end_process "${HOLDERS[$name]}"
+    for i in "${OTHERS[@]}" "${HOLDERS[@]}"; do
+        ! is_ours "$i" || end_process "$i"
     done
     if [ -z "${SHARED:-}" ]; then
         end_replicas
@@ -78,6 +76,26 @@ processor_ms()
     read -r stat <"/proc/$1/stat"
     read -ra fields <<<"${stat##*) }"
     echo $(((fields[11] + fields[12]) * 10))
+}
+
+# is_ours PID: the process runs, and this test file has started it. With 32,768 pids, `make check` gives the pid of an
+# ended process to another test within a minute.
+is_ours()
+{
+    local stat fields
+    [ ! "/proc/$1/fd/$IDLE" -ef "/dev/fd/$IDLE" ] || return 0
+    read -r stat 2>/dev/null <"/proc/$1/stat" || return 1
+    read -ra fields <<<"${stat##*) }"
+    [ "${fields[1]}" = "$BASHPID" ] # Some servers close all descriptors.
+}
+
+# signal_ours SIGNAL PID...: for processes that may have ended long ago.
+signal_ours()
+{
+    local pid
+    for pid in "${@:2}"; do
+        ! is_ours "$pid" || kill "-$1" "$pid" 2>/dev/null || true
+    done
 }
 
 # Sends SIGTERM, then SIGKILL after 5 s, and reaps the process if it is a child.
@@ -211,10 +229,10 @@ end_replicas()
     local i
     if [ -n "${PREFIX:-}" ]; then
         for i in "${PIDS[@]}"; do
-            end_process "$i"
+            ! is_ours "$i" || end_process "$i"
         done
-    elif [ ${#PIDS[@]} -ne 0 ]; then
-        kill -9 "${PIDS[@]}" 2>/dev/null || true
+    else
+        signal_ours KILL "${PIDS[@]}"
     fi
     for i in "${!PIDS[@]}"; do
         wait "${PIDS[i]}" 2>/dev/null || wait_for 10 has_ended "${PIDS[i]}"

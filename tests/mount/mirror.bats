@@ -20,7 +20,7 @@ setup()
 
 teardown()
 {
-    kill -CONT "${MOUNT_PIDS[b]:-}" 2>/dev/null || true
+    signal_ours CONT "${MOUNT_PIDS[b]:-}"
     ensemble_teardown
 }
 

@@ -10,7 +10,7 @@ load ../lib/mounts
 
 teardown()
 {
-    kill -CONT "${MOUNT_PIDS[b]}" 2>/dev/null || true
+    signal_ours CONT "${MOUNT_PIDS[b]}"
     ensemble_teardown
 }
 

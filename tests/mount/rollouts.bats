@@ -27,7 +27,7 @@ setup()
 teardown()
 {
     [ -n "${T:-}" ] || return 0
-    [ ${#WATCHERS[@]} -eq 0 ] || kill "${WATCHERS[@]}" 2>/dev/null || true
+    signal_ours TERM "${WATCHERS[@]}"
     [ ! -s "$T/web1/run/dnsmasq.pid" ] || end_process "$(cat "$T/web1/run/dnsmasq.pid")"
     ensemble_teardown
     netns_teardown
