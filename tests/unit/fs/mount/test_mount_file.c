@@ -75,9 +75,9 @@ TEST_F(the_environment_gives_the_defaults)
 TEST_F(an_open_quote_and_a_missing_file_are_explained)
 {
     assert_int_equal(parse("MOUNTPOINT=\"/mnt/q\nSERVERS=a\n"), ERR_CONFIG);
-    assert_string_equal(error.data, "MOUNTPOINT has a line break: close its quotes");
+    assert_string_equal((const char *)error.data, "MOUNTPOINT has a line break: close its quotes");
     mount_file_done(&file);
     buffer_clear(&error);
     assert_int_equal(mount_file_read(temp_path("none"), &file, &error), ERR_CONFIG);
-    assert_string_equal(error.data, "cannot be read: No such file or directory");
+    assert_string_equal((const char *)error.data, "cannot be read: No such file or directory");
 }
