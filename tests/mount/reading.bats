@@ -194,7 +194,9 @@ writers, end = [fork(append, A, 'near'), fork(append, B, 'far')], time.monotonic
 while seen.count(b'\n') < 2 * int(ARGS[0]) and time.monotonic() < end:
     seen += os.read(follower, 9999) or time.sleep(0.0002) or b''  # poll
 join(*writers)
-assert seen == synced(A, 'log')
+log = synced(A, 'log')
+at = len(os.path.commonprefix([seen, log]))
+assert seen == log, f'{len(seen)} of {len(log)} bytes; at {at} comes {seen[at:at + 60]} instead of {log[at:at + 60]}'
 PYTHON
 }
 
