@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <unistd.h>
 #include <xxhash.h>
 
@@ -85,6 +86,13 @@ int mount_teardown(void **state)
     }
     buffer_done(&env.events);
     return 0;
+}
+
+void fixture_run_once(void)
+{
+    struct pollfd events = {.fd = uv_backend_fd(&env.loop), .events = POLLIN};
+    (void)poll(&events, 1, uv_backend_timeout(&env.loop));
+    (void)uv_run(&env.loop, UV_RUN_NOWAIT);
 }
 
 /* ---- Events ---- */
@@ -523,6 +531,7 @@ void device_forget_attr(struct device *device, uint64_t nodeid)
 {
     (void)device;
     (void)nodeid;
+    env.attr_drops++;
 }
 
 bool device_lists_attrs(const struct device *device)

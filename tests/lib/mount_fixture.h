@@ -76,6 +76,7 @@ struct mount_fixture {
     uint64_t inodes_done;
     uint64_t lasts_ms;               /* how long an invalidation of nodeid 4 has been running */
     size_t cuts;                     /* how often the FUSE connection was cut */
+    size_t attr_drops;               /* calls of device_forget_attr */
     struct growth growth;            /* of the last inval_extend */
     fuse_interrupt_func_t interrupt; /* interrupt callback of the newest request */
     void *interrupt_arg;
@@ -110,10 +111,13 @@ int mount_setup_file(void **state);
 int mount_setup_tree(void **state);
 int mount_teardown(void **state);
 
+/* Waits for an event or a timer, and handles it. UV_RUN_ONCE would go on waiting after a timer that was already due. */
+void fixture_run_once(void);
+
 /* Runs the loop until the condition holds. */
-#define RUN_UNTIL(condition)                  \
-    while (!(condition)) {                    \
-        (void)uv_run(&env.loop, UV_RUN_ONCE); \
+#define RUN_UNTIL(condition) \
+    while (!(condition)) {   \
+        fixture_run_once();  \
     }
 
 /* ---- Events ---- */

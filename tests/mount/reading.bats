@@ -200,6 +200,34 @@ assert seen == log, f'{len(seen)} of {len(log)} bytes; at {at} comes {seen[at:at
 PYTHON
 }
 
+# The reply to a lookup has a length too. It is greater than the kernel's while appends of both hosts are on their way.
+@test "a follower gets no zeros while both hosts append and other programs look at the file" {
+    python "${FOLLOW_SECONDS:-3}" <<'PYTHON'
+end = time.monotonic() + int(ARGS[0])
+def append(path, flags):
+    log = os.open(path, flags | O_APPEND)
+    while time.monotonic() < end:
+        os.write(log, b'line\n')
+        os.fsync(log) if path.startswith(B) else time.sleep(0.0005)  # pace
+def look(path):
+    while time.monotonic() < end:
+        os.close(os.open(path, os.O_PATH))
+        os.stat(path)
+def follow(path):
+    log, seen = os.open(path, O_RDONLY), b''
+    while time.monotonic() < end:
+        seen += os.read(log, 9999) or time.sleep(0.0002) or b''  # poll
+    assert seen and b'\0' not in seen, f'{seen.count(0)} zeros in {len(seen)} bytes of {path}'
+programs = []
+for name, flags in ('write-only', O_WRONLY), ('read-write', O_RDWR):
+    write(f'{A}/{name}', b'first\n')
+    sync(B)
+    programs += [fork(follow, f'{A}/{name}'), *(fork(look, f'{A}/{name}') for _ in range(4))]
+    programs += [fork(append, f'{host}/{name}', flags) for host in (A, B)]
+join(*programs)
+PYTHON
+}
+
 @test "a follower that only calls sendfile gets each line that one host appends" {
     python <<'PYTHON'
 for host, name in (A, 'near'), (B, 'far'):

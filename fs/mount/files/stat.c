@@ -9,6 +9,7 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/rights.h"
+#include "fs/mount/kernel/order.h"
 
 /* The value of st_blksize. It must not be much larger, because gdbm uses st_blksize as its page size. The four pages of
  * an empty gdbm database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python
@@ -77,4 +78,13 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     out->st_ctim = timespec_of(kinode->version.ctime_ns);
     /* The mount must see each read(2) and fstat(2) of an old version, because they can end it. */
     return 0.0;
+}
+
+void shown_withhold_length(struct mount *mount, struct inode *inode, uint64_t nodeid)
+{
+    const struct kinode *kinode = kinode_find(inode, nodeid);
+    if (kinode != NULL && kinode->opens > kinode->writers && kinode_is_current(kinode) &&
+        (inode->publish != NULL || order_inode_waits(mount, nodeid))) {
+        order_attr_now(mount, nodeid);
+    }
 }

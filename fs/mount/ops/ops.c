@@ -172,6 +172,7 @@ void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
     inode_add_lookup(inode, nodeid);
     *out = (struct fuse_entry_param){.ino = nodeid};
     out->attr_timeout = shown_attr(mount, inode, nodeid, &out->attr);
+    shown_withhold_length(mount, inode, nodeid);
     if (kinode != NULL) {
         kinode_take_name(inode, kinode);
     }

@@ -107,16 +107,25 @@ static void tell_length(struct mount *mount, struct inode *inode, struct kinode 
     }
 }
 
-/* True if the kernel may not know a length that includes appends. Telling it needs the last byte, and so their commit.
- * A writer need not wait, because its own write(2) has set the kernel's length. */
+/* True if the caller's own write(2) has given the kernel this length. After another host's append it has not. */
+static bool has_written_length(fuse_req_t req, const struct inode *inode, uint64_t length)
+{
+    const struct handle *handle = inode->handles;
+    while (handle != NULL && handle->writing.end != length) {
+        handle = handle->next;
+    }
+    return handle != NULL && handle_is_written_by(inode, fuse_req_ctx(req)->pid);
+}
+
+/* True if the kernel may not know a length that includes appends. Telling it needs the last byte, and so their
+ * commit. */
 static bool awaits_appends(fuse_req_t req, struct inode *inode, const struct kinode *kinode,
                            uint64_t length)
 {
     return publish_has_appends(inode) && length > publish_settled_length(inode) &&
            length > kinode->told_bytes && kinode->opens > kinode->writers &&
-           kinode_is_current(kinode) && inode->mapped == NULL && !inode->gone &&
-           mount_is_up_to_date(task_mount(req)) &&
-           !handle_is_written_by(inode, fuse_req_ctx(req)->pid);
+           kinode_is_current(kinode) && !inode->gone && mount_is_up_to_date(task_mount(req)) &&
+           !has_written_length(req, inode, length);
 }
 
 /* True if the reply must wait for invalidations. The last cached page is padded with zeros, and readers would get those

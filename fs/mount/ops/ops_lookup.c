@@ -119,6 +119,7 @@ static void ino_reply(struct task *task)
     }
     inode_add_lookup(inode, entry.ino);
     entry.attr_timeout = shown_attr(mount, inode, entry.ino, &entry.attr);
+    shown_withhold_length(mount, inode, entry.ino);
     if (fuse_reply_entry(task->req, &entry) != 0) {
         inode_forget(mount, entry.ino, 1);
     }

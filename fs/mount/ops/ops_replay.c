@@ -43,16 +43,17 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
     inode_add_lookup(inode, nodeid);
     fill_stat(mount, inode, nodeid, &out->attr);
     struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
-    if (op == NULL) {
-        return;
-    }
-    if (op->what.kind == REPLAY_UNLINK && !inode->gone) {
+    if (op != NULL && op->what.kind == REPLAY_UNLINK && !inode->gone) {
         /* The file has other names left, so report one link more. The kernel subtracts one for the replayed unlink, and
          * would remove the file's watches if the count reached zero. */
         out->attr.st_nlink++;
+    } else {
+        shown_withhold_length(mount, inode, nodeid);
     }
-    op->used_nodeid = inode == op->node ? nodeid : op->used_nodeid;
-    op->other_used_nodeid = inode == op->other ? nodeid : op->other_used_nodeid;
+    if (op != NULL) {
+        op->used_nodeid = inode == op->node ? nodeid : op->used_nodeid;
+        op->other_used_nodeid = inode == op->other ? nodeid : op->other_used_nodeid;
+    }
 }
 
 static void reply_nodeid(fuse_req_t req, struct inode *inode, uint64_t nodeid)
@@ -242,6 +243,7 @@ static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_i
     (void)fi;
     struct inode *inode = ops_inode(req, nodeid, NULL);
     if (inode != NULL) {
+        shown_withhold_length(task_mount(req), inode, nodeid);
         reply_attr(req, inode, nodeid);
     }
 }

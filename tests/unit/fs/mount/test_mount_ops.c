@@ -9,7 +9,9 @@
 #include <sys/mman.h>
 
 #include "common/clock.h"
+#include "fs/mount/changes.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/files/reader.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/nodes/names.h"
 #include "tests/lib/locks.h"
@@ -47,6 +49,12 @@ int fuse_reply_open(fuse_req_t req, const struct fuse_file_info *fi)
 int fuse_reply_entry(fuse_req_t req, const struct fuse_entry_param *e)
 {
     replied_nodeid = e->ino;
+    return fuse_reply_err(req, 0);
+}
+
+int fuse_reply_write(fuse_req_t req, size_t count)
+{
+    (void)count;
     return fuse_reply_err(req, 0);
 }
 
@@ -90,6 +98,59 @@ TEST_WITH(open_stat_and_close_do_not_visit_the_other_descriptors, mount_setup_tr
     ops_release(fixture_request("close"), FILE_NODEID, &replied_file);
     expect_events("stat -> OK; close -> OK");
     first->next = first->all_next = second;
+}
+
+/* Appends five bytes to the four of the file, and leaves them unpublished. */
+static void append_line(void)
+{
+    struct fuse_file_info fi = {.flags = O_WRONLY | O_APPEND};
+    struct handle *logger = file_open(fi.flags, getpid());
+    assert_int_equal(reader_open(mount, logger, &file->kinode, 0, NULL), ERR_OK);
+    fi.fh = (uint64_t)(uintptr_t)logger;
+    ops_write(fixture_request("append"), FILE_NODEID, "line\n", 5, 4, &fi);
+    locks_invalidate();
+    expect_events("append -> OK");
+}
+
+/* Looks up the file, and returns whether the kernel will ignore the attributes in the reply. */
+static bool is_lookup_ignored(void)
+{
+    size_t before = env.attr_drops;
+    ops_lookup(fixture_request("lookup"), ROOT_NODEID, "f");
+    locks_invalidate();
+    expect_events("lookup -> OK");
+    return env.attr_drops > before;
+}
+
+TEST_WITH(a_lookup_does_not_change_the_length_under_a_follower, mount_setup_tree, mount_teardown)
+{
+    file_cache("text");
+    names_learn(mount, root, "f", 1, FILE_INO);
+    (void)open_for_reading();
+    assert_false(is_lookup_ignored());
+    append_line();
+    assert_true(is_lookup_ignored());
+}
+
+TEST_WITH(the_stat_of_a_logger_waits_only_if_another_host_has_come_first, mount_setup_tree,
+          mount_teardown)
+{
+    file_cache("text");
+    (void)open_for_reading();
+    append_line();
+    ops_getattr(fixture_request("stat"), FILE_NODEID, NULL);
+    expect_events("stat -> OK");
+    changes_event(mount, EVENT(DATA, .zxid = 6, .parent = 1, .ino = FILE_INO,
+                               .attr = ATTR(FILE, FILE_INO, 6, .data_bytes = 8),
+                               .last_byte = wire_text("\n")));
+    locks_invalidate();
+    ops_getattr(fixture_request("stat"), FILE_NODEID, NULL);
+    expect_events("write +line\n");
+    answer_ok("write", .zxid = 7, .attr = ATTR(FILE, FILE_INO, 7, .data_bytes = 13));
+    RUN_UNTIL(mount->tasks->paused == NULL);
+    locks_invalidate();
+    expect_events("stat -> OK");
+    assert_int_equal(env.growth.bytes, 13);
 }
 
 TEST_WITH(a_reader_waits_for_the_files_that_follow_a_new_one, mount_setup_file, mount_teardown)
@@ -161,10 +222,7 @@ static void move_dir(void)
 static uint64_t look_up_dir(void)
 {
     ops_lookup(fixture_request("lookup"), ROOT_NODEID, "new");
-    while (mount->tasks->paused != NULL) {
-        /* UV_RUN_ONCE blocks after a timer that was due. */
-        (void)uv_run(mount->loop, UV_RUN_NOWAIT);
-    }
+    RUN_UNTIL(mount->tasks->paused == NULL);
     expect_events("lookup -> OK");
     return replied_nodeid;
 }
