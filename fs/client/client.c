@@ -124,6 +124,8 @@ static void client_turn(struct client *client)
         return;
     }
     stream_hub_resume(&client->hub);
+    /* The loop must not sleep after a call has ended, because its owner may be waiting for uv_run to return. */
+    bool ends_calls = client->calls.ending != NULL;
     calls_deliver(client);
     if (client_is_closing(client) && close_is_over(client)) {
         attach_stop(client);
@@ -137,7 +139,7 @@ static void client_turn(struct client *client)
     calls_send(client);
     promises_send(client);
     watches_send(client);
-    if (stream_hub_flush(&client->hub) || client->calls.ending != NULL) {
+    if (stream_hub_flush(&client->hub) || ends_calls || client->calls.ending != NULL) {
         (void)uv_idle_start(&client->turn.idle, on_idle);
     } else {
         (void)uv_idle_stop(&client->turn.idle);

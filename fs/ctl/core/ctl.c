@@ -64,7 +64,10 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
     if (ctl->client != NULL) {
         client_status(ctl->client, &status);
     }
-    if (status.server[0] == '\0' && (err == ERR_TIMEOUT || err == ERR_NO_LEADER) &&
+    /* A replica that refuses the session is connected for a moment at each try. */
+    bool is_unserved =
+        status.server[0] == '\0' || (status.state != CLIENT_READY && status.leader != 0);
+    if (is_unserved && (err == ERR_TIMEOUT || err == ERR_NO_LEADER) &&
         buffer_printf(&reasons, "no replica answers%s: ",
                       err == ERR_NO_LEADER ? " and nothing was changed" : "") == ERR_OK) {
         client_explain(ctl->client, &reasons);

@@ -152,6 +152,14 @@ TEST_F(a_write_without_any_replica_fails_with_no_leader)
     bench_close();
 }
 
+TEST_F(a_timeout_ends_the_turn_of_the_loop_although_no_other_timer_is_near)
+{
+    bench.timers.connect_ms = 10 * BENCH_LIMIT_MS;
+    first->mute = true;
+    bench_start(1);
+    expect_end(bench_read(50), ERR_TIMEOUT);
+}
+
 TEST_F(a_sent_write_is_given_up_by_a_cancel_with_a_new_number)
 {
     bench_attach_without_answers(1);

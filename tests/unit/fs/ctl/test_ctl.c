@@ -7,6 +7,8 @@
 #include "fs/ctl/command_line.h"
 #include "fs/ctl/commands.h"
 #include "tests/lib/asserts.h"
+#include "tests/lib/fake_replica.h"
+#include "tests/lib/files.h"
 
 #define OUTPUT_BYTES  65536u
 #define ARGUMENTS_MAX 8
@@ -247,6 +249,41 @@ TEST(an_unreachable_ensemble_is_reported_as_having_changed_nothing)
                                 "such socket; unix:/dev/null: connection refused (TIMEOUT)\n");
     assert_int_equal(ctl("--mount /proc status"), 1);
     assert_non_null(strstr(output, "no quorumfs is mounted"));
+}
+
+static void serve(void *loop)
+{
+    (void)uv_run(loop, UV_RUN_DEFAULT);
+}
+
+static void stop_serving(uv_async_t *stop)
+{
+    fake_stop(stop->data);
+    uv_close((uv_handle_t *)stop, NULL);
+}
+
+TEST(a_replica_that_is_connected_but_opens_no_session_is_named_too)
+{
+    static struct fake_replica fake;
+    char folder[] = "/tmp/quorumfs-ctl-XXXXXX";
+    char line[160];
+    uv_loop_t loop;
+    uv_thread_t thread;
+    uv_async_t stop = {.data = &fake};
+    assert_non_null(mkdtemp(folder));
+    assert_int_equal(uv_loop_init(&loop), 0);
+    assert_int_equal(uv_async_init(&loop, &stop, stop_serving), 0);
+    fake_start(&fake, &loop, folder, 0);
+    fake.ignores_opens = true;
+    (void)snprintf(line, sizeof line, "--server unix:%s --timeout 1 create /a b", fake.path);
+    assert_int_equal(uv_thread_create(&thread, serve, &loop), 0);
+    int status = ctl(line);
+    assert_int_equal(uv_async_send(&stop), 0);
+    assert_int_equal(uv_thread_join(&thread), 0);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    test_folder_remove(folder);
+    assert_int_equal(status, 1);
+    assert_non_null(strstr(output, fake.path));
 }
 
 TEST(a_failure_before_the_program_runs_exits_with_125)
