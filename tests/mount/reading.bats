@@ -228,6 +228,42 @@ join(*programs)
 PYTHON
 }
 
+@test "a followed file shows another host's truncation and chmod while programs look it up" {
+    python <<'PYTHON'
+def look():
+    while not os.path.exists(f'{T}/end'):
+        os.close(os.open(f'{A}/log', os.O_PATH))
+write(f'{A}/log')
+sync(B)
+far, lookers = os.open(f'{B}/log', O_WRONLY), [fork(look) for _ in range(2)]
+try:
+    for flags in (0, O_APPEND) * 8:
+        os.pwrite(far, b'x' * 3000, 0)
+        os.fchmod(far, 0o644)
+        os.fsync(far)
+        sync(A)
+        follower, near = os.open(f'{A}/log', O_RDONLY), os.open(f'{A}/log', O_WRONLY | flags)
+        os.ftruncate(far, 10)
+        os.fsync(far)
+        sync(A)
+        os.write(near, b'x')
+        assert os.read(follower, 9999) == b'x' * (11 if flags else 10)
+        os.fchmod(far, 0o600)
+        sync(A)
+        os.write(near, b'x')
+        os.seteuid(1234)
+        is_readable = os.access(f'{A}/log', os.R_OK, effective_ids=True)
+        os.seteuid(0)
+        assert not is_readable
+        os.close(follower)
+        os.close(near)
+        sync(B)
+finally:
+    write(f'{T}/end')
+    join(*lookers)
+PYTHON
+}
+
 @test "a follower that only calls sendfile gets each line that one host appends" {
     python <<'PYTHON'
 for host, name in (A, 'near'), (B, 'far'):

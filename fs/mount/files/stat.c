@@ -70,6 +70,7 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     if (kinode_is_current(kinode)) {
         timeout = kinode_has_only_readers(kinode) && kinode->is_outdated ? 0.0 : timeout;
         kinode->has_cached_attr = kinode->has_cached_attr || timeout > 0.0;
+        kinode->bytes_max = MAX(kinode->bytes_max, (uint64_t)out->st_size);
         return timeout;
     }
     out->st_size = (off_t)kinode->version.bytes;
@@ -80,11 +81,19 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     return 0.0;
 }
 
+/* True if the kernel needs no reply to learn what has changed. Only a reply can bring it new rights or a shorter
+ * length. */
+static bool has_only_grown(const struct inode *inode, const struct kinode *kinode)
+{
+    return kinode->aversion == inode->attr.aversion &&
+           kinode->bytes_max <= publish_length(inode, NULL);
+}
+
 void shown_withhold_length(struct mount *mount, struct inode *inode, uint64_t nodeid)
 {
     const struct kinode *kinode = kinode_find(inode, nodeid);
     if (kinode != NULL && kinode->opens > kinode->writers && kinode_is_current(kinode) &&
-        (inode->publish != NULL || order_inode_waits(mount, nodeid))) {
+        publish_has_appends(inode) && has_only_grown(inode, kinode)) {
         order_attr_now(mount, nodeid);
     }
 }

@@ -14,8 +14,8 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
 double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodeid,
                   struct stat *out);
 
-/* Call before a reply with attributes that does not wait until the kernel has been told the length. If readers could be
- * following a growing file, makes the kernel ignore those attributes, and ask for them with GETATTR.
+/* Call before a reply with attributes that does not wait until the kernel has been told the length. If the file has
+ * readers and unpublished appends, makes the kernel ignore those attributes, and those of all other replies in flight.
  *
  * When a reply changes the kernel's length, the calling thread zeroes the last page from there on. It may do that much
  * later, when the page holds further lines and the length has grown again. Readers would then get the zeros. */

@@ -334,6 +334,7 @@ void kinode_invalidate_pages(struct mount *mount, const struct inode *inode, str
         order_extend(mount, kinode->nodeid, &told);
         kinode->may_be_short = false;
         kinode->told_bytes = told.bytes;
+        kinode->bytes_max = MAX(kinode->bytes_max, told.bytes);
     } else {
         order_inode(mount, kinode->nodeid, false /* attr_only */);
     }

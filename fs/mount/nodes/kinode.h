@@ -77,6 +77,8 @@ struct kinode {
     bool is_outdated;     /* the kernel may have the length or pages of an earlier content */
     bool may_be_short;    /* the kernel may have any shorter length, such as that of a version */
     uint64_t told_bytes;  /* the kernel's length after the last append or invalidation */
+    uint64_t bytes_max;   /* the kernel's length is not greater while appends are unpublished */
+    uint32_t aversion;    /* the version of the rights when the kinode got its first reader */
     uint64_t changes;     /* counts the changes of the content that the kinode shows */
 };
 

@@ -134,8 +134,9 @@ static enum err write_bytes(const struct write_task *io)
     if (is_append(task)) {
         /* The offset is the kernel's length. The kernel adds the size only when the writer next runs, so the publish
          * tells it the new length, unless that could undo a change through a writable mapping (mapped_tell_length). */
-        kinode_find(inode, task->handle->nodeid)->told_bytes =
-            inode->mapped == NULL ? io->offset : end;
+        struct kinode *kinode = kinode_find(inode, task->handle->nodeid);
+        kinode->told_bytes = inode->mapped == NULL ? io->offset : end;
+        kinode->bytes_max = end;
     }
     if (!task->handle->direct) {
         mapped_note_write(inode, io->offset, io->bytes, io->size);

@@ -100,14 +100,14 @@ TEST_WITH(open_stat_and_close_do_not_visit_the_other_descriptors, mount_setup_tr
     first->next = first->all_next = second;
 }
 
-/* Appends five bytes to the four of the file, and leaves them unpublished. */
-static void append_line(void)
+/* Appends five bytes and leaves them unpublished. The kernel takes the file to have `bytes` before. */
+static void append_line(off_t bytes)
 {
     struct fuse_file_info fi = {.flags = O_WRONLY | O_APPEND};
     struct handle *logger = file_open(fi.flags, getpid());
     assert_int_equal(reader_open(mount, logger, &file->kinode, 0, NULL), ERR_OK);
     fi.fh = (uint64_t)(uintptr_t)logger;
-    ops_write(fixture_request("append"), FILE_NODEID, "line\n", 5, 4, &fi);
+    ops_write(fixture_request("append"), FILE_NODEID, "line\n", 5, bytes, &fi);
     locks_invalidate();
     expect_events("append -> OK");
 }
@@ -128,8 +128,22 @@ TEST_WITH(a_lookup_does_not_change_the_length_under_a_follower, mount_setup_tree
     names_learn(mount, root, "f", 1, FILE_INO);
     (void)open_for_reading();
     assert_false(is_lookup_ignored());
-    append_line();
+    append_line(4);
     assert_true(is_lookup_ignored());
+}
+
+TEST_WITH(a_lookup_brings_a_shorter_length_and_new_rights_to_a_followed_file, mount_setup_tree,
+          mount_teardown)
+{
+    file_cache("text");
+    names_learn(mount, root, "f", 1, FILE_INO);
+    (void)open_for_reading();
+    append_line(3000);
+    assert_false(is_lookup_ignored());
+    append_line(9);
+    assert_true(is_lookup_ignored());
+    file->attr.aversion++;
+    assert_false(is_lookup_ignored());
 }
 
 TEST_WITH(the_stat_of_a_logger_waits_only_if_another_host_has_come_first, mount_setup_tree,
@@ -137,7 +151,7 @@ TEST_WITH(the_stat_of_a_logger_waits_only_if_another_host_has_come_first, mount_
 {
     file_cache("text");
     (void)open_for_reading();
-    append_line();
+    append_line(4);
     ops_getattr(fixture_request("stat"), FILE_NODEID, NULL);
     expect_events("stat -> OK");
     changes_event(mount, EVENT(DATA, .zxid = 6, .parent = 1, .ino = FILE_INO,
