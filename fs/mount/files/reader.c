@@ -62,9 +62,6 @@ static void join(struct mount *mount, struct handle *handle, struct kinode *kino
         reader_may_keep(mount, handle->inode)) {
         handle->role = handle_executes(handle->flags) ? ROLE_PROGRAM : ROLE_READER;
     }
-    if (kinode->opens == kinode->writers) {
-        kinode->aversion = handle->inode->attr.aversion;
-    }
     count(kinode, handle, 1);
     kinode->reserved_until_ms = 0;
 }

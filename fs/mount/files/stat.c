@@ -81,19 +81,14 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     return 0.0;
 }
 
-/* True if the kernel needs no reply to learn what has changed. Only a reply can bring it new rights or a shorter
- * length. */
-static bool has_only_grown(const struct inode *inode, const struct kinode *kinode)
-{
-    return kinode->aversion == inode->attr.aversion &&
-           kinode->bytes_max <= publish_length(inode, NULL);
-}
-
 void shown_withhold_length(struct mount *mount, struct inode *inode, uint64_t nodeid)
 {
-    const struct kinode *kinode = kinode_find(inode, nodeid);
-    if (kinode != NULL && kinode->opens > kinode->writers && kinode_is_current(kinode) &&
-        publish_has_appends(inode) && has_only_grown(inode, kinode)) {
+    struct kinode *kinode = kinode_find(inode, nodeid);
+    /* Only a reply can bring the kernel other attributes or a shorter length. */
+    bool is_needed = kinode == NULL || kinode_count_reply(inode, kinode) ||
+                     kinode->bytes_max > publish_length(inode, NULL);
+    if (!is_needed && kinode->opens > kinode->writers && kinode_is_current(kinode) &&
+        publish_has_appends(inode)) {
         order_attr_now(mount, nodeid);
     }
 }

@@ -27,6 +27,9 @@
 /* An invalidation that runs for this long might be waiting for a page that the writer has locked. */
 #define BLOCKED_MS 200u
 
+/* The kernel ignores a reply that a write has overtaken, and does not say so. Of this many it has accepted one. */
+#define REPEATS 100u
+
 /* The fields of handover_node.nlookup in the record of an additional kinode. */
 enum {
     RECORD_NLOOKUP,
@@ -237,9 +240,27 @@ bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode)
     return nlookup_of(inode, kinode) > 0;
 }
 
+bool kinode_count_reply(const struct inode *inode, struct kinode *kinode)
+{
+    uint64_t links = MAX(inode->attr.links, 1);
+    if (kinode->aversion != inode->attr.aversion || kinode->links != links) {
+        kinode->aversion = inode->attr.aversion;
+        kinode->links = links;
+        kinode->repeats = REPEATS;
+    } else if (kinode->repeats > 0) {
+        kinode->repeats--;
+    }
+    return kinode->repeats > 0;
+}
+
 void kinode_add_lookup(struct inode *inode, struct kinode *kinode)
 {
-    kinode->is_outdated = kinode->is_outdated && kinode_has_lookups(inode, kinode);
+    if (!kinode_has_lookups(inode, kinode)) {
+        /* The kernel makes a new inode from this reply. */
+        (void)kinode_count_reply(inode, kinode);
+        kinode->repeats = 0;
+        kinode->is_outdated = false;
+    }
     inode->nlookup[FACE_FILE]++;
     if (kinode != &inode->kinode) {
         kinode->record->nlookup[RECORD_NLOOKUP]++;

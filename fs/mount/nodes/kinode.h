@@ -78,8 +78,11 @@ struct kinode {
     bool may_be_short;    /* the kernel may have any shorter length, such as that of a version */
     uint64_t told_bytes;  /* the kernel's length after the last append or invalidation */
     uint64_t bytes_max;   /* the kernel's length is not greater while appends are unpublished */
-    uint32_t aversion;    /* the version of the rights when the kinode got its first reader */
     uint64_t changes;     /* counts the changes of the content that the kinode shows */
+    /* The link count and the version of the rights in the last reply, and how many more replies must repeat them. */
+    uint64_t links;
+    uint32_t aversion;
+    uint32_t repeats;
 };
 
 /* True if the kinode shows the newest content. */
@@ -122,6 +125,8 @@ void kinode_take_name(struct inode *inode, const struct kinode *kinode);
 void kinode_add_lookup(struct inode *inode, struct kinode *kinode);
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count);
 bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode);
+/* Counts a reply with attributes. Returns true if the kernel may need it to learn new rights or a new link count. */
+bool kinode_count_reply(const struct inode *inode, struct kinode *kinode);
 /* Frees the kinode if the kernel does not reference it and no program has it open. */
 void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode);
 

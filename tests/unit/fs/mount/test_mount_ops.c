@@ -112,6 +112,16 @@ static void append_line(off_t bytes)
     expect_events("append -> OK");
 }
 
+/* Opens a file of four bytes whose attributes the kernel has had for long. */
+static void follow_file(void)
+{
+    file_cache("text");
+    names_learn(mount, root, "f", 1, FILE_INO);
+    (void)open_for_reading();
+    while (kinode_count_reply(file, &file->kinode)) {
+    }
+}
+
 /* Looks up the file, and returns whether the kernel will ignore the attributes in the reply. */
 static bool is_lookup_ignored(void)
 {
@@ -124,26 +134,33 @@ static bool is_lookup_ignored(void)
 
 TEST_WITH(a_lookup_does_not_change_the_length_under_a_follower, mount_setup_tree, mount_teardown)
 {
-    file_cache("text");
-    names_learn(mount, root, "f", 1, FILE_INO);
-    (void)open_for_reading();
+    follow_file();
     assert_false(is_lookup_ignored());
     append_line(4);
     assert_true(is_lookup_ignored());
 }
 
-TEST_WITH(a_lookup_brings_a_shorter_length_and_new_rights_to_a_followed_file, mount_setup_tree,
+static void expect_lookups_count_for_a_while(void)
+{
+    int accepted = 0;
+    while (accepted < 1000 && !is_lookup_ignored()) {
+        accepted++;
+    }
+    assert_in_range(accepted, 20, 999);
+}
+
+TEST_WITH(lookups_bring_a_followed_file_a_shorter_length_new_rights_and_links, mount_setup_tree,
           mount_teardown)
 {
-    file_cache("text");
-    names_learn(mount, root, "f", 1, FILE_INO);
-    (void)open_for_reading();
+    follow_file();
     append_line(3000);
     assert_false(is_lookup_ignored());
     append_line(9);
     assert_true(is_lookup_ignored());
     file->attr.aversion++;
-    assert_false(is_lookup_ignored());
+    expect_lookups_count_for_a_while();
+    file->attr.links = 2;
+    expect_lookups_count_for_a_while();
 }
 
 TEST_WITH(the_stat_of_a_logger_waits_only_if_another_host_has_come_first, mount_setup_tree,
