@@ -126,7 +126,7 @@ tree_of()
     start_ensemble 1
     mount_tree a 1
     head -c 8M /dev/urandom | split -b 1M - "$T/a/"
-    start_ctl 1 snapshot save "$T/first"
+    start_ctl 1 --timeout 120 snapshot save "$T/first" # Its timeout runs while it is stopped.
     first=$!
     wait_for 10 test -e "$T/1/data/saving"
     kill -STOP "$first"
