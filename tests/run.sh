@@ -79,7 +79,8 @@ run_file()
     case $1 in
     *.bats*)
         select_tests "$1"
-        set -- "$1" tests/bats.bash -t "$tags" "$source"
+        # shellcheck disable=SC2086 # words are wanted
+        set -- "$1" $OWN_MOUNTS tests/bats.bash -t "$tags" "$source"
         ;;
     */sim/sim) set -- "$1" "$1" "$sim_seeds" "${FIRST:-1}" ;;
     *.sh) set -- "$1" "$1" ;;
@@ -212,6 +213,10 @@ trap 'rm -rf "$results"' EXIT
 export UBSAN_OPTIONS="${UBSAN_OPTIONS:-print_stacktrace=1}"
 # Some tests preload a library into a replica, which AddressSanitizer refuses by default.
 export ASAN_OPTIONS="verify_asan_link_order=0:${ASAN_OPTIONS:-}"
+# Each bats file gets its own mount namespace. Otherwise a test that makes one would copy the mounts of the other files,
+# and keep them alive after their unmount. Without the right to make one, no test can do that.
+export OWN_MOUNTS="unshare --mount --propagation slave"
+$OWN_MOUNTS true 2>/dev/null || OWN_MOUNTS=
 
 # Sorts test files: first those in $longest, in that order, then the bats files with the most lines.
 longest_first()

@@ -43,6 +43,15 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     [ "${lines[-1]}" = "4 passed, 0 failed" ]
 }
 
+@test "a test file does not see the mounts of another that runs at the same time" {
+    unshare --mount true || skip "needs a mount namespace"
+    mkdir folder
+    mkfifo mounted looked
+    add_test a '' 'mount -t tmpfs tmpfs folder; touch folder/file; echo >mounted; read -r _ <looked; umount folder'
+    add_test b '' 'read -r _ <mounted; seen=$(ls folder); echo >looked; [ -z "$seen" ]'
+    run -0 tests/run.sh mount
+}
+
 @test "a signal during the first test fails all tests of the file" {
     add_test a '' 'read -r _ _ _ parent _ </proc/$BASHPID/stat; kill "$parent"'
     add_test a '' true

@@ -15,8 +15,6 @@ with_own_names() { echo "unshare --mount sh -e $T/with-names"; }
     echo '127.0.0.1 replica1.test replica2.test' >"$T/hosts"
     echo 'hosts: files' >"$T/nsswitch.conf"
     cat >"$T/with-names" <<SCRIPT
-# Copies of the mounts of other tests would keep those mounts alive.
-findmnt -rn -o TARGET | grep "^${TMPDIR:-/tmp}/quorumfs-" | xargs -r umount -lc 2>/dev/null || true
 mount --bind '$T/hosts' /etc/hosts
 mount --bind '$T/nsswitch.conf' /etc/nsswitch.conf
 exec "\$@"

@@ -3,8 +3,8 @@
 #
 # Replicas in network namespaces of their own, for partitions: `load ../lib/netns` after ../lib/ensemble. Replica I has
 # 10.77.0.I. All are connected to a bridge in one more namespace, apart from the host's network. Clients use the unix
-# sockets, because files are shared. `ip netns exec` is not used: it copies all mounts, also those of other tests, and
-# the copies would outlive their unmount.
+# sockets, because files are shared. `ip netns exec` is not used: it copies the mounts, and the copies would outlive
+# their unmount.
 #
 #   start_netns_ensemble 3;  part_from 1 2;  lose_from 1 2 20;  heal
 #

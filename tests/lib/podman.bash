@@ -28,9 +28,6 @@ CONF
     export CONTAINERS_CONF=$T/containers.conf CONTAINERS_STORAGE_CONF=$T/storage.conf
     # shellcheck disable=SC2016 # to be expanded by the inner shell
     in_background unshare --mount --net --pid --fork --kill-child --mount-proc bash -ec '
-        # This namespace has copies of the mounts of other tests. Unmount the copies, or they would keep those mounts
-        # alive.
-        findmnt -rn -o TARGET | grep "^${TMPDIR:-/tmp}/quorumfs-" | xargs -r umount -lc 2>/dev/null || true
         mkdir -p /var/lib/containers /etc/containers/networks
         for folder in /run /mnt /var/lib/containers /etc/containers/networks; do
             mount -t tmpfs -o mode=755 tmpfs $folder

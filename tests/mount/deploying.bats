@@ -26,10 +26,7 @@ start_host()
 {
     mkdir -p "$T/web$1/"{run,log,lib}
     cp -a /etc/nginx "$T/web$1/etc"
-    # The namespace drops its copies of the mounts of other tests, which would outlive them.
     in_background unshare --mount --net --uts sh -ec '
-        awk -v own="$T/" "\$2 ~ /quorumfs-test/ && index(\$2, own) != 1 { print \$2 }" /proc/self/mounts |
-            xargs -r umount -lcn || true
         hostname "$0"; ip link set lo up; cd "$T/$0"
         mount --bind etc /etc/nginx; mount --bind log /var/log/nginx; mount --bind lib /var/lib/nginx; mount --bind run /run
         exec nginx -g "daemon off;"' "web$1" >>"$T/web$1.log" 2>&1

@@ -97,8 +97,6 @@ start()
     mkdir "$T/etc"
     # shellcheck disable=SC2016 # to be expanded by the inner shell
     in_background unshare --mount bash -ec '
-        # Copies of the mounts of other tests would keep those mounts alive.
-        findmnt -rn -o TARGET | grep "^${TMPDIR:-/tmp}/quorumfs-" | xargs -r umount -lc 2>/dev/null || true
         mount -t tmpfs tmpfs "$T/etc"
         mkdir "$T/etc/files" "$T/etc/work" "$A"
         mount -t overlay -o "lowerdir=/etc,upperdir=$T/etc/files,workdir=$T/etc/work" overlay /etc

@@ -112,7 +112,7 @@ PYTHON
     [ -L "$B/s/link" ]
     [ -p "$B/s/fifo" ]
     [ "$(cat "$B/s/file")" = x ]
-    umount -f "$T/c" # A mount namespace of another test may have a copy, which would keep the mount alive.
+    umount "$T/c"
     goes "$B/s/"{dir,file,link,fifo} # before the session could time out
 }
 

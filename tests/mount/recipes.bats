@@ -81,8 +81,6 @@ make_repository()
     mkdir "$T/home-a" "$T/home-b"
     # The gpg agents are killed when this pid namespace ends.
     T=$T timeout 120 unshare --mount --pid --fork --kill-child --mount-proc bash -ex <<'SCRIPT'
-# These copies of the mounts of other tests would outlive their unmount.
-findmnt -rn -o TARGET -t fuse.quorumfs | grep -v "^$T/" | xargs -r umount -lc || true
 mount -t tmpfs tmpfs /run
 gpg_at() { HOME=$T/home-$1 GNUPGHOME=$T/$1/gnupg gpg --batch --quiet "${@:2}"; }
 gpg_at a --passphrase '' --quick-gen-key test@example.org ed25519 sign never </dev/null

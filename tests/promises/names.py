@@ -78,5 +78,4 @@ class Resident(Program):
         assert not os.path.exists(self.path('home/hidden/key')), 'the mount on top of the tree has come off'
 
     def check(self):
-        # A process of another test may have copied the mount into its namespace.
-        subprocess.run(['umount', '--lazy', 'hidden'], check=True)
+        subprocess.run(['umount', 'hidden'], check=True)
