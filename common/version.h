@@ -66,4 +66,11 @@ extern const char version_text[];
 #define FEATURE_REBUILDS     15u /* a replica asks for a snapshot; backups are streamed */
 #define FEATURE_FLEETS       15u /* higher limits for sessions, keys and reports */
 #define FEATURE_PIECES       15u /* a chunk can be staged in pieces */
-#define FEATURE_LEVEL_MAX    FEATURE_FLEETS
+/* A host reports the health of its service. */
+#define FEATURE_HEALTH      16u
+#define FEATURE_STAGES      16u /* a pin releases a share of the hosts */
+#define FEATURE_SCRUBS      16u /* replicas verify and compare their rows, and report damage */
+#define FEATURE_TAKE_OVER   16u /* a restored ensemble names the one that it replaces */
+#define FEATURE_PATH_CHECKS 16u /* a change carries its path as a condition */
+#define FEATURE_JOBS        16u /* a node can live as long as a process group */
+#define FEATURE_LEVEL_MAX   FEATURE_HEALTH
