@@ -76,9 +76,9 @@
 #define REAP_MAX          1000u    /* nodes named in one ReapOp */
 
 /* Rollouts. */
-/* Maximum number of nodes that `quorumctl watch -r --exec` copies for one reload. */
-#define RELOAD_NODES_MAX 10000u
-#define RELOAD_BYTES_MAX (256ull * MIB) /* data of these nodes */
+/* Maximum number of nodes that `quorumctl watch` copies for one reload: all that one deploy can create. */
+#define RELOAD_NODES_MAX (MULTI_PARTS_LIMIT + 1u)
+#define RELOAD_BYTES_MAX COPY_BYTES_MAX /* data of these nodes */
 /* Maximum length of the path in a report or pin. The path is relative to the directory that has the history. */
 #define WATCHED_PATH_BYTES_MAX 1024u
 /* While more reports of hosts (ReportOp) than this are stored, reports of ended sessions are removed early. */

@@ -96,11 +96,11 @@ PYTHON
     SERVER=127.0.0.1:${CLIENT_PORTS[1]} watch anyone -r /config --exec "$show"
     ran anyone /dev/null/no-copy
     grep "without a copy in QUORUMFS_DIR: permission denied" "$T/anyone.log"
-    fill_tree 10000
+    fill_tree 65537
     watch large -r /fill --exec "$show"
     watch none -r --no-copy /fill --exec "$show"
     ran large /dev/null/no-copy
-    grep "more than 10000 nodes" "$T/large.log"
+    grep "more than 65537 nodes" "$T/large.log"
     ran none /dev/null/no-copy
     [ ! -s "$T/none.log" ]
 }

@@ -31,7 +31,7 @@ enum ctl_exit {
     CTL_SIGNAL = 128,
 };
 
-#define CTL_OPTIONS_MAX   16u
+#define CTL_OPTIONS_MAX   32u
 #define CTL_ARGUMENTS_MAX INT_MAX /* arguments of a program; the kernel's limit is lower */
 #define CTL_LIST_MAX      64u     /* limit on the values of a repeatable option */
 #define CTL_LINKS_MAX     40u     /* symbolic links in one path, as in the kernel */
