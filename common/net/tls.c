@@ -197,16 +197,26 @@ static struct {
     BIO_METHOD *method;
 } shared = {.once = PTHREAD_ONCE_INIT};
 
+/* In TLS 1.2, these lists also limit the curves of certificates. OpenSSL's macro casts away const. */
+static bool set_groups(SSL_CTX *context)
+{
+    char all[] = "X25519:P-256:P-384:P-521";
+    char in_fips_mode[] = "P-256:P-384:P-521";
+
+    if (SSL_CTX_set1_groups_list(context, all) == 1) {
+        return true;
+    }
+    ERR_clear_error();
+    return SSL_CTX_set1_groups_list(context, in_fips_mode) == 1;
+}
+
 static SSL_CTX *make_context(const SSL_METHOD *method)
 {
-    /* In TLS 1.2, this list also limits the curves of certificates. OpenSSL's macro casts away const. */
-    char groups[] = "X25519:P-256:P-384:P-521";
     SSL_CTX *context = SSL_CTX_new(method);
 
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
         SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) != 1 ||
-        SSL_CTX_set_ciphersuites(context, TLS_KEY_SUITES) != 1 ||
-        SSL_CTX_set1_groups_list(context, groups) != 1 ||
+        SSL_CTX_set_ciphersuites(context, TLS_KEY_SUITES) != 1 || !set_groups(context) ||
         SSL_CTX_add_custom_ext(context, HINT_EXTENSION, SSL_EXT_CLIENT_HELLO, on_add_hint, NULL,
                                NULL, NULL, NULL) != 1 ||
         SSL_CTX_set_num_tickets(context, 0) != 1) {
