@@ -116,13 +116,13 @@ C_FLAGS := -std=gnu11 -g -fPIE -pthread $(HARDENING) $(strip $(TARGET_FLAGS) $(C
 LD_FLAGS := -pie -pthread -Wl,--as-needed $(strip $(TARGET_FLAGS) $(LINKING))
 
 LIBS_common := $(call packages,--libs libprotobuf-c libxxhash)
-LIBS_server := $(LIBS_rocksdb) $(call packages,--libs libuv openssl jansson libsystemd libsasl2 krb5 libmicrohttpd zlib)
+LIBS_server := $(LIBS_rocksdb) $(call packages,--libs libuv openssl jansson libsasl2 krb5 libmicrohttpd zlib)
 # A replica's threads free each other's memory, which causes lock contention in glibc's malloc.
 # Sanitizers bring their own malloc.
 LIB_malloc := $(if $(SAN),,$(call packages,--libs libtcmalloc_minimal))
 LIBS_fs := $(call packages,--libs libuv jansson openssl)
 LIBS_ctl := -lzookeeper_mt $(call packages,--libs snappy zlib)
-LIBS_fuse := $(call packages,--libs fuse3 libsystemd)
+LIBS_fuse := $(call packages,--libs fuse3)
 
 # ---- Sources ----
 

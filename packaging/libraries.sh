@@ -62,7 +62,7 @@ need_programs "${CC%% *}:gcc" pkg-config:pkgconf
 stop_if_missing
 need_programs protoc:protobuf-compiler protoc-gen-c:protobuf-c-compiler
 need_modules "$rocksdb:librocksdb-dev" fuse3:libfuse3-dev jansson:libjansson-dev krb5:libkrb5-dev \
-    libmicrohttpd:libmicrohttpd-dev libprotobuf-c:libprotobuf-c-dev libsasl2:libsasl2-dev libsystemd:libsystemd-dev \
+    libmicrohttpd:libmicrohttpd-dev libprotobuf-c:libprotobuf-c-dev libsasl2:libsasl2-dev \
     libtcmalloc_minimal:libgoogle-perftools-dev libuv:libuv1-dev libxxhash:libxxhash-dev openssl:libssl-dev \
     snappy:libsnappy-dev zlib:zlib1g-dev
 need_headers bsd/sys/tree.h:libbsd-dev utlist.h:uthash-dev zookeeper/zookeeper.h:libzookeeper-mt-dev

@@ -19,25 +19,29 @@
 #include <sys/socket.h>
 #include <sys/statvfs.h>
 #include <sys/wait.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/logging.h"
+#include "common/systemd.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/replay/replayer.h"
 
-/* This environment variable holds the failure count and the descriptors of the shared memory and the device. */
+/* This environment variable holds the failure count, the descriptors of the shared memory and the device, and
+ * lacks_resend. */
 #define VARIABLE       "QUORUMFS_HOLDER"
 #define TRIAL_VARIABLE "QUORUMFS_TRIAL"
+/* Up to version 0.3.0, a program cannot take over if the kernel lacks resending, but passes a trial with the exit code 0.
+ * So on such a kernel the variable has this value, and asks for another code. */
+#define TRIAL_WITHOUT_RESEND      "no-resend"
+#define TRIAL_WITHOUT_RESEND_CODE 34
 /* A trial gets this last argument. So a release that knows no trials passes by printing its version. */
 #define TRIAL_ARGUMENT "--version"
-#define TRIAL_S_MAX    30u          /* a trial that hangs is killed */
-#define DELETED        " (deleted)" /* the kernel adds this to the path of a replaced program */
-#define FAILURES_MAX   10u          /* consecutive kills after which the holder gives up */
+#define TRIAL_S_MAX    30u /* a trial that hangs is killed */
+#define FAILURES_MAX   10u /* consecutive kills after which the holder gives up */
 /* After this many kills the holder drops the FUSE connection, because a resent request might be causing the crashes. */
 #define ADOPTIONS_MAX 5u
 #define RESTART_CODE  33     /* exit code that asks for a restart */
@@ -45,6 +49,12 @@
 #define PAUSE_MS      100u   /* base pause before a restart; each earlier failure doubles it */
 #define PAUSE_MS_MAX  30000u
 #define STUCK_MS      1000 /* interval between checks for a stuck process */
+
+/* The bytes that the serving process sends to the holder. */
+enum message {
+    MESSAGE_NEXT, /* the first says "ready" and carries the device; each further one asks for a trial */
+    MESSAGE_LACKS_RESEND,
+};
 
 static struct {
     int argc;
@@ -54,9 +64,10 @@ static struct {
     bool has_restarted; /* this program was started by the exec of a holder process */
     bool is_trial;
     unsigned failures; /* consecutive failures before this start */
-    int ends[2];       /* socket pair: first the ready message with the FUSE device, then trials */
+    int ends[2];       /* socket pair for messages, and for the results of trials */
     int memory;
     int device;
+    bool lacks_resend; /* the requests that a killed process has read would never be answered */
 } holder = {.folder = -1, .memory = -1, .device = -1};
 
 static void keep_over_exec(int fd, bool keep)
@@ -71,11 +82,13 @@ int holder_prepare(int argc, char **argv)
     ssize_t len = readlink("/proc/self/exe", holder.program, sizeof holder.program - 1);
     char *state = getenv(VARIABLE);
     holder.program[len > 0 ? len : 0] = '\0';
-    char *deleted = strstr(holder.program, DELETED);
+    char *deleted = strstr(holder.program, HOLDER_DELETED);
     if (deleted != NULL) {
         *deleted = '\0';
     }
-    holder.is_trial = getenv(TRIAL_VARIABLE) != NULL;
+    const char *trial = getenv(TRIAL_VARIABLE);
+    holder.is_trial = trial != NULL;
+    holder.lacks_resend = trial != NULL && strcmp(trial, TRIAL_WITHOUT_RESEND) == 0;
     holder.argc = holder.is_trial ? argc - 1 : argc;
     holder.argv = argv;
     holder.folder = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -84,6 +97,7 @@ int holder_prepare(int argc, char **argv)
         holder.failures = (unsigned)strtoul(state, &state, 10);
         holder.memory = (int)strtoul(state, &state, 10);
         holder.device = (int)strtoul(state, &state, 10);
+        holder.lacks_resend = strtoul(state, &state, 10) != 0;
     }
     keep_over_exec(holder.memory, false);
     keep_over_exec(holder.device, false);
@@ -94,6 +108,11 @@ int holder_prepare(int argc, char **argv)
 bool holder_is_trial(void)
 {
     return holder.is_trial;
+}
+
+int holder_trial_code(void)
+{
+    return holder.lacks_resend ? TRIAL_WITHOUT_RESEND_CODE : 0;
 }
 
 int holder_memory(void)
@@ -147,16 +166,24 @@ pid_t holder_fork(void)
         (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     } else {
         /* Rename the holder, so that `killall quorumfs` hits only the serving process. */
-        (void)prctl(PR_SET_NAME, "quorumfs-holder");
+        (void)prctl(PR_SET_NAME, HOLDER_NAME);
         (void)signal(SIGPIPE, SIG_IGN); /* The reader of the log may be gone. */
     }
     return pid;
 }
 
-void holder_serving(int device)
+static void send_message(enum message message)
 {
-    if (device < 0 || !replayer_send(holder.ends[1], device)) {
-        (void)send(holder.ends[1], "", 1, MSG_NOSIGNAL);
+    (void)send(holder.ends[1], &(char){(char)message}, 1, MSG_NOSIGNAL);
+}
+
+void holder_serving(int device, bool can_resend)
+{
+    if (!can_resend) {
+        send_message(MESSAGE_LACKS_RESEND);
+    }
+    if (!replayer_send(holder.ends[1], device)) {
+        send_message(MESSAGE_NEXT);
     }
 }
 
@@ -201,7 +228,9 @@ static _Noreturn void exec_trial(void)
     const sigset_t set = ending_signals();
     (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     (void)alarm(TRIAL_S_MAX);
-    if (argv != NULL && setenv(TRIAL_VARIABLE, "1", /* overwrite */ 1) == 0 &&
+    if (argv != NULL &&
+        setenv(TRIAL_VARIABLE, holder.lacks_resend ? TRIAL_WITHOUT_RESEND : "1",
+               /* overwrite */ 1) == 0 &&
         (holder.folder < 0 || fchdir(holder.folder) == 0)) {
         memcpy(argv, holder.argv, (size_t)holder.argc * sizeof *argv);
         argv[holder.argc] = (char[]){TRIAL_ARGUMENT};
@@ -244,7 +273,7 @@ static bool on_signals(struct watch *watch, int *out_status)
             has_ended = has_ended || pid == watch->pid;
             *out_status = pid == watch->pid ? status : *out_status;
             if (pid == watch->trial) {
-                end_trial(watch, status == 0);
+                end_trial(watch, WIFEXITED(status) && WEXITSTATUS(status) == holder_trial_code());
             }
         }
         return has_ended;
@@ -281,10 +310,12 @@ static bool on_message(struct watch *watch)
         return false;
     }
     int device = replayer_receive(holder.ends[0]);
-    if (watch->served_ms == 0) {
+    if (byte == MESSAGE_LACKS_RESEND) {
+        holder.lacks_resend = true;
+    } else if (watch->served_ms == 0) {
         take_device(device);
         watch->served_ms = clock_monotonic_ms();
-        (void)sd_notify(/* unset_environment */ 0, "READY=1");
+        systemd_notify("READY=1");
     } else {
         begin_trial(watch);
     }
@@ -328,7 +359,8 @@ static bool pause_before(unsigned failures)
 static void restart(unsigned failures)
 {
     char text[48];
-    (void)snprintf(text, sizeof text, "%u %d %d", failures, holder.memory, holder.device);
+    (void)snprintf(text, sizeof text, "%u %d %d %d", failures, holder.memory, holder.device,
+                   holder.lacks_resend);
     keep_over_exec(holder.memory, true);
     keep_over_exec(holder.device, true);
     if (setenv(VARIABLE, text, /* overwrite */ 1) == 0 &&
@@ -341,10 +373,10 @@ static void restart(unsigned failures)
 
 /* Returns true if the program has to be restarted. The FUSE device stays open if the next process will take it over.
  * Otherwise this function closes the device, which kills the mount. */
-static bool needs_restart(const struct watch *watch, bool is_killed, const char *mountpoint)
+static bool needs_restart(const struct watch *watch, bool may_take_over, const char *mountpoint)
 {
     bool has_begun = watch->served_ms != 0 || holder.has_restarted;
-    bool is_taken_over = has_begun && is_killed && !watch->asked_to_end && holder.device >= 0 &&
+    bool is_taken_over = has_begun && may_take_over && !watch->asked_to_end && holder.device >= 0 &&
                          holder.failures < ADOPTIONS_MAX;
     if (is_taken_over) {
         return true;
@@ -375,7 +407,7 @@ int holder_wait(pid_t pid, const char *mountpoint)
     int code = is_killed && !is_stopped ? 1 : WEXITSTATUS(status);
     bool was_steady = watch.served_ms != 0 && clock_monotonic_ms() - watch.served_ms >= STEADY_MS;
     holder.failures = was_steady || is_reloaded ? 0 : holder.failures;
-    if (!needs_restart(&watch, is_killed, mountpoint)) {
+    if (!needs_restart(&watch, is_reloaded || (is_killed && !holder.lacks_resend), mountpoint)) {
         return code;
     }
     if (is_killed && holder.failures >= FAILURES_MAX) {

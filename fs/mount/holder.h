@@ -10,12 +10,18 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#define HOLDER_NAME    "quorumfs-holder" /* as ps(1) shows it */
+#define HOLDER_DELETED " (deleted)" /* the kernel adds this to the path of a replaced program */
+
 /* Call first in main: records how and where the program was started. `argv` must stay valid. Returns the number of
  * arguments that make up the mount's command line. */
 int holder_prepare(int argc, char **argv);
 
 /* True if a holder has started this program only for a trial (trial.h). */
 bool holder_is_trial(void);
+
+/* Returns the exit code by which a trial tells the holder that it has passed. */
+int holder_trial_code(void);
 
 /* True if a holder process has restarted this program. In that case no parent is waiting for the result of the
  * start. */
@@ -29,9 +35,9 @@ pid_t holder_fork(void);
 int holder_memory(void);
 int holder_device(void);
 
-/* Runs in the serving process. Tells the holder process that the mount is ready. `device` is the FUSE connection if the
- * next process can take it over, and -1 otherwise. */
-void holder_serving(int device);
+/* Runs in the serving process. Tells the holder process that the mount is ready. `device` is the FUSE connection. Unless the
+ * kernel can resend requests, the next process takes it over only after holder_restart. */
+void holder_serving(int device, bool can_resend);
 
 enum holder_trial {
     HOLDER_TRIAL_RUNS,
@@ -44,8 +50,8 @@ enum holder_trial {
 bool holder_trial_begin(void);
 enum holder_trial holder_trial_result(void);
 
-/* Runs in the serving process. Exits the process, and a new process then takes over just as after a kill. Returns only
- * if the holder process is gone. */
+/* Runs in the serving process. Exits the process, and a new process then takes over. Call only while the device is idle.
+ * Returns only if the holder process is gone. */
 void holder_restart(void);
 
 /* Runs in the holder process. Waits until the mount at this absolute path has ended, and returns the exit code.

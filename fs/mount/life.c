@@ -242,7 +242,7 @@ static void on_serving(void *arg)
     CHECK(uv_timer_stop(&life->timer) == 0);
     log_info("life", "mounted", "mountpoint=%s servers=%s", life->options->mountpoint,
              life->options->servers);
-    holder_serving(device_descriptor(life->mount.device));
+    holder_serving(device_descriptor(life->mount.device), device_can_resend(life->mount.device));
     report_start(life, "");
     /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only root on a
      * replica's host may do this. If the request is refused, the session ends at its timeout. */

@@ -13,16 +13,17 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
-#include <syslog.h>
-#include <systemd/sd-journal.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "common/key_file.h"
 #include "common/logging.h"
+#include "common/systemd.h"
 #include "common/version.h"
+#include "fs/mount/ask_reload.h"
 #include "fs/mount/base/mount_file.h"
 #include "fs/mount/base/mount_options.h"
+#include "fs/mount/base/probe.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/aside.h"
 #include "fs/mount/kernel/mountpoint.h"
@@ -87,7 +88,7 @@ static bool leave_terminal(void)
     (void)dup2(null_fd, STDIN_FILENO);
     (void)dup2(null_fd, STDOUT_FILENO);
     if ((fstat(STDERR_FILENO, &stat_buffer) != 0 || !S_ISREG(stat_buffer.st_mode)) &&
-        !log_to(sd_journal_stream_fd("quorumfs", LOG_INFO, /* level_prefix */ 0))) {
+        !log_to(systemd_open_journal("quorumfs"))) {
         (void)dup2(null_fd, STDERR_FILENO);
     }
     (void)close(null_fd);
@@ -211,7 +212,8 @@ static char *find_mountpoint(void)
         if (absolute == NULL) {
             log_info("main", "unmounted", "mountpoint=%s", options.mountpoint);
         }
-    } else if (mountpoint_prepare(&options, &absolute, &error) != ERR_OK) {
+    } else if (probe_check_calls(&error) != ERR_OK ||
+               mountpoint_prepare(&options, &absolute, &error) != ERR_OK) {
         (void)fprintf(stderr, "quorumfs: %s\n", (const char *)error.data);
     }
     return absolute;
@@ -221,7 +223,7 @@ static int start_and_run(void)
 {
     if (holder_is_trial()) {
         (void)prctl(PR_SET_NAME, "quorumfs-trial");
-        return trial_run(&options);
+        return trial_run(&options) == 0 ? holder_trial_code() : 1;
     }
     if (!enter_namespace(options.mount_namespace)) {
         return 1;
@@ -321,6 +323,9 @@ static int run_with_file(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    if ((argc == 2 || argc == 3) && strcmp(argv[1], "--reload") == 0) {
+        return ask_reload(argv[2]);
+    }
     bool has_file =
         argc >= 3 && (strcmp(argv[1], "--file") == 0 || strcmp(argv[1], "--print-file") == 0);
     int code = has_file ? run_with_file(argc, argv) : run(argc, argv);

@@ -21,9 +21,9 @@
 
 static bool would_lose_nothing(const struct mount *mount)
 {
-    return device_descriptor(mount->device) >= 0 && device_is_idle(mount->device) &&
-           mount->publishes->first == NULL && mount->own->streams == NULL &&
-           !lease_is_needed(mount) && mount->old_versions.count == 0 && !replay_is_busy(mount);
+    return device_is_idle(mount->device) && mount->publishes->first == NULL &&
+           mount->own->streams == NULL && !lease_is_needed(mount) &&
+           mount->old_versions.count == 0 && !replay_is_busy(mount);
 }
 
 static void follow_trial(struct reload *reload, uint64_t now_ms)

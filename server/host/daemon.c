@@ -17,12 +17,12 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/resource.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "common/check.h"
 #include "common/clock.h"
+#include "common/systemd.h"
 #include "server/host/data.h"
 #include "server/host/health_log.h"
 #include "server/host/host.h"
@@ -371,11 +371,11 @@ static void notify_systemd(struct daemon *daemon, uint64_t now_ms)
     if (!daemon->is_ready && (replica_is_serving(daemon->replica) ||
                               replica_is_alone_for(daemon->replica, READY_ALONE_MS))) {
         daemon->is_ready = true;
-        (void)sd_notify(0, "READY=1");
+        systemd_notify("READY=1");
     }
     if (daemon->watchdog_ms != 0 && now_ms >= daemon->watchdog_due_ms) {
         daemon->watchdog_due_ms = now_ms + daemon->watchdog_ms;
-        (void)sd_notify(0, "WATCHDOG=1");
+        systemd_notify("WATCHDOG=1");
     }
 }
 
@@ -739,9 +739,9 @@ static void close_all(struct daemon *daemon)
 
 static void run(struct daemon *daemon)
 {
-    uint64_t watchdog_us = 0;
+    const uint64_t watchdog_us = systemd_watchdog_us();
 
-    if (sd_watchdog_enabled(0, &watchdog_us) > 0) {
+    if (watchdog_us != 0) {
         /* Notify the watchdog four times per timeout. This needs no timer, because the loop runs at least one turn per
          * second. */
         daemon->watchdog_ms = watchdog_us / 4000 + 1;

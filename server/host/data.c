@@ -9,10 +9,10 @@
 #include "server/host/data.h"
 
 #include <inttypes.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
 #include "common/logging.h"
+#include "common/systemd.h"
 #include "server/base/newest_members.h"
 #include "server/host/memory.h"
 #include "server/store/snapshot.h"
@@ -159,7 +159,7 @@ enum err data_await_space(struct data *data, const struct config *config, uint64
     while (err == ERR_NO_SPACE) {
         buffer_clear(error);
         data_close(data);
-        (void)sd_notify(0, "WATCHDOG=1"); /* A restart would not bring space. */
+        systemd_notify("WATCHDOG=1"); /* A restart would not bring space. */
         (void)sleep(1);
         err = data_open(data, config, incarnation, wake, arg, error);
     }

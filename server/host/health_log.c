@@ -5,10 +5,10 @@
 #include "server/host/health_log.h"
 
 #include <string.h>
-#include <systemd/sd-daemon.h>
 #include <xxhash.h>
 
 #include "common/logging.h"
+#include "common/systemd.h"
 #include "server/ensemble/health.h"
 
 /* Hashes the health. The figures for disk, clock and lag are left out, because they change all the time. Returns 0 if
@@ -38,7 +38,7 @@ void health_log_update(struct health_log *health_log, const struct replica *repl
     if (health_log->seen != before) {
         return;
     }
-    (void)sd_notifyf(0, "STATUS=%s", health.summary);
+    systemd_notify("STATUS=%s", health.summary);
     if (health_log->seen != health_log->logged) {
         health_log->logged = health_log->seen;
         logging_write(health.state == HEALTH_WORKS ? LOG_LEVEL_INFO : LOG_LEVEL_WARN, "daemon",

@@ -56,6 +56,7 @@ mount -t tmpfs shm /dev/shm
 mount -t devpts pts /dev/pts
 ln -sfn /proc/self/fd /dev/fd
 ln -sf /proc/self/fd/{0,1,2} /run
+ln -sf fd/0 /dev/stdin
 ip link set lo up
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/fuse/fuse.ko
 insmod $unpacked/usr/lib/uml/modules/*/kernel/fs/overlayfs/overlay.ko

@@ -59,6 +59,60 @@ PYTHON
     exec 7<&-
 }
 
+# bats test_tags=uml
+@test "before Linux 6.9 a reload keeps open files and answers every call, but a later crash mounts again" {
+    local reader
+    QUORUMFS_KERNEL=6.1 mount_tree c 1
+    echo text >"$T/c/f"
+    exec 7<"$T/c/f"
+    start_python "$T/c" <<'PYTHON'
+while not os.path.exists(f'{T}/enough'):
+    sync(ARGS[0])
+    assert read(f'{ARGS[0]}/f') == b'text\n'
+    time.sleep(0.002)  # pace: a reload needs a moment without a call in progress
+PYTHON
+    reader=$!
+    has_renewed() { [ "$(grep -c event=mounted "$T/c.log")" -gt "$1" ]; }
+    for i in 1 2 3; do
+        "$QUORUMFS_BIN/quorumfs" --reload "${HOLDERS[c]}"
+        wait_for 20 has_renewed "$i"
+    done
+    touch "$T/enough"
+    wait "$reader"
+    [ "$(cat <&7)" = text ]
+    run ! grep event=mount_again "$T/c.log"
+    kill_server c
+    wait_for 10 grep -qx text "$T/c/f"
+    fails_with "not connected" stat -L /dev/fd/7
+    exec 7<&-
+}
+
+@test "before Linux 6.9 a mount does not switch to a program that could not take over" {
+    cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
+    QUORUMFS_KERNEL=6.1 PROGRAM=$T/quorumfs mount_with c "$(servers)"
+    cp /bin/true "$T/old" # passes its trial as version 0.3.0 does
+    mv "$T/old" "$T/quorumfs"
+    kill -HUP "${HOLDERS[c]}"
+    wait_for 10 grep -q event=reload_postponed "$T/c.log"
+    echo x >"$T/c/f"
+}
+
+@test "--reload finds the mounts of a replaced program, and says if one needs a restart" {
+    cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
+    PROGRAM=$T/quorumfs mount_with c "$(servers)"
+    cp "$QUORUMFS_BIN/quorumfs" "$T/new"
+    mv "$T/new" "$T/quorumfs"
+    prints '' "$T/quorumfs" --reload
+    wait_for 20 grep -q event=renewed "$T/c.log"
+    run ! grep event=signal "$T/a.log"
+    # The holder of version 0.3.0 on an old kernel has no FUSE device, and ignores the signal.
+    cp /bin/sleep "$T/quorumfs-holder"
+    in_background nohup "$T/quorumfs-holder" 1000
+    wait_for 10 grep -qx quorumfs-holder "/proc/$!/comm"
+    fails_with "process $! needs a restart" "$T/quorumfs" --reload $!
+    fails_with "'$$' is not the pid of a process quorumfs-holder" "$T/quorumfs" --reload $$
+}
+
 @test "a mount that recovers runs the program that is on the disk then" {
     cp "$OTHER_QUORUMFS" "$T/quorumfs"
     PROGRAM=$T/quorumfs mount_with c "$(servers)"

@@ -37,6 +37,7 @@
 #include "common/clock.h"
 #include "common/table.h"
 #include "fs/mount/base/offload.h"
+#include "fs/mount/base/probe.h"
 
 /* The STAT_ values are positions of fields in /proc/PID/stat, counted from the program name. */
 #define STAT_FLAGS        7u
@@ -47,9 +48,19 @@
 #define ANCESTORS_MAX     64u
 #define DESCRIPTORS_MAX   256u /* maximum per scan, which blocks the event loop */
 
+/* Without pidfds, the folder /proc/PID stands for the process. It never refers to a later process with the same pid
+ * either, but it cannot be polled. */
 static int pidfd_open(pid_t pid)
 {
-    return (int)syscall(SYS_pidfd_open, pid, 0);
+    char path[32];
+    if (probe_has_pidfds()) {
+        return (int)syscall(SYS_pidfd_open, pid, 0);
+    }
+    if (tgkill(pid, pid, 0) != 0 && errno != EPERM) {
+        return -1; /* Like the system call, take only the main thread of a process. */
+    }
+    (void)snprintf(path, sizeof path, "/proc/%d", (int)pid);
+    return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 }
 
 /* True if pidfd_open failed for lack of resources, not because the process is gone. */
@@ -58,22 +69,13 @@ static bool has_no_descriptor(void)
     return errno == EMFILE || errno == ENFILE || errno == ENOMEM;
 }
 
-/* True if /proc belongs to this process's pid namespace. */
-static bool is_proc_ours(void)
-{
-    char text[32];
-    ssize_t len = readlink("/proc/self", text, sizeof text - 1);
-    text[len > 0 ? len : 0] = '\0';
-    return strtoul(text, NULL, 10) == (unsigned long)getpid();
-}
-
 /* Reads the start of /proc/TID/FILE as a C string. Returns false if the thread does not exist or /proc belongs to
  * another pid namespace. */
 static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)tid, file);
-    int fd = tid != 0 && is_proc_ours() ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    int fd = tid != 0 && probe_is_proc_ours() ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0) {
         return false;
     }
@@ -265,17 +267,19 @@ bool process_will_continue(pid_t tid)
 }
 
 /* Asks for no attribute, so the kernel sends no request to the filesystem. */
-static bool is_on_device(pid_t tgid, const char *descriptor, dev_t device)
+static bool is_of_file(pid_t tgid, const char *descriptor, const struct descriptor_filter *filter)
 {
     char path[64];
     struct statx file;
     (void)snprintf(path, sizeof path, "/proc/%d/fd/%.20s", (int)tgid, descriptor);
     return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, 0, &file) == 0 &&
-           makedev(file.stx_dev_major, file.stx_dev_minor) == device;
+           file.stx_ino == filter->st_ino &&
+           (filter->device == 0 ||
+            makedev(file.stx_dev_major, file.stx_dev_minor) == filter->device);
 }
 
 /* True if the descriptor matches the filter. According to proc(5), fdinfo shows the open(2) flags in octal and, since
- * Linux 5.14, the inode number. If the inode number is missing, any file is taken as a match. */
+ * Linux 5.14, the inode number. That number saves a call for most descriptors. */
 static bool matches(pid_t tgid, const char *descriptor, const struct descriptor_filter *filter)
 {
     char file[64];
@@ -287,7 +291,7 @@ static bool matches(pid_t tgid, const char *descriptor, const struct descriptor_
     return (ACCESS_MODE(number_after(text, "flags:", 8)) & filter->access_modes) != 0 &&
            (filter->position == 0 || number_after(text, "pos:", 10) == filter->position) &&
            (strstr(text, "\nino:") == NULL || number_after(text, "\nino:", 10) == filter->st_ino) &&
-           (filter->device == 0 || is_on_device(tgid, descriptor, filter->device));
+           is_of_file(tgid, descriptor, filter);
 }
 
 /* Like process_descriptors. Subtracts the number of descriptors examined from *left. */
@@ -316,7 +320,7 @@ static void find_descriptors(void *arg)
     struct query *query = arg;
     size_t left = DESCRIPTORS_MAX;
     query->answer =
-        is_proc_ours() ? count_descriptors(query->tid, &query->filter, &left) : SIZE_MAX;
+        probe_is_proc_ours() ? count_descriptors(query->tid, &query->filter, &left) : SIZE_MAX;
 }
 
 size_t process_descriptors(pid_t tgid, struct descriptor_filter filter)
@@ -346,7 +350,7 @@ static size_t find_most_writers(pid_t tgid, const struct descriptor_filter *filt
 {
     char path[64];
     size_t left = DESCRIPTORS_MAX;
-    size_t most = is_proc_ours() ? count_descriptors(tgid, filter, &left) : SIZE_MAX;
+    size_t most = probe_is_proc_ours() ? count_descriptors(tgid, filter, &left) : SIZE_MAX;
     (void)snprintf(path, sizeof path, "/proc/%d/task", (int)tgid);
     DIR *folder = most == SIZE_MAX ? NULL : opendir(path);
     if (folder == NULL) {
@@ -413,7 +417,7 @@ static void find_mapping(void *arg)
     (void)snprintf(text, sizeof text, "/proc/%d/maps", (int)query->tid);
     (void)snprintf(file, sizeof file, " %02x:%02x %llu ", major(query->device),
                    minor(query->device), (unsigned long long)query->filter.st_ino);
-    FILE *maps = is_proc_ours() ? fopen(text, "re") : NULL;
+    FILE *maps = probe_is_proc_ours() ? fopen(text, "re") : NULL;
     query->answer = maps != NULL ? USE_NONE : USE_DATA;
     while (maps != NULL && query->answer != USE_CODE && fgets(text, sizeof text, maps) != NULL) {
         if (strstr(text, file) != NULL) {
@@ -573,10 +577,37 @@ void process_close(struct process *process)
     *process = (struct process){.tgid = 0, .pidfd = -1};
 }
 
+/* A main thread that has exited is a zombie too, but its process lives while it has other threads. */
+static void find_zombie(void *arg)
+{
+    struct query *query = arg;
+    char status[4096 + GROUPS_MAX * sizeof "4294967295"];
+    query->answer = read_proc(query->tid, "status", status, sizeof status) &&
+                    strstr(status, "\nState:\tZ") != NULL &&
+                    number_after(status, "\nThreads:", 10) == 1;
+}
+
+/* Like process_is_gone, for a folder of /proc. */
+static bool is_folder_gone(const struct process *process)
+{
+    char byte = 0;
+    /* A thread loses its namespaces when it exits. This look takes no reference, so it needs no helper thread. */
+    if (readlinkat(process->pidfd, "ns/uts", &byte, 1) >= 0) {
+        return false;
+    }
+    if (faccessat(process->pidfd, "stat", F_OK, 0) != 0) {
+        return errno == ESRCH || errno == ENOENT;
+    }
+    return query_on_helper_thread(find_zombie, (struct query){.tid = process->tgid}, false) != 0;
+}
+
 bool process_is_gone(const struct process *process)
 {
     if (process->pidfd < 0) {
         return false;
+    }
+    if (!probe_has_pidfds()) {
+        return is_folder_gone(process);
     }
     struct pollfd poll_fd = {.fd = process->pidfd, .events = POLLIN};
     return poll(&poll_fd, 1, 0) == 1 && (poll_fd.revents & POLLIN) != 0;
@@ -585,9 +616,18 @@ bool process_is_gone(const struct process *process)
 bool process_has_ended(pid_t tgid)
 {
     struct process process = process_open(tgid);
-    bool ended = tgid != 0 && (process.tgid == 0 || process_is_gone(&process));
+    bool ended = tgid != 0 && (process_is_gone(&process) || (kill(tgid, 0) != 0 && errno == ESRCH));
     process_close(&process);
     return ended;
+}
+
+void process_kill(const struct process *process)
+{
+    if (syscall(SYS_pidfd_send_signal, process->pidfd, SIGKILL, NULL, 0) != 0 && errno != ESRCH &&
+        process->tgid != 0 && !process_is_gone(process)) {
+        (void)kill(process->tgid,
+                   SIGKILL); /* The filter of a container may forbid the first call. */
+    }
 }
 
 /* True if `parent` has only adopted the process, as init or a subreaper does. A child normally shares the session of
@@ -613,7 +653,7 @@ static pid_t relative_of(pid_t tgid, enum process_relative relative)
 struct process process_open_relative(pid_t tid, enum process_relative relative)
 {
     struct process process = {.tgid = 0, .pidfd = -1};
-    if (tid == 0 || (relative != PROCESS_ITSELF && !is_proc_ours())) {
+    if (tid == 0 || (relative != PROCESS_ITSELF && !probe_is_proc_ours())) {
         return process;
     }
     process = process_open(tid);

@@ -22,7 +22,7 @@
 /* A process that is watched for its exit. */
 struct process {
     pid_t tgid; /* 0 if unknown */
-    int pidfd;  /* readable after the exit; -1 if the exit cannot be detected */
+    int pidfd; /* -1 if the exit cannot be detected; if probe_has_pidfds, readable after the exit */
 };
 
 /* Returns the pid of the process that contains thread `tid`. Returns 0 if the thread has exited. Also returns 0 for
@@ -163,6 +163,9 @@ bool process_is_gone(const struct process *process);
 
 /* Like process_is_gone, but takes the pid of a process that is not watched. Returns false for pid 0. */
 bool process_has_ended(pid_t tgid);
+
+/* Sends SIGKILL to the process. */
+void process_kill(const struct process *process);
 
 /* The program that makes a change. The author appears in user.znode.writer and in the log of a history. */
 struct author {

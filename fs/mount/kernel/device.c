@@ -28,6 +28,7 @@
 
 #include "common/check.h"
 #include "common/logging.h"
+#include "fs/mount/base/probe.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/kernel/intercept.h"
 #include "fs/mount/kernel/latency.h"
@@ -114,9 +115,16 @@ static void note_init(struct device *device, const struct fuse_in_header *header
     device->mount->direct_maps = (device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP) != 0;
 }
 
-/* Reads the flags for clearing suid and sgid, which libfuse does not pass on. */
-static bool asks_to_kill_privilege(uint32_t opcode, const void *body, size_t len)
+/* Reads the flags for clearing suid and sgid, which libfuse does not pass on. Before Linux 5.13, SETXATTR has no such
+ * flag, and before 5.11 OPEN has none. Only root then keeps these bits. */
+static bool asks_to_kill_privilege(const struct device *device, size_t len)
 {
+    const uint32_t opcode = device->request->opcode;
+    const void *body = device->request + 1;
+    const bool is_root = device->request->uid == 0;
+    if (opcode == FUSE_SETXATTR && (device->init_flags & FUSE_SETXATTR_EXT) == 0) {
+        return !is_root;
+    }
     if (opcode == FUSE_WRITE && len >= sizeof(struct fuse_write_in)) {
         const struct fuse_write_in *in = body;
         return (in->write_flags & FUSE_WRITE_KILL_SUIDGID) != 0;
@@ -131,6 +139,9 @@ static bool asks_to_kill_privilege(uint32_t opcode, const void *body, size_t len
     }
     if (opcode == FUSE_OPEN && len >= sizeof(struct fuse_open_in)) {
         const struct fuse_open_in *in = body;
+        if ((device->init_flags & FUSE_HANDLE_KILLPRIV_V2) == 0) {
+            return (in->flags & O_TRUNC) != 0 && !is_root;
+        }
         return (in->open_flags & FUSE_OPEN_KILL_SUIDGID) != 0;
     }
     return false;
@@ -198,7 +209,7 @@ static void process_request(struct device *device, size_t len)
     } else if (header->opcode == OPCODE_STATX) {
         header->opcode = FUSE_GETATTR;
     }
-    device->kill_privilege = asks_to_kill_privilege(header->opcode, header + 1, body_len);
+    device->kill_privilege = asks_to_kill_privilege(device, body_len);
     device->mount->requests += header->opcode != FUSE_FORGET &&
                                header->opcode != FUSE_BATCH_FORGET &&
                                header->opcode != FUSE_INTERRUPT;
@@ -298,15 +309,19 @@ static void end_reading(struct device *device, int error)
     device_stop(device);
 }
 
-static void refuse_libfuse(struct device *device)
+/* Checks the outcome of the first request, which is INIT. */
+static enum err check_init(const struct device *device)
 {
-    device->polled = false;
-    CHECK(uv_poll_stop(&device->poll) == 0);
-    (void)buffer_printf(device->error,
-                        "libfuse %s did not accept the kernel's INIT in a way that quorumfs can "
-                        "see: install another version of libfuse",
-                        fuse_pkgversion());
-    device->users.failed(device->users.arg);
+    /* A mount that has not seen the reply would miss all other replies too. */
+    if (device->init == INIT_AWAITED) {
+        (void)buffer_printf(
+            device->error,
+            "libfuse %s did not accept the kernel's INIT in a way that quorumfs can "
+            "see: install another version of libfuse",
+            fuse_pkgversion());
+        return ERR_INVALID;
+    }
+    return probe_check_fuse(device->init_flags, device->error);
 }
 
 static void on_readable(uv_poll_t *poll, int status, int events)
@@ -328,9 +343,10 @@ static void on_readable(uv_poll_t *poll, int status, int events)
             return;
         }
         process_request(device, (size_t)got);
-        /* The first request is INIT. A mount that has not seen its reply would miss all other replies too. */
-        if (device->init == INIT_AWAITED) {
-            refuse_libfuse(device);
+        if (device->init != INIT_DONE && check_init(device) != ERR_OK) {
+            device->polled = false;
+            CHECK(uv_poll_stop(&device->poll) == 0);
+            device->users.failed(device->users.arg);
             return;
         }
         if (fuse_session_exited(device->session)) {
@@ -437,7 +453,7 @@ enum err device_resume(struct device *device)
 {
     drop_cached_names(device);
     /* ENODEV means that the filesystem was unmounted, which the poll will detect. */
-    if (!notify(device, DEVICE_NOTIFY_RESEND) && errno != ENODEV) {
+    if (device_can_resend(device) && !notify(device, DEVICE_NOTIFY_RESEND) && errno != ENODEV) {
         return ERR_IO;
     }
     device->init = INIT_DONE;
@@ -447,12 +463,18 @@ enum err device_resume(struct device *device)
 
 int device_descriptor(const struct device *device)
 {
-    return (device->init_flags2 & FUSE_2_HAS_RESEND) != 0 ? device->fd : -1;
+    return device->fd;
+}
+
+bool device_can_resend(const struct device *device)
+{
+    return (device->init_flags2 & FUSE_2_HAS_RESEND) != 0;
 }
 
 bool device_is_idle(const struct device *device)
 {
-    return opened_is_idle(&device->opened);
+    return opened_is_idle(&device->opened) &&
+           (device_can_resend(device) || latency_waiting(&device->latency) == 0);
 }
 
 /* Takes over the inherited connection, or mounts a new one. */

@@ -47,11 +47,15 @@ enum err device_open(struct mount *mount, const struct device_users *users, stru
  * ERR_IO. */
 enum err device_resume(struct device *device);
 
-/* Returns the descriptor to hand to the next process, or -1 if the kernel cannot resend requests (before Linux 6.9). */
+/* Returns the descriptor to hand to the next process. */
 int device_descriptor(const struct device *device);
 
+/* True if the kernel can send the next process the requests that this one has read but not answered (Linux 6.9). */
+bool device_can_resend(const struct device *device);
+
 /* True if a new mount process could safely take over now (opened_is_idle). The result is false while a request opens or
- * closes a file. It is also false while a request is in flight that would fail if executed twice. */
+ * closes a file. It is also false while a request is in flight that would fail if executed twice, or that
+ * the kernel cannot resend. */
 bool device_is_idle(const struct device *device);
 
 /* The device number of the mounted filesystem. */

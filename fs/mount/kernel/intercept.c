@@ -6,9 +6,9 @@
  */
 #include "fs/mount/kernel/intercept.h"
 
-#include <dlfcn.h>
-#include <pthread.h>
 #include <stdatomic.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "common/check.h"
 
@@ -17,14 +17,6 @@ static struct {
     ssize_t (*writer)(void *arg, const struct iovec *iov, int count);
     void *arg;
 } intercepted = {.fd = -1};
-
-static ssize_t (*next_writev)(int fd, const struct iovec *iov, int count);
-
-static void find_next_writev(void)
-{
-    *(void **)&next_writev = dlsym(RTLD_NEXT, "writev");
-    CHECK(next_writev != NULL);
-}
 
 void intercept_begin(int fd, ssize_t (*writer)(void *arg, const struct iovec *iov, int count),
                      void *arg)
@@ -42,10 +34,7 @@ void intercept_end(void)
 
 ssize_t intercept_bypass(int fd, const struct iovec *iov, int count)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-
-    (void)pthread_once(&once, find_next_writev);
-    return next_writev(fd, iov, count);
+    return syscall(SYS_writev, fd, iov, count);
 }
 
 // NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name): glibc's names are reserved

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Polls one pidfd per watched process. When a process exits, its watchers are called.
+ * Polls one pidfd per watched process, or looks at the process regularly if the kernel has no pidfds. When a process
+ * exits, its watchers are called.
  *
  * Invariant: the table is keyed by pid. It holds a process exactly until the mount learns of its exit. A new process
  * with the same pid gets a new table entry.
@@ -13,13 +14,20 @@
 
 #include "common/check.h"
 #include "common/table.h"
+#include "fs/mount/base/probe.h"
 #include "fs/mount/locks/release.h"
+
+#define LOOK_MS 100u /* without pidfds, an exit is noticed this late at most */
 
 struct watched {
     struct mount *mount;
     UT_hash_handle hh; /* by process.tgid */
     struct process process;
-    uv_poll_t poll; /* polls process.pidfd */
+    union {
+        uv_handle_t handle;
+        uv_poll_t poll;   /* polls process.pidfd */
+        uv_timer_t timer; /* without pidfds */
+    };
     struct watcher *watchers;
     bool ended; /* removed from the table and being closed */
 };
@@ -47,23 +55,46 @@ static void end(struct watched *watched)
         leave(watcher);
         watcher->ended(watcher);
     }
-    uv_close((uv_handle_t *)&watched->poll, on_closed);
+    uv_close(&watched->handle, on_closed);
 }
 
-static void on_ended(uv_poll_t *poll, int status, int events)
+static void end_if_gone(struct watched *watched)
 {
-    struct watched *watched = poll->data;
-    (void)status, (void)events;
     if (process_is_gone(&watched->process)) {
         end(watched);
     }
+}
+
+static void on_readable(uv_poll_t *poll, int status, int events)
+{
+    (void)status, (void)events;
+    end_if_gone(poll->data);
+}
+
+static void on_look(uv_timer_t *timer)
+{
+    end_if_gone(timer->data);
+}
+
+static bool start_watching(struct watched *watched, uv_loop_t *loop, int pidfd)
+{
+    if (!probe_has_pidfds()) {
+        CHECK(uv_timer_init(loop, &watched->timer) == 0);
+        CHECK(uv_timer_start(&watched->timer, on_look, LOOK_MS, LOOK_MS) == 0);
+        return true;
+    }
+    if (uv_poll_init(loop, &watched->poll, pidfd) != 0) {
+        return false;
+    }
+    CHECK(uv_poll_start(&watched->poll, UV_READABLE, on_readable) == 0);
+    return true;
 }
 
 /* Takes ownership of `process`, even on errors. */
 static enum err watched_new(struct mount *mount, struct process *process, struct watched **out)
 {
     struct watched *watched = calloc(1, sizeof *watched);
-    if (watched == NULL || uv_poll_init(mount->loop, &watched->poll, process->pidfd) != 0) {
+    if (watched == NULL || !start_watching(watched, mount->loop, process->pidfd)) {
         enum err err = watched == NULL ? ERR_MEMORY : ERR_LIMIT;
         free(watched);
         process_close(process);
@@ -71,13 +102,12 @@ static enum err watched_new(struct mount *mount, struct process *process, struct
     }
     watched->mount = mount;
     watched->process = *process;
-    watched->poll.data = watched;
+    watched->handle.data = watched;
     HASH_ADD(hh, mount->locks->watched, process.tgid, sizeof watched->process.tgid, watched);
     if (watched->hh.tbl == NULL) {
-        uv_close((uv_handle_t *)&watched->poll, on_closed);
+        uv_close(&watched->handle, on_closed);
         return ERR_MEMORY;
     }
-    CHECK(uv_poll_start(&watched->poll, UV_READABLE, on_ended) == 0);
     *out = watched;
     return ERR_OK;
 }

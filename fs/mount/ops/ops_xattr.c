@@ -377,6 +377,19 @@ static void change_virtual(struct task *task, const struct new_value *value)
     task_fail(task, ERR_PERM);
 }
 
+/* An old kernel does not check whether the caller is in the node's group (device_kills_privilege). */
+static bool kills_sgid(const struct task *task)
+{
+    if (!task->kills_privilege || task->req == NULL) {
+        return task->kills_privilege;
+    }
+    const struct fuse_ctx *context = fuse_req_ctx(task->req);
+    struct caller *caller = caller_read(task->mount, context->pid, context->uid, context->gid);
+    bool is_member = caller != NULL && caller_is_member(caller, task->inode->attr.gid);
+    caller_unref(caller);
+    return !is_member;
+}
+
 /* Sets a virtual or stored attribute. A NULL value removes the attribute, here and in the functions below. */
 static void change(struct task *task, const struct new_value *value, int flags)
 {
@@ -397,7 +410,7 @@ static void change(struct task *task, const struct new_value *value, int flags)
         .beyond_user = strncmp(xattr->name, XATTR_USER, strlen(XATTR_USER)) != 0);
     if (value != NULL) {
         request->op->xattr->value = wire_bytes(value->bytes, value->len);
-        request->op->xattr->kill_sgid = task->kills_privilege;
+        request->op->xattr->kill_sgid = kills_sgid(task);
     }
     task_call(task, request, value != NULL ? changed : removed);
 }

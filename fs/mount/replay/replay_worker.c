@@ -7,13 +7,11 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/socket.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "common/check.h"
@@ -145,7 +143,7 @@ static void worker_abandon(struct worker *worker)
         /* After this failure the operation gets only one more try. */
         worker->op->failures = REPLAY_TRIES - 2;
     }
-    (void)syscall(SYS_pidfd_send_signal, worker->process.pidfd, SIGKILL, NULL, 0);
+    process_kill(&worker->process);
     worker_end(worker);
 }
 

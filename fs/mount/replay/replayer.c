@@ -9,11 +9,8 @@
  */
 #include "fs/mount/replay/replayer.h"
 
-#include "common/disk.h"
-#include "fs/mount/base/timer.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
@@ -22,9 +19,13 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
+
+#include "common/disk.h"
+#include "fs/mount/base/process.h"
+#include "fs/mount/base/timer.h"
+#include "fs/mount/replay/beneath.h"
 
 #define CONTROL_FD 3 /* the socket to the daemon, in the zygote and in each worker */
 
@@ -76,14 +77,6 @@ int replayer_receive(int socket)
 
 /* ---- worker ---- */
 
-static int open_beneath(int dir, const char *path, int flags)
-{
-    const struct open_how how = {.flags = (uint64_t)(unsigned)(flags | O_CLOEXEC),
-                                 .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS |
-                                            RESOLVE_NO_XDEV | RESOLVE_NO_MAGICLINKS};
-    return (int)syscall(SYS_openat2, dir, path, &how, sizeof how);
-}
-
 /* Returns `fd` if its file is on this device and has this nodeid. Otherwise closes `fd` and returns -1. A nodeid of 0
  * matches any file. */
 static int checked(int fd, dev_t device, uint64_t nodeid)
@@ -113,7 +106,7 @@ static int open_root(const char *mountpoint, const struct replay_order *order, b
 static int open_place(int root, const struct replay_order *order, const struct replay_place *place)
 {
     const char *path = place->path[0] == '\0' ? "." : place->path;
-    return checked(open_beneath(root, path, O_PATH | O_DIRECTORY), order->device, place->nodeid);
+    return checked(beneath_open(root, path, O_PATH | O_DIRECTORY), order->device, place->nodeid);
 }
 
 /* Sets the times of the node itself, whatever its type. Setting both times raises ATTRIB. Setting only mtime raises
@@ -124,9 +117,9 @@ static int touch(int dir, const struct replay_order *order, bool both)
     if (both) {
         times[0] = timespec_of(order->what.atime_ns);
     }
-    int fd = checked(open_beneath(dir, order->at.name, O_PATH | O_NOFOLLOW), order->device,
+    int fd = checked(beneath_open(dir, order->at.name, O_PATH | O_NOFOLLOW), order->device,
                      order->what.nodeid);
-    return fd < 0 ? -1 : disk_close(fd, utimensat(fd, "", times, AT_EMPTY_PATH));
+    return fd < 0 ? -1 : disk_close(fd, beneath_set_times(fd, times));
 }
 
 /* Raises MODIFY. Uses fallocate(2), because the reply to FALLOCATE carries no file size. A size in the reply could be
@@ -143,7 +136,7 @@ static int do_write(int dir, const struct replay_order *order)
     enum replay_kind kind = order->what.kind;
     int fd = order->is_running
                  ? -1
-                 : checked(open_beneath(dir, order->at.name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK),
+                 : checked(beneath_open(dir, order->at.name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK),
                            order->device, order->what.nodeid);
     if (fd < 0) {
         return touch(dir, order, kind != REPLAY_WRITE /* both */);
@@ -259,7 +252,7 @@ static _Noreturn void worker_run(const char *mountpoint)
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     (void)prctl(PR_SET_NAME, "quorumfs-replay");
     (void)umask(0);
-    int self = (int)syscall(SYS_pidfd_open, getpid(), 0);
+    int self = process_open(getpid()).pidfd;
     if (self < 0 || !replayer_send(CONTROL_FD, self)) {
         _exit(1);
     }
@@ -321,7 +314,7 @@ int replayer_start(const char *mountpoint, bool map_root)
         if (ends[1] != CONTROL_FD) {
             (void)dup2(ends[1], CONTROL_FD);
         }
-        (void)close_range(CONTROL_FD + 1, ~0u, 0);
+        closefrom(CONTROL_FD + 1);
         (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
         (void)prctl(PR_SET_NAME, "quorumfs-zygote");
         if (getppid() != daemon || chdir("/") != 0 || (map_root && !become_mapped_root())) {

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Talks to systemd and its journal. These small protocols are stable, and libsystemd cannot be linked statically. Without
+ * systemd, every function does nothing.
+ */
+#pragma once
+
+#include <stdint.h>
+
+/* Sends a state such as "READY=1" to the service manager, as sd_notify(3) does. A long state is cut. */
+void systemd_notify(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Returns the time within which this process must send "WATCHDOG=1", or 0 if it need not. */
+uint64_t systemd_watchdog_us(void);
+
+/* Returns a descriptor whose lines go to the journal under this name, or -1. The caller closes it. */
+int systemd_open_journal(const char *name);
