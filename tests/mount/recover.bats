@@ -83,7 +83,7 @@ PYTHON
     run ! grep event=mount_again "$T/c.log"
     kill_server c
     wait_for 10 grep -qx text "$T/c/f"
-    fails_with "not connected" stat -L /dev/fd/7
+    fails_with "not connected" cat /dev/fd/7
     exec 7<&-
 }
 
