@@ -50,6 +50,7 @@
 #define GROUPS_OLD_MAX   64u   /* the same below FEATURE_CALLERS */
 #define PATCH_RANGES_MAX 4096u /* ranges in one write command */
 #define MULTI_PARTS_MAX  4096u /* changes in one transaction */
+#define SEEN_MAX         96u   /* conditions of one change; a mount with more uses a barrier */
 /* Changes in one transaction of a ZooKeeper client or of quorumctl. No request of ZK_PACKET_BYTES_MAX can hold more. */
 #define MULTI_PARTS_LIMIT 65536u
 /* Maximum size of the rows that one transaction writes. All these rows are held in memory. */

@@ -176,7 +176,8 @@ enum err command_change(struct replica *replica, struct client *client, const st
     Wire__Command *command =
         WIRE(Command, command, .session = client->session, .epoch = client->epoch,
              .sequence = change->sequence, .answered_below = change->answered_below,
-             .identity = &identity, .op = change->op);
+             .identity = &identity, .op = change->op, .seen = change->seen,
+             .n_seen = change->seen_count);
     enum err err = change->is_checked ? ERR_OK : check(replica, change->op, &proposal.weight);
     if (err == ERR_OK) {
         return propose(replica, &proposal, command);

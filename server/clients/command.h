@@ -51,6 +51,8 @@ enum err session_begin(struct replica *replica, struct client *client,
 struct change {
     Wire__Op *op;
     const Wire__Identity *identity;
+    Wire__Seen **seen; /* the conditions of `op` */
+    size_t seen_count;
     uint64_t sequence;       /* number within the epoch, from 1 */
     uint64_t answered_below; /* the client has the replies to all lower sequence numbers */
     uint64_t call;           /* identifies the request in the reply */

@@ -175,6 +175,8 @@ static enum err take_change(struct replica *replica, struct client *client,
     const struct change change = {
         .op = &complete.op,
         .identity = &identity,
+        .seen = request->seen,
+        .seen_count = request->n_seen,
         .sequence = request->sequence,
         .answered_below = request->answered_below,
         .call = request->call,

@@ -3,7 +3,7 @@
  * Applies one committed entry, producing rows, a result and a list of changes.
  *
  * The order of checks (docs/internals/consensus.md, "Exactly once"): the session exists, the epoch is current, the
- * command was not applied before, then the operation itself.
+ * command was not applied before, its conditions hold, then the operation itself.
  *
  * Invariants:
  *   1. Entries are applied in order, without gaps.
@@ -17,6 +17,7 @@
 #include "server/tree/ops/history.h"
 #include "server/tree/ops/multi.h"
 #include "server/tree/ops/operation.h"
+#include "server/tree/ops/seen.h"
 #include "server/tree/update/event.h"
 
 /* True if all numbers, lengths and addresses in the command are within bounds. The operations rely on these bounds. A
@@ -25,6 +26,7 @@
 static bool command_is_valid(const Wire__Command *command, uint32_t level)
 {
     if (command->op == NULL || !operation_is_valid(message_of_op(command->op)) ||
+        !seen_is_valid(command) ||
         (command->op->body_case == WIRE__OP__BODY_MULTI &&
          !multi_is_of_level(command->op->multi, level))) {
         return false;
@@ -113,7 +115,12 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
         tree_answer_replay(apply, &saved);
         return saved.err;
     }
-    out->err = decoded == ERR_OK ? operation_do(apply, message_of_op(command->op)) : decoded;
+    err = decoded;
+    /* An operation that needs several turns has passed its conditions in the first. */
+    if (err == ERR_OK && !tree_waits(apply->tree)) {
+        err = seen_check(apply, command);
+    }
+    out->err = err == ERR_OK ? operation_do(apply, message_of_op(command->op)) : err;
     if (tree_waits(apply->tree)) {
         return ERR_OK;
     }

@@ -43,6 +43,7 @@ enum node_lifetime { /* the numbers of wire.proto's Lifetime */
     LIFE_PROCESS = 3,
     LIFE_PARENT = 4,
     LIFE_GROUP = 5,
+    LIFE_JOB = 6,
 };
 
 /* Everything about a node except its data: the fields of wire.proto's Attr, and some more. */

@@ -237,7 +237,8 @@ static enum err cancel(struct apply *apply, struct lock_set set, uint64_t ticket
     return ERR_CANCELED;
 }
 
-/* An untrusted client needs read permission on the node. */
+/* An untrusted client needs read permission on the node. A removed node has no permissions left, and the programs that
+ * still have it open must be able to lock it. */
 static enum err check_access(struct apply *apply, uint64_t ino)
 {
     struct tree *tree = apply->tree;
@@ -247,6 +248,9 @@ static enum err check_access(struct apply *apply, uint64_t ino)
         return ino < tree->next_ino ? ERR_OK : ERR_STALE;
     }
     enum err err = place_find(tree, &(struct tree_address){.ino = ino}, &apply->who, at);
+    if (err == ERR_STALE && ino < tree->next_ino && tree->feature_level >= FEATURE_PATH_CHECKS) {
+        return ERR_OK;
+    }
     return err != ERR_OK ? err : access_check(tree, &at->node->attr, &apply->who, ACCESS_READ);
 }
 

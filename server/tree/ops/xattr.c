@@ -41,6 +41,8 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
     }
     if (effect.sets_mode) {
         set_mode_from_acl(apply, &at->node->attr, effect.permissions, op->kill_sgid);
+    } else if (effect.is_acl && op->remove && tree->feature_level >= FEATURE_PATH_CHECKS) {
+        attr_note_rights(tree, &at->node->attr, 0); /* Seen.aversion must show the removal. */
     }
     size_t first_change = tree->output.change_count;
     at->node->attr.ctime_ns = apply->now_ns;

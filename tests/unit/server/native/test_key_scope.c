@@ -367,3 +367,15 @@ TEST_F(a_read_of_the_past_reveals_nothing_of_a_node_that_is_outside_now)
     assert_ok(BOUND_ASK(REQUEST_XATTRS(then)));
     assert_null(bound.conn->answer->quota);
 }
+
+TEST_F(a_condition_reveals_nothing_outside)
+{
+    Wire__Seen *seen = WIRE(Seen, seen, .at = AT_INO(bound.ino[IN_FILE]));
+    Wire__Request *request = REQUEST_SETATTR(AT("/in"));
+
+    request->seen = &seen;
+    request->n_seen = 1;
+    assert_ok(BOUND_ASK(request));
+    seen->at->ino = bound.ino[OUT_FILE];
+    assert_int_equal(BOUND_ASK(request), ERR_SUPERSEDED);
+}

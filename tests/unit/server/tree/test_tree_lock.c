@@ -267,6 +267,16 @@ TEST_F(an_untrusted_client_locks_only_nodes_that_it_may_read)
     assert_err(lock_with(LOCK_RANGE, LOCK_READ, .ino = 1000000), ERR_STALE);
 }
 
+TEST_F(an_untrusted_client_locks_a_removed_file)
+{
+    make_with("/file", NODE_FILE, .mode = 0644);
+    uint64_t ino = attr_of("/file").ino;
+    assert_ok(remove_file("/file"));
+    become_user(1000);
+    assert_ok(lock_with(LOCK_RANGE, LOCK_WRITE, .ino = ino));
+    assert_err(lock_with(LOCK_RANGE, LOCK_WRITE, .ino = ino + 1), ERR_STALE);
+}
+
 TEST_F(malformed_locks_are_refused)
 {
     assert_err(lock_with(/* space */ 0, LOCK_NONE), ERR_MALFORMED);
