@@ -38,6 +38,18 @@ static size_t utf8_len(const uint8_t *bytes, size_t len)
     return 0;
 }
 
+/* True if the character changes the direction of the text after it: U+061C, U+200E, U+200F, U+202A to U+202E, and U+2066
+ * to U+2069 (Bidi_Control in Unicode). */
+static bool changes_direction(const uint8_t *at, size_t len)
+{
+    if (len == 2) {
+        return at[0] == 0xD8 && at[1] == 0x9C;
+    }
+    uint32_t point = len == 3 ? (at[0] & 0x0Fu) << 12 | (at[1] & 0x3Fu) << 6 | (at[2] & 0x3Fu) : 0;
+    return point == 0x200E || point == 0x200F || (point >= 0x202A && point <= 0x202E) ||
+           (point >= 0x2066 && point <= 0x2069);
+}
+
 enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too)
 {
     const uint8_t *at = bytes;
@@ -46,7 +58,8 @@ enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool bla
     while (len > 0 && err == ERR_OK) {
         size_t step = utf8_len(at, len);
         bool is_control = at[0] < 0x20 || at[0] == 0x7F || at[0] == '\\' ||
-                          (step == 2 && at[0] == 0xC2 && at[1] < 0xA0);
+                          (step == 2 && at[0] == 0xC2 && at[1] < 0xA0) ||
+                          changes_direction(at, step);
         if (step == 0 || is_control || (blanks_too && at[0] == ' ')) {
             err = buffer_printf(out, "\\x%02x", at[0]);
             step = 1;

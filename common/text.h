@@ -11,8 +11,9 @@
 #include "common/buffer.h"
 #include "common/err.h"
 
-/* Appends the bytes to `out`. Escapes invalid UTF-8, control characters and backslashes as \xNN. If `blanks_too` is
- * set, blanks are escaped too, so that the text is one word. Can fail with ERR_MEMORY. */
+/* Appends the bytes to `out`. Escapes invalid UTF-8, control characters, characters that change the direction of
+ * text, and backslashes as \xNN. If `blanks_too` is set, blanks are escaped too, so that the text is one word.
+ * Can fail with ERR_MEMORY. */
 enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too);
 
 /* Appends the text to `out`, and decodes the escapes \xNN, \n and \\. Fails with ERR_INVALID at any other escape. The

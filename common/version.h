@@ -69,6 +69,7 @@ extern const char version_text[];
 /* A host reports the health of its service. */
 #define FEATURE_HEALTH      16u
 #define FEATURE_STAGES      16u /* a pin releases a share of the hosts */
+#define FEATURE_SAME_KEYS   16u /* adding a key can be repeated */
 #define FEATURE_SCRUBS      16u /* replicas verify and compare their rows, and report damage */
 #define FEATURE_TAKE_OVER   16u /* a restored ensemble names the one that it replaces */
 #define FEATURE_PATH_CHECKS 16u /* a change carries its path as a condition */

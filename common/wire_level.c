@@ -64,6 +64,7 @@ static const struct row rows[] = {
     {&wire__log_read__descriptor, 1, 4, FEATURE_HISTORY, NEEDED},
     {&wire__rollout_read__descriptor, 1, 6, FEATURE_HISTORY, NEEDED},
     {&wire__rollout_read__descriptor, 7, 7, FEATURE_ROLLOUTS, HINT},
+    {&wire__rollout_read__descriptor, 8, 8, FEATURE_STAGES, HINT},
 
     /* log entries, and the operations in them */
     {&wire__command__descriptor, 1, 6, FEATURE_BASE, NEEDED},
@@ -168,8 +169,12 @@ static const struct row rows[] = {
     {&wire__expire_op__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
     {&wire__report_op__descriptor, 1, 7, FEATURE_HISTORY, NEEDED},
     {&wire__report_op__descriptor, 8, 10, FEATURE_ROLLOUTS, HINT},
+    {&wire__report_op__descriptor, 11, 12, FEATURE_HEALTH, HINT},
+    {&wire__service_health__descriptor, 0, 2, FEATURE_HEALTH, NEEDED},
     {&wire__rollout_op__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
     {&wire__rollout_op__descriptor, 3, 6, FEATURE_DEPLOYS, NEEDED},
+    {&wire__rollout_op__descriptor, 7, 7, FEATURE_STAGES, NEEDED},
+    {&wire__stage__descriptor, 1, 7, FEATURE_STAGES, NEEDED},
 
     /* sessions and the ensemble */
     {&wire__session_open_op__descriptor, 1, 3, FEATURE_BASE, NEEDED},
@@ -182,6 +187,7 @@ static const struct row rows[] = {
     {&wire__session_attach_op__descriptor, 22, 22, FEATURE_CLIENTS, NEEDED},
     {&wire__client_name__descriptor, 1, 2, FEATURE_CLIENTS, NEEDED},
     {&wire__session_close_op__descriptor, 1, 2, FEATURE_BASE, NEEDED},
+    {&wire__session_close_op__descriptor, 3, 3, FEATURE_HEALTH, HINT},
     {&wire__cancel_op__descriptor, 1, 1, FEATURE_BASE, NEEDED},
     {&wire__feature_level_op__descriptor, 1, 1, FEATURE_BASE, NEEDED},
     {&wire__zxid_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
@@ -189,6 +195,7 @@ static const struct row rows[] = {
     {&wire__config_op__descriptor, 2, 2, FEATURE_RECONFIGS, NEEDED},
     {&wire__key_op__descriptor, 1, 7, FEATURE_KEYS, NEEDED},
     {&wire__key_op__descriptor, 8, 9, FEATURE_NEW_SECRETS, NEEDED},
+    {&wire__key_op__descriptor, 10, 10, FEATURE_SAME_KEYS, HINT},
 };
 
 static const struct row *find(const void *type, uint32_t number)

@@ -255,8 +255,11 @@ enum err session_begin(struct replica *replica, struct client *client,
 
 static enum err propose_end(struct replica *replica, struct proposal *proposal)
 {
+    /* Without a call, the session ends because its client has gone. */
+    bool by_client = proposal->key.kind == PROPOSAL_CLOSE && proposal->call != 0 &&
+                     tree_feature_level(replica->tree) >= FEATURE_HEALTH;
     Wire__SessionCloseOp *close = WIRE(SessionCloseOp, session_close_op, .session = proposal->key.a,
-                                       .epoch = proposal->key.b);
+                                       .epoch = proposal->key.b, .by_client = by_client);
 
     return propose(replica, proposal,
                    WIRE(Command, command, .op = WIRE_OP(SESSION_CLOSE, .session_close = close)));

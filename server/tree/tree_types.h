@@ -213,6 +213,13 @@ struct tree_quota_excess {
     int64_t wanted;
 };
 
+/* Which hosts the change of a pin concerns. */
+enum pin_change {
+    PIN_CHANGED, /* all hosts */
+    PIN_BEGUN,   /* a deploy has pinned the present state, so the pinned hosts have nothing to do */
+    PIN_WIDENED, /* a stage concerns only the hosts that it admits */
+};
+
 /* The outcome of one command. */
 struct tree_result {
     enum err err;
@@ -262,10 +269,11 @@ struct tree_result {
      * `zxid` is the request's ticket. */
     bool queued;
     struct node_name pin_path; /* the path whose pin a rollout has changed, or empty */
-    size_t expired_rows;       /* number of rows that histories dropped, as a measure of work */
-    size_t written_bytes;      /* size of the rows that the entry's last turn wrote, likewise */
-    size_t command_bytes;      /* size of the entry */
-    uint64_t row_bytes;        /* size of the rows that all its turns wrote */
+    enum pin_change pin_change;
+    size_t expired_rows;  /* number of rows that histories dropped, as a measure of work */
+    size_t written_bytes; /* size of the rows that the entry's last turn wrote, likewise */
+    size_t command_bytes; /* size of the entry */
+    uint64_t row_bytes;   /* size of the rows that all its turns wrote */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };

@@ -21,6 +21,7 @@ enum ctl_exit {
     CTL_USAGE = 2,
     CTL_REFUSED = 3,    /* rollout: a host has refused the change */
     CTL_INCOMPLETE = 4, /* rollout: too few hosts have the change */
+    CTL_PARTIAL = 5,    /* deploy: the change is kept, although some hosts lack it */
     /* Exit codes of the commands that run a program. These commands otherwise exit with the program's own exit code. */
     CTL_NOT_ACQUIRED = 122, /* the lock was not acquired in time */
     CTL_LOST = 123,         /* the lock was lost, and the program was terminated */
@@ -33,7 +34,7 @@ enum ctl_exit {
 
 #define CTL_OPTIONS_MAX   32u
 #define CTL_ARGUMENTS_MAX INT_MAX /* arguments of a program; the kernel's limit is lower */
-#define CTL_LIST_MAX      64u     /* limit on the values of a repeatable option */
+#define CTL_LIST_MAX      64u     /* limit on the values of the repeatable options */
 #define CTL_LINKS_MAX     40u     /* symbolic links in one path, as in the kernel */
 #define CTL_SIGNALS       3u
 #define SECOND_MS         1000u
@@ -68,8 +69,9 @@ struct ctl {
     uint32_t timeout_ms;
     bool given[128];        /* whether each option was given, indexed by its letter */
     const char *value[128]; /* the last value of each option */
-    /* all values of the repeatable option (command->many), NULL-terminated */
+    /* all values of the repeatable options (command->many), NULL-terminated */
     const char *list[CTL_LIST_MAX + 1];
+    char list_letters[CTL_LIST_MAX]; /* the option of each value */
     size_t list_count;
     bool dashes;       /* the remaining arguments came after "--" */
     const char *mount; /* the value of --mount */
@@ -117,7 +119,8 @@ struct command {
     const char *summary;   /* one line for the list of commands */
     const char *help;      /* a description, then the options; 80 columns */
     struct ctl_option options[CTL_OPTIONS_MAX];
-    char many; /* the option that may be given more than once: all its values are in `list` */
+    char many
+        [4]; /* the options that may be given more than once, and a 0; their values are in `list` */
     int arguments_min;
     int arguments_max;
     bool follows_link;    /* a symbolic link at the end of the path stands for its target */
@@ -160,6 +163,9 @@ bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, u
  * without a unit counts in steps of unit_ms. */
 bool ctl_duration(const struct ctl *ctl, const char *text, uint64_t unit_ms, uint64_t min_ms,
                   uint64_t max_ms, uint64_t *out_ms);
+
+/* Sets `out` to all values of a repeatable option, and a NULL. Returns their number. */
+size_t ctl_values(const struct ctl *ctl, int option, const char *out[static CTL_LIST_MAX + 1]);
 
 /* Parses -v VERSION into the fields of an operation. On failure, prints an error and returns false; the caller then
  * exits with CTL_USAGE. */
