@@ -152,7 +152,7 @@ static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
     CHECK(ctl->command != NULL);
     ctl->given[letter] = true;
     ctl->value[letter] = optarg;
-    if (letter != ctl->command->many) {
+    if (strchr(ctl->command->many, letter) == NULL) {
         return CTL_OK;
     }
     if (ctl->list_count == CTL_LIST_MAX) {
@@ -160,6 +160,7 @@ static enum ctl_exit take_command_option(struct ctl *ctl, int letter)
                    ? ctl_usage(ctl, "-%c is given more than %u times", letter, CTL_LIST_MAX)
                    : ctl_usage(ctl, "an option is given more than %u times", CTL_LIST_MAX);
     }
+    ctl->list_letters[ctl->list_count] = (char)letter;
     ctl->list[ctl->list_count++] = optarg;
     return CTL_OK;
 }

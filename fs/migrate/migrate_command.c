@@ -199,7 +199,7 @@ const struct command command_import = {
                 {OPTION_ZXID, "zxid", true},
                 {OPTION_FILES, "files", true},
                 {OPTION_LOGS, "logs", true}},
-    .many = 'a',
+    .many = {'a'},
     .arguments_max = 2,
     .run = run_import,
 };
@@ -223,7 +223,7 @@ const struct command command_export = {
                 {'m', "merge", false},
                 {'n', "dry-run", false},
                 {OPTION_FILES, "files", true}},
-    .many = 'a',
+    .many = {'a'},
     .arguments_max = 2,
     .run = run_export,
 };

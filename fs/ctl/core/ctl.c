@@ -138,6 +138,19 @@ bool ctl_duration(const struct ctl *ctl, const char *text, uint64_t unit_ms, uin
     return false;
 }
 
+size_t ctl_values(const struct ctl *ctl, int option, const char *out[static CTL_LIST_MAX + 1])
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < ctl->list_count; i++) {
+        if (ctl->list_letters[i] == option) {
+            out[count++] = ctl->list[i];
+        }
+    }
+    out[count] = NULL;
+    return count;
+}
+
 bool ctl_version(const struct ctl *ctl, protobuf_c_boolean *out_given, uint32_t *out_version)
 {
     uint64_t version = 0;

@@ -82,7 +82,7 @@ const struct command command_put = {
                 {NO_OWNERS, "no-owners", false},
                 {'n', "dry-run", false},
                 {'f', "force", false}},
-    .many = EXCLUDE,
+    .many = {EXCLUDE},
     .arguments_min = 2,
     .arguments_max = 2,
     .run = run,

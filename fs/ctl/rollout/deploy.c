@@ -495,7 +495,7 @@ const struct command command_deploy = {
                 {'m', "message", true},
                 {'n', "dry-run", false},
                 {NO_HOSTS, "no-hosts", false}},
-    .many = EXCLUDE,
+    .many = {EXCLUDE},
     .arguments_min = 2,
     .arguments_max = 2,
     .follows_link = true,

@@ -174,7 +174,7 @@ const struct command command_run = {
             "program (128+N: signal N), 125 quorumctl failed, 126 the program cannot be run,\n"
             "127 there is no such program.\n",
     .options = {{'r', "register", true}, {KEEPER_TIMEOUT, "session-timeout", true}},
-    .many = 'r',
+    .many = {'r'},
     .arguments_max = CTL_ARGUMENTS_MAX,
     .failed = CTL_BROKEN,
     .run = run,
