@@ -48,7 +48,8 @@ void notify_begin(struct replica *replica, uint64_t index, const struct tree_res
         }
     }
     if (result->pin_path.len != 0) {
-        recent_changes_add_pin(replica->recent_changes, index, result->pin_path);
+        recent_changes_add_pin(replica->recent_changes, index, result->pin_path,
+                               result->pin_change);
     }
     zk_events_begin(replica, result);
 }

@@ -104,6 +104,9 @@ static void send_watch(struct client *client, struct client_watch *watch)
         .missed = watch->options.missed, .former_session = watch->options.former_session,
         .has_since = watch->has_position, .since_zxid = watch->zxid, .since_skip = watch->skip);
 
+    if (watch->options.host != NULL && client->replica.level >= FEATURE_STAGES) {
+        request->host = wire_text(watch->options.host);
+    }
     link_send(client->link, TO_REPLICA(WATCH, watch, request));
     watch->state = WATCH_SENT;
 }

@@ -22,6 +22,8 @@ struct client_watch_options {
     bool recursive;
     /* If true, the watch also reports when a pin of the path changes. Such a change has `rollout` set. */
     bool rollouts;
+    /* With `rollouts`: the name under which the owner obeys pins (Watch.host), or NULL. Must outlive the watch. */
+    const char *host;
     /* If true, the watch delivers the changes that the client's promises cover, each with its event (Watch.missed). */
     bool missed;
     uint64_t former_session; /* Watch.former_session */

@@ -377,6 +377,7 @@ static enum err add_one(const struct entry *entry, size_t number)
         .had_data = change->had_data || tree_change_is_count(change),
         .parent_was_file = change->parent_attr.was_file,
         .to_parent_was_file = change->to_parent_attr.was_file,
+        .is_logged = change->is_logged,
         .truncated = truncated,
     };
     memcpy(record->bytes, path->data, path->len);
@@ -404,7 +405,8 @@ void recent_changes_add(struct recent_changes *recent, struct tree *tree,
     }
 }
 
-void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path)
+void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path,
+                            enum pin_change change)
 {
     struct change_record *record = malloc(sizeof *record + path.len);
 
@@ -416,6 +418,7 @@ void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct
                                      .number = 1,
                                      .kind = CHANGE_ATTR,
                                      .path_len = (uint16_t)path.len,
+                                     .pin_change = change & 3u,
                                      .is_pin = true};
     memcpy(record->bytes, path.bytes, path.len);
     put(recent, record);

@@ -57,9 +57,11 @@ struct change_record {
     bool had_data : 1;
     bool parent_was_file : 1;
     bool to_parent_was_file : 1;
-    bool is_pin;     /* the path was pinned or unpinned; no node has changed */
-    bool truncated;  /* a path was longer than PATH_BYTES_MAX and was truncated */
-    uint8_t bytes[]; /* path, then to_path */
+    bool is_logged : 1;
+    unsigned pin_change : 2; /* enum pin_change */
+    bool is_pin;             /* the path was pinned or unpinned; no node has changed */
+    bool truncated;          /* a path was longer than PATH_BYTES_MAX and was truncated */
+    uint8_t bytes[];         /* path, then to_path */
 };
 
 struct recent_changes;
@@ -74,7 +76,8 @@ void recent_changes_add(struct recent_changes *recent, struct tree *tree,
                         const struct tree_change *changes, size_t count, size_t at, uint64_t maker);
 
 /* Adds a record for a log entry that has pinned or unpinned `path`. */
-void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path);
+void recent_changes_add_pin(struct recent_changes *recent, uint64_t zxid, struct node_name path,
+                            enum pin_change change);
 
 /* Returns the record of the change that was just added. Returns NULL if the list is empty. That happens if memory ran
  * out while the current log entry was being recorded. */

@@ -9,12 +9,14 @@
  * read requests and a report. If thousands of hosts did that at once, all other clients would have to wait. So these
  * streams are "paced": they share a rate limit.
  *
+ * A stream with Watch.host leaves out what a pin keeps from that host. So a stage wakes only its own hosts.
+ *
  * A mount uses a stream with Watch.missed to get the events that it has missed during a break. Such a stream selects
  * changes as event.c does, by the client's promises.
  *
  * Invariants:
  *   1. All changes that match a stream and come before its position (feed->at) have been reported, either as changes or
- *      as a gap.
+ *      as a gap. A change that a pin has kept from the host is reported by the later change of that pin.
  *   2. A message with changes or a gap is sent only if a WatchMore arrived since the last such message.
  *   3. native_of(client)->feeds holds the client's feed_count streams, at most WATCHES_PER_CONNECTION_MAX.
  */
@@ -27,6 +29,7 @@
 #include "server/clients/recent_changes.h"
 #include "server/native/feed.h"
 #include "server/native/read.h"
+#include "server/tree/rollout/rollout.h"
 
 #define BATCH_MAX       1024u  /* changes per message */
 #define CHANGE_OVERHEAD 48u    /* approximate size of a Change without its paths */
@@ -35,6 +38,7 @@
 #define TURN_WORK_MAX   50000u /* work budget per turn; scanning one record costs 1 */
 #define WORK_BYTES      64u    /* one unit of work is charged per this many bytes sent */
 #define WORK_RIGHTS     32u    /* cost of a permission check */
+#define WORK_PINS       256u   /* cost of finding the pins of a host */
 
 /* The rate limit of paced streams, in credits. Sending a message costs MESSAGE_CREDIT, and visiting a stream that has
  * nothing to send costs 1. */
@@ -59,6 +63,9 @@ struct feed {
     struct change_position at;
     uint64_t sent_zxid;
     uint64_t sent_ms;
+    /* The host has heard of a change of a pin while no pin held it back. No stage concerns it until the next pin. */
+    bool is_released;
+    struct node_name host; /* Watch.host; stored after `path` */
     size_t path_len;
     /* The watched path. The root is stored as "". So every descendant's path begins with `path` and a slash. */
     uint8_t path[];
@@ -81,6 +88,8 @@ struct feeds {
     struct event_room event[WATCH_BYTES_MAX / EVENT_OVERHEAD];
     size_t change_count;
     size_t bytes;
+    bool knows_pin;
+    uint64_t pinned_zxid; /* if knows_pin: the state at which the stream's host must stay, or 0 */
 };
 
 struct feeds *feeds_new(void)
@@ -158,7 +167,9 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
         return ERR_LIMIT;
     }
     size_t len = watch->path.len > 1 ? watch->path.len : 0;
-    struct feed *feed = calloc(1, sizeof *feed + len);
+    size_t host_len =
+        watch->rollouts && watch->host.len <= HOST_NAME_BYTES_MAX ? watch->host.len : 0;
+    struct feed *feed = calloc(1, sizeof *feed + len + host_len);
     if (feed == NULL) {
         return ERR_MEMORY;
     }
@@ -173,6 +184,10 @@ static enum err feed_new(struct replica *replica, struct client *client, const W
                                 : (struct change_position){replica->applied_index, 0};
     feed->path_len = len;
     memcpy(feed->path, path, len);
+    if (host_len != 0) {
+        memcpy(feed->path + len, watch->host.data, host_len);
+        feed->host = (struct node_name){.len = host_len, .bytes = feed->path + len};
+    }
     TAILQ_INSERT_HEAD(list_of(replica->feeds, feed), feed, link);
     LIST_INSERT_HEAD(&native_of(client)->feeds, feed, in_client);
     ++*(feed->rollouts ? &replica->feeds->paced_count : &replica->feeds->count);
@@ -358,22 +373,57 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     feeds->change_count -= is_match ? 0 : 1;
 }
 
+static ProtobufCBinaryData path_of(const struct feed *feed)
+{
+    return feed->path_len != 0 ? wire_bytes(feed->path, feed->path_len) : wire_bytes("/", 1);
+}
+
+/* Returns the state at which a pin keeps the stream's host now, or 0. */
+static uint64_t pinned_zxid(struct replica *replica, const struct feed *feed)
+{
+    struct feeds *feeds = replica->feeds;
+
+    if (!feeds->knows_pin && feed->host.len != 0) {
+        ProtobufCBinaryData path = path_of(feed);
+        feeds->knows_pin = true;
+        feeds->pinned_zxid = tree_rollout_allowed_zxid(
+            replica->tree, (struct node_name){.len = path.len, .bytes = path.data}, feed->host);
+        spend(feeds, WORK_PINS);
+    }
+    return feed->host.len != 0 ? feeds->pinned_zxid : 0;
+}
+
+/* True if the host must stay at a state from before this entry, or at the state that this entry has pinned. */
+static bool is_kept_from(struct replica *replica, const struct feed *feed, uint64_t zxid)
+{
+    uint64_t pinned = pinned_zxid(replica, feed);
+
+    return pinned != 0 && pinned <= zxid;
+}
+
 /* Adds a record about a pin to the message. Does nothing unless the stream is for rollouts, and the pinned path is the
  * stream's path, an ancestor or a descendant. The message carries the stream's own path, because the pinned path might
  * be hidden from the client. */
-static void batch_add_pin(struct feeds *feeds, const struct feed *feed,
+static void batch_add_pin(struct replica *replica, struct feed *feed,
                           const struct change_record *record)
 {
+    struct feeds *feeds = replica->feeds;
+
     if (!feed->rollouts ||
         !(moves_watched(feed, record->bytes, record->path_len) ||
           path_is_within(record->bytes, record->path_len, feed->path, feed->path_len))) {
         return;
     }
+    bool was_released = feed->is_released;
+    feed->is_released = feed->host.len != 0 && pinned_zxid(replica, feed) == 0;
+    if ((record->pin_change == PIN_WIDENED && was_released) ||
+        (record->pin_change != PIN_CHANGED && is_kept_from(replica, feed, record->zxid))) {
+        return;
+    }
     batch_add(feeds, record);
     Wire__Change *change = &feeds->change[feeds->change_count - 1];
     change->rollout = true;
-    change->path =
-        feed->path_len != 0 ? wire_bytes(feed->path, feed->path_len) : wire_bytes("/", 1);
+    change->path = path_of(feed);
     feeds->bytes += feed->path_len;
 }
 
@@ -450,14 +500,15 @@ static void batch_add_missed(struct replica *replica, const struct feed *feed,
                                                 record->maker == feed->former_session);
 }
 
-static void batch_consider(struct replica *replica, const struct feed *feed,
+static void batch_consider(struct replica *replica, struct feed *feed,
                            const struct change_record *record)
 {
     if (record->is_pin) {
-        batch_add_pin(replica->feeds, feed, record);
+        batch_add_pin(replica, feed, record);
     } else if (feed->missed && is_promised(replica, feed, record)) {
         batch_add_missed(replica, feed, record);
-    } else if (!feed->missed && !record->only_finished && matches(feed, record)) {
+    } else if (!feed->missed && !record->only_finished && matches(feed, record) &&
+               !(record->is_logged && is_kept_from(replica, feed, record->zxid))) {
         batch_add_seen(replica, feed, record);
     }
 }
@@ -471,6 +522,7 @@ static void gather(struct replica *replica, struct feed *feed)
 
     feeds->change_count = 0;
     feeds->bytes = 0;
+    feeds->knows_pin = false;
     while (record != NULL && feeds->work > 0 && feeds->change_count < BATCH_MAX &&
            feeds->bytes < WATCH_BYTES_MAX) {
         batch_consider(replica, feed, record);

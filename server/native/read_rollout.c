@@ -9,7 +9,8 @@ enum err read_rollout(struct read *read)
 {
     struct tree_rollout_reader reader = {.who = read->who,
                                          .session = read->client->session,
-                                         .is_bound = read->client->origin.is_bound};
+                                         .is_bound = read->client->origin.is_bound,
+                                         .is_read_only = read->client->origin.read_only};
     struct tree_rollout_page *page = NULL;
 
     reader.who.key = read->client->origin.key;

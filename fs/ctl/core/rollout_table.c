@@ -73,6 +73,9 @@ static Wire__Rollout *add_rows(Wire__Rollout *a, Wire__Rollout *b)
     sum->waiting += other->waiting;
     sum->away += other->away;
     sum->pinned += other->pinned;
+    sum->unhealthy += other->unhealthy;
+    sum->stopped += other->stopped;
+    sum->edited += other->edited;
     return sum;
 }
 

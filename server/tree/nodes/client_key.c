@@ -207,6 +207,20 @@ static enum err add(struct apply *apply, const Wire__KeyOp *op)
     return ERR_OK;
 }
 
+static enum err add_again(struct tree *tree, const Wire__KeyOp *op, uint64_t id)
+{
+    struct tree_client_key key;
+
+    CHECK(tree_client_key_get(tree, id, &key));
+    bool has_secret =
+        memcmp(key.secrets.current, op->secret.data, KEY_SECRET_BYTES) == 0 ||
+        (key.secrets.has_next && memcmp(key.secrets.next, op->secret.data, KEY_SECRET_BYTES) == 0);
+    bool has_limits = key.read_only == op->read_only && key.no_root == op->no_root &&
+                      key.admin == op->admin && key.path_len == op->path.len &&
+                      memcmp(key.path, op->path.data, key.path_len) == 0;
+    return op->may_exist && has_secret && has_limits ? ERR_OK : ERR_KEY_EXISTS;
+}
+
 static enum err change_secrets(struct apply *apply, const Wire__KeyOp *op, uint64_t id)
 {
     struct tree_client_key key;
@@ -238,7 +252,7 @@ enum err tree_key_change(struct apply *apply, const void *message)
     }
     uint64_t id = row_number(tree, name);
     if (!op->remove && !op->replace && !op->retire) {
-        return id != 0 ? ERR_KEY_EXISTS : add(apply, op);
+        return id != 0 ? add_again(tree, op, id) : add(apply, op);
     }
     if (id == 0) {
         return ERR_KEY_NONE;

@@ -9,25 +9,39 @@
  *   3. The zxid of a pin changes only if an operation asks for that; new patterns only change the hosts that it applies to.
  *   4. While the session of a deploy lasts, no other pin of the same history is at, above or below its pin.
  *
- * A row has pin_fields and the patterns. For a deploy there follow a NUL, turn_fields and the deployer.
+ * A row has pin_fields and the patterns. For a deploy there follow a NUL, turn_fields and the deployer. A stage
+ * comes before turn_fields, as STAGE_MARK, stage_fields and the scouts.
  */
 #include "server/tree/rollout/pin.h"
 
 #include <fnmatch.h>
+
+#include <xxhash.h>
 
 #include "common/path.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/rollout/watched.h"
 #include "server/tree/update/event.h"
 
-#define KEY_HEAD_BYTES 10u /* 'Y' 'p' be64(directory) */
-#define PIN_ONLY       24u /* offset of the patterns, after pin_fields */
-#define TURN_BYTES     16u
+#define KEY_HEAD_BYTES   10u /* 'Y' 'p' be64(directory) */
+#define PIN_ONLY         24u /* offset of the patterns, after pin_fields */
+#define TURN_BYTES       16u
+#define STAGE_BYTES      27u   /* size of stage_fields */
+#define STAGE_MARK       0xffu /* no turn begins with this byte, because it is a zxid */
+#define SCOUTS_BYTES_MAX (8 * STAGE_SCOUTS_MAX)
+#define LEFT_MS_MAX      HISTORY_KEEP_MS_MAX /* so that the end of a stage cannot overflow */
 
 static const struct row_field pin_fields[] = {
     ROW_FIELD(pin, zxid, 8), ROW_FIELD(pin, time_ns, 8), ROW_FIELD(pin, key, 8), {0}};
 static const struct row_field turn_fields[] = {
     ROW_FIELD(pin, turn, 8), ROW_FIELD(pin, session, 8), {0}};
+static const struct row_field stage_fields[] = {ROW_FIELD(pin_stage, rank, 8),
+                                                ROW_FIELD(pin_stage, number, 4),
+                                                ROW_FIELD(pin_stage, count, 4),
+                                                ROW_FIELD(pin_stage, is_baking, 1),
+                                                ROW_FIELD(pin_stage, end_ns, 8),
+                                                ROW_FIELD(pin_stage, scouts.len, 2),
+                                                {0}};
 
 /* ---- watched paths ---- */
 
@@ -115,12 +129,20 @@ static void split_turn(struct pin *pin)
     const uint8_t *end = pin->only.bytes + pin->only.len;
     const uint8_t *nul = memchr(pin->only.bytes, '\0', pin->only.len);
 
-    if (nul != NULL) {
-        CHECK(end - nul > TURN_BYTES);
-        fields_decode(turn_fields, nul + 1, TURN_BYTES, pin);
-        pin->only.len = (size_t)(nul - pin->only.bytes);
-        pin->deployer = name_of(nul + 1 + TURN_BYTES, (size_t)(end - nul) - 1 - TURN_BYTES);
+    if (nul == NULL) {
+        return;
     }
+    const uint8_t *at = nul + 1;
+    if (at < end && *at == STAGE_MARK) {
+        CHECK(end - at > STAGE_BYTES);
+        fields_decode(stage_fields, at + 1, STAGE_BYTES, &pin->stage);
+        pin->stage.scouts.bytes = at + 1 + STAGE_BYTES;
+        at = pin->stage.scouts.bytes + pin->stage.scouts.len;
+    }
+    CHECK(end - at >= TURN_BYTES);
+    fields_decode(turn_fields, at, TURN_BYTES, pin);
+    pin->only.len = (size_t)(nul - pin->only.bytes);
+    pin->deployer = name_of(at + TURN_BYTES, (size_t)(end - at) - TURN_BYTES);
 }
 
 void pins_load(struct tree *tree, struct pins *out)
@@ -138,15 +160,29 @@ void pins_load(struct tree *tree, struct pins *out)
     }
 }
 
+/* Returns the number of bytes written. */
+static size_t stage_encode(const struct pin_stage *stage, uint8_t *to)
+{
+    if (stage->count == 0) {
+        return 0;
+    }
+    to[0] = STAGE_MARK;
+    fields_encode(stage_fields, stage, to + 1);
+    memcpy(to + 1 + STAGE_BYTES, stage->scouts.bytes, stage->scouts.len);
+    return 1 + STAGE_BYTES + stage->scouts.len;
+}
+
 static void pin_store(struct tree *tree, const struct pin *pin)
 {
-    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 1 + TURN_BYTES + DEPLOYER_BYTES_MAX];
+    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 2 + STAGE_BYTES + SCOUTS_BYTES_MAX +
+                TURN_BYTES + DEPLOYER_BYTES_MAX];
     size_t len = PIN_ONLY + pin->only.len;
 
     fields_encode(pin_fields, pin, row);
     memcpy(row + PIN_ONLY, pin->only.bytes, pin->only.len);
     if (pin->turn != 0) {
         row[len++] = '\0';
+        len += stage_encode(&pin->stage, row + len);
         fields_encode(turn_fields, pin, row + len);
         memcpy(row + len + TURN_BYTES, pin->deployer.bytes, pin->deployer.len);
         len += TURN_BYTES + pin->deployer.len;
@@ -215,7 +251,33 @@ bool pins_guard(struct tree *tree, const struct node_attr *dir)
     return is_guarded;
 }
 
-/* ---- patterns ---- */
+/* ---- patterns and stages ---- */
+
+uint64_t pin_rank(struct node_name host)
+{
+    return XXH3_64bits(host.bytes, host.len) | 1u;
+}
+
+static bool stage_admits(const struct pin_stage *stage, uint64_t rank)
+{
+    for (size_t at = 0; at < stage->scouts.len; at += 8) {
+        if (get_be64(stage->scouts.bytes + at) == rank) {
+            return true;
+        }
+    }
+    return rank <= stage->rank;
+}
+
+/* True if `wide` admits all hosts that `stage` admits. */
+static bool stage_is_within(const struct pin_stage *stage, const struct pin_stage *wide)
+{
+    for (size_t at = 0; at < stage->scouts.len; at += 8) {
+        if (!stage_admits(wide, get_be64(stage->scouts.bytes + at))) {
+            return false;
+        }
+    }
+    return stage->rank <= wide->rank;
+}
 
 bool pin_admits(const struct pin *pin, const char *host)
 {
@@ -230,7 +292,7 @@ bool pin_admits(const struct pin *pin, const char *host)
             return true;
         }
     }
-    return false;
+    return stage_admits(&pin->stage, pin_rank(name_of((const uint8_t *)host, strlen(host))));
 }
 
 /* ---- conditions ---- */
@@ -317,13 +379,22 @@ static enum err check_others(struct tree *tree, const struct pins *pins,
 
 /* ---- the operation ---- */
 
+static bool has_valid_stage(const Wire__RolloutOp *op)
+{
+    const Wire__Stage *stage = op->stage;
+
+    return stage == NULL || (op->only.len != 0 && (op->turn != 0 || op->deployer.len != 0) &&
+                             stage->count != 0 && stage->number <= stage->count &&
+                             stage->n_scouts <= STAGE_SCOUTS_MAX && stage->left_ms <= LEFT_MS_MAX);
+}
+
 bool rollout_is_valid(const void *message)
 {
     const Wire__RolloutOp *op = message;
 
     return address_is_valid(op->at) && op->only.len <= PIN_PATTERNS_BYTES_MAX &&
            (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL) &&
-           op->deployer.len <= DEPLOYER_BYTES_MAX &&
+           op->deployer.len <= DEPLOYER_BYTES_MAX && has_valid_stage(op) &&
            (op->deployer.len == 0 || (op->only.len != 0 && op->turn == 0 && !op->advances));
 }
 
@@ -347,7 +418,36 @@ static bool has_room(const struct pins *pins, uint64_t dir)
     return pins->count < PINS_MAX && in_history < PINS_PER_HISTORY_MAX;
 }
 
-/* Returns the pin after the operation. `old` is NULL if the path has none. */
+/* Returns the stage after the operation. Its scouts might point into `room`. */
+static struct pin_stage next_stage(const struct apply *apply, const struct pin *old,
+                                   const Wire__RolloutOp *op, uint8_t room[static SCOUTS_BYTES_MAX])
+{
+    const Wire__Stage *stage = op->stage;
+    bool stays = op->deployer.len != 0 || (stage == NULL && op->turn != 0 && !op->advances);
+    int64_t end_ns = 0;
+
+    if (old != NULL && stays) {
+        return old->stage;
+    }
+    if (stage == NULL) {
+        return (struct pin_stage){.count = 0};
+    }
+    for (size_t i = 0; i < stage->n_scouts; i++) {
+        put_be64(room + 8 * i, stage->scouts[i]);
+    }
+    if (stage->left_ms == 0 ||
+        __builtin_add_overflow(apply->now_ns, (int64_t)stage->left_ms * 1000000, &end_ns)) {
+        end_ns = 0;
+    }
+    return (struct pin_stage){.rank = stage->rank,
+                              .number = stage->number,
+                              .count = stage->count,
+                              .is_baking = stage->is_baking,
+                              .end_ns = end_ns,
+                              .scouts = name_of(room, 8 * stage->n_scouts)};
+}
+
+/* Returns the pin after the operation, without its stage. `old` is NULL if the path has none. */
 static struct pin next_pin(const struct apply *apply, const struct watched_path *at,
                            const struct pin *old, const Wire__RolloutOp *op)
 {
@@ -374,6 +474,28 @@ static struct pin next_pin(const struct apply *apply, const struct watched_path 
     return pin;
 }
 
+static enum pin_change change_of(const struct pin *old, const struct pin *pin,
+                                 const Wire__RolloutOp *op)
+{
+    if (op->stage == NULL) {
+        return PIN_CHANGED;
+    }
+    if (old == NULL) {
+        return PIN_BEGUN;
+    }
+    bool is_widened = op->turn != 0 && !op->advances && name_equals(old->only, pin->only) &&
+                      stage_is_within(&old->stage, &pin->stage);
+    return is_widened ? PIN_WIDENED : PIN_CHANGED;
+}
+
+static void tell_hosts(struct apply *apply, const struct watched_path *at,
+                       const Wire__RolloutOp *op, enum pin_change change)
+{
+    watched_note_pin(apply, at);
+    apply->out->pin_path = tree_event_name(apply->tree, name_from_wire(op->at->path));
+    apply->out->pin_change = change;
+}
+
 static enum err change_pin(struct apply *apply, const struct pins *pins,
                            const struct watched_path *at, const Wire__RolloutOp *op)
 {
@@ -386,14 +508,20 @@ static enum err change_pin(struct apply *apply, const struct pins *pins,
     if (old == NULL && !has_room(pins, at->dir)) {
         return ERR_LIMIT;
     }
-    if (op->only.len != 0) {
-        const struct pin pin = next_pin(apply, at, old, op);
-        pin_store(tree, &pin);
-    } else {
+    if (op->only.len == 0) {
         row_remove(tree, key_of_pin(at));
+        tell_hosts(apply, at, op, PIN_CHANGED);
+        return ERR_OK;
     }
-    watched_note_pin(apply, at);
-    apply->out->pin_path = tree_event_name(tree, name_from_wire(op->at->path));
+    uint8_t room[SCOUTS_BYTES_MAX];
+    struct pin pin = next_pin(apply, at, old, op);
+    pin.stage = next_stage(apply, old, op, room);
+    pin_store(tree, &pin);
+    enum pin_change change = change_of(old, &pin, op);
+    /* An operation that only says how far the deploy is concerns no host. */
+    if (change != PIN_WIDENED || !stage_is_within(&pin.stage, &old->stage)) {
+        tell_hosts(apply, at, op, change);
+    }
     return ERR_OK;
 }
 

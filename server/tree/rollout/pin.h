@@ -16,6 +16,16 @@ struct watched_path {
     struct node_name path; /* relative: empty, or with a slash before each name */
 };
 
+/* As in wire.proto. All zero if the pin has no stage. */
+struct pin_stage {
+    uint64_t rank;
+    uint32_t number;
+    uint32_t count;
+    bool is_baking;
+    int64_t end_ns;
+    struct node_name scouts; /* be64 ranks */
+};
+
 struct pin {
     struct watched_path at;
     uint64_t zxid; /* newest zxid that a host outside `only` may load */
@@ -26,6 +36,7 @@ struct pin {
     uint64_t turn;
     uint64_t session;
     struct node_name deployer;
+    struct pin_stage stage;
 };
 
 /* All pins of the tree. Must start zeroed; the owner frees `rows`. */
@@ -36,6 +47,8 @@ struct pins {
 };
 
 void pins_load(struct tree *tree, struct pins *out);
+/* Returns the host's place in the order of stages. Stored pins depend on this function, so it never changes. */
+uint64_t pin_rank(struct node_name host);
 /* True if the pin lets this host load new changes. `host` is NUL-terminated. */
 bool pin_admits(const struct pin *pin, const char *host);
 /* True if the pin belongs to a deploy whose session lasts. */
@@ -89,6 +102,10 @@ struct report {
     /* These two describe the host before the change that was the newest at sent_zxid. */
     uint64_t earlier_zxid; /* its running_zxid */
     bool refused_earlier;
+    /* The remaining fields are 0 below FEATURE_HEALTH. */
+    Wire__ServiceHealth health;
+    bool edited;
+    bool left_in_order;
 };
 
 /* Some reports, ascending by session. Must start zeroed; the owner frees `rows`. */
@@ -104,13 +121,17 @@ void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct re
  * takes those with the oldest sessions. */
 void reports_find(struct tree *tree, const struct report *name, struct report_batch *out);
 /* Call when a session ends. Notes the entry in the session's report, if it has one. */
-void report_end_session(struct tree *tree, uint64_t session);
+void report_end_session(struct tree *tree, uint64_t session, bool is_in_order);
 /* Removes the output of each report whose path has changed since. It might quote data that is to be forgotten. */
 void reports_forget_output(struct tree *tree);
 /* Converts all reports when the level has risen to FEATURE_ROLLOUTS. */
 void reports_upgrade(struct tree *tree);
 /* True if the report's session has ended. */
 bool report_is_away(struct tree *tree, const struct report *report);
+/* True if the report's key was removed. Readers skip such a report until it is removed too. */
+bool report_is_revoked(struct tree *tree, const struct report *report);
+/* True if the report's output comes from a program or names files, so that it might quote any file of the path. */
+bool report_may_quote(const struct report *report);
 /* True if `host` is a valid host name for a report. */
 bool report_host_is_valid(ProtobufCBinaryData host);
 /* Removes one batch of the reports that belong to an ended history. Returns true if none are left. */

@@ -24,10 +24,10 @@
 #define NAME_BYTES       (HOST_NAME_BYTES_MAX + 1 + WATCHED_PATH_BYTES_MAX + 1 + 8)
 #define DIR_PREFIX_BYTES 10u /* 'Y' 'n' be64(directory) */
 #define FIELDS_BYTES     60u /* size of report_fields */
-#define LATER_BYTES      28u /* size of later_fields */
+#define LATER_BYTES      28u /* size of later_fields and the flags */
 #define SWEEP_KEY        ((struct row_key){.len = 2, .bytes = "Ys"})
 
-/* A row holds report_fields, from FEATURE_ROLLOUTS on later_fields, and then the host, the path and the output. */
+/* A row holds report_fields, from FEATURE_ROLLOUTS on later_fields and a byte of flags, and then the host, the path and the output. */
 static const struct row_field report_fields[] = {
     ROW_FIELD(report, at.dir, 8),      ROW_FIELD(report, key, 8),
     ROW_FIELD(report, zxid, 8),        ROW_FIELD(report, running_zxid, 8),
@@ -38,11 +38,20 @@ static const struct row_field report_fields[] = {
 };
 
 static const struct row_field later_fields[] = {
-    ROW_FIELD(report, sent_zxid, 8),    ROW_FIELD(report, left_zxid, 8),
-    ROW_FIELD(report, earlier_zxid, 8), ROW_FIELD(report, refused_earlier, 1),
-    ROW_FIELD(report, pinned, 1),       ROW_FIELD(report, shallow, 1),
-    ROW_FIELD(report, undoes, 1),       {0},
+    ROW_FIELD(report, sent_zxid, 8),
+    ROW_FIELD(report, left_zxid, 8),
+    ROW_FIELD(report, earlier_zxid, 8),
+    ROW_FIELD(report, refused_earlier, 1),
+    ROW_FIELD(report, pinned, 1),
+    ROW_FIELD(report, shallow, 1),
+    {0},
 };
+
+#define FLAG_UNDOES        0x01u
+#define FLAG_UNHEALTHY     0x02u
+#define FLAG_STOPPED       0x04u
+#define FLAG_EDITED        0x08u
+#define FLAG_LEFT_IN_ORDER 0x10u
 
 /* The content of the 'Y' 's' row: the number of reports, and the position of the sweep that removes old reports. */
 struct sweep {
@@ -117,6 +126,28 @@ static void sweep_store(struct tree *tree, const struct sweep *sweep)
     row_put(tree, SWEEP_KEY, row, sizeof row);
 }
 
+static uint8_t flags_encode(const struct report *report)
+{
+    return (
+        uint8_t)((report->undoes ? FLAG_UNDOES : 0) |
+                 (report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY ? FLAG_UNHEALTHY : 0) |
+                 (report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? FLAG_STOPPED : 0) |
+                 (report->edited ? FLAG_EDITED : 0) |
+                 (report->left_in_order ? FLAG_LEFT_IN_ORDER : 0));
+}
+
+static void flags_decode(uint8_t flags, struct report *out)
+{
+    out->undoes = (flags & FLAG_UNDOES) != 0;
+    out->edited = (flags & FLAG_EDITED) != 0;
+    out->left_in_order = (flags & FLAG_LEFT_IN_ORDER) != 0;
+    if ((flags & FLAG_UNHEALTHY) != 0) {
+        out->health = WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
+    } else if ((flags & FLAG_STOPPED) != 0) {
+        out->health = WIRE__SERVICE_HEALTH__SERVICE_STOPPED;
+    }
+}
+
 static void report_store(struct tree *tree, const struct report *report)
 {
     uint8_t row[FIELDS_BYTES + LATER_BYTES + NAME_BYTES + REPORT_OUTPUT_BYTES_MAX];
@@ -124,6 +155,7 @@ static void report_store(struct tree *tree, const struct report *report)
 
     if (has_later_format(tree)) {
         end = fields_encode(later_fields, report, end);
+        *end++ = flags_encode(report);
     }
     end = put_name(put_name(put_name(end, report->host), report->at.path), report->output);
     row_put(tree, key_of_kind('r', report->session), row, (size_t)(end - row));
@@ -161,7 +193,10 @@ static void batch_add(struct report_batch *batch, uint64_t session, struct node_
     struct report *report = &batch->report[batch->count++];
     *report = (struct report){.session = session};
     fields_decode(report_fields, row.bytes, FIELDS_BYTES, report);
-    fields_decode(later_fields, row.bytes + FIELDS_BYTES, names - FIELDS_BYTES, report);
+    if (is_later) {
+        fields_decode(later_fields, row.bytes + FIELDS_BYTES, LATER_BYTES - 1, report);
+        flags_decode(row.bytes[names - 1], report);
+    }
     CHECK_OP(row.len, >=, names + report->host.len + report->at.path.len);
     report->output.len = row.len - names - report->host.len - report->at.path.len;
     append(&batch->rows, row.bytes + names, row.len - names);
@@ -338,7 +373,14 @@ bool report_is_away(struct tree *tree, const struct report *report)
     return !tree_session_get(tree, report->session, &session);
 }
 
-/* True if the report should be removed. All reports of an ended history are removed. Any other report is removed only
+bool report_is_revoked(struct tree *tree, const struct report *report)
+{
+    struct tree_client_key key;
+
+    return report->key != 0 && !tree_client_key_get(tree, report->key, &key);
+}
+
+/* True if the report should be removed. All reports of an ended history or a removed key are removed. Any other report is removed only
  * after its session has ended, and only if it is too old or there are too many reports. */
 static bool is_due(struct tree *tree, const struct report *report, const struct sweep *sweep,
                    uint64_t age_ms)
@@ -346,6 +388,9 @@ static bool is_due(struct tree *tree, const struct report *report, const struct 
     struct tree_history history;
 
     if (!tree_history_next(tree, report->at.dir, &history) || history.ino != report->at.dir) {
+        return true;
+    }
+    if (tree->feature_level >= FEATURE_HEALTH && report_is_revoked(tree, report)) {
         return true;
     }
     return (sweep->count > tree_fleet_limit(tree, REPORTS_KEPT_MAX) ||
@@ -391,6 +436,12 @@ bool report_host_is_valid(ProtobufCBinaryData host)
 {
     return host.len != 0 && host.len <= HOST_NAME_BYTES_MAX &&
            memchr(host.data, '\0', host.len) == NULL;
+}
+
+bool report_may_quote(const struct report *report)
+{
+    return report->refused || report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL ||
+           report->edited;
 }
 
 bool report_is_valid(const void *message)
@@ -478,6 +529,8 @@ enum err tree_report(struct apply *apply, const void *message)
         .shallow = op->shallow,
         .undoes = op->undoes,
         .sent_zxid = apply->zxid,
+        .health = op->health,
+        .edited = op->edited,
     };
     enum err err = watched_path_find(apply, op->at, ACCESS_READ, &report.at);
 
@@ -492,7 +545,7 @@ enum err tree_report(struct apply *apply, const void *message)
     struct report_batch batch = {.count = 0};
     struct sweep sweep = sweep_load(tree);
     take_place(tree, &report, &sweep, &batch);
-    bool may_quote = report.refused || tree->feature_level < FEATURE_WAIT_REASONS;
+    bool may_quote = report_may_quote(&report) || tree->feature_level < FEATURE_WAIT_REASONS;
     if (has_later_format(tree) && may_quote && is_dropped(tree, &report) &&
         is_outdated(tree, &report)) {
         report.output.len = 0; /* The report might have been under way during a `--forget`. */
@@ -523,7 +576,7 @@ static bool has_successor(struct tree *tree, const struct report *report)
     return is_found;
 }
 
-void report_end_session(struct tree *tree, uint64_t session)
+void report_end_session(struct tree *tree, uint64_t session, bool is_in_order)
 {
     if (!has_later_format(tree) || row_read(tree, key_of_kind('r', session)) == NULL) {
         return;
@@ -537,6 +590,7 @@ void report_end_session(struct tree *tree, uint64_t session)
         sweep_store(tree, &sweep);
     } else {
         report->left_zxid = tree->index;
+        report->left_in_order = is_in_order;
         report_store(tree, report);
     }
     buffer_done(&batch.rows);

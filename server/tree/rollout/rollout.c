@@ -42,6 +42,7 @@ struct group {
     size_t pin_count;
     uint8_t pins[PINS_MAX]; /* indexes of the pins that apply to the path */
     Wire__Rollout rollout;
+    Wire__Stage stage;
 };
 
 struct page {
@@ -51,6 +52,7 @@ struct page {
     const struct tree_rollout_reader *reader;
     struct node_name path; /* the path that the read asks for */
     bool is_deploy;        /* the reader has the turn of a deploy at that path */
+    bool may_deploy;       /* it has that turn, or is about to take it */
     size_t work;
     struct obstack memory; /* holds the groups, the reports and their names */
     struct pins pins;
@@ -174,6 +176,20 @@ static bool may_read_all(struct page *page, struct node_name path)
     return walk.is_readable;
 }
 
+static bool reads_all_of(struct page *page, struct group *group)
+{
+    if (group->output == OUTPUT_UNKNOWN) {
+        group->output = may_read_all(page, group->path) ? OUTPUT_SHOWN : OUTPUT_HIDDEN;
+    }
+    return group->output == OUTPUT_SHOWN;
+}
+
+static bool shows_name(struct page *page, struct group *group, const struct report *report)
+{
+    return !is_of_other_key(page, report->key) ||
+           (page->may_deploy && is_within(group->path, page->path) && reads_all_of(page, group));
+}
+
 static bool shows_output(struct page *page, struct group *group, const struct report *report)
 {
     const struct tree_identity *who = &page->reader->who;
@@ -181,17 +197,14 @@ static bool shows_output(struct page *page, struct group *group, const struct re
     if (who->zookeeper_len == 0 && report->key == who->key && report->uid == who->uid) {
         return true;
     }
-    if (is_of_other_key(page, report->key)) {
+    if (!shows_name(page, group, report)) {
         return false;
     }
     /* The check below sees only the present files, so they must be the files that the host has read. */
     if (!who->trusted && report->zxid < group->watched.zxid) {
         return false;
     }
-    if (group->output == OUTPUT_UNKNOWN) {
-        group->output = may_read_all(page, group->path) ? OUTPUT_SHOWN : OUTPUT_HIDDEN;
-    }
-    return group->output == OUTPUT_SHOWN;
+    return reads_all_of(page, group);
 }
 
 /* ---- groups ---- */
@@ -255,6 +268,11 @@ static void show_pin(struct page *page, struct group *group)
         group->rollout.turn = pin->turn;
         group->rollout.deployer = shows_names ? to_wire(pin->deployer) : wire_text("-");
         group->rollout.is_abandoned = !pin_is_held(page->tree, pin);
+    }
+    if (pin->stage.number != 0) {
+        group->stage = *WIRE(Stage, stage, .number = pin->stage.number, .count = pin->stage.count,
+                             .is_baking = pin->stage.is_baking, .end_ns = pin->stage.end_ns);
+        group->rollout.stage = &group->stage;
     }
     page->work += (path.len + pin->only.len + pin->deployer.len) / WORK_BYTES;
 }
@@ -394,6 +412,7 @@ static bool is_lost(const struct page *page, const struct group *group, const st
 struct standing {
     Wire__HostState state;
     Wire__Stuck stuck;
+    bool is_away;
 };
 
 /* Implements the rule of docs/using/rollout.md, "Waiting". */
@@ -402,25 +421,21 @@ static struct standing standing_of(struct page *page, const struct group *group,
 {
     bool is_away = report_is_away(page->tree, report);
     bool has_tried = report->zxid >= group->rollout.zxid;
+    struct standing standing = {.state = WIRE__HOST_STATE__HOST_WAITING, .is_away = is_away};
 
     if (is_pinned(page, group, report)) {
-        return (struct standing){.state = is_away ? WIRE__HOST_STATE__HOST_AWAY
-                                                  : WIRE__HOST_STATE__HOST_PINNED};
+        standing.state = is_away ? WIRE__HOST_STATE__HOST_AWAY : WIRE__HOST_STATE__HOST_PINNED;
+    } else if (has_tried && report->refused) {
+        standing.state = WIRE__HOST_STATE__HOST_REFUSED;
+    } else if (is_away && is_lost(page, group, report)) {
+        standing.stuck = WIRE__STUCK__STUCK_LOST;
+    } else if (is_away || has_tried) {
+        standing.state = is_away ? WIRE__HOST_STATE__HOST_AWAY : WIRE__HOST_STATE__HOST_APPLIED;
+    } else if (report->shallow &&
+               report->zxid >= MAX(group->watched.near_zxid, group->watched.pin_zxid)) {
+        standing.stuck = WIRE__STUCK__STUCK_SHALLOW;
     }
-    if (has_tried && report->refused) {
-        return (struct standing){.state = WIRE__HOST_STATE__HOST_REFUSED};
-    }
-    if (is_away && is_lost(page, group, report)) {
-        return (struct standing){WIRE__HOST_STATE__HOST_WAITING, WIRE__STUCK__STUCK_LOST};
-    }
-    if (is_away || has_tried) {
-        return (struct standing){.state = is_away ? WIRE__HOST_STATE__HOST_AWAY
-                                                  : WIRE__HOST_STATE__HOST_APPLIED};
-    }
-    bool is_too_deep =
-        report->shallow && report->zxid >= MAX(group->watched.near_zxid, group->watched.pin_zxid);
-    return (struct standing){WIRE__HOST_STATE__HOST_WAITING,
-                             is_too_deep ? WIRE__STUCK__STUCK_SHALLOW : WIRE__STUCK__STUCK_NO};
+    return standing;
 }
 
 /* True if the output quotes a state that is neither the present one nor in the history. */
@@ -432,14 +447,19 @@ static bool is_forgotten(const struct group *group, const struct report *report)
 static void list_report(struct page *page, struct group *group, const struct report *report,
                         struct standing standing)
 {
-    bool has_output = report->output.len != 0 && !(report->refused && is_forgotten(group, report));
+    bool may_quote = report_may_quote(report);
+    bool has_output = report->output.len != 0 && !(may_quote && is_forgotten(group, report));
     bool has_tried = report->zxid >= group->rollout.zxid;
     Wire__HostReport *listed = obstack_alloc(&page->memory, sizeof *listed);
 
     wire__host_report__init(listed);
     listed->path = to_wire(group->path);
-    if (!is_of_other_key(page, report->key)) {
+    if (shows_name(page, group, report)) {
         listed->host = to_wire(copy_name(page, report->host));
+    }
+    if (listed->host.len != 0 || page->may_deploy) {
+        listed->session = report->session;
+        listed->rank = pin_rank(report->host);
     }
     listed->state = standing.state;
     listed->stuck = standing.stuck;
@@ -451,7 +471,11 @@ static void list_report(struct page *page, struct group *group, const struct rep
     listed->refused_earlier = has_tried ? report->refused_earlier : report->refused;
     listed->exit_status = report->exit_status;
     listed->time_ns = report->time_ns;
-    listed->output_hidden = has_output && report->refused && !shows_output(page, group, report);
+    listed->health = report->health;
+    listed->edited = report->edited;
+    listed->is_away = standing.is_away;
+    listed->left_in_order = report->left_in_order;
+    listed->output_hidden = has_output && may_quote && !shows_output(page, group, report);
     if (has_output && !listed->output_hidden) {
         listed->output = to_wire(copy_name(page, report->output));
     }
@@ -487,7 +511,10 @@ static void count_report(struct page *page, const struct report *report)
     bool is_stuck = standing.stuck != WIRE__STUCK__STUCK_NO;
     bool says_why = standing.state == WIRE__HOST_STATE__HOST_WAITING && !report->refused &&
                     report->output.len != 0;
-    if (group->has_moved && state != WIRE__HOST_STATE__HOST_WAITING) {
+    bool has_trouble = !standing.is_away &&
+                       (report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL || report->edited);
+    if ((group->has_moved && state != WIRE__HOST_STATE__HOST_WAITING) ||
+        (standing.is_away && report_is_revoked(page->tree, report))) {
         return;
     }
     list_group(page, group);
@@ -496,7 +523,12 @@ static void count_report(struct page *page, const struct report *report)
     group->rollout.undoers += state == WIRE__HOST_STATE__HOST_APPLIED && report->undoes;
     group->rollout.missed +=
         state == WIRE__HOST_STATE__HOST_AWAY && report->zxid < group->rollout.zxid;
-    if (group->is_readable && (page->read->all_reports || is_stuck || says_why ||
+    if (has_trouble) {
+        group->rollout.unhealthy += report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
+        group->rollout.stopped += report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED;
+        group->rollout.edited += report->edited;
+    }
+    if (group->is_readable && (page->read->all_reports || is_stuck || says_why || has_trouble ||
                                state == WIRE__HOST_STATE__HOST_REFUSED)) {
         list_report(page, group, report, standing);
     }
@@ -606,6 +638,9 @@ static struct page *page_new(struct tree *tree, const Wire__RolloutRead *read,
             page->is_deploy = true;
         }
     }
+    page->may_deploy = page->is_deploy ||
+                       (read->for_deploy && !reader->is_read_only &&
+                        watched_path_check(tree, page->path, &reader->who, ACCESS_WRITE) == ERR_OK);
     return page;
 }
 
@@ -634,6 +669,29 @@ enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
     }
     *out = &page->out;
     return ERR_OK;
+}
+
+uint64_t tree_rollout_allowed_zxid(struct tree *tree, struct node_name path, struct node_name host)
+{
+    const struct tree_rollout_reader reader = {.who = trusted};
+    Wire__RolloutRead *read =
+        WIRE(RolloutRead, rollout_read, .at = WIRE(Address, address, .path = to_wire(path)));
+    struct group group = {.at.dir = UINT64_MAX, .path = path};
+    struct tree_history history;
+    size_t dir_len = 0;
+    struct page *page = page_new(tree, read, &reader);
+
+    if (page == NULL) {
+        return 0;
+    }
+    if (page->pins.count != 0 &&
+        tree_history_find(tree, path, &trusted, &history, &dir_len) == ERR_OK) {
+        group.at.dir = history.ino;
+    }
+    find_pins(page, &group);
+    uint64_t zxid = allowed_zxid(page, &group, host);
+    tree_rollout_page_free(&page->out);
+    return zxid;
 }
 
 void tree_rollout_page_free(struct tree_rollout_page *page)

@@ -8,7 +8,8 @@
  * files, and none may have changed since the host read them. The exception is a report that was sent with the reader's own key and uid.
  *
  * The session that has the turn of a deploy at the path also sees the watched ancestors of the path, even without
- * permission. Its pin holds their hosts back, and its result depends on them.
+ * permission. Its pin holds their hosts back, and its result depends on them. Even with a bound key, that session sees the
+ * names and outputs of the hosts at and below the path, if it may read all files there.
  */
 #pragma once
 
@@ -20,6 +21,7 @@ struct tree_rollout_reader {
     /* True if the reader's key is bound to a directory. Such a reader sees no host name or output in reports that were
      * sent with a different key. */
     bool is_bound;
+    bool is_read_only; /* the reader's key is read-only */
     /* If set, the hosts of a path are counted even if the reader lacks read permission on the path. Such a rollout is
      * returned with an empty path and no reports. */
     bool counts_all;
@@ -43,3 +45,7 @@ enum err tree_rollout_read(struct tree *tree, const Wire__RolloutRead *read,
                            const struct tree_rollout_reader *reader,
                            struct tree_rollout_page **out);
 void tree_rollout_page_free(struct tree_rollout_page *page); /* accepts NULL */
+
+/* Returns the newest zxid that a host which watches the absolute path may load. Returns 0 if no pin restricts the host, and
+ * if memory runs out. `host` has 1 to HOST_NAME_BYTES_MAX bytes. */
+uint64_t tree_rollout_allowed_zxid(struct tree *tree, struct node_name path, struct node_name host);

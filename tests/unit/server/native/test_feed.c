@@ -322,7 +322,7 @@ static size_t changes_for_pin(const char *path, bool rollouts)
 
     assert_ok(WATCH(1, path, .rollouts = rollouts));
     feeds_more(&client, 1);
-    recent_changes_add_pin(replica.recent_changes, ++replica.applied_index, pinned);
+    recent_changes_add_pin(replica.recent_changes, ++replica.applied_index, pinned, PIN_CHANGED);
     replica.now_ms += 2;
     turn();
     feeds_unwatch(&replica, &client, 1);
