@@ -4,11 +4,15 @@
  * ensemble and prints it once. No command shows the secret again.
  */
 #include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/disk.h"
 #include "common/key_file.h"
 #include "common/parse.h"
 #include "common/version.h"
@@ -20,6 +24,7 @@ enum {
     NO_ROOT,
     ADMIN,
     GIVEN_FILE,
+    OUTPUT,
 };
 
 /* ---- add, replace, retire and rm ---- */
@@ -61,54 +66,154 @@ static enum err remove_key(struct ctl *ctl, const char *name)
         NULL);
 }
 
-/* Generates a secret, or with --file reads it from a host's existing key file. */
-static enum ctl_exit choose_secret(const struct ctl *ctl, const char *name, uint8_t *secret)
+/* Writes a private key file. It appears whole, or not at all. */
+static enum ctl_exit save_key(const struct ctl *ctl, const char *file, const char *name,
+                              const uint8_t *secret)
+{
+    struct buffer text = {0};
+    struct buffer next = {0};
+    enum err err = key_file_write(name, secret, &text);
+    int error = 0;
+
+    if (err != ERR_OK || buffer_printf(&next, "%s.XXXXXX", file) != ERR_OK) {
+        error = ENOMEM;
+    } else {
+        int fd = mkostemp((char *)next.data, O_CLOEXEC);
+        if (fd < 0 || disk_write_and_close(fd, text.data, text.len) != 0 ||
+            rename((const char *)next.data, file) != 0) {
+            error = errno;
+        }
+        if (error != 0 && fd >= 0) {
+            (void)unlink((const char *)next.data);
+        } else if (error == 0 && disk_sync(dirname((char *)next.data)) != 0) {
+            error = errno;
+        }
+        explicit_bzero(text.data, text.len);
+    }
+    buffer_done(&text);
+    buffer_done(&next);
+    return error == 0
+               ? CTL_OK
+               : ctl_fail_because(ctl, file, ERR_IO, "%s; no key was added", strerror(error));
+}
+
+/* Generates a secret, or reads it from an existing key file if `file` is not NULL. */
+static enum ctl_exit choose_secret(const struct ctl *ctl, const char *file, const char *name,
+                                   uint8_t *secret)
 {
     char found[KEY_NAME_BYTES_MAX + 1];
     struct buffer error = {0};
     enum ctl_exit code = CTL_OK;
 
-    if (!ctl->given[GIVEN_FILE]) {
+    if (file == NULL) {
         return getrandom(secret, KEY_SECRET_BYTES, 0) == (ssize_t)KEY_SECRET_BYTES
                    ? CTL_OK
                    : ctl_fail(ctl, NULL, err_from_errno(errno));
     }
-    if (key_file_read(ctl->value[GIVEN_FILE], found, secret, &error) != ERR_OK) {
+    if (key_file_read(file, found, secret, &error) != ERR_OK) {
         code = ctl_usage(ctl, "%s", (const char *)error.data);
     } else if (strcmp(found, name) != 0) {
-        code = ctl_usage(ctl, "the key in %s is named '%s': use that name", ctl->value[GIVEN_FILE],
-                         found);
+        code = ctl_usage(ctl, "the key in %s is named '%s': use that name", file, found);
     }
     buffer_done(&error);
     return code;
 }
 
-/* Adds a key, or gives an existing one a new secret. */
-static enum ctl_exit set_secret(struct ctl *ctl, const char *name)
+static enum err send_secret(struct ctl *ctl, const char *name, const uint8_t *secret)
 {
     bool replaces = strcmp(ctl->argv[0], "replace") == 0;
-    uint8_t secret[KEY_SECRET_BYTES];
     Wire__KeyOp *key =
         WIRE(KeyOp, key_op, .name = wire_text(name), .replace = replaces,
              .path = wire_bytes(ctl->path.data, replaces ? 0 : ctl->path.len),
              .read_only = ctl->given[READ_ONLY], .no_root = ctl->given[NO_ROOT],
-             .admin = ctl->given[ADMIN], .secret = wire_bytes(secret, sizeof secret));
+             .admin = ctl->given[ADMIN], .secret = wire_bytes(secret, KEY_SECRET_BYTES),
+             .may_exist = ctl->given[OUTPUT]);
 
-    enum ctl_exit code = choose_secret(ctl, name, secret);
+    return ctl_ask(ctl, REQUEST_OP(KEY, key, key), NULL);
+}
+
+static enum ctl_exit end_secret(const struct ctl *ctl, const char *name, enum err err)
+{
+    bool is_about_path = err == ERR_NO_NODE || err == ERR_NOT_DIR || err == ERR_BAD_NAME;
+
+    return ctl_end(ctl, is_about_path && ctl->given[PATH] ? ctl->value[PATH] : name, err);
+}
+
+/* Adds a key, or gives an existing one a new secret. */
+static enum ctl_exit set_secret(struct ctl *ctl, const char *name)
+{
+    uint8_t secret[KEY_SECRET_BYTES];
+    enum ctl_exit code = choose_secret(ctl, ctl->value[GIVEN_FILE], name, secret);
+
     if (code != CTL_OK) {
         return code;
     }
-    enum err err = ctl_ask(ctl, REQUEST_OP(KEY, key, key), NULL);
+    enum err err = send_secret(ctl, name, secret);
     if (err == ERR_OK && !ctl->given[GIVEN_FILE]) {
         err = print_key(ctl, name, secret);
         /* Nobody has received the secret. That makes a new key useless, but a replaced one keeps its old secret. */
-        if (err != ERR_OK && !replaces) {
+        if (err != ERR_OK && strcmp(ctl->argv[0], "add") == 0) {
             (void)remove_key(ctl, name);
         }
     }
     explicit_bzero(secret, sizeof secret);
-    bool is_about_path = err == ERR_NO_NODE || err == ERR_NOT_DIR || err == ERR_BAD_NAME;
-    return ctl_end(ctl, is_about_path && ctl->given[PATH] ? ctl->value[PATH] : name, err);
+    return end_secret(ctl, name, err);
+}
+
+static enum ctl_exit explain_existing(const struct ctl *ctl, const char *name, bool had_file)
+{
+    const char *why = "this key exists, and its secret cannot be shown again; 'quorumctl key "
+                      "replace' makes a new one";
+
+    if (had_file && ctl->feature_level < FEATURE_SAME_KEYS) {
+        why = "this key exists, and the replicas are too old to compare it with the file";
+    } else if (had_file) {
+        why = "this key exists with other limits, or with another secret than the file has; see "
+              "'quorumctl key ls'";
+    }
+    return ctl_fail_because(ctl, name, ERR_KEY_EXISTS, "%s", why);
+}
+
+/* Adds a key whose file is the value of --output. The file is saved first, so a command that was cut short at any point can
+ * be repeated. */
+static enum ctl_exit add_with_file(struct ctl *ctl, const char *name)
+{
+    const char *file = ctl->value[OUTPUT];
+    uint8_t secret[KEY_SECRET_BYTES];
+    struct stat status;
+    bool exists = lstat(file, &status) == 0;
+    bool had_file = exists && !(S_ISREG(status.st_mode) && status.st_size == 0);
+    enum ctl_exit code = choose_secret(ctl, had_file ? file : NULL, name, secret);
+
+    if (code == CTL_OK && !had_file) {
+        code = save_key(ctl, file, name, secret);
+    }
+    enum err err = code == CTL_OK ? send_secret(ctl, name, secret) : ERR_OK;
+    explicit_bzero(secret, sizeof secret);
+    if (code != CTL_OK) {
+        return code;
+    }
+    /* After these two errors the key might have been added. */
+    if (err != ERR_OK && err != ERR_TIMEOUT && err != ERR_SESSION_EXPIRED && !had_file) {
+        (void)unlink(file);
+    }
+    if (err == ERR_OK && ctl->json) {
+        ctl_json_print(OBJECT(FIELD("name", name), FIELD("output", wire_text(file)),
+                              FLAG("written", !had_file)));
+    }
+    return err == ERR_KEY_EXISTS ? explain_existing(ctl, name, had_file)
+                                 : end_secret(ctl, name, err);
+}
+
+static enum ctl_exit add_key(struct ctl *ctl, const char *name)
+{
+    if (ctl->list_count > 1) {
+        (void)fprintf(stderr,
+                      "quorumctl: key: warning: a key has one directory, so only the last --path "
+                      "counts: %s\n",
+                      ctl_quote(ctl->value[PATH]));
+    }
+    return ctl->given[OUTPUT] ? add_with_file(ctl, name) : set_secret(ctl, name);
 }
 
 static enum ctl_exit retire_key(struct ctl *ctl, const char *name)
@@ -188,7 +293,7 @@ static const struct action {
     bool takes_file;
     bool takes_limits;
 } actions[] = {
-    {"add", set_secret, FEATURE_KEYS, .has_name = true, .takes_file = true, .takes_limits = true},
+    {"add", add_key, FEATURE_KEYS, .has_name = true, .takes_file = true, .takes_limits = true},
     {"ls", list_keys, FEATURE_KEYS, .has_name = false},
     {"replace", set_secret, FEATURE_NEW_SECRETS, .has_name = true, .takes_file = true},
     {"retire", retire_key, FEATURE_NEW_SECRETS, .has_name = true},
@@ -214,10 +319,13 @@ static enum ctl_exit check_usage(const struct ctl *ctl, const struct action *act
         return ctl_usage(
             ctl, action->has_name ? "%s needs the name of a key" : "too many arguments", argv[0]);
     }
-    if ((!action->takes_limits && (has_limit || ctl->given[ADMIN])) ||
+    if ((!action->takes_limits && (has_limit || ctl->given[ADMIN] || ctl->given[OUTPUT])) ||
         (!action->takes_file && ctl->given[GIVEN_FILE])) {
         return ctl_usage(ctl, "%s takes no options%s", argv[0],
                          action->takes_file ? " but --file: a key keeps its limits" : "");
+    }
+    if (ctl->given[OUTPUT] && ctl->given[GIVEN_FILE]) {
+        return ctl_usage(ctl, "--output cannot be used with --file");
     }
     if (ctl->given[ADMIN] && has_limit) {
         return ctl_usage(ctl, "--admin cannot be used with --path, --read-only or --no-root");
@@ -267,13 +375,17 @@ const struct command command_key = {
             "      --read-only        allow the key only to read\n"
             "      --no-root          treat root on the host as the user nobody\n"
             "      --admin            allow the key to manage members, sessions and keys\n"
+            "      --output FILE      add: save the key in FILE; if FILE has it already,\n"
+            "                         use that, so that the command can be repeated\n"
             "      --file FILE        take the secret from FILE, for example after a\n"
             "                         restore from a snapshot without keys\n",
     .options = {{PATH, "path", true},
                 {READ_ONLY, "read-only", false},
                 {NO_ROOT, "no-root", false},
                 {ADMIN, "admin", false},
-                {GIVEN_FILE, "file", true}},
+                {GIVEN_FILE, "file", true},
+                {OUTPUT, "output", true}},
+    .many = {PATH},
     .arguments_min = 1,
     .arguments_max = 2,
     .run = run,
