@@ -191,7 +191,7 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     kill -KILL "$DEPLOY"
     expire
     rm "$T/web1.slow"
-    prints "*has not finished*quorumctl restore --at $base /config/app && quorumctl rollout all /config/app" \
+    fails 4 "*has not finished*quorumctl restore --at $base /config/app && quorumctl rollout all /config/app*has died*" \
         q rollout wait -w 20 /config/app
     prints 'Undid an unfinished deploy*' deploy v4
     installed web2 v1 v4

@@ -41,8 +41,7 @@ static unsigned masked_perms(const struct rights *rights, unsigned tags)
     return perms;
 }
 
-/* Returns what the owner, the owning group and others may do, as the permission bits of a mode. */
-static uint32_t class_bits(const struct rights *rights)
+uint32_t rights_class_bits(const struct rights *rights)
 {
     return (rights->mode & (S_IRWXU | S_IRWXO)) | masked_perms(rights, POSIX_ACL_OWNING_GROUP) << 3;
 }
@@ -179,10 +178,16 @@ void rights_chmod(struct rights *rights, uint32_t bits)
     set_perms(rights, POSIX_ACL_OTHER, bits);
 }
 
+void rights_set_mode(struct rights *rights, uint32_t mode)
+{
+    rights->mode = mode;
+    take_bits(rights, mode);
+}
+
 /* The members of the old group become others. The members of the new group might have been others, or in any group. */
 bool rights_change_group(struct rights *rights, uint32_t gid)
 {
-    uint32_t before = class_bits(rights);
+    uint32_t before = rights_class_bits(rights);
     unsigned other = rights->mode & masked_perms(rights, POSIX_ACL_OWNING_GROUP);
 
     if (gid != rights->gid) {
@@ -190,7 +195,7 @@ bool rights_change_group(struct rights *rights, uint32_t gid)
         set_perms(rights, POSIX_ACL_OWNING_GROUP, other & masked_perms(rights, POSIX_ACL_GROUP));
         set_perms(rights, POSIX_ACL_OTHER, other);
     }
-    return class_bits(rights) != before;
+    return rights_class_bits(rights) != before;
 }
 
 /* Narrows the rights for a copy that cannot have an ACL. A named user becomes a member of the group, or one of the
@@ -206,7 +211,7 @@ static void drop_acl(struct rights *rights)
 /* Takes the ACL of `old`, and sets its entries for owner, group and others to these bits. */
 static void keep_acl(struct rights *rights, const struct rights *old, uint32_t bits)
 {
-    uint32_t old_bits = class_bits(old);
+    uint32_t old_bits = rights_class_bits(old);
     uint32_t unmasked = old_bits | common_perms(old, POSIX_ACL_OWNING_GROUP) << 3;
     unsigned mask = ((old->mode & ~old_bits) | bits) >> 3 & RWX;
 
@@ -237,7 +242,7 @@ void rights_merge(struct rights *rights, const struct rights *old, const struct 
         rights_chmod(rights, rights->mode & bits);
         return;
     }
-    bits &= class_bits(rights) | class_bits(old);
+    bits &= rights_class_bits(rights) | rights_class_bits(old);
     if (rights_has_acl(old)) {
         keep_acl(rights, old, bits);
     } else {

@@ -22,6 +22,9 @@ struct rights {
 /* Gets the rights that mounts show for a node. The node's subtree must have been read with reads_acls. */
 void rights_init(struct rights *rights, const struct subtree_node *node);
 
+/* Returns what the owner, the owning group and others may do, as the permission bits of a mode. */
+uint32_t rights_class_bits(const struct rights *rights);
+
 /* True if the mode cannot express the rights. */
 bool rights_has_acl(const struct rights *rights);
 
@@ -37,6 +40,9 @@ bool rights_withdraws(const struct rights *before, const struct rights *after, u
 
 /* Sets the permission bits, as chmod(2) does. */
 void rights_chmod(struct rights *rights, uint32_t bits);
+
+/* Sets the whole mode, and removes the ACL. */
+void rights_set_mode(struct rights *rights, uint32_t mode);
 
 /* Narrows the rights for a copy that has another group. Returns true if they have changed. */
 bool rights_change_group(struct rights *rights, uint32_t gid);

@@ -96,20 +96,43 @@ static bool matches(const char *given, const char *path, bool is_dir)
     return fnmatch(pattern + top_len, path + 1, FNM_PATHNAME) == 0;
 }
 
-bool subtree_excludes(const struct subtree *subtree, const char *path, bool is_dir)
+static bool any_matches(const char *const *patterns, const char *path, bool is_dir)
 {
-    for (size_t i = 0; path[0] != '\0' && subtree->excludes != NULL && subtree->excludes[i] != NULL;
-         i++) {
-        if (matches(subtree->excludes[i], path, is_dir)) {
+    for (size_t i = 0; path[0] != '\0' && patterns != NULL && patterns[i] != NULL; i++) {
+        if (matches(patterns[i], path, is_dir)) {
             return true;
         }
     }
     return false;
 }
 
-static bool is_skipped(const struct subtree *subtree, const char *path)
+bool subtree_excludes(const struct subtree *subtree, const char *path, bool is_dir)
 {
-    return subtree->skipped != NULL && omap_get(subtree->skipped, path, strlen(path)) != NULL;
+    return any_matches(subtree->excludes, path, is_dir);
+}
+
+bool subtree_patterns_cover(const char *const *patterns, const char *path, bool is_dir)
+{
+    char above[PATH_BYTES_MAX + 1];
+
+    if (patterns == NULL || patterns[0] == NULL) {
+        return false;
+    }
+    (void)snprintf(above, sizeof above, "%s", path);
+    for (char *slash = strrchr(above, '/'); slash != NULL; slash = strrchr(above, '/')) {
+        *slash = '\0';
+        if (any_matches(patterns, above, /* is_dir */ true)) {
+            return true;
+        }
+    }
+    return any_matches(patterns, path, is_dir);
+}
+
+static bool is_left_out(const struct subtree *subtree, const struct subtree_node *node)
+{
+    return (subtree->skipped != NULL &&
+            omap_get(subtree->skipped, node->path, strlen(node->path)) != NULL) ||
+           subtree_excludes(subtree, node->path, subtree_is_dir(node));
 }
 
 /* ---- reading in rounds ---- */
@@ -155,8 +178,7 @@ static bool mark(const struct subtree *subtree, struct subtree_node *node)
                                                        : strcmp(subtree->top, "/zookeeper") == 0;
 
     node->is_unrecorded = node->attr.owner != 0 || is_zookeeper ||
-                          (subtree->keeps_others && !is_local) || is_skipped(subtree, node->path) ||
-                          subtree_excludes(subtree, node->path, subtree_is_dir(node));
+                          (subtree->keeps_others && !is_local) || is_left_out(subtree, node);
     return !node->is_unrecorded && !is_local && node->path[0] != '\0' && subtree_is_dir(node);
 }
 
@@ -231,7 +253,7 @@ static enum err take_children(struct reader *reader, struct step step, const Wir
     for (size_t i = 0; err == ERR_OK && i < page->n_entries; i++) {
         err = add_child(subtree, dir, page->entries[i]);
         if (err == ERR_OK && !subtree->marks_unrecorded &&
-            is_skipped(subtree, subtree->nodes[subtree->count - 1].path)) {
+            is_left_out(subtree, &subtree->nodes[subtree->count - 1])) {
             free(subtree->nodes[--subtree->count].path);
         } else if (err == ERR_OK) {
             err = visit(reader, subtree->count - 1);

@@ -43,7 +43,7 @@ struct subtree {
      * its own history setting. With keeps_others, the nodes that it lacks are marked as unrecorded. */
     const struct subtree *local;
     bool keeps_others;
-    /* NULL, or a NULL-terminated list of patterns (subtree_excludes). Nodes that match are marked as unrecorded. */
+    /* NULL, or a NULL-terminated list of patterns (subtree_excludes). Nodes that match count as skipped. */
     const char *const *excludes;
     /* NULL, or a set of paths below the top. These nodes are marked as unrecorded, or left out without marks_unrecorded. */
     const struct omap *skipped;
@@ -68,6 +68,9 @@ bool subtree_has_excludes(const struct subtree *subtree);
 /* True if a pattern of subtree->excludes matches the node with this path. As in .gitignore, a pattern without a slash
  * matches a name at any depth, any other matches the path from the top, and a slash at the end matches only directories. */
 bool subtree_excludes(const struct subtree *subtree, const char *path, bool is_dir);
+
+/* True if one of these patterns matches the node or a directory above it. `patterns` is like subtree.excludes. */
+bool subtree_patterns_cover(const char *const *patterns, const char *path, bool is_dir);
 
 /* Sorts the nodes and sets their parents. Fails with ERR_MALFORMED if a path is repeated. */
 enum err subtree_arrange(struct subtree *subtree);

@@ -14,6 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/ctl/restore/put_modes.h"
+
 #define CHUNKS_MAX (FILE_BYTES_LIMIT / DATA_CHUNK_BYTES)
 
 /* The rights that a directory of the tree passes on to new nodes. */
@@ -39,6 +41,7 @@ struct put {
     struct pair *pairs; /* one for each node of the folder */
     struct subtree today;
     struct plan plan;
+    struct put_modes modes;
     struct buffer above_acl; /* the default ACL of plan.above */
     struct buffer chunk;
     uint64_t zxid; /* zxid of the transaction, or 0 if none was applied */
@@ -153,7 +156,9 @@ static void choose_rights(const struct put *put, const struct pair *pair, const 
     }
     rights_init(out, &pair->local);
     if (local->kind != WIRE__KIND__KIND_SYMLINK) {
+        put_modes_limit(&put->modes, is_dir, old, out);
         rights_merge(out, old, place->default_acl);
+        put_modes_hide(&put->modes, put->folder.subtree.nodes[pair - put->pairs].path, is_dir, out);
     }
     if (put->options.keeps_owners) {
         keep_owners(user, place, old, out);
@@ -221,6 +226,10 @@ static enum err prepare(struct put *put, size_t index)
     }
     pair->inside = today != NULL ? place_in(&today->attr, &today->default_acl) : place;
     choose_rights(put, pair, &place, today != NULL ? &old : NULL, &wanted);
+    if (put->options.is_deploy) {
+        put_modes_examine(&put->modes, node, &pair->local.attr, today != NULL ? &old : NULL,
+                          &wanted);
+    }
     node->attr.mode = wanted.mode;
     node->attr.uid = wanted.uid;
     node->attr.gid = wanted.gid;
@@ -243,6 +252,7 @@ static enum err compare_all(struct put *put)
         compare(put, &pipeline, i);
     }
     enum err err = pipeline_wait(&pipeline);
+    put_modes_clear(&put->modes);
     for (size_t i = 0; err == ERR_OK && i < local->count; i++) {
         err = prepare(put, i);
     }
@@ -342,7 +352,9 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
             (void)subtree_fail(&put->today, err);
             return err;
         }
-        if (check_target(put) != CTL_OK) {
+        if (check_target(put) != CTL_OK ||
+            (put->options.guard != NULL &&
+             !put->options.guard(put->options.arg, &put->folder.subtree, &put->today))) {
             return ERR_INVALID;
         }
         err = make_and_send(put, options);
@@ -391,7 +403,11 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
         .ctl = ctl,
         .options = *options,
         .folder = {.subtree = {.ctl = ctl, .top = options->local, .excludes = options->excludes},
-                   .skips_version_control = options->is_deploy}};
+                   .skips_version_control = options->is_deploy},
+        .modes = {.local = &put->folder.subtree,
+                  .privates = options->privates,
+                  .is_copied = options->copies_modes,
+                  .is_from_git = options->is_deploy && put_modes_is_work_tree(options->local)}};
     const struct subtree *local = &put->folder.subtree;
     enum err err = read_local(put);
     if (err == ERR_IO) {
@@ -411,6 +427,7 @@ void put_close(struct put *put)
     for (size_t i = 0; put->pairs != NULL && i < put->folder.subtree.count; i++) {
         buffer_done(&put->pairs[i].local.acl);
     }
+    put_modes_clear(&put->modes);
     buffer_done(&put->above_acl);
     subtree_done(&put->today);
     folder_done(&put->folder);
@@ -443,6 +460,7 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
     if (check_sizes(put) != CTL_OK) {
         return ERR_FILE_TOO_BIG;
     }
+    subtree_done(&put->today);
     put->today = (struct subtree){.ctl = ctl,
                                   .top = (const char *)ctl->path.data,
                                   .marks_unrecorded = true,
@@ -455,22 +473,12 @@ enum err put_send(struct put *put, const struct plan_options *options, Wire__Che
     return err;
 }
 
-enum err put_print(const struct put *put)
+void put_warn(const struct put *put)
 {
-    size_t count = 0;
-    enum err err = plan_print(&put->plan, &count);
-
-    if (put->plan.packed.len == 0) {
-        (void)printf("Nothing %sdiffers.\n", count != 0 ? "else " : "");
-    } else if (put->zxid == 0) {
-        (void)printf("This is a dry run. Nothing was changed.\n");
-    } else {
-        (void)printf("Changed %s as zxid %" PRIu64 ".\n", ESCAPED(put->ctl->path), put->zxid);
-    }
-    return err;
+    put_modes_print(&put->modes);
 }
 
-json_t *put_json(const struct put *put)
+const struct plan *put_plan(const struct put *put)
 {
-    return plan_json(&put->plan);
+    return &put->plan;
 }

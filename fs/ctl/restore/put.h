@@ -14,8 +14,12 @@ struct put_options {
     bool deletes;                /* remove what `local` lacks */
     bool keeps_owners; /* nodes keep their owners, and new ones get those of their directory */
     /* Leave out the folders of version control systems, and change no directory with its own history setting, because a
-     * pin would not hold that change back. */
+     * pin would not hold that change back. Choose the modes and warn as put_modes.h says. */
     bool is_deploy;
+    bool copies_modes;           /* see put_modes.is_copied */
+    const char *const *privates; /* see put_modes.privates */
+    plan_guard *guard;           /* may be NULL; called after each read of the current state */
+    void *arg;
 };
 
 struct put;
@@ -27,10 +31,13 @@ void put_close(struct put *put); /* accepts NULL */
 Wire__Kind put_local_kind(const struct put *put);
 
 /* Compares ctl->path with the local nodes, and changes what differs. If `options` is NULL, only compares. `condition` is
- * as in struct plan. Sets *out_zxid to the transaction, or to 0 if there is none. Prints an error as plan_fail does. */
+ * as in struct plan. Sets *out_zxid to the transaction, or to 0 if there is none. Prints an error as plan_fail does.
+ * May be called again after an error. */
 enum err put_send(struct put *put, const struct plan_options *options, Wire__CheckOp *condition,
                   uint64_t *out_zxid);
 
-/* These two describe the differences that put_send has found. put_print ends with a line that says what was done. */
-enum err put_print(const struct put *put);
-json_t *put_json(const struct put *put);
+/* Prints the warnings of a deploy about the last comparison, on stderr. */
+void put_warn(const struct put *put);
+
+/* Returns the differences that put_send has found. */
+const struct plan *put_plan(const struct put *put);

@@ -34,10 +34,10 @@ static enum ctl_exit connect_and_put(struct ctl *ctl, struct put *put)
         return CTL_FAILED;
     }
     if (!ctl->json) {
-        return ctl_end(ctl, to, put_print(put));
+        return ctl_end(ctl, to, plan_print_result(put_plan(put), zxid));
     }
-    ctl_json_print(
-        OBJECT(FIELD("path", ctl->path), FIELD("zxid", zxid), FIELD("changes", put_json(put))));
+    ctl_json_print(OBJECT(FIELD("path", ctl->path), FIELD("zxid", zxid),
+                          FIELD("changes", plan_json(put_plan(put)))));
     return CTL_OK;
 }
 

@@ -135,10 +135,9 @@ static enum err check_room(const struct restore *restore)
 
 static enum err make_and_send(struct restore *restore)
 {
-    const struct plan_options options = {
-        .program = restore->request != NULL ? restore->request->program : NULL,
-        .note = restore->request != NULL ? restore->request->note : NULL,
-        .is_forced = restore->is_forced};
+    const struct plan_options own = {.is_forced = restore->is_forced};
+    const struct plan_options *options =
+        restore->request != NULL ? &restore->request->options : &own;
     struct plan *plan = &restore->plan;
     enum err err = plan_prepare(plan, restore->ctl);
 
@@ -149,7 +148,7 @@ static enum err make_and_send(struct restore *restore)
         err = check_room(restore);
     }
     return err == ERR_OK && plan->packed.len != 0 && !restore->is_dry_run
-               ? plan_send(plan, &options, &restore->zxid)
+               ? plan_send(plan, options, &restore->zxid)
                : err;
 }
 
@@ -212,8 +211,8 @@ static enum ctl_exit compare_and_send(struct restore *restore)
                               .condition = request != NULL ? request->condition : NULL,
                               .failed = SUBTREE_NONE};
         if (!check_target(restore, &plan->above) ||
-            (request != NULL && request->may_restore != NULL &&
-             !request->may_restore(restore->ctl, request->arg))) {
+            (request != NULL && request->guard != NULL &&
+             !request->guard(request->arg, &restore->past, &restore->today))) {
             return CTL_FAILED;
         }
         err = make_and_send(restore);
@@ -232,11 +231,20 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
 {
     struct ctl *ctl = restore->ctl;
     const struct omap *kept = restore->request != NULL ? restore->request->kept : NULL;
+    const char *const *excludes = restore->request != NULL ? restore->request->excludes : NULL;
 
-    restore->past = (struct subtree){
-        .ctl = ctl, .top = from, .zxid = restore->moment.zxid, .reads_acls = true, .skipped = kept};
-    restore->today = (struct subtree){
-        .ctl = ctl, .top = to, .marks_unrecorded = true, .reads_acls = true, .skipped = kept};
+    restore->past = (struct subtree){.ctl = ctl,
+                                     .top = from,
+                                     .zxid = restore->moment.zxid,
+                                     .reads_acls = true,
+                                     .skipped = kept,
+                                     .excludes = excludes};
+    restore->today = (struct subtree){.ctl = ctl,
+                                      .top = to,
+                                      .marks_unrecorded = true,
+                                      .reads_acls = true,
+                                      .skipped = kept,
+                                      .excludes = excludes};
     enum err err = subtree_read(&restore->past);
     if (err != ERR_OK) {
         return subtree_fail(&restore->past, err);
@@ -293,10 +301,16 @@ enum ctl_exit restore_past(struct ctl *ctl)
 
 enum ctl_exit restore_past_path(struct ctl *ctl, struct restore_request *request)
 {
-    struct restore restore = {
-        .ctl = ctl, .to = request->path, .moment.zxid = request->at_zxid, .request = request};
+    struct restore restore = {.ctl = ctl,
+                              .to = request->path,
+                              .moment.zxid = request->at_zxid,
+                              .is_dry_run = request->is_dry_run,
+                              .request = request};
     enum ctl_exit code = read_and_restore(&restore, request->path, request->path, request->path);
 
+    if (code == CTL_OK && request->done != NULL) {
+        request->done(request->arg, &restore.plan, restore.zxid);
+    }
     request->zxid = restore.zxid;
     request->err = restore.err;
     restore_done(&restore);

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "common/omap.h"
-#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/restore/restore_plan.h"
 
 /* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace) and -f
  * (force). */
@@ -13,16 +13,18 @@ enum ctl_exit restore_past(struct ctl *ctl);
 
 /* The parameters of restore_past_path, through which other quorumctl commands start a restore. */
 struct restore_request {
-    const char *path;         /* path in the tree */
-    uint64_t at_zxid;         /* the state to restore */
-    const char *program;      /* program name that the history records for the restore */
-    const char *note;         /* see MultiOp.note; may be NULL */
+    const char *path; /* path in the tree */
+    uint64_t at_zxid; /* the state to restore */
+    struct plan_options options;
     Wire__CheckOp *condition; /* see struct plan; may be NULL */
     const struct omap *kept;  /* the paths that stay as they are (subtree.skipped); may be NULL */
+    const char *const *excludes; /* more of them (subtree.excludes); may be NULL */
     bool may_remove; /* if the path did not exist at at_zxid, remove it instead of failing */
-    /* May be NULL. Called after each read of the current state. If it returns false, nothing is restored. */
-    bool (*may_restore)(struct ctl *ctl, void *arg);
-    void *arg;
+    bool is_dry_run;
+    plan_guard *guard; /* may be NULL; called after each read of the current state */
+    /* May be NULL. Called after a success, with the plan and the value of `zxid`. */
+    void (*done)(void *arg, const struct plan *plan, uint64_t zxid);
+    void *arg;     /* for these two functions */
     uint64_t zxid; /* set to the zxid of the transaction, or to 0 if none was applied */
     enum err err;  /* set to the error of the plan or its transaction */
 };

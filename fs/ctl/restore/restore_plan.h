@@ -38,6 +38,9 @@ struct plan_node {
     struct buffer why;  /* text that tells the user what happens to this name; may be empty */
 };
 
+/* Decides whether `today` may become like `wanted`. Prints the reason if it may not. */
+typedef bool plan_guard(void *arg, const struct subtree *wanted, const struct subtree *today);
+
 /* The caller sets the fields before `matches` and zeroes the rest. */
 struct plan {
     struct subtree *past; /* if it is empty, the plan removes `today` */
@@ -87,6 +90,9 @@ struct plan_options {
     const char *program; /* program name that the history records, or NULL */
     const char *note;    /* see MultiOp.note; may be NULL */
     bool is_forced;      /* apply the transaction even if a history has no room for it */
+    /* May be NULL. Called when the data is staged, which can take long. Returns a newer change_zxid for plan->condition. */
+    uint64_t (*renew)(void *arg);
+    void *arg;
 };
 
 /* Stages what does not fit into the transaction, and sends the transaction. Sets *out_zxid on success, and plan->failed
@@ -104,6 +110,9 @@ bool plan_is_overruled(enum err err);
 /* Prints a line for each name that the plan changes or cannot change. Sets *out_count to their number. Fails with
  * ERR_MEMORY. */
 enum err plan_print(const struct plan *plan, size_t *out_count);
+
+/* Prints these lines, and one that says what was done. `zxid` is the transaction, or 0 if there is none. */
+enum err plan_print_result(const struct plan *plan, uint64_t zxid);
 
 /* Returns the same lines as a JSON array, or NULL if memory runs out. */
 json_t *plan_json(const struct plan *plan);

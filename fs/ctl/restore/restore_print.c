@@ -83,6 +83,21 @@ enum err plan_print(const struct plan *plan, size_t *out_count)
     return ERR_OK;
 }
 
+enum err plan_print_result(const struct plan *plan, uint64_t zxid)
+{
+    size_t count = 0;
+    enum err err = plan_print(plan, &count);
+
+    if (plan->packed.len == 0) {
+        (void)printf("Nothing %sdiffers.\n", count != 0 ? "else " : "");
+    } else if (zxid == 0) {
+        (void)printf("This is a dry run. Nothing was changed.\n");
+    } else {
+        (void)printf("Changed %s as zxid %" PRIu64 ".\n", ctl_quote(plan->today->top), zxid);
+    }
+    return err;
+}
+
 json_t *plan_json(const struct plan *plan)
 {
     size_t count = 0;

@@ -274,6 +274,9 @@ static enum err stage_and_send(struct plan *plan, const struct plan_options *opt
     if (multi == NULL) {
         return ERR_MEMORY;
     }
+    if (plan->condition != NULL && options->renew != NULL) {
+        multi->parts[0]->check->change_zxid = options->renew(options->arg);
+    }
     err = send_parts(plan, *multi, options, out_zxid);
     wire__multi_op__free_unpacked(multi, NULL);
     return err;

@@ -1,220 +1,166 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl deploy: brings a local folder to all hosts, or to none (docs/using/deploying.md).
+ * The steps of a deploy, which brings a state to all hosts or to none (docs/using/deploying.md).
  *
- *     take the turn -> put -> wait for the canaries -> advance the pin -> wait for all -> remove the pin
- *                                      |                                      |
- *                                      +--> restore -> advance the pin <------+
- *                                                   -> wait for all -> remove the pin
+ *     take the turn -> change the tree -> canaries -> each share -> advance the pin -> all hosts -> remove the pin
+ *                                             |            |                               |
+ *                                             +------------+--> restore <------------------+
+ *                                                               -> advance the pin -> wait for all -> remove the pin
  *
- * The pin of the path is also the deploy's lock (RolloutOp). It holds all hosts but the canaries at one exact state.
+ * The pin of the path is also the deploy's lock (RolloutOp). It holds all hosts outside the stages at one exact state.
  *
  * Invariants:
- *   1. Each change of the path or the pin names the turn and deploy->state_zxid. So the replicas refuse it if another deploy
- *      has taken over, or if somebody else has changed the path, however late the request arrives.
+ *   1. Each change of the path, and each release of hosts, names the turn and deploy->state_zxid. So the replicas refuse it
+ *      if another deploy has taken over, or if somebody else has changed the path, however late the request arrives.
  *   2. While deploy->is_untested is set, the pin stays. So a kill or an error at any point releases nothing.
  *   3. After an undo, the pin is removed only after the wait for all hosts. A host reads the state first and its pin
  *      afterwards, so a slow host could otherwise still install the refused state.
  */
 #include "fs/ctl/rollout/deploy.h"
 
-#include <pwd.h>
 #include <signal.h>
 #include <string.h>
-#include <unistd.h>
+#include <sys/param.h>
 
 #include "common/version.h"
-#include "fs/ctl/restore/put.h"
 #include "fs/ctl/restore/restore_past.h"
-
-/* Ids of the options that have no short form. */
-#define CANARY   1
-#define EXCLUDE  2
-#define NO_HOSTS 3
 
 /* The condition of invariant 1, for a transaction. */
 #define CONDITION(deploy)                                                           \
     WIRE(CheckOp, check_op, .at = AT_TARGET((deploy)->ctl), .turn = (deploy)->turn, \
          .change_zxid = (deploy)->state_zxid)
 
-static ProtobufCBinaryData path_of(const struct deploy *deploy)
+/* ---- transactions ---- */
+
+/* For plan_options.renew. After a change that is not excluded, the transaction fails. */
+static uint64_t renew_condition(void *arg)
 {
-    return wire_bytes(deploy->ctl->path.data, deploy->ctl->path.len);
+    struct deploy *deploy = arg;
+
+    (void)deploy_catch_up(deploy);
+    return deploy->state_zxid;
 }
 
-/* Sorts out the error of a step, which has been printed unless plan_is_overruled is true for it. */
-static enum deploy_result result_of(struct deploy *deploy, enum err err)
+/* Completes the request and runs it. */
+static enum err restore(struct deploy *deploy, struct restore_request *request)
 {
-    if (err == ERR_LOCK_LOST) {
-        deploy_say(deploy, "The session was lost, and somebody else has ended this deploy.");
-        deploy->turn = 0;
+    request->path = (const char *)deploy->ctl->path.data;
+    request->condition = request->is_dry_run ? NULL : CONDITION(deploy);
+    request->arg = deploy;
+    enum ctl_exit code = restore_past_path(deploy->ctl, request);
+    request->condition = NULL;
+    if (code != CTL_OK) {
+        return request->err != ERR_OK ? request->err : ERR_INTERNAL;
     }
-    if (err == ERR_SUPERSEDED || err == ERR_LOCK_LOST) {
-        return DEPLOY_SUPERSEDED;
-    }
-    if (err == ERR_CANCELED) {
-        return DEPLOY_INTERRUPTED;
-    }
-    return err == ERR_OK ? DEPLOY_DONE : DEPLOY_FAILED;
+    return ERR_OK;
 }
 
-/* ---- the pin ---- */
-
-/* Sends an operation under the deploy's turn. The turn outlasts a lost session, unless another deploy takes it. */
-static enum err send_pin(struct deploy *deploy, Wire__RolloutOp *op)
+/* Sets deploy->base_zxid to the state of the pin, which is older than the turn if an earlier deploy has left the pin. */
+static enum err read_base(struct deploy *deploy)
 {
-    enum err err = ERR_SESSION_EXPIRED;
+    struct rollout_table table = {.row_count = 0};
+    enum err err = rollout_read(deploy->ctl, 0, /* all_reports */ false, &table);
+    const Wire__Rollout *row =
+        err == ERR_OK ? rollout_table_find(&table, deploy_path(deploy)) : NULL;
 
-    op->at = AT_TARGET(deploy->ctl);
-    op->turn = deploy->turn;
-    while (err == ERR_SESSION_EXPIRED) {
-        err = deploy->ctl->interrupted
-                  ? ERR_CANCELED
-                  : ctl_ask(deploy->ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
-    }
-    op->at = NULL;
-    if (err != ERR_OK && !plan_is_overruled(err)) {
-        (void)ctl_fail(deploy->ctl, deploy->argument, err);
-    }
-    return err;
-}
-
-/* Lets all hosts take the present state, and no later one. */
-static enum err advance_pin(struct deploy *deploy)
-{
-    enum err err = send_pin(deploy, WIRE(RolloutOp, rollout_op, .only = deploy_first_hosts(deploy),
-                                         .change_zxid = deploy->state_zxid, .advances = true));
-
-    deploy->is_untested = deploy->is_untested && err != ERR_OK;
-    return err;
-}
-
-/* `change_zxid` is as in a RolloutOp. */
-static enum err remove_pin(struct deploy *deploy, uint64_t change_zxid)
-{
-    enum err err = send_pin(deploy, WIRE(RolloutOp, rollout_op, .change_zxid = change_zxid));
-
-    deploy->turn = err == ERR_OK ? 0 : deploy->turn;
-    return err;
-}
-
-/* Sets deploy->base_zxid to the state of the pin, which is older than the turn if an earlier deploy has left the pin. Sets
- * *out_is_kept if the history still has that state. */
-static enum err read_base(struct deploy *deploy, bool *out_is_kept)
-{
-    struct ctl *ctl = deploy->ctl;
-    Wire__Answer *answer = NULL;
-    enum err err = rollout_read(ctl, 0, /* all_reports */ false, &deploy->table);
-
-    if (err == ERR_OK) {
-        const Wire__Rollout *row = rollout_table_find(&deploy->table, path_of(deploy));
-        if (row == NULL || row->turn != deploy->turn) {
-            return ERR_LOCK_LOST;
-        }
+    if (row != NULL && row->turn == deploy->turn) {
         deploy->base_zxid = row->only_zxid;
         deploy->is_untested = deploy->base_zxid != deploy->turn;
-        err = ctl_ask(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &answer);
+    } else if (err == ERR_OK) {
+        err = ERR_LOCK_LOST;
     }
-    *out_is_kept = answer != NULL && answer->history != NULL &&
-                   answer->history->since_zxid <= deploy->base_zxid;
-    ctl_free(answer);
-    if (err != ERR_OK && !plan_is_overruled(err)) {
-        (void)ctl_fail(ctl, deploy->argument, err);
-    }
-    return err;
+    rollout_table_done(&table);
+    return deploy_report(deploy, err);
 }
 
 /* ---- going back ---- */
 
-/* Gives the path the state of deploy->base_zxid, and lets all hosts take it. Sets *out_zxid to the transaction, or to 0 if
- * the path already has that state. In that case, and only then, it succeeds even after the changes of others.
- * `kept` is as in a restore_request. */
-static enum err restore_base(struct deploy *deploy, const char *note, const struct omap *kept,
-                             uint64_t *out_zxid)
+/* Gives the path the state of request->at_zxid, and lets all hosts take it. request->zxid is 0 if the path already has that
+ * state. In that case, and only then, it succeeds even after the changes of others. */
+static enum err go_back(struct deploy *deploy, struct restore_request *request)
 {
-    struct ctl *ctl = deploy->ctl;
-    uint64_t seen_zxid = client_zxid_seen(ctl->client);
-    struct restore_request request = {.path = (const char *)ctl->path.data,
-                                      .at_zxid = deploy->base_zxid,
-                                      .program = ROLLOUT_UNDO_PROGRAM,
-                                      .note = note,
-                                      .condition = CONDITION(deploy),
-                                      .kept = kept,
-                                      .may_remove = true};
+    uint64_t seen_zxid = client_zxid_seen(deploy->ctl->client);
 
-    if (restore_past_path(ctl, &request) != CTL_OK) {
-        return request.err != ERR_OK ? request.err : ERR_INTERNAL;
+    request->options.program = ROLLOUT_UNDO_PROGRAM;
+    request->may_remove = true;
+    enum err err = restore(deploy, request);
+    if (err != ERR_OK) {
+        return err;
     }
-    *out_zxid = request.zxid;
-    deploy->state_zxid = request.zxid != 0 ? request.zxid : seen_zxid;
-    return advance_pin(deploy);
+    deploy->state_zxid = request->zxid != 0 ? request->zxid : seen_zxid;
+    return deploy_advance_pin(deploy);
 }
 
-static void note_undo(const struct deploy *deploy, uint64_t zxid)
+/* The history might have dropped the entry of the pin. Each state before the deploy's change is as good. */
+static uint64_t state_before(const struct deploy *deploy)
 {
-    uint64_t base = rollout_change_name(deploy->ctl, path_of(deploy), deploy->base_zxid);
+    uint64_t oldest = rollout_oldest_zxid(deploy->ctl, deploy_path(deploy));
+    bool is_as_good = deploy->base_zxid == deploy->own_base_zxid && oldest < deploy->change_zxid;
 
-    if (deploy->json != NULL) {
-        OBJECT_ADD(deploy->json,
-                   FIELD("undo", OBJECT(FIELD("at_zxid", base), FIELD("zxid", zxid))));
-    } else if (zxid != 0) {
-        deploy_say(deploy,
-                   "Undone: %s is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".",
-                   ESCAPED(deploy->ctl->path), base, zxid);
-    } else {
-        deploy_say(deploy, "%s is already back at the state of zxid %" PRIu64 ".",
-                   ESCAPED(deploy->ctl->path), base);
+    return is_as_good ? MAX(deploy->base_zxid, oldest) : deploy->base_zxid;
+}
+
+static enum err undo_change(struct deploy *deploy, uint64_t *out_zxid)
+{
+    char note[64];
+    struct restore_request request = {
+        .at_zxid = state_before(deploy),
+        .options = {.note = note, .renew = renew_condition, .arg = deploy},
+        .excludes = deploy->options->excludes};
+    unsigned tries = 1;
+
+    (void)snprintf(note, sizeof note, "undoes the deploy of zxid %" PRIu64, deploy->change_zxid);
+    enum err err = go_back(deploy, &request);
+    if (err == ERR_SUPERSEDED || err == ERR_SESSION_EXPIRED) {
+        /* The undo service, or our own request, might just have brought that state back. */
+        do {
+            err = go_back(deploy, &request);
+        } while (deploy_may_retry(deploy, err, &tries));
+    }
+    *out_zxid = request.zxid;
+    return err;
+}
+
+static void undo(struct deploy *deploy)
+{
+    uint64_t zxid = 0;
+
+    deploy_begin_stage(deploy, 0);
+    enum err err = undo_change(deploy, &zxid);
+    if (err == ERR_OK) {
+        deploy_print_undo(deploy, zxid);
+        deploy_wait_back(deploy, zxid);
+        return;
+    }
+    (void)deploy_result_of(deploy, err);
+    deploy_say(deploy, "Not undone%s.",
+               err == ERR_SUPERSEDED ? ", because that would undo the change of somebody else"
+                                     : "");
+    if (err != ERR_TIMEOUT && err != ERR_NO_LEADER && !deploy->ctl->interrupted) {
+        deploy_print_status(deploy);
     }
 }
 
 /* Names the change of somebody else. Returns true if it is an undo. */
 static bool note_other_change(struct deploy *deploy)
 {
-    struct last_change *last = &deploy->last;
+    struct last_change last;
 
-    if (moment_last_change(deploy->ctl, path_of(deploy), 0, last) != ERR_OK) {
+    if (moment_last_change(deploy->ctl, deploy_path(deploy), 0, &last) != ERR_OK) {
         return false;
     }
     deploy_say(deploy, "%s was changed meanwhile, as zxid %" PRIu64 ", by %s.",
-               ESCAPED(deploy->ctl->path), last->zxid, ctl_quote(last->writer));
-    return rollout_is_undo(last);
-}
-
-static void undo(struct deploy *deploy)
-{
-    char note[64];
-    uint64_t zxid = 0;
-
-    (void)snprintf(note, sizeof note, "undoes the deploy of zxid %" PRIu64, deploy->change_zxid);
-    enum err err = restore_base(deploy, note, /* kept */ NULL, &zxid);
-    if (err == ERR_SUPERSEDED || err == ERR_SESSION_EXPIRED) {
-        /* The undo service, or our own request, might just have brought that state back. */
-        err = restore_base(deploy, note, /* kept */ NULL, &zxid);
-    }
-    if (err == ERR_OK) {
-        note_undo(deploy, zxid);
-        deploy_print_wait(deploy, PHASE_BACK, deploy_wait(deploy, PHASE_BACK));
-        return;
-    }
-    (void)result_of(deploy, err);
-    deploy_say(deploy, "Not undone%s.",
-               err == ERR_SUPERSEDED ? ", because that would undo the change of somebody else"
-                                     : "");
-    if (err != ERR_TIMEOUT && err != ERR_NO_LEADER && !deploy->ctl->interrupted &&
-        rollout_read(deploy->ctl, 0, /* all_reports */ true, &deploy->table) == ERR_OK) {
-        deploy_print_status(deploy);
-    }
+               ESCAPED(deploy->ctl->path), last.zxid, ctl_quote(last.writer));
+    return rollout_is_undo(&last);
 }
 
 /* Ends a deploy that has its turn and has not succeeded. Another signal cuts the present step short. */
 static enum deploy_result clean_up(struct deploy *deploy, enum deploy_result result)
 {
-    bool is_kept = false;
-
     deploy->ctl->interrupted = false;
     bool was_undone = result == DEPLOY_SUPERSEDED && note_other_change(deploy);
     if (deploy->base_zxid == 0) {
-        (void)result_of(deploy, read_base(deploy, &is_kept));
+        (void)deploy_result_of(deploy, read_base(deploy));
     } else if (deploy->change_zxid != 0) {
         undo(deploy);
         /* A deploy that has taken the turn undoes ours without any refusal. */
@@ -222,67 +168,31 @@ static enum deploy_result clean_up(struct deploy *deploy, enum deploy_result res
     }
     deploy->ctl->interrupted = false;
     if (deploy->turn != 0 && !deploy->is_untested) {
-        (void)result_of(deploy, remove_pin(deploy, 0));
+        (void)deploy_result_of(deploy, deploy_remove_pin(deploy, /* checks */ false));
     }
     return result;
 }
 
-/* ---- the turn ---- */
-
-/* Formats "USER@HOST (pid N)" and the text of -m. */
-static ProtobufCBinaryData name_deployer(const struct ctl *ctl,
-                                         char text[static DEPLOYER_BYTES_MAX])
-{
-    const struct passwd *user = getpwuid(geteuid());
-    char host[HOST_NAME_MAX + 1] = "";
-    char uid[16];
-
-    (void)gethostname(host, sizeof host - 1);
-    (void)snprintf(uid, sizeof uid, "%u", (unsigned)geteuid());
-    (void)snprintf(text, DEPLOYER_BYTES_MAX, "%.64s@%s (pid %ld%s%s)",
-                   user != NULL ? user->pw_name : uid, host, (long)getpid(),
-                   ctl->given['m'] ? ": " : "", ctl->given['m'] ? ctl->value['m'] : "");
-    return wire_text(text);
-}
-
-static enum deploy_result take_turn(struct deploy *deploy)
-{
-    struct ctl *ctl = deploy->ctl;
-    char deployer[DEPLOYER_BYTES_MAX];
-    Wire__RolloutOp *op =
-        WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .only = deploy_first_hosts(deploy),
-             .deployer = name_deployer(ctl, deployer));
-    enum err err = rollout_change_pin(ctl, op, deploy->wait_ms, &deploy->turn);
-
-    deploy_note_session(deploy);
-    deploy->state_zxid = deploy->turn;
-    deploy->is_untested = true; /* until read_base knows better */
-    if (err == ERR_PINNED) {
-        (void)ctl_fail_because(ctl, deploy->argument, err,
-                               "hosts are pinned at, above or below this path; 'quorumctl rollout "
-                               "status' shows the pin, and 'quorumctl rollout all' ends it");
-    } else if (err != ERR_OK && err != ERR_CANCELED) {
-        (void)rollout_pin_failed(ctl, deploy->argument, err);
-    }
-    return err == ERR_BUSY ? DEPLOY_INCOMPLETE : result_of(deploy, err);
-}
+/* ---- an earlier deploy ---- */
 
 static enum err undo_earlier_deploy(struct deploy *deploy, bool has_own_key)
 {
     struct omap *kept = omap_new();
-    uint64_t zxid = 0;
-    enum err err = kept != NULL ? deploy_find_kept(deploy, has_own_key, kept) : ERR_MEMORY;
+    struct restore_request request = {
+        .at_zxid = deploy->base_zxid, .options.note = "undoes an unfinished deploy", .kept = kept};
+    enum err err = deploy_report(deploy, kept != NULL ? deploy_find_kept(deploy, has_own_key, kept)
+                                                      : ERR_MEMORY);
 
     if (err == ERR_OK) {
-        err = restore_base(deploy, "undoes an unfinished deploy", kept, &zxid);
-    } else if (!plan_is_overruled(err)) {
-        (void)ctl_fail(deploy->ctl, deploy->argument, err);
+        err = go_back(deploy, &request);
     }
     omap_free(kept);
-    if (zxid != 0) {
-        deploy_say(deploy, "Undid an unfinished deploy, as zxid %" PRIu64 ".", zxid);
+    if (request.zxid != 0) {
+        deploy_say(deploy, "Undid an unfinished deploy, as zxid %" PRIu64 ".", request.zxid);
     }
-    deploy->base_zxid = err == ERR_OK ? deploy->state_zxid : deploy->base_zxid;
+    if (err == ERR_OK) {
+        deploy->base_zxid = deploy->state_zxid;
+    }
     return err;
 }
 
@@ -290,7 +200,7 @@ static enum err undo_earlier_deploy(struct deploy *deploy, bool has_own_key)
  * pin over has a newer turn. The table must be from before our own turn. */
 static uint64_t own_pin_zxid(const struct deploy *deploy)
 {
-    const Wire__Rollout *row = rollout_table_find(&deploy->table, path_of(deploy));
+    const Wire__Rollout *row = rollout_table_find(&deploy->table, deploy_path(deploy));
     bool is_own =
         row != NULL && !ctl_is_equal(row->deployer, wire_text("-")) && row->turn <= row->only_zxid;
 
@@ -298,96 +208,119 @@ static uint64_t own_pin_zxid(const struct deploy *deploy)
 }
 
 /* Takes back what an earlier deploy has left untested, so that the canaries of neither see the other's folder. If the
- * history has lost the state to go back to, the hosts stay pinned until this deploy is accepted. */
-static enum err end_earlier_deploy(struct deploy *deploy)
+ * history has lost the state to go back to, the hosts stay pinned until their stages. */
+static enum err end_earlier_deploy(struct deploy *deploy, uint64_t own_zxid)
 {
-    uint64_t own_zxid = own_pin_zxid(deploy);
-    bool is_kept = false;
-    enum err err = read_base(deploy, &is_kept);
+    unsigned tries = 1;
+    enum err err = read_base(deploy);
 
     if (err != ERR_OK || !deploy->is_untested) {
         return err;
     }
-    if (is_kept) {
-        return undo_earlier_deploy(deploy, /* has_own_key */ own_zxid == deploy->base_zxid);
+    if (rollout_oldest_zxid(deploy->ctl, deploy_path(deploy)) > deploy->base_zxid) {
+        return deploy_holds_back(deploy->options) ? deploy_send_stage(deploy) : ERR_OK;
     }
-    return deploy->canaries.len != 0
-               ? send_pin(deploy, WIRE(RolloutOp, rollout_op, .only = deploy_first_hosts(deploy)))
-               : ERR_OK;
+    do {
+        err = undo_earlier_deploy(deploy, /* has_own_key */ own_zxid == deploy->base_zxid);
+    } while (deploy_may_retry(deploy, err, &tries));
+    return err;
 }
 
-/* ---- the steps ---- */
+/* ---- the change ---- */
 
-static void print_changes(const struct deploy *deploy, const struct put *put)
+static enum err try_change(struct deploy *deploy)
 {
-    if (deploy->json != NULL) {
-        OBJECT_ADD(deploy->json, FIELD("changes", put_json(put)));
-    } else {
-        (void)put_print(put);
-        (void)fflush(stdout);
+    const struct deploy_options *options = deploy->options;
+    const struct plan_options how = {
+        .program = DEPLOY_PROGRAM, .note = options->note, .renew = renew_condition, .arg = deploy};
+
+    if (deploy->folder == NULL) {
+        struct restore_request request = {.at_zxid = options->moment.zxid,
+                                          .options = how,
+                                          .excludes = options->excludes,
+                                          .is_dry_run = options->is_dry_run,
+                                          .guard = deploy_check_content,
+                                          .done = deploy_print_changes};
+        enum err err = restore(deploy, &request);
+        deploy->change_zxid = request.zxid;
+        return err;
     }
-}
-
-static enum err send_folder(struct deploy *deploy, struct put *put)
-{
-    const struct ctl *ctl = deploy->ctl;
-    const struct plan_options options = {.program = DEPLOY_PROGRAM, .note = ctl->value['m']};
-    bool was_untested = deploy->is_untested;
-    enum err err = put_send(put, &options, CONDITION(deploy), &deploy->change_zxid);
-    bool is_unknown = err == ERR_TIMEOUT || err == ERR_SESSION_EXPIRED;
-
-    deploy->is_untested =
-        was_untested || (deploy->canaries.len != 0 && (deploy->change_zxid != 0 || is_unknown));
-    deploy->state_zxid = deploy->change_zxid != 0 ? deploy->change_zxid : deploy->state_zxid;
+    enum err err = options->is_dry_run
+                       ? put_send(deploy->folder, NULL, NULL, &deploy->change_zxid)
+                       : put_send(deploy->folder, &how, CONDITION(deploy), &deploy->change_zxid);
     if (err == ERR_OK) {
-        print_changes(deploy, put);
+        put_warn(deploy->folder);
+        deploy_print_changes(deploy, put_plan(deploy->folder), deploy->change_zxid);
     }
     return err;
 }
 
-static enum deploy_result wait_for(struct deploy *deploy, enum deploy_phase phase)
+static enum err change_tree(struct deploy *deploy)
 {
-    enum deploy_result result = deploy_wait(deploy, phase);
+    enum err err = ERR_OK;
+    unsigned tries = 1;
 
-    deploy_print_wait(deploy, phase, result);
-    return result;
+    deploy->own_base_zxid = deploy->is_untested ? 0 : deploy->base_zxid;
+    do {
+        err = try_change(deploy);
+    } while (deploy_may_retry(deploy, err, &tries));
+    bool might_have_changed =
+        deploy->change_zxid != 0 || err == ERR_TIMEOUT || err == ERR_SESSION_EXPIRED;
+    if (might_have_changed && deploy_holds_back(deploy->options)) {
+        deploy->is_untested = true;
+    }
+    if (deploy->change_zxid != 0) {
+        deploy->state_zxid = deploy->change_zxid;
+    }
+    return err;
 }
 
-static enum deploy_result roll_out(struct deploy *deploy, struct put *put)
+/* ---- the whole deploy ---- */
+
+/* The hosts are checked again, because the wait for the turn can be long. */
+static enum deploy_result prepare(struct deploy *deploy)
 {
-    enum deploy_result result = result_of(deploy, end_earlier_deploy(deploy));
+    uint64_t own_zxid = own_pin_zxid(deploy);
+    enum deploy_result result = deploy_check_hosts(deploy);
 
     if (result == DEPLOY_DONE) {
-        result = result_of(deploy, send_folder(deploy, put));
+        result = deploy_result_of(deploy, end_earlier_deploy(deploy, own_zxid));
     }
-    if (result == DEPLOY_DONE && deploy->canaries.len != 0) {
-        result = wait_for(deploy, PHASE_CANARIES);
-    }
-    if (result == DEPLOY_DONE) {
-        result = result_of(deploy, advance_pin(deploy));
-    }
-    if (result == DEPLOY_DONE) {
-        result = wait_for(deploy, PHASE_ALL);
-    }
-    if (result == DEPLOY_DONE) {
-        result = result_of(deploy, remove_pin(deploy, deploy->state_zxid));
-    }
-    return result != DEPLOY_DONE && deploy->turn != 0 ? clean_up(deploy, result) : result;
+    return result == DEPLOY_DONE ? deploy_result_of(deploy, deploy_settle(deploy)) : result;
 }
 
-static enum deploy_result try_out(struct deploy *deploy, struct put *put)
+static enum deploy_result roll_out(struct deploy *deploy)
 {
-    uint64_t zxid = 0;
+    enum deploy_result result = prepare(deploy);
 
-    if (put_send(put, NULL, NULL, &zxid) != ERR_OK) {
-        return DEPLOY_FAILED;
+    if (result == DEPLOY_DONE) {
+        result = deploy_result_of(deploy, change_tree(deploy));
     }
-    deploy_print_hosts(deploy);
-    print_changes(deploy, put);
-    if (deploy->json != NULL) {
-        OBJECT_ADD(deploy->json, FLAG("dry_run", true));
+    if (result == DEPLOY_DONE) {
+        result = deploy_run_stages(deploy);
     }
-    return DEPLOY_DONE;
+    if (result == DEPLOY_DONE || result == DEPLOY_PARTIAL) {
+        enum err err = deploy_remove_pin(deploy, /* checks */ true);
+        if (err == ERR_OK) {
+            return result;
+        }
+        result = deploy_result_of(deploy, err);
+    }
+    return deploy->turn != 0 ? clean_up(deploy, result) : result;
+}
+
+static enum deploy_result try_out(struct deploy *deploy)
+{
+    enum err err = deploy_plan_stages(deploy);
+
+    if (err == ERR_OK) {
+        deploy_print_hosts(deploy);
+        err = try_change(deploy);
+    }
+    if (err == ERR_OK) {
+        deploy_print_plan(deploy);
+    }
+    return deploy_result_of(deploy, err);
 }
 
 static void catch_signals(struct ctl *ctl)
@@ -401,103 +334,74 @@ static void catch_signals(struct ctl *ctl)
     }
 }
 
-static enum deploy_result connect_and_deploy(struct deploy *deploy, struct put *put)
+static bool open_folder(struct deploy *deploy)
 {
-    struct ctl *ctl = deploy->ctl;
+    const struct deploy_options *options = deploy->options;
+    const struct put_options how = {.local = options->folder,
+                                    .to = options->argument,
+                                    .excludes = options->excludes,
+                                    .deletes = true,
+                                    .keeps_owners = true,
+                                    .is_deploy = true,
+                                    .copies_modes = options->copies_modes,
+                                    .privates = options->privates,
+                                    .guard = deploy_check_content,
+                                    .arg = deploy};
 
-    if (put_local_kind(put) > WIRE__KIND__KIND_DIR) {
-        (void)ctl_fail_because(ctl, ctl->argv[0], ERR_INVALID,
-                               "is no directory and no regular file");
-        return DEPLOY_FAILED;
-    }
-    if (!rollout_open(ctl, deploy->argument, /* session */ !ctl->given['n'], FEATURE_DEPLOYS) ||
-        !deploy_check_hosts(deploy, /* expects_none */ ctl->given[NO_HOSTS])) {
-        return DEPLOY_FAILED;
-    }
-    if (ctl->given['n']) {
-        return try_out(deploy, put);
-    }
-    catch_signals(ctl);
-    enum deploy_result result = take_turn(deploy);
-    return result == DEPLOY_DONE ? roll_out(deploy, put) : result;
-}
-
-/* ---- the command ---- */
-
-static bool take_options(struct deploy *deploy)
-{
-    const struct ctl *ctl = deploy->ctl;
-
-    if (ctl->given['m'] && strlen(ctl->value['m']) > NOTE_BYTES_MAX) {
-        (void)ctl_usage(ctl, "the text of -m exceeds %u bytes", NOTE_BYTES_MAX);
+    if (!put_open(deploy->ctl, &how, &deploy->folder)) {
         return false;
     }
-    return ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX,
-                        &deploy->wait_ms) &&
-           (!ctl->given[CANARY] || rollout_parse_hosts(ctl, ctl->value[CANARY], &deploy->canaries));
-}
-
-static enum ctl_exit run(struct ctl *ctl)
-{
-    struct deploy deploy = {.ctl = ctl,
-                            .argument = ctl->argv[1],
-                            .wait_ms = ROLLOUT_WAIT_MS_MAX,
-                            .has_limit = ctl->given['w']};
-    const struct put_options options = {.local = ctl->argv[0],
-                                        .to = deploy.argument,
-                                        .excludes = ctl->list,
-                                        .deletes = true,
-                                        .keeps_owners = true,
-                                        .is_deploy = true};
-    struct put *put = NULL;
-    enum ctl_exit code = take_options(&deploy) ? CTL_OK : CTL_USAGE;
-
-    if (code == CTL_OK) {
-        deploy.json = ctl->json ? json_object() : NULL;
-        ctl->json_result = deploy.json;
-        enum deploy_result result = DEPLOY_FAILED;
-        if (put_open(ctl, &options, &put)) {
-            result = connect_and_deploy(&deploy, put);
-        }
-        code = deploy_print_end(&deploy, result);
+    if (put_local_kind(deploy->folder) > WIRE__KIND__KIND_DIR) {
+        (void)ctl_fail_because(deploy->ctl, options->folder, ERR_INVALID,
+                               "is no directory and no regular file");
+        return false;
     }
-    ctl->json_result = NULL;
-    json_decref(deploy.json);
-    put_close(put);
-    rollout_table_done(&deploy.table);
-    buffer_done(&deploy.canaries);
-    return code;
+    return true;
 }
 
-const struct command command_deploy = {
-    .name = "deploy",
-    .arguments = "FOLDER PATH",
-    .summary = "bring a local folder to all hosts, canaries first, or undo it",
-    .help = "Make PATH equal to the local FOLDER in one transaction, and wait until the hosts\n"
-            "that run 'quorumctl watch -r --exec' on PATH or below it have applied it. If\n"
-            "they do not, or after Ctrl-C, restore the former state and wait for that. PATH\n"
-            "needs a history. Deploys of one path take turns. The folders of version control\n"
-            "systems, such as .git, are left out, and owners are not copied.\n"
-            "\n"
-            "      --canary HOSTS     try it on these hosts first; HOSTS are names or\n"
-            "                         patterns, such as 'web1?,db3'\n"
-            "  -w, --wait TIME        give up if one step takes longer (default: never)\n"
-            "      --exclude PATTERN  neither copy nor remove these names; may be repeated\n"
-            "  -m, --message TEXT     a note for 'quorumctl log'\n"
-            "  -n, --dry-run          only show the differences and the hosts\n"
-            "      --no-hosts         deploy even if no host watches PATH\n"
-            "\n"
-            "Exit status: 0 the hosts run this folder, 3 a host refused it, 4 too few hosts\n"
-            "have it or somebody else changed PATH, 1 another error, 128+N signal N.\n",
-    .options = {{CANARY, "canary", true},
-                {'w', "wait", true},
-                {EXCLUDE, "exclude", true},
-                {'m', "message", true},
-                {'n', "dry-run", false},
-                {NO_HOSTS, "no-hosts", false}},
-    .many = {EXCLUDE},
-    .arguments_min = 2,
-    .arguments_max = 2,
-    .follows_link = true,
-    .run = run,
-};
+static bool connect_for(struct deploy *deploy)
+{
+    const struct deploy_options *options = deploy->options;
+    struct ctl *ctl = deploy->ctl;
+
+    if (!rollout_open(ctl, options->argument, /* session */ !options->is_dry_run,
+                      options->share_count != 0 ? FEATURE_STAGES : FEATURE_DEPLOYS)) {
+        return false;
+    }
+    deploy->has_stages = ctl->feature_level >= FEATURE_STAGES;
+    deploy->fleet =
+        (struct fleet){.path = deploy_path(deploy),
+                       .canaries = wire_bytes(options->canaries.data, options->canaries.len),
+                       .tolerance = options->tolerance,
+                       .has_limit = options->has_limit,
+                       .wait_ms = options->wait_ms,
+                       .knows_leaving = deploy->has_stages};
+    return true;
+}
+
+enum deploy_result deploy_run(struct deploy *deploy)
+{
+    if ((deploy->options->folder != NULL && !open_folder(deploy)) || !connect_for(deploy) ||
+        !deploy_check_history(deploy)) {
+        return DEPLOY_FAILED;
+    }
+    enum deploy_result result = deploy_check_hosts(deploy);
+    if (result != DEPLOY_DONE) {
+        return result;
+    }
+    if (deploy->options->is_dry_run) {
+        return try_out(deploy);
+    }
+    catch_signals(deploy->ctl);
+    result = deploy_take_turn(deploy);
+    return result == DEPLOY_DONE ? roll_out(deploy) : result;
+}
+
+void deploy_done(struct deploy *deploy)
+{
+    json_decref(deploy->json);
+    put_close(deploy->folder);
+    omap_free(deploy->fleet.change.paths);
+    fleet_done(&deploy->fleet);
+    rollout_table_done(&deploy->table);
+}

@@ -2,8 +2,8 @@
  *
  * Finds out what an unfinished deploy has changed, and what others have changed since.
  *
- * A deploy's transaction fails if the path has changed since the pinned state. So it is the first entry after that state,
- * or it was never applied. An entry of somebody else is kept, unless it touches what is undone: it might then contain
+ * A deploy's transaction fails if the path has changed since the pinned state. So it is the first entry after that state
+ * that concerns more than excluded names, or it was never applied. An entry of somebody else is kept, unless it touches what is undone: it might then contain
  * untested data.
  *
  * Invariant: an entry is kept or undone as a whole, and no kept entry touches what an undone one has changed, in
@@ -111,19 +111,32 @@ static void warn(const struct deploy *deploy, const struct entry *entry, const c
                   ESCAPED(deploy->ctl->path), logged->zxid, ESCAPED(logged->writer), why);
 }
 
-/* Undoes the first entry if it might be the deploy. A key for one directory does not see the writers that have used
- * another key. */
-static enum err undo_deploy(const struct deploy *deploy, bool has_own_key, struct entry *first,
-                            const struct undone *undone)
+static bool is_excluded(const struct deploy *deploy, const struct entry *entry)
 {
-    ProtobufCBinaryData writer = first->changes[0].logged->writer;
-    bool is_in_doubt = !has_own_key && ctl_is_equal(writer, wire_text("- - -"));
-
-    if (is_in_doubt) {
-        warn(deploy, first, "which this key cannot tell from an unfinished deploy");
+    for (size_t i = 0; i < entry->count; i++) {
+        if (!deploy_excludes_change(deploy, entry->changes[i].logged)) {
+            return false;
+        }
     }
-    return is_in_doubt || rollout_is_by(writer, DEPLOY_PROGRAM) ? undo_entry(first, undone)
-                                                                : ERR_OK;
+    return true;
+}
+
+/* Undoes the entry that might be the deploy. A key for one directory does not see the writers that have used another key. */
+static enum err undo_deploy(const struct deploy *deploy, bool has_own_key, struct entry *entries,
+                            size_t count, const struct undone *undone)
+{
+    for (struct entry *entry = entries; entry < entries + count; entry++) {
+        ProtobufCBinaryData writer = entry->changes[0].logged->writer;
+        bool is_in_doubt =
+            !has_own_key && ctl_is_equal(writer, wire_text("- - -")) && !is_excluded(deploy, entry);
+        if (is_in_doubt) {
+            warn(deploy, entry, "which this key cannot tell from an unfinished deploy");
+        }
+        if (is_in_doubt || rollout_is_by(writer, DEPLOY_PROGRAM)) {
+            return undo_entry(entry, undone);
+        }
+    }
+    return ERR_OK;
 }
 
 /* Undoes entries until the invariant holds. Each pass but the last undoes at least one. */
@@ -176,7 +189,7 @@ enum err deploy_find_kept(const struct deploy *deploy, bool has_own_key, struct 
     }
     if (err == ERR_OK && count != 0) {
         count = group(&journal, count, entries);
-        err = undo_deploy(deploy, has_own_key, &entries[0], &undone);
+        err = undo_deploy(deploy, has_own_key, entries, count, &undone);
     }
     if (err == ERR_OK) {
         err = undo_touching(deploy, entries, count, &undone);

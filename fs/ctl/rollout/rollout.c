@@ -22,6 +22,7 @@ struct wait {
     uint64_t begin_zxid;  /* the ensemble's zxid when the wait began */
     uint64_t change_zxid; /* the value of --change, or 0 */
     uint64_t until_ms;
+    bool outlasts_deploys;    /* the hosts that a running deploy holds back count */
     struct last_change later; /* the change that has superseded change_zxid; else all zero */
 };
 
@@ -51,6 +52,19 @@ static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *
     (void)fprintf(stderr, "quorumctl: rollout %s: %s\n",
                   row != NULL ? ESCAPED(row->path) : ESCAPED(ctl->path), why);
     return true;
+}
+
+/* `row` may be NULL. */
+static void explain_abandoned(const struct ctl *ctl, const Wire__Rollout *row)
+{
+    if (row != NULL) {
+        (void)fflush(stdout);
+        (void)fprintf(stderr,
+                      "quorumctl: rollout %s: a deploy has died and left its pin, which keeps "
+                      "changes from the hosts; "
+                      "run the deploy again, or see 'quorumctl rollout status'\n",
+                      ESCAPED(ctl->path));
+    }
 }
 
 /* ---- status and wait ---- */
@@ -110,12 +124,34 @@ static enum err check_change(struct ctl *ctl, struct wait *wait)
     return last.is_listed ? ERR_OK : ERR_HISTORY_EXPIRED;
 }
 
+static const Wire__Rollout *find_abandoned(const struct rollout_table *table)
+{
+    for (size_t i = 0; i < table->row_count; i++) {
+        if (table->rows[i]->is_abandoned) {
+            return table->rows[i];
+        }
+    }
+    return NULL;
+}
+
+/* Unlike the pin of `rollout only`, that of a deploy does not say which hosts the user wants to have the change. */
+static enum ctl_exit verdict_of(const struct rollout_table *table, const struct wait *wait)
+{
+    enum ctl_exit verdict = rollout_verdict(table, &wait->goal);
+    bool is_held_back = find_abandoned(table) != NULL;
+
+    for (size_t i = 0; wait->outlasts_deploys && i < table->row_count; i++) {
+        is_held_back = is_held_back || (table->rows[i]->turn != 0 && table->rows[i]->pinned != 0);
+    }
+    return verdict == CTL_OK && is_held_back ? CTL_INCOMPLETE : verdict;
+}
+
 /* True if more time would not change the outcome. A stuck host might return, but only a wait with a limit can hope for
  * that. An undo needs to hear the other hosts, as long as only hosts refuse that were sick before. */
 static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
-                     const struct rollout_goal *goal)
+                     const struct wait *wait)
 {
-    enum ctl_exit verdict = rollout_verdict(table, goal);
+    enum ctl_exit verdict = verdict_of(table, wait);
     const struct rollout_counts counts = rollout_count(table);
     bool has_witness = false;
 
@@ -125,8 +161,8 @@ static bool is_final(const struct ctl *ctl, const struct rollout_table *table,
     if (verdict == CTL_REFUSED) {
         return !ctl->given[UNDO] || has_witness || counts.waiting == counts.stuck;
     }
-    return verdict == CTL_OK ||
-           (!ctl->given['w'] && counts.stuck != 0 && counts.waiting == counts.stuck);
+    bool needs_help = find_abandoned(table) != NULL || (!ctl->given['w'] && counts.stuck != 0);
+    return verdict == CTL_OK || (needs_help && counts.waiting == counts.stuck);
 }
 
 /* Polls until the verdict is final or the time is up. */
@@ -139,7 +175,7 @@ static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_ta
         if (err == ERR_OK && wait->change_zxid != 0) {
             err = check_change(ctl, wait);
         }
-        if (err != ERR_OK || wait->later.is_listed || is_final(ctl, table, &wait->goal)) {
+        if (err != ERR_OK || wait->later.is_listed || is_final(ctl, table, wait)) {
             return err;
         }
         has_explained = has_explained || explain_no_hosts(ctl, table);
@@ -204,10 +240,13 @@ static enum ctl_exit finish(struct ctl *ctl, const struct rollout_table *table,
     if (wait->later.is_listed) {
         return finish_superseded(ctl, wait);
     }
-    enum ctl_exit code = rollout_verdict(table, &wait->goal);
+    enum ctl_exit code = verdict_of(table, wait);
     json_t *object = ctl->json ? rollout_json(table) : NULL;
     if (!ctl->json) {
         rollout_print(ctl, table, ctl->given['l']);
+    }
+    if (code == CTL_INCOMPLETE) {
+        explain_abandoned(ctl, find_abandoned(table));
     }
     if (code == CTL_REFUSED && ctl->given[UNDO]) {
         undo(ctl, table, wait, object);
@@ -224,7 +263,8 @@ static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t u
 {
     struct rollout_table table = {.row_count = 0};
     struct client_status status;
-    struct wait wait = {.until_ms = until_ms};
+    struct wait wait = {.until_ms = until_ms,
+                        .outlasts_deploys = until_ms != 0 && !ctl->given['n']};
 
     if (!parse_goal(ctl, &wait.goal) || !parse_change(ctl, &wait.change_zxid)) {
         return CTL_USAGE;
@@ -367,8 +407,8 @@ const struct command command_rollout = {
             "                         refused it, are still waiting for it, are pinned or\n"
             "                         away; show the reasons of refusals\n"
             "  wait                   wait until all hosts have applied it, or one refuses\n"
-            "                         it; hosts that are pinned, or were away before the\n"
-            "                         change, do not count\n"
+            "                         it; hosts that 'only' has pinned, or that were away\n"
+            "                         before the change, do not count\n"
             "  only HOSTS             let only these hosts take new changes, and pin all\n"
             "                         others to the present state; HOSTS are names or\n"
             "                         patterns, such as 'web1?,db3'\n"
@@ -385,7 +425,7 @@ const struct command command_rollout = {
             "                         that most hosts have accepted\n"
             "\n"
             "Exit status of status and wait: 0 enough hosts have applied the change, 3 a host\n"
-            "refused it, 4 too few hosts have it, or it was superseded.\n",
+            "refused it, 4 too few hosts have it, it was superseded, or a deploy has died.\n",
     .options = {{'l', "long", false},
                 {'n', "hosts", true},
                 {'w', "wait", true},

@@ -7,6 +7,8 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/rollout_table.h"
 
+#define DEPLOY_PROGRAM      "quorumctl deploy" /* program name that the history records */
+#define PIN_NOBODY          ","                /* patterns that match no host */
 #define ROLLOUT_WAIT_MS_MAX (366 * UINT64_C(86400000))
 #define ROLLOUT_UNDO_PROGRAM \
     "quorumctl undo" /* program name that the history records for an undo */
@@ -22,6 +24,9 @@ bool rollout_open(struct ctl *ctl, const char *argument, bool session, uint32_t 
 enum err rollout_read(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
                       struct rollout_table *table);
 
+/* Like rollout_read with all reports, for a client that deploys ctl->path or is about to. */
+enum err rollout_read_hosts(struct ctl *ctl, uint64_t begin_zxid, struct rollout_table *table);
+
 /* Pauses between two polls, longer for a larger table. */
 void rollout_pause(struct ctl *ctl, const struct rollout_table *table);
 
@@ -29,14 +34,18 @@ void rollout_pause(struct ctl *ctl, const struct rollout_table *table);
  * history cannot tell. */
 uint64_t rollout_change_name(struct ctl *ctl, ProtobufCBinaryData path, uint64_t zxid);
 
+/* Returns the oldest state that the path's history has, or 0 if that cannot be read. */
+uint64_t rollout_oldest_zxid(struct ctl *ctl, ProtobufCBinaryData path);
+
 /* ---- rollout_pin.c ---- */
 
-/* Converts a list of host patterns to the form of a RolloutOp. Blanks and line ends separate them too, as in
+/* Appends a list of host patterns in the form of a RolloutOp. Blanks and line ends separate them too, as in
  * "$(cat canaries)". On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
 bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer *out);
 
 /* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys have their turns, and names each.
- * Fails with ERR_BUSY if one of them takes longer than `wait_ms` plus the time to notice that it was killed. */
+ * Deploys of one existing path go in the order of their arrival. Fails with ERR_BUSY if a stage of another deploy, without
+ * its bake, takes longer than `wait_ms` plus the time to notice that it was killed. */
 enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
                             uint64_t *out_zxid);
 
@@ -81,15 +90,21 @@ uint64_t rollout_accepted_zxid(const struct rollout_table *all, const Wire__Roll
 
 /* ---- rollout_print.c ---- */
 
-/* Prints the counts, the pins, the refusals and the stuck hosts. If `is_long` is set, also prints a line for each host and omits no
- * refusal. */
+/* Prints the counts, the pins, and the hosts with trouble. If `is_long` is set, also prints a line for each host and omits no
+ * trouble. */
 void rollout_print(struct ctl *ctl, const struct rollout_table *table, bool is_long);
-/* Prints only the refusals and the stuck hosts. */
-void rollout_print_troubles(struct ctl *ctl, const struct rollout_table *table, bool is_long);
+/* Prints that a host has refused the change `zxid`, with its output. */
+void rollout_print_refusal(struct ctl *ctl, const Wire__HostReport *report, uint64_t zxid);
+/* Prints the output of a host, indented, or that it is hidden. */
+void rollout_print_output(const Wire__HostReport *report);
+/* Formats a duration as in "1h5m", "2m10s" or "7s", rounded up. */
+struct ctl_text rollout_duration_text(uint64_t ms);
 /* Prints a line for each pin, and for that of a deploy how to end it. */
 void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table);
 /* An object with the lists "paths" and "hosts". */
 json_t *rollout_json(const struct rollout_table *table);
+json_t *rollout_paths_json(const struct rollout_table *table); /* the first list */
+json_t *rollout_report_json(const Wire__HostReport *report);   /* an element of the second */
 
 /* ---- rollout_undo.c ---- */
 

@@ -1,11 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes the pin of a path, and waits while a deploy has its turn there. Waiting deploys poll, so they get their turns
- * in no fixed order.
+ * Changes the pin of a path, and waits while a deploy has its turn there.
+ *
+ * The turn is the only exclusion, but waiting deploys poll for it. So each first waits for a fair lock on the path's node,
+ * and holds it until its session ends. The lock covers one byte that no file has, so `quorumctl lock` on the same path does
+ * not conflict with it.
  */
 #include <string.h>
+#include <unistd.h>
 
 #include "common/clock.h"
+#include "fs/ctl/core/node.h"
 #include "fs/ctl/rollout/rollout.h"
 
 /* The session of a killed deploy ends within this time. */
@@ -16,12 +21,14 @@
 /* The deploy that a command waits for. */
 struct holder {
     uint64_t turn; /* UINT64_MAX before the first wait; 0 if the table does not show it */
+    uint32_t stage;
     uint64_t until_ms;
 };
 
 bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer *out)
 {
     static const char separators[] = ", \t\r\n";
+    size_t begin = out->len;
     enum err err = ERR_OK;
 
     out->max = PIN_PATTERNS_BYTES_MAX;
@@ -38,7 +45,7 @@ bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer
                         PIN_PATTERNS_BYTES_MAX);
         return false;
     }
-    if (out->len == 0 || out->data[0] == '/') {
+    if (out->len == begin || given[strspn(given, separators)] == '/') {
         (void)ctl_usage(ctl, "'%s' is not a list of hosts, such as 'web1?,db3'", given);
         return false;
     }
@@ -61,12 +68,14 @@ static void meet(const struct ctl *ctl, const Wire__Rollout *row, uint64_t wait_
                  struct holder *holder)
 {
     uint64_t turn = row != NULL ? row->turn : 0;
+    const Wire__Stage *stage = row != NULL ? row->stage : NULL;
+    uint32_t number = stage != NULL ? stage->number : 0;
+    bool is_new = turn != holder->turn;
 
-    if (turn == holder->turn) {
-        return;
+    if (is_new || number != holder->stage || (stage != NULL && stage->is_baking)) {
+        *holder = (struct holder){turn, number, clock_monotonic_ms() + wait_ms + KILLED_MS};
     }
-    *holder = (struct holder){turn, clock_monotonic_ms() + wait_ms + KILLED_MS};
-    if (row != NULL) {
+    if (is_new && row != NULL) {
         (void)fprintf(stderr, "quorumctl: %s: waiting for the deploy of %s by %s\n",
                       ctl->command->name, ESCAPED(row->only_path), ESCAPED(row->deployer));
     }
@@ -93,20 +102,80 @@ static enum err await_end(struct ctl *ctl, uint64_t wait_ms, struct holder *hold
     return err;
 }
 
+/* Waits until the lock request `ticket` is granted. Any reader can take the lock, and a waiting deploy can be stopped. So
+ * the wait also ends if no deploy has run for a while. */
+static enum err await_grant(struct ctl *ctl, uint64_t ino, uint64_t ticket, uint64_t wait_ms,
+                            struct holder *holder)
+{
+    struct rollout_table table = {.row_count = 0};
+    uint64_t busy_ms = clock_monotonic_ms();
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && clock_monotonic_ms() < busy_ms + KILLED_MS) {
+        Wire__Answer *answer = NULL;
+        err = ctl_ask(
+            ctl,
+            REQUEST_LOCK_READ(ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, .ticket = ticket),
+            &answer);
+        bool is_queued = err == ERR_OK && answer->queued;
+        ctl_free(answer);
+        if (!is_queued || (err = rollout_read(ctl, 0, /* all_reports */ false, &table)) != ERR_OK) {
+            break;
+        }
+        const Wire__Rollout *row = find_deploy(&table);
+        if (row != NULL) {
+            busy_ms = clock_monotonic_ms();
+            meet(ctl, row, wait_ms, holder);
+            err = busy_ms < holder->until_ms ? ERR_OK : ERR_BUSY;
+        }
+        rollout_pause(ctl, &table);
+    }
+    rollout_table_done(&table);
+    return err;
+}
+
+/* Waits for the deploys that came earlier. A deploy that cannot join the queue, as for a new path, goes on without it. */
+static enum err queue_up(struct ctl *ctl, uint64_t wait_ms, struct holder *holder)
+{
+    Wire__Answer *answer = NULL;
+    Wire__Attr attr;
+    enum err err = node_stat(ctl, AT_TARGET(ctl), &attr);
+
+    if (err == ERR_OK) {
+        err =
+            ctl_ask(ctl,
+                    REQUEST_LOCK(attr.ino, .space = WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, .owner = 1,
+                                 .type = WIRE__LOCK_TYPE__LOCK_TYPE_WRITE, .start = UINT64_MAX,
+                                 .end = UINT64_MAX, .wait = true, .pid = (uint32_t)getpid()),
+                    &answer);
+    }
+    if (err == ERR_OK && answer->queued) {
+        err = await_grant(ctl, attr.ino, answer->zxid, wait_ms, holder);
+    }
+    ctl_free(answer);
+    return err == ERR_BUSY || err == ERR_CANCELED || err == ERR_TIMEOUT || err == ERR_NO_LEADER
+               ? err
+               : ERR_OK;
+}
+
 enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
                             uint64_t *out_zxid)
 {
     struct holder holder = {.turn = UINT64_MAX};
+    enum err err = op->deployer.len != 0 ? queue_up(ctl, wait_ms, &holder) : ERR_OK;
 
-    for (;;) {
+    *out_zxid = 0;
+    while (err == ERR_OK) {
         Wire__Answer *answer = NULL;
-        enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), &answer);
+        err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), &answer);
         *out_zxid = err == ERR_OK ? answer->zxid : 0;
         ctl_free(answer);
-        if (err != ERR_BUSY || (err = await_end(ctl, wait_ms, &holder)) != ERR_OK) {
+        if (err != ERR_BUSY) {
             return err;
         }
+        err = await_end(ctl, wait_ms, &holder);
     }
+    return err;
 }
 
 enum ctl_exit rollout_pin_failed(const struct ctl *ctl, const char *argument, enum err err)

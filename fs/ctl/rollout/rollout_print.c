@@ -4,6 +4,7 @@
  */
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/text.h"
 #include "fs/ctl/rollout/rollout.h"
 
@@ -20,7 +21,39 @@ static const char *state_name(Wire__HostState state)
     return (size_t)state < sizeof names / sizeof names[0] ? names[state] : "unknown";
 }
 
+static const char *health_name(Wire__ServiceHealth health)
+{
+    if (health == WIRE__SERVICE_HEALTH__SERVICE_WELL) {
+        return "well";
+    }
+    return health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? "stopped" : "unhealthy";
+}
+
+static bool has_service_trouble(const Wire__HostReport *report)
+{
+    return report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL || report->edited;
+}
+
 /* ---- as text ---- */
+
+struct ctl_text rollout_duration_text(uint64_t ms)
+{
+    uint64_t seconds = (ms + SECOND_MS - 1) / SECOND_MS;
+    bool has_hours = seconds >= 3600;
+    uint64_t small = has_hours ? (seconds + 59) / 60 : seconds;
+    struct ctl_text out = {.text = ""};
+    int len = 0;
+
+    if (small >= 60) {
+        len =
+            snprintf(out.text, sizeof out.text, "%" PRIu64 "%c", small / 60, has_hours ? 'h' : 'm');
+    }
+    if (small % 60 != 0 || len == 0) {
+        (void)snprintf(out.text + len, sizeof out.text - (size_t)len, "%u%c",
+                       (unsigned)(small % 60), has_hours ? 'm' : 's');
+    }
+    return out;
+}
 
 /* Prints a name as one word, padded to `width`. The name is empty if the user is not allowed to see it. */
 static void print_word(ProtobufCBinaryData name, int width)
@@ -50,11 +83,26 @@ static void print_counts(const struct rollout_table *table)
     }
 }
 
+static void print_stage(const Wire__Stage *stage)
+{
+    int64_t left_ms = (stage->end_ns - clock_realtime_ns()) / 1000000;
+
+    (void)printf("    Stage %u of %u%s", stage->number, stage->count,
+                 stage->is_baking ? ", baking" : "");
+    if (left_ms > 0) {
+        (void)printf("; %s left", rollout_duration_text((uint64_t)left_ms).text);
+    }
+    (void)puts(".");
+}
+
 /* Says who deploys, and how to end what a killed deploy leaves. The pin has the state of `zxid`. */
 static void print_deploy(const Wire__Rollout *row, uint64_t zxid)
 {
     const char *path = row->only_path.len != 0 ? ESCAPED(row->only_path) : "PATH";
 
+    if (row->stage != NULL && !row->is_abandoned) {
+        print_stage(row->stage);
+    }
     (void)printf(
         row->is_abandoned
             ? "    The deploy by %s has not finished. The next deploy ends it, or:\n"
@@ -81,9 +129,12 @@ void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table)
         shown[count++] = row;
         uint64_t zxid = rollout_change_name(ctl, row->only_path, row->only_zxid);
         print_word(row->only_path, 0);
-        (void)printf(" is pinned at zxid %" PRIu64 " (%.19s UTC), except on ", zxid,
+        (void)printf(" is pinned at zxid %" PRIu64 " (%.19s UTC)", zxid,
                      ctl_time_text(row->only_ns).text);
-        print_word(row->only, 0);
+        if (!ctl_is_equal(row->only, wire_text(PIN_NOBODY))) {
+            (void)fputs(", except on ", stdout);
+            print_word(row->only, 0);
+        }
         (void)putchar('\n');
         if (row->turn != 0) {
             print_deploy(row, zxid);
@@ -113,8 +164,13 @@ static void print_hosts(const struct rollout_table *table)
 }
 
 /* Indents each line, so that a host's output cannot be mistaken for that of quorumctl. */
-static void print_output(ProtobufCBinaryData output)
+void rollout_print_output(const Wire__HostReport *report)
 {
+    ProtobufCBinaryData output = report->output;
+
+    if (report->output_hidden) {
+        (void)puts("    (the output is hidden: it may quote files that you may not read)");
+    }
     for (size_t at = 0; at < output.len;) {
         const uint8_t *end = memchr(output.data + at, '\n', output.len - at);
         size_t len = end != NULL ? (size_t)(end - output.data) - at : output.len - at;
@@ -125,14 +181,12 @@ static void print_output(ProtobufCBinaryData output)
     }
 }
 
-static void print_refusal(struct ctl *ctl, const Wire__HostReport *report, const Wire__Rollout *row)
+void rollout_print_refusal(struct ctl *ctl, const Wire__HostReport *report, uint64_t zxid)
 {
     print_word(report->host, 0);
     (void)fputs(" refused ", stdout);
     print_word(report->path, 0);
-    (void)printf(" at zxid %" PRIu64, report->state == WIRE__HOST_STATE__HOST_REFUSED
-                                          ? row->zxid
-                                          : rollout_change_name(ctl, report->path, report->zxid));
+    (void)printf(" at zxid %" PRIu64, zxid);
     if (report->exit_status != 0) { /* The exit status is 0 if no command ran. */
         (void)printf(" (exit status %d)", report->exit_status);
     }
@@ -141,10 +195,7 @@ static void print_refusal(struct ctl *ctl, const Wire__HostReport *report, const
                      rollout_change_name(ctl, report->path, report->running_zxid));
     }
     (void)putchar('\n');
-    if (report->output_hidden) {
-        (void)puts("    (the output is hidden: it may quote files that you may not read)");
-    }
-    print_output(report->output);
+    rollout_print_output(report);
 }
 
 static void print_refusals(struct ctl *ctl, const struct rollout_table *table, bool is_long)
@@ -157,7 +208,10 @@ static void print_refusals(struct ctl *ctl, const struct rollout_table *table, b
             is_long ? report->refused : report->state == WIRE__HOST_STATE__HOST_REFUSED;
         if (is_refusal && (++count <= HOSTS_SHOWN || is_long)) {
             (void)fputs(count == 1 ? "\n" : "", stdout);
-            print_refusal(ctl, report, rollout_table_find(table, report->path));
+            rollout_print_refusal(ctl, report,
+                                  report->state == WIRE__HOST_STATE__HOST_REFUSED
+                                      ? rollout_table_find(table, report->path)->zxid
+                                      : rollout_change_name(ctl, report->path, report->zxid));
         }
     }
     if (count > HOSTS_SHOWN && !is_long) {
@@ -183,7 +237,7 @@ static void print_waiting(const struct rollout_table *table, bool is_long)
             (void)fputs(" is waiting with ", stdout);
             print_word(report->path, 0);
             (void)putchar('\n');
-            print_output(report->output);
+            rollout_print_output(report);
         }
     }
     if (count > HOSTS_SHOWN && !is_long) {
@@ -217,11 +271,38 @@ static void print_stuck(const struct rollout_table *table, bool is_long)
     }
 }
 
-void rollout_print_troubles(struct ctl *ctl, const struct rollout_table *table, bool is_long)
+static void print_service(const Wire__HostReport *report)
 {
-    print_refusals(ctl, table, is_long);
-    print_stuck(table, is_long);
-    print_waiting(table, is_long);
+    bool is_well = report->health == WIRE__SERVICE_HEALTH__SERVICE_WELL;
+
+    print_word(report->host, 0);
+    if (!is_well) {
+        (void)printf(" is %s%s", health_name(report->health), report->edited ? " and" : " with ");
+    }
+    (void)fputs(report->edited ? " has local edits in its copy of " : "", stdout);
+    print_word(report->path, 0);
+    (void)putchar('\n');
+    if (!report->refused && !says_why_it_waits(report)) { /* Otherwise the output is about that. */
+        rollout_print_output(report);
+    }
+}
+
+static void print_services(const struct rollout_table *table, bool is_long)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->report_count; i++) {
+        const Wire__HostReport *report = table->reports[i];
+        if (has_service_trouble(report) && !report->is_away &&
+            (++count <= HOSTS_SHOWN || is_long)) {
+            (void)fputs(count == 1 ? "\n" : "", stdout);
+            print_service(report);
+        }
+    }
+    if (count > HOSTS_SHOWN && !is_long) {
+        (void)printf("%zu more hosts are unhealthy, stopped or edited; --long shows all\n",
+                     count - HOSTS_SHOWN);
+    }
 }
 
 void rollout_print(struct ctl *ctl, const struct rollout_table *table, bool is_long)
@@ -231,17 +312,21 @@ void rollout_print(struct ctl *ctl, const struct rollout_table *table, bool is_l
     if (is_long) {
         print_hosts(table);
     }
-    rollout_print_troubles(ctl, table, is_long);
+    print_refusals(ctl, table, is_long);
+    print_stuck(table, is_long);
+    print_waiting(table, is_long);
+    print_services(table, is_long);
 }
 
 /* ---- as JSON ---- */
 
 static json_t *row_json(const Wire__Rollout *row)
 {
-    json_t *object =
-        OBJECT(FIELD("path", row->path), FIELD("zxid", row->zxid), FIELD("applied", row->applied),
-               FIELD("refused", row->refused), FIELD("waiting", row->waiting),
-               FIELD("pinned", row->pinned), FIELD("away", row->away));
+    json_t *object = OBJECT(FIELD("path", row->path), FIELD("zxid", row->zxid),
+                            FIELD("applied", row->applied), FIELD("refused", row->refused),
+                            FIELD("waiting", row->waiting), FIELD("pinned", row->pinned),
+                            FIELD("away", row->away), FIELD("unhealthy", row->unhealthy),
+                            FIELD("stopped", row->stopped), FIELD("edited", row->edited));
 
     if (row->only_zxid != 0) {
         json_t *pin = OBJECT(FIELD("path", row->only_path), FIELD("only", row->only),
@@ -249,13 +334,21 @@ static json_t *row_json(const Wire__Rollout *row)
         if (row->turn != 0) {
             OBJECT_ADD(pin, FIELD("deployer", row->deployer), FLAG("abandoned", row->is_abandoned));
         }
+        if (row->stage != NULL) {
+            OBJECT_ADD(pin, FIELD("stage", row->stage->number), FIELD("stages", row->stage->count),
+                       FLAG("baking", row->stage->is_baking),
+                       FIELD_IF(row->stage->end_ns != 0, "end_ns", row->stage->end_ns));
+        }
         OBJECT_ADD(object, FIELD("pin", pin));
     }
     return object;
 }
 
-static json_t *report_json(const Wire__HostReport *report)
+json_t *rollout_report_json(const Wire__HostReport *report)
 {
+    bool has_output =
+        report->refused || (has_service_trouble(report) && !says_why_it_waits(report));
+
     return OBJECT(
         FIELD("host", report->host), FIELD("path", report->path),
         FIELD("state", state_name(report->state)), FIELD("zxid", report->zxid),
@@ -264,19 +357,26 @@ static json_t *report_json(const Wire__HostReport *report)
         FIELD_IF(says_why_it_waits(report), "reason", report->output),
         FIELD_IF(report->refused && report->exit_status != 0, "exit_status",
                  (int64_t)report->exit_status),
-        FIELD_IF(report->refused && !report->output_hidden, "output", report->output));
+        FIELD("health", health_name(report->health)), FLAG("edited", report->edited),
+        FIELD_IF(has_output && !report->output_hidden, "output", report->output));
 }
 
-json_t *rollout_json(const struct rollout_table *table)
+json_t *rollout_paths_json(const struct rollout_table *table)
 {
     json_t *paths = json_array();
-    json_t *hosts = json_array();
 
     for (size_t i = 0; i < table->row_count; i++) {
         (void)json_array_append_new(paths, row_json(table->rows[i]));
     }
+    return paths;
+}
+
+json_t *rollout_json(const struct rollout_table *table)
+{
+    json_t *hosts = json_array();
+
     for (size_t i = 0; i < table->report_count; i++) {
-        (void)json_array_append_new(hosts, report_json(table->reports[i]));
+        (void)json_array_append_new(hosts, rollout_report_json(table->reports[i]));
     }
-    return OBJECT(FIELD("paths", paths), FIELD("hosts", hosts));
+    return OBJECT(FIELD("paths", rollout_paths_json(table)), FIELD("hosts", hosts));
 }

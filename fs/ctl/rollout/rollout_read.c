@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/version.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/rollout/rollout.h"
 
@@ -17,18 +18,32 @@ static ProtobufCBinaryData variable(const char *name)
     return wire_bytes(value, value != NULL ? strlen(value) : 0);
 }
 
-enum err rollout_read(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
-                      struct rollout_table *table)
+static enum err read_table(struct ctl *ctl, Wire__RolloutRead *read, struct rollout_table *table)
 {
     /* A watch of release 0.2.0 sets no target, and reports on its path. */
     const char *own_path = getenv("QUORUMFS_TARGET") != NULL ? "QUORUMFS_TARGET" : "QUORUMFS_PATH";
 
-    return rollout_table_read(ctl,
-                              WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
-                                   .all_reports = all_reports, .begin_zxid = begin_zxid,
-                                   .except_path = variable(own_path),
-                                   .except_host = variable("QUORUMFS_HOST")),
-                              table);
+    read->except_path = variable(own_path);
+    read->except_host = variable("QUORUMFS_HOST");
+    return rollout_table_read(ctl, read, table);
+}
+
+enum err rollout_read(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
+                      struct rollout_table *table)
+{
+    return read_table(ctl,
+                      WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
+                           .all_reports = all_reports, .begin_zxid = begin_zxid),
+                      table);
+}
+
+enum err rollout_read_hosts(struct ctl *ctl, uint64_t begin_zxid, struct rollout_table *table)
+{
+    return read_table(ctl,
+                      WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl), .all_reports = true,
+                           .begin_zxid = begin_zxid,
+                           .for_deploy = ctl->feature_level >= FEATURE_STAGES),
+                      table);
 }
 
 void rollout_pause(struct ctl *ctl, const struct rollout_table *table)
@@ -65,4 +80,14 @@ uint64_t rollout_change_name(struct ctl *ctl, ProtobufCBinaryData path, uint64_t
                     moment_last_change(ctl, path, zxid, &change) == ERR_OK && change.zxid <= zxid;
 
     return is_known ? change.zxid : zxid;
+}
+
+uint64_t rollout_oldest_zxid(struct ctl *ctl, ProtobufCBinaryData path)
+{
+    Wire__Answer *answer = NULL;
+
+    (void)ctl_ask(ctl, REQUEST_HISTORY_READ(AT_PATH(path.data, path.len)), &answer);
+    uint64_t zxid = answer != NULL && answer->history != NULL ? answer->history->since_zxid : 0;
+    ctl_free(answer);
+    return zxid;
 }

@@ -9,8 +9,10 @@
  *   2. An undo is never undone. Two hosts that refuse each other's state would otherwise change the path for ever.
  *   3. One sick host cannot take changes away from the others. An undo never goes behind a state that most hosts had
  *      accepted before the refused change, nor behind the only state that most hosts have ever run.
+ *   4. A deploy that has ended has made its own decision. If it has kept a change that most hosts run, so does an undo.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/path.h"
 #include "common/version.h"
@@ -24,6 +26,9 @@ enum outcome {
     UNDO_UNKNOWN,
     UNDO_ACCEPTED,
     UNDO_SAME,
+    UNDO_KEPT,
+    UNDO_DEPLOYING,
+    UNDO_EXPIRED,
     UNDO_FAILED,
 };
 
@@ -38,12 +43,18 @@ static const struct {
     [UNDO_ACCEPTED] = {"accepted",
                        "most hosts run it, and the others were failing or behind before it"},
     [UNDO_SAME] = {"same", "it already equals the last state that worked"},
+    [UNDO_KEPT] = {"accepted", "most hosts run it, and its deploy has kept it"},
+    [UNDO_DEPLOYING] = {"deploying", "a deploy is running, and decides that itself"},
+    [UNDO_EXPIRED] = {"failed", "the history no longer has the last state that worked"},
     [UNDO_FAILED] = {"failed", "the restore has failed"},
 };
 
 struct undo {
     struct restore_request request;
+    const Wire__Rollout *row; /* the newest counts of the path; may be NULL */
     uint64_t begin_zxid;
+    uint64_t
+        good_zxid; /* the last state that worked; older than request.at_zxid if it has expired */
     enum outcome outcome;
 };
 
@@ -75,12 +86,31 @@ bool rollout_is_undo(const struct last_change *change)
     return rollout_is_by(wire_text(change->writer), ROLLOUT_UNDO_PROGRAM);
 }
 
+/* True if no node of the subtree has changed after this entry. A removal changes the directory. */
+static bool is_older(const struct subtree *subtree, uint64_t zxid)
+{
+    for (size_t i = 0; i < subtree->count; i++) {
+        const Wire__Attr *attr = &subtree->nodes[i].attr;
+        if (attr->azxid > zxid || attr->mzxid > zxid || attr->pzxid > zxid) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool is_kept_by_deploy(const Wire__Rollout *row, const struct last_change *last)
+{
+    return row != NULL && row->turn == 0 && row->applied - row->undoers > row->refused &&
+           rollout_is_by(wire_text(last->writer), DEPLOY_PROGRAM);
+}
+
 /* Returns false if the path has changed since the wait began, or if its last change is an undo. A write after this
  * check is safe too. The restore has already read the current state, and its transaction fails if an affected node
  * changes after that read. */
-static bool may_restore(struct ctl *ctl, void *arg)
+static bool may_restore(void *arg, const struct subtree *past, const struct subtree *today)
 {
     struct undo *undo = arg;
+    struct ctl *ctl = today->ctl;
     const char *path = undo->request.path;
     struct last_change last;
     enum err err = moment_last_change(ctl, wire_text(path), 0, &last);
@@ -91,6 +121,13 @@ static bool may_restore(struct ctl *ctl, void *arg)
         undo->outcome = UNDO_CHANGED;
     } else if (rollout_is_undo(&last)) {
         undo->outcome = UNDO_IS_UNDO;
+    } else if (undo->row != NULL && undo->row->turn != 0 && !undo->row->is_abandoned &&
+               rollout_is_by(wire_text(last.writer), DEPLOY_PROGRAM)) {
+        undo->outcome = UNDO_DEPLOYING;
+    } else if (is_kept_by_deploy(undo->row, &last)) {
+        undo->outcome = UNDO_KEPT;
+    } else if (undo->good_zxid < past->zxid && !is_older(past, undo->good_zxid)) {
+        undo->outcome = UNDO_EXPIRED;
     }
     return undo->outcome == UNDO_RESTORED;
 }
@@ -121,7 +158,10 @@ static void choose_state(struct ctl *ctl, const struct rollout_table *table,
         undo->outcome = UNDO_FAILED;
     } else {
         uint64_t accepted = rollout_accepted_zxid(all, row);
-        undo->request.at_zxid = accepted > running ? accepted : running;
+        uint64_t oldest = rollout_oldest_zxid(ctl, row->path);
+        undo->good_zxid = MAX(accepted, running);
+        /* A path that was quiet for long still has that content in the oldest state of the history. */
+        undo->request.at_zxid = MAX(undo->good_zxid, oldest);
     }
 }
 
@@ -181,9 +221,10 @@ void rollout_undo(struct ctl *ctl, const struct rollout_table *table,
         }
         (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
         struct undo undo = {.request = {.path = path,
-                                        .program = ROLLOUT_UNDO_PROGRAM,
-                                        .may_restore = may_restore,
+                                        .options.program = ROLLOUT_UNDO_PROGRAM,
+                                        .guard = may_restore,
                                         .arg = &undo},
+                            .row = all != NULL ? rollout_table_find(all, row->path) : NULL,
                             .begin_zxid = begin_zxid};
         choose_state(ctl, table, all, row, &undo);
         undo_path(ctl, &undo);

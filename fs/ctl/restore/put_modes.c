@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Chooses the modes of a deploy, and collects its warnings. See put_modes.h.
+ *
+ * git stores only the x bit of a file. All other bits of a work tree come from the umask of whoever has cloned it, so they
+ * must not open anything on the hosts.
+ */
+#include "fs/ctl/restore/put_modes.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define EXECUTE        (S_IXUSR | S_IXGRP | S_IXOTH)
+#define READ           (S_IRUSR | S_IRGRP | S_IROTH)
+#define WARNINGS_SHOWN 10u /* of each kind */
+
+/* ---- modes ---- */
+
+bool put_modes_is_work_tree(const char *path)
+{
+    char *folder = realpath(path, NULL);
+    struct buffer name = {0};
+    struct stat status;
+    bool is_found = false;
+
+    for (char *end = folder != NULL ? strchr(folder, '\0') : NULL; end != NULL && !is_found;
+         end = strrchr(folder, '/')) {
+        *end = '\0';
+        buffer_clear(&name);
+        /* In a submodule or a second work tree, .git is a file. Without memory, take the safe side. */
+        is_found = buffer_printf(&name, "%s/.git", folder) != ERR_OK ||
+                   lstat((const char *)name.data, &status) == 0;
+    }
+    buffer_done(&name);
+    free(folder);
+    return is_found;
+}
+
+static bool is_limited(const struct put_modes *modes)
+{
+    return modes->is_from_git && !modes->is_copied;
+}
+
+void put_modes_limit(const struct put_modes *modes, bool is_dir, const struct rights *old,
+                     struct rights *rights)
+{
+    if (!is_limited(modes)) {
+        return;
+    }
+    if (old == NULL) {
+        rights_chmod(rights, rights->mode & ~(uint32_t)(S_IWGRP | S_IWOTH));
+        return;
+    }
+    uint32_t allowed = rights_class_bits(old);
+    uint32_t special = old->mode & ~(uint32_t)ACCESSPERMS;
+    allowed |= is_dir ? 0 : (allowed & READ) >> 2;
+    /* A local ACL would replace the one in the tree. A directory that loses its sticky bit lets more users remove names. */
+    rights_set_mode(rights, (rights_class_bits(rights) & allowed) |
+                                (is_dir ? special : special & rights->mode));
+}
+
+static bool is_private(const char *const *patterns, const char *path, bool is_dir)
+{
+    return !is_dir && subtree_patterns_cover(patterns, path, /* is_dir */ false);
+}
+
+void put_modes_hide(const struct put_modes *modes, const char *path, bool is_dir,
+                    struct rights *rights)
+{
+    if (is_private(modes->privates, path, is_dir)) {
+        rights_set_mode(rights, S_IRUSR | S_IWUSR);
+    }
+}
+
+/* ---- warnings ---- */
+
+static void __attribute__((format(printf, 4, 5)))
+warn(struct put_modes *modes, enum put_warning kind, const char *path, const char *format, ...)
+{
+    char text[256];
+    va_list arguments;
+
+    if (++modes->counts[kind] > WARNINGS_SHOWN) {
+        return;
+    }
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    (void)buffer_printf(&modes->warnings, "quorumctl: deploy: warning: %s: %s\n",
+                        ctl_quote(path[0] != '\0' ? path + 1 : modes->local->top), text);
+}
+
+static void examine_mode(struct put_modes *modes, const char *path, bool is_dir,
+                         const struct rights *old, const struct rights *wanted)
+{
+    uint32_t before = old->mode & ACCESSPERMS;
+    uint32_t after = wanted->mode & ACCESSPERMS;
+    /* git stores whether a file is a program. */
+    uint32_t meant = !is_dir && (after & S_IXUSR) == 0 ? EXECUTE : 0;
+
+    if (modes->is_copied || is_private(modes->privates, path, is_dir)) {
+        return;
+    }
+    if (!modes->is_from_git && (after & ~before) != 0) {
+        warn(modes, PUT_WIDENS, path, "its mode widens from %03o to %03o", before, after);
+    } else if (modes->is_from_git && (before & ~after & ~meant) != 0) {
+        warn(modes, PUT_NARROWS, path,
+             "its mode narrows from %03o to %03o; only --modes widens it again", before, after);
+    }
+}
+
+/* The owner and group of the whole folder say only who has made it. So they matter only when a node is new. */
+static void examine_owners(struct put_modes *modes, const char *path, const Wire__Attr *local,
+                           bool is_new, const struct rights *wanted)
+{
+    const Wire__Attr *top = &modes->top;
+    uint32_t others = wanted->mode & S_IRWXO;
+
+    if (local->gid != wanted->gid && (wanted->mode >> 3 & S_IRWXO & ~others) != 0 &&
+        (is_new || local->gid != top->gid)) {
+        warn(modes, PUT_DROPS_GROUP, path,
+             "the group %u has rights here, but the file gets the group %u; set it with chgrp in a "
+             "mount",
+             local->gid, wanted->gid);
+    }
+    if (local->uid != wanted->uid && (others & S_IROTH) == 0 && local->uid != top->uid) {
+        warn(modes, PUT_DROPS_OWNER, path,
+             "the user %u has rights here, but the file gets the owner %u; set it with chown in a "
+             "mount",
+             local->uid, wanted->uid);
+    }
+}
+
+/* True if the relative target of the link at `path` leads above the top. */
+static bool leaves_top(const char *path, const char *target)
+{
+    size_t depth = 0; /* of the link's directory */
+
+    for (const char *slash = strchr(path, '/');
+         slash != NULL && (slash = strchr(slash + 1, '/')) != NULL;) {
+        depth++;
+    }
+    for (const char *name = target; target[0] != '/' && *name != '\0'; name += strspn(name, "/")) {
+        size_t len = strcspn(name, "/");
+        bool goes_up = len == 2 && strncmp(name, "..", len) == 0;
+        if (goes_up && depth == 0) {
+            return true;
+        }
+        if (goes_up) {
+            depth--;
+        } else if (len != 1 || name[0] != '.') {
+            depth++;
+        }
+        name += len;
+    }
+    return false;
+}
+
+void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
+                       const Wire__Attr *local, const struct rights *old,
+                       const struct rights *wanted)
+{
+    if (node->target != NULL) {
+        if (leaves_top(node->path, node->target)) {
+            warn(modes, PUT_LINK_LEAVES, node->path,
+                 "this relative link leaves the folder, so the hosts might lack its target");
+        }
+        return;
+    }
+    if (old != NULL) {
+        examine_mode(modes, node->path, subtree_is_dir(node), old, wanted);
+    }
+    if (node->path[0] == '\0') {
+        modes->top = *local;
+    }
+    examine_owners(modes, node->path, local, /* is_new */ old == NULL, wanted);
+}
+
+static bool hides_a_file(const struct subtree *local, const char *pattern)
+{
+    const char *const patterns[] = {pattern, NULL};
+
+    for (size_t i = 0; i < local->count; i++) {
+        if (is_private(patterns, local->nodes[i].path, subtree_is_dir(&local->nodes[i]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void put_modes_print(const struct put_modes *modes)
+{
+    static const char *const kinds[PUT_WARNINGS] = {[PUT_WIDENS] = "modes widen",
+                                                    [PUT_NARROWS] = "modes narrow",
+                                                    [PUT_DROPS_GROUP] = "files lose their group",
+                                                    [PUT_DROPS_OWNER] = "files lose their owner",
+                                                    [PUT_LINK_LEAVES] = "links leave the folder"};
+
+    if (modes->warnings.len != 0) {
+        (void)fwrite(modes->warnings.data, 1, modes->warnings.len, stderr);
+    }
+    for (size_t i = 0; i < PUT_WARNINGS; i++) {
+        if (modes->counts[i] > WARNINGS_SHOWN) {
+            (void)fprintf(stderr, "quorumctl: deploy: warning: %zu more %s\n",
+                          modes->counts[i] - WARNINGS_SHOWN, kinds[i]);
+        }
+    }
+    for (size_t i = 0; modes->privates != NULL && modes->privates[i] != NULL; i++) {
+        if (!hides_a_file(modes->local, modes->privates[i])) {
+            (void)fprintf(stderr, "quorumctl: deploy: warning: --private '%s' matches no file\n",
+                          ctl_quote(modes->privates[i]));
+        }
+    }
+}
+
+void put_modes_clear(struct put_modes *modes)
+{
+    memset(modes->counts, 0, sizeof modes->counts);
+    buffer_done(&modes->warnings);
+    modes->warnings = (struct buffer){0};
+}

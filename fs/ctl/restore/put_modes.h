@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The modes that a deploy gives to its files, and its warnings about rights and links (docs/using/deploying.md, "Modes and
+ * owners").
+ */
+#pragma once
+
+#include "fs/ctl/core/rights.h"
+
+enum put_warning {
+    PUT_WIDENS,
+    PUT_NARROWS,
+    PUT_DROPS_GROUP,
+    PUT_DROPS_OWNER,
+    PUT_LINK_LEAVES,
+    PUT_WARNINGS,
+};
+
+/* The caller sets the first four fields and zeroes the rest. */
+struct put_modes {
+    const struct subtree *local;
+    const char *const
+        *privates; /* patterns as in subtree_excludes of the files that get mode 600; may be NULL */
+    bool is_copied;   /* the user wants the local modes */
+    bool is_from_git; /* see put_modes_is_work_tree */
+    Wire__Attr top;   /* the local attributes of the top */
+    size_t counts[PUT_WARNINGS];
+    struct buffer warnings; /* one a line */
+};
+
+/* True if the local file or folder is in a work tree of git. */
+bool put_modes_is_work_tree(const char *path);
+
+/* Call these two for each node, before and after its rights are merged with the ACLs of the tree. `rights` begin as the
+ * local ones. `old` are those of the node in the tree, or NULL. `path` is below the top. */
+void put_modes_limit(const struct put_modes *modes, bool is_dir, const struct rights *old,
+                     struct rights *rights);
+void put_modes_hide(const struct put_modes *modes, const char *path, bool is_dir,
+                    struct rights *rights);
+
+/* Notes the warnings for a node, whose local attributes are `local`. Call this for the top first. */
+void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
+                       const Wire__Attr *local, const struct rights *old,
+                       const struct rights *wanted);
+
+/* Prints the warnings on stderr. */
+void put_modes_print(const struct put_modes *modes);
+
+/* Forgets the warnings, and frees their memory. */
+void put_modes_clear(struct put_modes *modes);

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads from the history what a deploy has changed, and whether the changes of others disturb it.
+ */
+#include <string.h>
+
+#include "fs/ctl/history/journal.h"
+#include "fs/ctl/rollout/deploy.h"
+
+/* Attempts of a step while excluded names keep changing. */
+#define TRIES_MAX 100u
+
+/* ---- the changes of others ---- */
+
+static bool excludes_path(const struct deploy *deploy, ProtobufCBinaryData path, bool is_dir)
+{
+    ProtobufCBinaryData top = deploy_path(deploy);
+    size_t top_len = top.len > 1 ? top.len : 0;
+    char below[PATH_BYTES_MAX + 1];
+
+    if (!journal_is_within(path, top)) {
+        return !journal_is_within(top,
+                                  path); /* The other name of a rename may lie beside the path. */
+    }
+    (void)snprintf(below, sizeof below, "%.*s", (int)(path.len - top_len),
+                   (const char *)path.data + top_len);
+    return subtree_patterns_cover(deploy->options->excludes, below, is_dir);
+}
+
+bool deploy_excludes_change(const struct deploy *deploy, const Wire__LoggedChange *change)
+{
+    bool is_dir = change->node_kind == WIRE__KIND__KIND_DIR;
+
+    return deploy->options->excludes[0] != NULL && change->path.len != 0 &&
+           excludes_path(deploy, change->path, is_dir) &&
+           (change->to_path.len == 0 || excludes_path(deploy, change->to_path, is_dir));
+}
+
+enum err deploy_catch_up(struct deploy *deploy)
+{
+    struct journal journal = {.ctl = deploy->ctl, .scope = (const char *)deploy->ctl->path.data};
+    size_t count = 0;
+
+    if (deploy->options->excludes[0] == NULL) {
+        return ERR_SUPERSEDED;
+    }
+    enum err err = journal_read_since(&journal, deploy->state_zxid, &count);
+    /* The history might have dropped a change that it cannot show. */
+    if (err == ERR_OK &&
+        (journal.history == NULL || journal.history->since_zxid > deploy->state_zxid)) {
+        err = ERR_SUPERSEDED;
+    }
+    for (size_t i = 0; err == ERR_OK && i < count; i++) {
+        err = deploy_excludes_change(deploy, journal.changes[i].logged) ? ERR_OK : ERR_SUPERSEDED;
+    }
+    if (err == ERR_OK && count != 0) {
+        deploy->state_zxid = journal.changes[0].logged->zxid;
+    }
+    journal_done(&journal);
+    return err;
+}
+
+bool deploy_may_retry(struct deploy *deploy, enum err err, unsigned *tries)
+{
+    return err == ERR_SUPERSEDED && ++*tries <= TRIES_MAX && deploy_catch_up(deploy) == ERR_OK;
+}
+
+/* ---- the deploy's own change ---- */
+
+static enum err add_path(struct omap *paths, ProtobufCBinaryData path, bool is_renamed)
+{
+    enum err err = ERR_OK;
+
+    for (size_t len = 1; err == ERR_OK && len <= path.len; len++) {
+        bool ends_name = len == 1 || len == path.len || path.data[len] == '/';
+        if (ends_name && omap_get(paths, path.data, len) == NULL) {
+            err = omap_put(paths, path.data, len, "", 0);
+        }
+    }
+    return err == ERR_OK && is_renamed && path.len != 0
+               ? omap_put(paths, path.data, path.len, "r", 1)
+               : err;
+}
+
+static enum err read_transaction(struct ctl *ctl, struct fleet_change *change)
+{
+    struct journal journal = {.ctl = ctl, .scope = (const char *)ctl->path.data};
+    size_t count = 0;
+    enum err err = journal_read_since(&journal, change->zxid - 1, &count);
+
+    for (size_t i = 0; err == ERR_OK && i < count; i++) {
+        const Wire__LoggedChange *logged = journal.changes[i].logged;
+        bool is_renamed = logged->kind == WIRE__EVENT_KIND__EVENT_RENAMED;
+        if (logged->zxid != change->zxid) {
+            continue;
+        }
+        change->switches_link =
+            change->switches_link || logged->node_kind == WIRE__KIND__KIND_SYMLINK;
+        err = add_path(change->paths, logged->path, is_renamed);
+        if (err == ERR_OK) {
+            err = add_path(change->paths, logged->to_path, is_renamed);
+        }
+    }
+    journal_done(&journal);
+    return err;
+}
+
+static enum err read_change(struct deploy *deploy, uint64_t zxid)
+{
+    struct fleet_change *change = &deploy->fleet.change;
+    struct last_change last;
+
+    omap_free(change->paths);
+    *change = (struct fleet_change){.zxid = zxid};
+    if (zxid != 0) {
+        change->paths = omap_new();
+        return change->paths != NULL ? read_transaction(deploy->ctl, change) : ERR_MEMORY;
+    }
+    enum err err = moment_last_change(deploy->ctl, deploy_path(deploy), deploy->state_zxid, &last);
+    change->zxid = last.zxid;
+    return err;
+}
+
+enum err deploy_note_change(struct deploy *deploy, uint64_t zxid)
+{
+    enum err err = ERR_SESSION_EXPIRED;
+
+    while (err == ERR_SESSION_EXPIRED) {
+        err = deploy->ctl->interrupted ? ERR_CANCELED : read_change(deploy, zxid);
+    }
+    return deploy_report(deploy, err);
+}

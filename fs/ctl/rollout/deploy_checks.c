@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What a deploy checks before it changes the tree: the history, the hosts and the content.
+ */
+#include <string.h>
+
+#include "common/path.h"
+#include "fs/ctl/rollout/deploy.h"
+
+/* ---- the history ---- */
+
+static bool find_moment(struct deploy *deploy)
+{
+    struct deploy_options *options = deploy->options;
+    struct ctl *ctl = deploy->ctl;
+    struct buffer then = {0};
+    enum err err = buffer_printf(&then, "%s", (const char *)ctl->path.data);
+    bool is_found = ctl_end(ctl, options->argument, err) == CTL_OK &&
+                    moment_find(ctl, &then, options->argument, &options->moment);
+
+    if (is_found && !ctl_is_equal(wire_bytes(then.data, then.len), deploy_path(deploy))) {
+        (void)ctl_fail_because(
+            ctl, options->argument, ERR_INVALID,
+            "at that moment a link led to %s instead; give the directory that has the link",
+            ESCAPED(then));
+        is_found = false;
+    }
+    buffer_done(&then);
+    return is_found;
+}
+
+bool deploy_check_history(struct deploy *deploy)
+{
+    const struct deploy_options *options = deploy->options;
+    struct ctl *ctl = deploy->ctl;
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_ask(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &answer);
+    bool is_short = answer != NULL && answer->history != NULL && options->bake_ms != 0 &&
+                    answer->history->keep_ms <= options->bake_ms * deploy_stage_count(options);
+
+    ctl_free(answer);
+    if (err == ERR_NO_HISTORY) {
+        (void)ctl_fail_because(ctl, options->argument, err,
+                               "the path has no history; as root, give one to it or to a directory "
+                               "above it: quorumctl history --keep 30d %s",
+                               ESCAPED(ctl->path));
+        return false;
+    }
+    if (is_short) {
+        (void)ctl_fail_because(
+            ctl, options->argument, ERR_INVALID,
+            "the history would drop the present state before the last bake ends, so no undo "
+            "could work; shorten --bake, or raise 'quorumctl history --keep'");
+        return false;
+    }
+    return ctl_end(ctl, options->argument, err) == CTL_OK &&
+           (options->folder != NULL || find_moment(deploy));
+}
+
+/* ---- the hosts ---- */
+
+/* A host whose name is hidden from this client might match any pattern. */
+static bool has_running_match(const struct fleet *fleet, ProtobufCBinaryData pattern)
+{
+    for (size_t i = 0; i < fleet->host_count; i++) {
+        const Wire__HostReport *report = fleet->hosts[i].report;
+        if (!fleet_is_away(report) &&
+            (report->host.len == 0 || fleet_matches(pattern, report->host))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool check_canaries(const struct deploy *deploy)
+{
+    const struct buffer *patterns = &deploy->options->canaries;
+
+    for (size_t at = 0; at < patterns->len;) {
+        const uint8_t *begin = patterns->data + at;
+        const uint8_t *comma = memchr(begin, ',', patterns->len - at);
+        size_t len = comma != NULL ? (size_t)(comma - begin) : patterns->len - at;
+        if (!has_running_match(&deploy->fleet, wire_bytes(begin, len))) {
+            (void)ctl_fail_because(deploy->ctl, deploy->options->argument, ERR_INVALID,
+                                   "the canary '%s' matches no running host; 'quorumctl rollout "
+                                   "status --long' lists the hosts",
+                                   ctl_escape(begin, len));
+            return false;
+        }
+        at += len + 1;
+    }
+    return true;
+}
+
+enum deploy_result deploy_check_hosts(struct deploy *deploy)
+{
+    const struct deploy_options *options = deploy->options;
+    enum err err = deploy_take_stock(deploy);
+
+    if (err != ERR_OK) {
+        return deploy_result_of(deploy, err);
+    }
+    uint64_t known = fleet_count_known(&deploy->fleet);
+    uint64_t present = known - fleet_count_away(&deploy->fleet);
+    uint64_t required = share_rounded_up(options->required, known);
+    if (present < required) {
+        (void)ctl_fail_because(
+            deploy->ctl, options->argument, ERR_NO_WATCHER,
+            "only %" PRIu64 " of %" PRIu64 " known hosts are present, and --require needs %" PRIu64
+            "; nothing was changed; 'quorumctl rollout status --long' lists the hosts",
+            present, known, required);
+        return DEPLOY_TOO_FEW;
+    }
+    if (present == 0 && !options->allows_no_hosts) {
+        (void)ctl_fail_because(deploy->ctl, options->argument, ERR_NO_WATCHER,
+                               "no running host watches this path or a path below it; check the "
+                               "path, or give --no-hosts");
+        return DEPLOY_FAILED;
+    }
+    deploy->fleet.needs_proof = present != 0;
+    return check_canaries(deploy) ? DEPLOY_DONE : DEPLOY_FAILED;
+}
+
+/* ---- the content ---- */
+
+/* What a subtree has at and below one path. */
+struct content {
+    uint64_t nodes;
+    uint64_t bytes;
+    uint64_t files;         /* all but directories */
+    uint64_t visible_files; /* their names begin with no dot */
+    bool has_others;        /* there are also nodes that the deploy leaves alone */
+};
+
+static struct content content_at(const struct subtree *subtree, const char *top)
+{
+    struct content content = {.nodes = 0};
+    size_t len = strlen(top);
+
+    for (const struct subtree_node *node = subtree->nodes; node < subtree->nodes + subtree->count;
+         node++) {
+        if (strncmp(node->path, top, len) != 0 ||
+            (node->path[len] != '\0' && node->path[len] != '/')) {
+            continue;
+        }
+        if (node->is_unrecorded) {
+            content.has_others = true;
+            continue;
+        }
+        const char *slash = strrchr(node->path, '/');
+        content.nodes++;
+        content.bytes += node->attr.data_bytes;
+        content.files += !subtree_is_dir(node);
+        content.visible_files += !subtree_is_dir(node) && (slash == NULL || slash[1] != '.');
+    }
+    return content;
+}
+
+/* A folder that was not filled often has a hidden placeholder. A watched path that is removed is up to its hosts. */
+static bool check_files(const struct deploy *deploy, const char *path, struct content wanted,
+                        struct content today)
+{
+    bool loses_all = (wanted.files == 0 && today.files != 0) ||
+                     (wanted.visible_files == 0 && today.visible_files != 0);
+
+    if (!loses_all || wanted.nodes == 0 || deploy->options->allows_empty) {
+        return true;
+    }
+    (void)ctl_fail_because(
+        deploy->ctl, deploy->options->argument, ERR_INVALID,
+        "this would remove all files of %s; check the folder, or give --allow-empty",
+        ctl_quote(path));
+    return false;
+}
+
+/* `is_part` says that the watched path has more than the deploy sees. A path that cannot be read gets no warning. */
+static void check_size(const struct deploy *deploy, const char *path, struct content wanted,
+                       struct content today, bool is_part)
+{
+    struct subtree whole = {
+        .ctl = deploy->ctl, .top = path, .nodes_max = RELOAD_NODES_MAX + today.nodes};
+    enum err err = is_part ? subtree_read(&whole) : ERR_OK;
+    const struct content all = is_part && err == ERR_OK ? content_at(&whole, "") : today;
+
+    subtree_done(&whole);
+    if (err == ERR_TOO_BIG || all.nodes + wanted.nodes > RELOAD_NODES_MAX + today.nodes ||
+        all.bytes + wanted.bytes > RELOAD_BYTES_MAX + today.bytes) {
+        (void)fprintf(stderr,
+                      "quorumctl: deploy: warning: %s will exceed the limits of a watch's copy (%u "
+                      "nodes, %u MiB), so its hosts "
+                      "cannot install it; let them watch smaller directories\n",
+                      ctl_quote(path), RELOAD_NODES_MAX, (unsigned)(RELOAD_BYTES_MAX / MIB));
+    }
+}
+
+static bool check_watched(const struct deploy *deploy, const Wire__Rollout *row,
+                          const struct subtree *wanted, const struct subtree *today)
+{
+    char path[PATH_BYTES_MAX + 1];
+    size_t top_len = deploy->ctl->path.len > 1 ? deploy->ctl->path.len : 0;
+    bool is_above = fleet_is_above(&deploy->fleet, row);
+
+    (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
+    const char *below = row->path.len > deploy->ctl->path.len ? path + top_len : "";
+    const struct content after = content_at(wanted, below);
+    const struct content before = content_at(today, below);
+    if (!deploy->has_checked_sizes) {
+        check_size(deploy, path, after, before, /* is_part */ is_above || before.has_others);
+    }
+    return check_files(deploy, path, after, before);
+}
+
+bool deploy_check_content(void *arg, const struct subtree *wanted, const struct subtree *today)
+{
+    struct deploy *deploy = arg;
+    const struct fleet *fleet = &deploy->fleet;
+    bool is_fine = check_files(deploy, today->top, content_at(wanted, ""), content_at(today, ""));
+    size_t last_row = SIZE_MAX;
+
+    for (size_t i = 0; is_fine && i < fleet->host_count; i++) {
+        const struct fleet_host *host = &fleet->hosts[i];
+        if (host->row != last_row && host->standing != STANDING_IGNORED) {
+            last_row = host->row;
+            is_fine = check_watched(deploy, fleet->table->rows[host->row], wanted, today);
+        }
+    }
+    deploy->has_checked_sizes = true;
+    return is_fine;
+}
