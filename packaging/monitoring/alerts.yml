@@ -150,6 +150,33 @@ groups:
         annotations:
           summary: "{{ $value }} of the hosts refused the newest change of {{ $labels.path }}"
           description: They keep the last state that worked. `quorumctl rollout status /` shows the hosts and their reasons.
+      - alert: QuorumfsHostUnhealthy
+        expr: max by (job, namespace, ensemble, path) (quorumfs_hosts_in_trouble{state="unhealthy"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} of the hosts that run {{ $labels.path }} are unhealthy"
+          description: "`quorumctl rollout status /` shows the hosts and the output of their health checks."
+      - alert: QuorumfsHostWaiting
+        expr: max by (job, namespace, ensemble, path) (quorumfs_hosts{state="waiting"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: For 15 minutes, hosts have lacked the newest change of {{ $labels.path }}
+          description: "`quorumctl rollout status --long /` shows the hosts and why they wait."
+      - alert: QuorumfsHostAway
+        expr: max by (job, namespace, ensemble, path) (quorumfs_hosts{state="away"}) > 0
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: For two hours, hosts that watched {{ $labels.path }} have been away
+          description: They get no changes. Start their watches, or remove hosts that are gone with `quorumctl key rm`.
+      - alert: QuorumfsDeployAbandoned
+        expr: max by (job, namespace, ensemble, path) (quorumfs_deploy_abandoned) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A deploy has died, and its pin keeps the changes of {{ $labels.path }} from the hosts
+          description: Run the deploy again. `quorumctl rollout status /` shows another way.
       - alert: QuorumfsHostsPinned
         expr: time() - min by (job, namespace, ensemble, path) (quorumfs_pinned_since_seconds) > 86400
         labels: {severity: warning}

@@ -14,6 +14,8 @@ const PLOT_BOTTOM = 120;
 const PLOT_LEFT = 44; // room for the scale
 const STATES = { works: ['works', 'good'], at_risk: ['at risk', 'risk'], no_changes: ['accepts no changes', 'bad'] };
 const HOST_STATES = [['applied', 'good'], ['refused', 'bad'], ['waiting', 'risk'], ['pinned', 'pinned'], ['away', 'soft']];
+const TROUBLES = [['unhealthy', 'bad'], ['stopped', 'risk'], ['edited', 'risk']]; // such a host has a state too
+const PIN_NOBODY = ',';
 const HISTORY_PAGES = 20;
 const HOST_PAGES = 40;
 const FOLDED_ROWS = 10;
@@ -290,6 +292,44 @@ function showLists(status) {
   ], status.large, 'No directory that changed has more than 1,000 children.');
 }
 
+const pathText = (rollout) => rollout.path ?? 'a path that is not shown here';
+const needsHelp = (rollout) => rollout.refused > 0 || rollout.unhealthy > 0 || Boolean(rollout.deploy?.abandoned);
+
+/** The names of the hosts in a state, as far as the replica has sent them. */
+function hostNames(rollout, state) {
+  const names = [...rollout[`${state}_hosts`]].sort(compareNames);
+  const more = rollout[state] > names.length ? ` and ${number(rollout[state] - names.length)} more` : '';
+  return names.length === 0 ? '' : names.join(', ') + more;
+}
+
+function alarmBox(headline, advice) {
+  const box = make('div', undefined, 'refusal');
+  box.append(make('strong', headline), make('div', advice, 'advice'));
+  return box;
+}
+
+const unhealthyBox = (rollout) => alarmBox(
+  `${hostNames(rollout, 'unhealthy') || counted(rollout.unhealthy, 'host')} ${rollout.unhealthy === 1 ? 'is' : 'are'} unhealthy with ${pathText(rollout)}`,
+  'quorumctl rollout status shows the output of the health check.');
+
+/** A box for a deploy: its stage, the time left, and how the hosts are. */
+function deployBox(rollout, now) {
+  const { abandoned, stage, stages, baking, end_ms: end } = rollout.deploy;
+  if (abandoned) {
+    return alarmBox(`A deploy of ${pathText(rollout)} has died`,
+      'Its pin keeps changes from the hosts. Run the deploy again; quorumctl rollout status shows another way.');
+  }
+  const box = make('div', undefined, 'deploy');
+  const left = end > now ? `, ${baking ? '' : 'at most '}${duration(end - now)} left` : '';
+  const step = stage ? ` \u2013 stage ${stage} of ${stages}, ${baking ? 'baking' : 'waiting for its hosts'}${left}` : '';
+  const steps = make('div', undefined, 'steps');
+  for (let at = 1; at <= stages; at++) steps.append(make('span', undefined, at < stage ? 'passed' : at === stage && 'current'));
+  const counts = [...HOST_STATES, ...TROUBLES].filter(([state]) => rollout[state] > 0)
+    .map(([state]) => `${number(rollout[state])} ${state === 'pinned' ? 'held back' : state}`);
+  box.append(make('strong', `Deploying ${pathText(rollout)}`), step, steps, make('div', counts.join(', ')));
+  return box;
+}
+
 /** A box for the hosts that refused a path: their names and the reason of the first one. */
 function refusalBox(rollout) {
   const { refusals, refused } = rollout;
@@ -297,7 +337,7 @@ function refusalBox(rollout) {
   const hosts = rollout.applied + refused + rollout.waiting + rollout.pinned;
   const more = refused > refusals.length ? ` and ${number(refused - refusals.length)} more` : '';
   const names = refusals.length === 0 ? 'A host' : refusals.map((refusal) => refusal.host).join(', ') + more;
-  box.append(make('strong', `${names} refused ${rollout.path ?? 'a path that is not shown here'}`),
+  box.append(make('strong', `${names} refused ${pathText(rollout)}`),
     ` \u2013 ${number(refused)} of ${number(hosts)} hosts`);
   const [first] = refusals;
   if (!first) {
@@ -323,30 +363,33 @@ function hostBar(rollout) {
   return bar;
 }
 
-/** The names of the hosts in a state, as far as the replica has sent them. */
 function missingHosts(rollout, state, name) {
-  const names = [...rollout[`${state}_hosts`]].sort(compareNames);
-  if (names.length === 0) return [];
+  const names = hostNames(rollout, state);
+  if (!names) return [];
   const line = make('p');
-  const more = rollout[state] > names.length ? ` and ${number(rollout[state] - names.length)} more` : '';
-  line.append(make('span', `${rollout.path ?? '(other paths)'}, ${state}: `, name), names.join(', ') + more);
+  line.append(make('span', `${rollout.path ?? '(other paths)'}, ${state}: `, name), names);
   return [line];
 }
 
 function showRollouts(status) {
-  const rollouts = [...status.rollouts].sort((a, b) => (b.refused > 0) - (a.refused > 0) || (a.path < b.path ? -1 : 1));
+  const rollouts = [...status.rollouts].sort((a, b) => needsHelp(b) - needsHelp(a) || (a.path < b.path ? -1 : 1));
   const count = ([state, name]) => [state, (r) => r[state] ? make('b', number(r[state]), name) : '', 'number'];
-  const pin = (r) => r.pin && (r.pin.only || HIDDEN);
-  byId('refusals').replaceChildren(...rollouts.filter((r) => r.refused > 0).map(refusalBox));
+  const only = (r) => r.pin.only === PIN_NOBODY ? '(stages)' : r.pin.only || HIDDEN;
+  const pin = (r) => r.pin && only(r);
+  byId('refusals').replaceChildren(...rollouts.filter((r) => r.refused > 0).map(refusalBox),
+    ...rollouts.filter((r) => r.unhealthy > 0).map(unhealthyBox));
+  byId('deploys').replaceChildren(...rollouts.filter((r) => r.deploy).slice(0, FOLDED_ROWS).map((r) => deployBox(r, status.time_ms)));
   byId('has-rollouts').hidden = rollouts.length === 0;
   table('rollouts', [
     ['path', (r) => r.path === null ? '(other paths)' : opener(r.path), 'text'],
     ['zxid', (r) => r.zxid?.toString(), 'number'],
     ['hosts', hostBar],
     ...HOST_STATES.map(count),
+    ...TROUBLES.filter(([state]) => rollouts.some((r) => r[state] > 0)).map(count),
     ...rollouts.some(pin) ? [['only for', pin, 'text'], ['since (UTC)', (r) => r.pin && dateTime(r.pin.time_ms).slice(0, 16)]] : [],
   ], rollouts, '');
-  byId('missing').replaceChildren(...rollouts.flatMap((r) => [...missingHosts(r, 'waiting', 'risk'), ...missingHosts(r, 'away', 'soft')]));
+  const named = [...TROUBLES, ['waiting', 'risk'], ['away', 'soft']];
+  byId('missing').replaceChildren(...rollouts.flatMap((r) => named.flatMap(([state, name]) => missingHosts(r, state, name))));
 }
 
 /** Splits the writer of a change or a node into host, user id and program. */
@@ -397,7 +440,7 @@ async function refresh() {
   showHealth(...STATES[state], [status.refusal, ...reasons.map((reason) => reason.text)].filter(Boolean));
   byId('facts').textContent = `replica ${status.replica}, ${number(status.nodes)} nodes, ` +
     `${bytes(status.data_bytes)}, connections: ${number(status.connections)}, version ${status.version}`;
-  document.title = `${state === 'works' && !status.rollouts.some((r) => r.refused) ? '' : '! '}quorumfs ${status.replica}`;
+  document.title = `${state === 'works' && !status.rollouts.some(needsHelp) ? '' : '! '}quorumfs ${status.replica}`;
   showMembers(status);
   showSpace(status);
   showActivity(status);

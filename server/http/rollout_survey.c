@@ -20,10 +20,13 @@
 #define PATH_BYTES_SHOWN    256u
 #define REFUSALS_SHOWN      50u
 #define REFUSALS_PATH_SHOWN 5u
-#define NAMES_PATH_SHOWN    10u /* of the hosts that are away, and of those that are waiting */
+#define NAMES_PATH_SHOWN    10u /* in each list of hosts */
 
 static const char *const states[] = {"applied", "refused", "waiting", "pinned", "away"};
 #define STATES (sizeof states / sizeof states[0])
+/* A host with such trouble has one of the states too. */
+static const char *const troubles[] = {"unhealthy", "stopped", "edited"};
+#define TROUBLES (sizeof troubles / sizeof troubles[0])
 
 static json_int_t number_of(const json_t *object, const char *key)
 {
@@ -41,26 +44,52 @@ static json_t *row_of(json_t *rows, ProtobufCBinaryData path)
     }
     if (json_object_get(rows, key) == NULL) {
         (void)json_object_set_new(rows, key,
-                                  json_pack("{s:s?, s:[], s:[], s:[]}", "path",
+                                  json_pack("{s:s?, s:[], s:[], s:[], s:[], s:[], s:[]}", "path",
                                             key[0] != '\0' ? key : NULL, "refusals", "away_hosts",
-                                            "waiting_hosts"));
+                                            "waiting_hosts", "unhealthy_hosts", "stopped_hosts",
+                                            "edited_hosts"));
     }
     json_t *row = json_object_get(rows, key);
     json_decref(name);
     return row;
 }
 
+static void add_number(json_t *row, const char *key, uint64_t number)
+{
+    (void)json_object_set_new(row, key, json_integer(number_of(row, key) + (json_int_t)number));
+}
+
+/* The row that sums up several paths shows one of their deploys, and an abandoned one first. */
+static void add_deploy(json_t *row, const Wire__Rollout *rollout)
+{
+    const Wire__Stage *stage = rollout->stage != NULL ? rollout->stage : WIRE(Stage, stage, );
+
+    if (rollout->turn == 0 || (json_object_get(row, "deploy") != NULL && !rollout->is_abandoned)) {
+        return;
+    }
+    (void)json_object_set_new(
+        row, "deploy",
+        json_pack("{s:b, s:I, s:I, s:b, s:I}", "abandoned", rollout->is_abandoned, "stage",
+                  (json_int_t)stage->number, "stages", (json_int_t)stage->count, "baking",
+                  stage->is_baking, "end_ms", (json_int_t)(stage->end_ns / 1000000)));
+}
+
 static void add_rollout(json_t *row, const Wire__Rollout *rollout)
 {
     const uint64_t counts[STATES] = {rollout->applied, rollout->refused, rollout->waiting,
                                      rollout->pinned, rollout->away};
+    const uint64_t trouble_counts[TROUBLES] = {rollout->unhealthy, rollout->stopped,
+                                               rollout->edited};
     const json_t *pin = json_object_get(row, "pin");
     bool has_path = json_is_string(json_object_get(row, "path"));
 
     for (size_t i = 0; i < STATES; i++) {
-        (void)json_object_set_new(row, states[i],
-                                  json_integer(number_of(row, states[i]) + (json_int_t)counts[i]));
+        add_number(row, states[i], counts[i]);
     }
+    for (size_t i = 0; i < TROUBLES; i++) {
+        add_number(row, troubles[i], trouble_counts[i]);
+    }
+    add_deploy(row, rollout);
     if (has_path) {
         (void)json_object_set_new(row, "zxid", json_integer((json_int_t)rollout->zxid));
     }
@@ -128,6 +157,14 @@ static void add_report(struct rollout_survey *survey, const Wire__HostReport *re
     } else if (report->state == WIRE__HOST_STATE__HOST_WAITING) {
         add_name(survey, report, "waiting_hosts");
     }
+    if (!report->is_away && report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL) {
+        add_name(survey, report,
+                 report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? "stopped_hosts"
+                                                                         : "unhealthy_hosts");
+    }
+    if (!report->is_away && report->edited) {
+        add_name(survey, report, "edited_hosts");
+    }
 }
 
 /* Returns true after the last page. */
@@ -192,15 +229,33 @@ json_t *rollout_survey_json(const struct rollout_survey *survey)
 
 /* ---- metrics ---- */
 
-static enum err put_hosts(struct buffer *out, const json_t *row)
+static enum err put_counts(struct buffer *out, const json_t *row, const char *name,
+                           const char *const *keys, size_t count)
 {
     enum err err = ERR_OK;
 
-    for (size_t i = 0; i < STATES && err == ERR_OK; i++) {
-        err = metric_of_path(out, "hosts", json_object_get(row, "path"), states[i],
-                             (uint64_t)number_of(row, states[i]));
+    for (size_t i = 0; i < count && err == ERR_OK; i++) {
+        err = metric_of_path(out, name, json_object_get(row, "path"), keys[i],
+                             (uint64_t)number_of(row, keys[i]));
     }
     return err;
+}
+
+static enum err put_hosts(struct buffer *out, const json_t *row)
+{
+    return put_counts(out, row, "hosts", states, STATES);
+}
+
+static enum err put_troubles(struct buffer *out, const json_t *row)
+{
+    return put_counts(out, row, "hosts_in_trouble", troubles, TROUBLES);
+}
+
+static enum err put_deploy(struct buffer *out, const json_t *row)
+{
+    return metric_of_path(
+        out, "deploy_abandoned", json_object_get(row, "path"), NULL,
+        json_is_true(json_object_get(json_object_get(row, "deploy"), "abandoned")));
 }
 
 static enum err put_pin(struct buffer *out, const json_t *row)
@@ -222,6 +277,10 @@ enum err rollout_survey_metrics(const struct rollout_survey *survey, struct buff
         enum err (*put)(struct buffer *out, const json_t *row);
     } metrics[] = {
         {"hosts", "hosts that watch a path, by the state of its newest change", put_hosts},
+        {"hosts_in_trouble",
+         "present hosts whose service is unhealthy or stopped, or whose files were edited",
+         put_troubles},
+        {"deploy_abandoned", "1 if the pin of a dead deploy applies to a path", put_deploy},
         {"pinned_since_seconds", "time of the oldest 'rollout only' that applies to a path",
          put_pin},
     };

@@ -82,6 +82,43 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, path: /config}
             exp_annotations: {summary: 1 of the hosts refused the newest change of /config, description: 'They keep the last state that worked. `quorumctl rollout status /` shows the hosts and their reasons.'}
+  - name: a deploy dies, and a host becomes unhealthy
+    interval: 10s
+    input_series:
+      - {series: 'quorumfs_deploy_abandoned{instance="host1:8080",path="/config"}', values: '0x3 1x20'}
+      - {series: 'quorumfs_hosts_in_trouble{instance="host1:8080",path="/config",state="unhealthy"}', values: '0x3 2x20'}
+      - {series: 'quorumfs_hosts_in_trouble{instance="host1:8080",path="/other",state="stopped"}', values: '1x24'}
+    alert_rule_test:
+      - {eval_time: 30s, alertname: QuorumfsDeployAbandoned}
+      - {eval_time: 90s, alertname: QuorumfsHostUnhealthy}
+      - eval_time: 1m
+        alertname: QuorumfsDeployAbandoned
+        exp_alerts:
+          - exp_labels: {severity: warning, path: /config}
+            exp_annotations: {summary: 'A deploy has died, and its pin keeps the changes of /config from the hosts', description: 'Run the deploy again. `quorumctl rollout status /` shows another way.'}
+      - eval_time: 2m
+        alertname: QuorumfsHostUnhealthy
+        exp_alerts:
+          - exp_labels: {severity: warning, path: /config}
+            exp_annotations: {summary: 2 of the hosts that run /config are unhealthy, description: '`quorumctl rollout status /` shows the hosts and the output of their health checks.'}
+  - name: hosts stay waiting or away
+    interval: 4m
+    input_series:
+      - {series: 'quorumfs_hosts{instance="host1:8080",path="/config",state="waiting"}', values: '1x5 0x30'}
+      - {series: 'quorumfs_hosts{instance="host1:8080",path="/config",state="away"}', values: '1x35'}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: QuorumfsHostWaiting}
+      - {eval_time: 119m, alertname: QuorumfsHostAway}
+      - eval_time: 16m
+        alertname: QuorumfsHostWaiting
+        exp_alerts:
+          - exp_labels: {severity: warning, path: /config}
+            exp_annotations: {summary: 'For 15 minutes, hosts have lacked the newest change of /config', description: '`quorumctl rollout status --long /` shows the hosts and why they wait.'}
+      - eval_time: 121m
+        alertname: QuorumfsHostAway
+        exp_alerts:
+          - exp_labels: {severity: warning, path: /config}
+            exp_annotations: {summary: 'For two hours, hosts that watched /config have been away', description: 'They get no changes. Start their watches, or remove hosts that are gone with `quorumctl key rm`.'}
   - name: a pin is forgotten
     interval: 10s
     input_series:
