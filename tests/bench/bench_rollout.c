@@ -3,7 +3,7 @@
  * The two loads of tests/bench/rollout.sh. Both run until they are killed.
  *
  *   bench_rollout hosts KEY N ADDRESS...    N hosts, web0 and so on, watch /config/main. Each has its own connection and
- *                                           session. Prints "ready" when all have reported.
+ *                                           session. Prints "ready" when all have reported. 0.5 % of them are sick.
  *   bench_rollout writes KEY RATE ADDRESS   writes /other RATE times a second, without waiting for the answers. Prints
  *                                           for each write when it was due (us since 1970) and how long it took (us).
  */
@@ -24,6 +24,7 @@
 #define IN_LOOP_MAX 250u
 #define LOOPS_MAX   (HOSTS_MAX / IN_LOOP_MAX)
 #define COMING_MAX  200u /* most hosts that start at the same time */
+#define SICK_EVERY  200u /* hosts */
 
 static const struct tls_psk *key;
 
@@ -37,7 +38,8 @@ static void host_start(size_t number, uv_loop_t *loop, char **servers, size_t co
 
     (void)snprintf(names[number], sizeof names[number], "web%u", (unsigned)number);
     /* A client with only one address would reconnect as soon as a pong is late. */
-    load_watch(load_connect(loop, options, servers, count, number), names[number]);
+    load_watch(load_connect(loop, options, servers, count, number), names[number],
+               /* is_sick */ number % SICK_EVERY == SICK_EVERY - 1);
 }
 
 /* Waits for input, and runs each loop that has input or a due timer. */

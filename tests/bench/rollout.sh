@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # `tests/bench/rollout.sh [HOSTS]` measures the time from a change until `quorumctl rollout wait` has the reports of all
-# watching hosts, and the latency of other writes during that time. The hosts are simulated in one process
-# (bench_rollout.c). They have a key, so their traffic is encrypted. Part of `make bench`.
+# watching hosts, and the latency of other writes during that time. It then measures a deploy in four stages,
+# while 0.5 % of the hosts are sick. The hosts are simulated in one process (bench_rollout.c).
+# They have a key, so their traffic is encrypted. Part of `make bench`.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -28,6 +29,7 @@ IFS=, read -ra addresses <<<"$(all_addresses)"
 begin hosts "$T/hosts.key" "$HOSTS" "${addresses[@]}"
 wait_for 180 said ready
 in_background "$LOAD" writes "$T/hosts.key" "$RATE" "${addresses[0]}" >"$T/writes"
+writer=$!
 sleep 2
 
 for ((change = 1; change <= CHANGES; change++)); do
@@ -45,6 +47,47 @@ awk 'NR == FNR { from[NR] = $1; to[NR] = $2; next }
     sort -n | awk -v rate="$RATE" '{ ms[NR] = $1 } END {
     printf "%d other writes meanwhile, %d a second: p50 %.1f ms, p99 %.1f ms, at most %.1f ms\n",
         NR, rate, ms[int((NR + 1) / 2)], ms[int((NR * 99 + 99) / 100)], ms[NR] }'
+
+# Waits until the hosts have stopped reporting, as they do after the end of a pin.
+quiet()
+{
+    local before=0 now
+    while now=$(ctl 1 --json sync | jq .zxid) && ((now - before > 2 * RATE)); do
+        before=$now
+        sleep 1
+    done
+}
+
+# deploy TEXT OPTION...: prints the milliseconds that the deploy takes.
+deploy()
+{
+    local begun
+    quiet
+    echo "$1" >"$T/main"
+    begun=${EPOCHREALTIME/./}
+    ctl 1 deploy -w 120 --tolerate 1% "${@:2}" "$T/main" /config/main >"$T/deploy"
+    echo $(((${EPOCHREALTIME/./} - begun) / 1000))
+}
+
+is_baking() { ctl 1 rollout status /config/main | grep baking; }
+
+STAGES=(--canary web1 --stages '5%,25%')
+step_ms=$(awk '{ printf "%d\n", ($2 - $1) / 1000 }' "$T/rollouts" | median)
+deploy sick0 >/dev/null
+stages_ms=$(for ((change = 1; change <= CHANGES; change++)); do deploy "sick$change" "${STAGES[@]}"; done | median)
+echo "a deploy in four stages takes $stages_ms ms (median of $CHANGES), $(ratio "$stages_ms" "$step_ms") times one step:"
+tail -n 1 "$T/deploy"
+
+# Each report is a log entry, so the zxids count them.
+end_process "$writer"
+quiet
+echo sick >"$T/main"
+first=$(ctl 1 --json sync | jq .zxid)
+in_background "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" deploy --stages 5% --bake 1h "$T/main" /config/main >"$T/deploy" 2>&1
+wait_for 60 is_baking
+baking=$(ctl 1 --json sync | jq .zxid)
+sleep 5
+echo "log entries: $((baking - first)) for a stage of 5 %, $(($(ctl 1 --json sync | jq .zxid) - baking)) for 5 s of its bake"
 
 turns_begin
 for ((i = 0; i < 10; i++)); do

@@ -5,6 +5,7 @@
 #include "tests/lib/load_watcher.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/check.h"
 #include "tests/lib/load.h"
@@ -16,6 +17,9 @@ struct watcher {
     struct client *client;
     struct client_watch *watch;
     const char *host;
+    bool is_sick;
+    uint64_t pinned_zxid;
+    uint64_t running_zxid;
     enum {
         WATCHER_NEW,
         WATCHER_BEGUN,
@@ -42,8 +46,16 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
     struct watcher *watcher = arg;
 
     load_check(err);
-    Wire__ReportOp *report = WIRE(ReportOp, report_op, .at = AT_WATCHED, .zxid = answer->zxid,
-                                  .host = wire_text(watcher->host), .running_zxid = answer->zxid);
+    uint64_t zxid = watcher->pinned_zxid != 0 ? watcher->pinned_zxid : answer->zxid;
+    bool refuses =
+        watcher->is_sick && answer->data.len >= 4 && memcmp(answer->data.data, "sick", 4) == 0;
+    if (!refuses) {
+        watcher->running_zxid = zxid;
+    }
+    Wire__ReportOp *report =
+        WIRE(ReportOp, report_op, .at = AT_WATCHED, .zxid = zxid, .host = wire_text(watcher->host),
+             .running_zxid = watcher->running_zxid, .refused = refuses,
+             .pinned = watcher->pinned_zxid != 0);
     load_call(watcher->client, REQUEST_OP(REPORT, report, report), on_reported, watcher);
 }
 
@@ -53,7 +65,8 @@ static void on_allowed(void *arg, enum err err, const Wire__Answer *answer)
     Wire__Address *at = AT_WATCHED;
 
     load_check(err);
-    at->zxid = answer->zxid;
+    watcher->pinned_zxid = answer->allowed_zxid;
+    at->zxid = answer->allowed_zxid != 0 ? answer->allowed_zxid : answer->zxid;
     load_call(watcher->client, REQUEST_DATA(at, .bytes_max = FILE_BYTES_MAX), on_data, watcher);
 }
 
@@ -90,18 +103,19 @@ static void on_progress(void *arg, uint64_t zxid)
     }
 }
 
-void load_watch(struct client *client, const char *host)
+void load_watch(struct client *client, const char *host, bool is_sick)
 {
     struct watcher *watcher = malloc(sizeof *watcher);
     const struct client_watch_options options = {.path = WATCHED,
                                                  .path_len = sizeof WATCHED - 1,
                                                  .rollouts = true,
+                                                 .host = host,
                                                  .changes = on_changes,
                                                  .gap = on_gap,
                                                  .progress = on_progress,
                                                  .arg = watcher};
 
     CHECK(watcher != NULL);
-    *watcher = (struct watcher){.client = client, .host = host};
+    *watcher = (struct watcher){.client = client, .host = host, .is_sick = is_sick};
     load_check(client_watch(client, &options, &watcher->watch));
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A simulated `quorumctl watch --exec /config/main` for the benchmarks. At its start and after each change, it reads which
- * state it may install, reads the data, and sends a report. Any error ends the program.
+ * state it may install, reads the data, and sends a report. Any error ends the program. A sick watcher refuses data that
+ * begins with "sick".
  */
 #pragma once
 
@@ -16,4 +17,4 @@ extern struct load_watchers {
 } load_watchers;
 
 /* Starts a watcher that runs until the program ends. `host` is the name in its reports, and is not copied. */
-void load_watch(struct client *client, const char *host);
+void load_watch(struct client *client, const char *host, bool is_sick);
