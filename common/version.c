@@ -5,8 +5,19 @@
  */
 #include "common/version.h"
 
+#include <stdio.h>
+
 #ifndef QUORUMFS_BUILD
 #define QUORUMFS_BUILD QUORUMFS_RELEASE
 #endif
 
+#ifndef QUORUMFS_LIBRARIES
+#define QUORUMFS_LIBRARIES ""
+#endif
+
 const char version_text[] = QUORUMFS_BUILD;
+
+void version_print(const char *program)
+{
+    (void)printf("%s %s\n%s", program, version_text, QUORUMFS_LIBRARIES);
+}

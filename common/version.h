@@ -9,6 +9,9 @@
 /* The release number. A build in a git clone appends the time and the commit: 0.3.0+20261226.094912.a87d8e4b. */
 extern const char version_text[];
 
+/* Prints the answer to --version. A static program adds a line for each library that it contains. */
+void version_print(const char *program);
+
 /* A feature level says which commands, row formats and digest are in use (docs/internals/consensus.md, "Feature
  * levels"). The level of an ensemble is stored in its tree. It rises when all members support a higher one, and never
  * falls. Code must test for a level by its name below, never by its number. */

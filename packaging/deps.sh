@@ -1,11 +1,12 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-#   deps.sh [run|build|unit|package|test|soak|peers]
+#   deps.sh [run|build|unit|small|package|test|soak|peers]
 #
 # Installs the dependencies of quorumfs on Debian 12 or 13. Each level includes the ones before it; the default is
-# `test`, and `soak` is for `make soak`. `peers` adds only the filesystems of tests/bench/peers.sh to `build`,
-# and `unit` has only the compiler, the libraries and cmocka.
+# `test`, for `make check`. `small` is for `make test`, and `soak` for `make soak`. `peers` adds only the filesystems of
+# tests/bench/peers.sh to `build`, `package` only the packaging tools, and `unit` has only the compiler, the libraries and
+# cmocka.
 # With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that architecture and
 # unpacks its libraries in QUORUMFS_SYSROOT.
 # Prints and changes nothing if everything is installed. Installed servers are not started: tests start their own.
@@ -16,11 +17,11 @@ cross=${QUORUMFS_CROSS:-}
 # List only package names that exist in all releases. The names of shared library packages contain a version, so apt
 # looks those up.
 tools="fuse3 libsasl2-modules libsasl2-modules-gssapi-mit
-    attr inotify-tools" # the tour in the README needs these two
+    attr inotify-tools" # the README and the tour need these two
 libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/../debian/control")
 to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
     ${cross:+crossbuild-essential-$cross}"
-to_package="build-essential debhelper po-debconf
+to_package="build-essential debhelper po-debconf rpm
     libcmocka-dev procps" # the load that `make PGO=1` profiles needs these two
 # Install runc only if it is missing. Docker ships its own runc, which Debian's package would remove.
 runc=$(command -v runc >/dev/null || echo runc)
@@ -31,17 +32,19 @@ case $(uname -m)/$release in
 x86_64/bookworm) uml=user-mode-linux ;;
 x86_64/*) kernel=/usr/local/lib/quorumfs-tests/linux-6.1 ;;
 esac
-to_test="lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyflakes3 openssl
-    faketime chromium curl prometheus e2fsprogs iproute2 nftables rsync python3 jq nginx-light gettext-base
+small="libcmocka-dev acl curl e2fsprogs faketime git iproute2 jq kmod nftables openssl procps python3 rsync sqlite3 strace
+    ${cross:+qemu-user}"
+to_test="$small lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyflakes3
+    chromium prometheus nginx-light gettext-base
     lockfile-progs procmail openssh-client openssh-server
     zookeeper python3-kazoo default-jre-headless ecj libcurator-recipes-java libnetty-java
     krb5-kdc krb5-admin-server
-    acl git fio stress-ng sqlite3 vim-tiny emacs-nox zip unzip entr python3-lmdb rsyslog busybox logrotate
+    fio stress-ng vim-tiny emacs-nox zip unzip entr python3-lmdb rsyslog busybox logrotate
     samba samba-vfs-modules smbclient nfs-ganesha-vfs libnfs-dev
-    $uml kmod lintian rpm rpmlint systemd
+    $uml lintian rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
-    dnsmasq-base haproxy gnupg ansible-core plocate ${cross:+qemu-user}"
-to_soak="llvm debootstrap qemu-user"
+    dnsmasq-base haproxy gnupg ansible-core plocate"
+to_soak="llvm debootstrap qemu-user qemu-system-x86 cpio"
 peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
     ceph-mon ceph-osd ceph-mds ceph-fuse"
 
@@ -49,12 +52,13 @@ case ${1:-test} in
 run) packages=$tools ;;
 build) packages="$tools $to_build" ;;
 unit) packages="$to_build libcmocka-dev ${cross:+qemu-user}" ;;
+small) packages="$tools $to_build $small" ;;
 package) packages="$tools $to_build $to_package" ;;
 test) packages="$tools $to_build $to_package $to_test" ;;
 soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
 peers) packages="$tools $to_build $peers" ;;
 *)
-    echo "deps.sh: '$1' is not one of run, build, unit, package, test, soak, peers" >&2
+    echo "deps.sh: '$1' is not one of run, build, unit, small, package, test, soak, peers" >&2
     exit 2
     ;;
 esac
@@ -99,10 +103,13 @@ $package installed
 done
 # Tests compare with ZooKeeper 3.9. Debian 13 has it, and its classes run with the libraries of Debian 12.
 peer=/usr/local/lib/quorumfs-tests/zookeeper-3.9
-peer_missing='' kernel_missing=''
+# The static busybox would replace the ordinary one, so it is unpacked too.
+busybox=/usr/local/lib/quorumfs-tests/busybox
+peer_missing='' kernel_missing='' busybox_missing=''
 case ${1:-test} in
 test | soak)
     [ -e "$peer/zookeeper.jar" ] || peer_missing=yes
+    [ "$release" != bookworm ] || [ -e "$busybox" ] || busybox_missing=yes
     [ -z "$kernel" ] || [ -e "$kernel" ] || kernel_missing=yes
     ;;
 esac
@@ -112,7 +119,7 @@ sysroot_missing=
 if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
     sysroot_missing=yes
 fi
-if [ -z "$missing$peer_missing$kernel_missing$sysroot_missing" ]; then
+if [ -z "$missing$peer_missing$kernel_missing$busybox_missing$sysroot_missing" ]; then
     exit 0
 fi
 
@@ -152,6 +159,10 @@ fi
 if [ -n "$kernel_missing" ]; then
     echo "deps.sh: unpacking Linux 6.1 of Debian 12 in $kernel" >&2
     "$here/unpack.sh" --alone bookworm amd64 "$kernel" user-mode-linux
+fi
+if [ -n "$busybox_missing" ]; then
+    echo "deps.sh: unpacking a static busybox in $busybox" >&2
+    "$here/unpack.sh" --alone bookworm "$(dpkg --print-architecture)" "$busybox" busybox-static
 fi
 if [ -n "$sysroot_missing" ]; then
     echo "deps.sh: unpacking the libraries of $cross in $QUORUMFS_SYSROOT" >&2

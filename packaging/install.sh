@@ -3,7 +3,8 @@
 #
 # install.sh install | uninstall
 #
-# For `make install` and `make uninstall`. Environment: BUILD (build/release), PREFIX (/usr/local), and
+# For `make install`, `make uninstall` and the archive of the static programs; busybox is enough. An installation over
+# an earlier one is an upgrade. Environment: BUILD (build/release), PREFIX (/usr/local), and
 # DESTDIR, where packages collect their files.
 #
 # /sbin and systemd belong to the whole machine: only root changes them, and only with a PREFIX where
@@ -30,6 +31,9 @@ files()
     for page in docs/*.md docs/*/*; do # the man pages refer to these
         echo "$page share/doc/quorumfs/$page"
     done
+    for file in licences/*; do # only the static programs contain libraries
+        [ ! -e "$file" ] || echo "$file share/doc/quorumfs/$file"
+    done
     for file in packaging/monitoring/*; do
         echo "$file share/quorumfs/monitoring/${file##*/}"
     done
@@ -52,15 +56,47 @@ if [ -z "$DESTDIR" ] && [ "$(id -u)" -ne 0 ]; then
     whole_machine=no
 fi
 
+umask 022
+# Lists the installed files, so that another version can remove them. Packages have a list of their own.
+list=$DESTDIR$PREFIX/share/quorumfs/installed-files
+
+# put FROM TO: a rename puts the file in place, because a mount may start its program at any moment.
+put()
+{
+    mode=644
+    [ ! -x "$1" ] || mode=755
+    mkdir -p "${2%/*}"
+    { cp "$1" "$2.new" && chmod "$mode" "$2.new" && { [ -n "$DESTDIR" ] || sync "$2.new"; }; } || { rm -f "$2.new" && exit 1; }
+    mv -f "$2.new" "$2"
+}
+
+destinations() { files | cut -d ' ' -f 2; }
+
+remove_listed()
+{
+    while read -r to; do
+        rm -f "$DESTDIR$PREFIX/$to"
+    done
+}
+
+tell_systemd() { [ -n "$DESTDIR" ] || [ "$whole_machine" = no ] || [ ! -d /run/systemd/system ] || systemctl daemon-reload; }
+
 case ${1:-} in
 install)
     files | while read -r from to; do
-        mode=644
-        [ ! -x "$from" ] || mode=755
-        install -D -m "$mode" "$from" "$DESTDIR$PREFIX/$to"
+        put "$from" "$DESTDIR$PREFIX/$to"
     done
+    if [ -z "$DESTDIR" ]; then
+        [ ! -e "$list" ] || grep -vxF -e "$(destinations)" "$list" | remove_listed
+        destinations >"$list"
+        tell_systemd
+        "$PREFIX/bin/quorumfs" --reload || true # It names the mounts that need a restart.
+        if [ -S /run/quorumfs/quorumd.sock ]; then
+            echo "quorumd continues with its old version until 'systemctl restart quorumd'; restart one host at a time"
+        fi
+    fi
     if [ "$whole_machine" = yes ]; then
-        (umask 022 && mkdir -p "$DESTDIR/etc/quorumfs/mounts" "$DESTDIR/etc/quorumfs/watches" "$DESTDIR/var/lib/quorumfs-mirror")
+        mkdir -p "$DESTDIR/etc/quorumfs/mounts" "$DESTDIR/etc/quorumfs/watches" "$DESTDIR/var/lib/quorumfs-mirror"
         mkdir -p "$sbin"
         ln -sf "$PREFIX/bin/quorumfs" "$sbin/mount.quorumfs"
         ln -sf "$PREFIX/bin/quorumfs" "$sbin/mount.fuse.quorumfs"
@@ -70,15 +106,15 @@ install)
     fi
     ;;
 uninstall)
-    files | while read -r from to; do
-        rm -f "$DESTDIR$PREFIX/$to"
-    done
+    { destinations && cat "$list" 2>/dev/null; } | remove_listed
+    rm -f "$list"
+    tell_systemd
     for folder in doc/quorumfs quorumfs; do
-        find "$DESTDIR$PREFIX/share/$folder" -type d -empty -delete 2>/dev/null || true
+        find "$DESTDIR$PREFIX/share/$folder" -depth -type d -exec rmdir {} + 2>/dev/null || true
     done
     if [ "$whole_machine" = yes ]; then
         for folder in etc/quorumfs/mounts etc/quorumfs/watches etc/quorumfs var/lib/quorumfs-mirror; do
-            [ ! -d "$DESTDIR/$folder" ] || rmdir --ignore-fail-on-non-empty "$DESTDIR/$folder"
+            rmdir "$DESTDIR/$folder" 2>/dev/null || true # It stays unless it is empty.
         done
     fi
     for link in "$sbin/mount.quorumfs" "$sbin/mount.fuse.quorumfs"; do

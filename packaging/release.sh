@@ -3,7 +3,9 @@
 #
 #   release.sh FOLDER
 #
-# Implements `make release`: replaces FOLDER by one with the source archive, the Debian packages and SHA256SUMS.
+# Implements `make release`: replaces FOLDER by one with the source archive, the Debian packages, the static programs
+# as archive and packages, the sources of their LGPL libraries, and SHA256SUMS. The files of another architecture stay if
+# they are of the same source archive.
 #
 # The packages are built from the archive, so no earlier build and no ignored file can reach them. Their bytes depend
 # only on the commit and on the installed compiler, libraries and packaging tools.
@@ -31,15 +33,23 @@ source=$work/quorumfs-$version
 
 # make and dpkg obey many variables, so the build gets an empty environment.
 env -i PATH="$PATH" LC_ALL=C.UTF-8 TZ=UTC SOURCE_DATE_EPOCH="$(git show --no-patch --no-show-signature --format=%ct)" \
-    REPRODUCIBLE=1 make -C "$source" deb
+    REPRODUCIBLE=1 make -C "$source" deb static-packages FORMATS='tar deb rpm sources' ${QUORUMFS_CROSS:+"ARCH=$QUORUMFS_CROSS"}
 
-for program in quorumctl quorumd quorumfs; do
-    must_be_release "$program" "$("$source/build/release/bin/$program" --version | cut -d ' ' -f 2)"
-done
-for package in "$source"/build/deb/*.deb; do
+if [ -z "${QUORUMFS_CROSS:-}" ]; then
+    for program in "$source"/build/release/bin/* "$source"/build/static/bin/*; do
+        must_be_release "${program##*/}" "$("$program" --version | sed -n '1s/.* //p')"
+    done
+fi
+for package in "$source"/build/deb/*.deb "$source"/build/static*/dist/*.deb; do
     must_be_release "${package##*/}" "$(dpkg-deb --field "$package" Version)"
     mv "$package" "$work/out"
 done
+mv "$source"/build/static*/dist/* "$work/out"
+if cmp -s "$folder/quorumfs-$version.tar.gz" "$work/out/quorumfs-$version.tar.gz"; then
+    for file in "$folder"/quorumfs*; do
+        [ -e "$work/out/${file##*/}" ] || cp "$file" "$work/out"
+    done
+fi
 (cd "$work/out" && sha256sum quorumfs* | LC_ALL=C sort -k 2 >SHA256SUMS)
 
 rm -rf "$folder"

@@ -19,7 +19,7 @@ mkdir -p "${folder%/*}"
 work=$(mktemp -d "$folder.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-mkdir -p state/lists/partial cache/archives/partial files/DEBIAN files/usr/lib
+mkdir -p state/lists/partial cache/archives/partial files/DEBIAN files/usr/lib files/var/lib/dpkg
 ln -s usr/lib files/lib # as on an installed system
 echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian $release main" >sources
 cat >apt.conf <<CONF
@@ -39,6 +39,8 @@ for package in *.deb; do
     dpkg-deb --fsys-tarfile "$package" | tar -x --keep-directory-symlink -C "$work/files"
     # dpkg-shlibdeps reads this file to find the package that provides a library.
     dpkg-deb --info "$package" shlibs >>"$work/files/DEBIAN/shlibs" 2>/dev/null || true
+    # dpkg-query reads this one to find its version.
+    { dpkg-deb --field "$package" && printf 'Status: install ok installed\n\n'; } >>"$work/files/var/lib/dpkg/status"
 done
 # Make absolute symlinks relative, or they would point to files outside the folder.
 cd "$work/files"

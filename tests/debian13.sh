@@ -18,60 +18,9 @@ root=$(realpath -m "${DEBIAN13_ROOT:-/var/cache/quorumfs-tests/debian13}")
 selection='unit/ raft/ cluster/demo cluster/disk cluster/encrypted cluster/ensemble cluster/packages cluster/replica
     clients/x509 mount/files mount/inotify mount/large mount/locks mount/options mount/programs mount/recipes'
 
-make_root()
-{
-    packaging/deps.sh soak
-    echo "debian13.sh: making a Debian 13 in $root" >&2
-    mkdir -p "${root%/*}"
-    local new
-    new=$(mktemp -d "$root.XXXXXX")
-    chmod 755 "$new"
-    unshare --mount debootstrap --variant=minbase --include=make trixie "$new" >"$new.log" 2>&1 || {
-        tail "$new.log" >&2
-        rm -rf --one-file-system "$new" "$new.log"
-        exit 1
-    }
-    rm "$new.log"
-    mv -T "$new" "$root"
-}
+# inside COMMAND...: runs the command in the Debian 13 system.
+inside() { packaging/root.sh trixie "$root" build/debian13 "$@"; }
 
-# inside COMMAND...: runs the command in the Debian 13 system. It uses pivot_root, because tests cannot create all their
-# namespaces in a chroot.
-inside()
-{
-    mkdir -p build/debian13
-    # shellcheck disable=SC2016 # to be expanded by the inner shell
-    unshare --mount --pid --fork --kill-child bash -e -c '
-        root=$1 history=$2 clone=$PWD
-        shift 2
-        mount --bind "$root" "$root"
-        for folder in ${history:+"$history"} "$clone"; do
-            mkdir -p "$root$folder"
-            mount --bind "$folder" "$root$folder"
-        done
-        mount --bind build/debian13 "$root$clone/build"
-        mount --rbind /dev "$root/dev"
-        mount --rbind /sys "$root/sys"
-        mount -t proc proc "$root/proc"
-        mount -t tmpfs -o mode=755 tmpfs "$root/run"
-        cp /etc/hosts /etc/resolv.conf "$root/etc"
-        cd "$root"
-        pivot_root . mnt
-        export PATH=/usr/sbin:/usr/bin HOME=/root LANG=C.UTF-8
-        hash -r
-        umount -l /mnt
-        cd "$clone"
-        unset BUILD CC MAKEFLAGS MAKELEVEL TMPDIR "${!QUORUMFS_@}"
-        # This shell stays as process 1 and collects the processes that have lost their parent.
-        "$@"
-        exit' - "$root" "$(git rev-parse --path-format=absolute --git-common-dir 2>/dev/null)" "$@"
-}
-
-if [ "$(id -u)" -ne 0 ]; then
-    echo "debian13.sh: needs root" >&2
-    exit 1
-fi
-[ -e "$root" ] || make_root
 if [ $# -ne 0 ]; then
     inside "$@"
     exit

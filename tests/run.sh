@@ -1,21 +1,26 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# Runs the tests of the kinds given as arguments, or all tests without arguments, and ends with the line
-# `N passed, N failed`. Started by make, which exports BUILD, QUORUMFS_BIN, QUORUMFS_TESTS,
+#   run.sh [KIND...]   runs the tests of these kinds, or all tests
+#   run.sh --small     runs the tests of `make test`, which need only small tools
+#   run.sh --large     runs the rest, and adds the counts of the last run with --small
+#
+# Ends with the line `N passed, N failed`. Started by make, which exports BUILD, QUORUMFS_BIN, QUORUMFS_TESTS,
 # QUORUMFS_SAN and, for programs of another architecture, QUORUMFS_EMULATOR.
 #
 # Every test file is one program that writes TAP. A file counts as one additional failure if it exits with an error
-# although all its tests passed, runs fewer tests than it planned, or exceeds its time limit. Skipped tests are listed,
-# and count neither as passed nor as failed.
+# although all its tests passed, runs fewer tests than it planned, or exceeds its time limit. Skipped tests count
+# neither as passed nor as failed, and each reason is printed once. With CI set, a reason that is not in tests/skips.txt
+# fails the run.
 #
 # Files run in parallel. A test with the tag `timed` needs the programs to beat one of their own timeouts, so such tests
-# run after all others, one at a time, as `FILE+timed`. No test runs twice: a rare failure may be a rare loss of data.
+# run after all others, one at a time, as `FILE+timed`. No failed test runs again: a rare failure may be a rare loss of data.
 #
 # `make soak` sets SOAK=1. Tests then run in their longer forms, and timed tests get no allowance for a busy machine
 # (BUSY_MS=0), unless sanitizers or an emulator slow them down.
 #
-# The kind `sanitized` repeats `unit` and `raft` with the build that `make check` names in QUORUMFS_SAN_UNIT.
+# The kind `sanitized` repeats `unit` and `raft` with the build that `make check` names in QUORUMFS_SAN_UNIT. Only its
+# failures count.
 #
 # The kind `kernel` runs some mount tests on Debian 12's kernel.
 #
@@ -26,7 +31,15 @@ set -u
 cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
-kinds=${*:-unit raft sanitized fuzz kernel sim promises clients cluster mount tidy}
+# A bats test belongs to `make test` unless it has the tag `large`.
+small_kinds='unit raft fuzz sim' bats_kinds='promises cluster mount' large_kinds='sanitized kernel clients tidy'
+case ${1:-} in
+--small) kinds="$small_kinds $bats_kinds" TIER='!large' ;;
+--large) kinds="$large_kinds $bats_kinds" TIER=large ;;
+--file) ;;
+*) kinds=${*:-$small_kinds $bats_kinds $large_kinds} TIER= ;;
+esac
+export TIER
 jobs=${TEST_JOBS:-$((5 * $(nproc)))} # Long tests mostly wait, about three quarters of their time.
 # These files start first, so that no long one runs alone at the end. The others follow by their size.
 longest='kernel/debian cluster/packages cluster/containers tidy clients/differential clients/import clients/words
@@ -58,6 +71,9 @@ limit_of()
     echo $((seconds * ${SLOWNESS:-1}))
 }
 
+# tier_of FILE: prints the tag that selects the tests of this run, if any. All tests of clients are large.
+tier_of() { [ "${1#tests/clients/}" != "$1" ] || echo "$TIER"; }
+
 # select_tests FILE[+timed]: sets `source`, `tags` and the environment for tests/bats.bash.
 select_tests()
 {
@@ -69,6 +85,7 @@ select_tests()
         ;;
     *) tags='!timed' ;;
     esac
+    tags=$tags$(tier_of "$source" | sed 's/^./,&/')
 }
 
 # Runs one file into $results.
@@ -110,6 +127,9 @@ count_tests='
     /^[0-9]+m[0-9.]+s [0-9]+m[0-9.]+s$/ { split($0, t, /[ms ]+/); seconds += 60 * (t[1] + t[3]) + t[2] + t[4] }
     END { printf "%d %d %d %d %.1f", passed, failed, skipped, planned, seconds }'
 
+# cmocka gives no reason.
+reasons_of_skips='s/^ok .*# skip //p; s/^not ok .*# SKIP.*/a unit test needs root, or a machine without emulator and tmpfs/p'
+
 # judge NAME FILE STATUS SECONDS: prints one line for the test file, and all its output if something failed. Writes the
 # counts and the processor seconds into $name.count.
 judge()
@@ -131,7 +151,13 @@ COUNTS
     if [ -n "$why" ]; then
         failed=$((failed + 1))
     fi
-    echo "$passed $failed $skipped $processor" >"$results/$1.count"
+    case $2 in
+    "${QUORUMFS_SAN_UNIT:-none}"/*) echo "0 $failed $processor" ;;
+    *)
+        echo "$passed $failed $processor"
+        [ "$skipped" -eq 0 ] || sed -n "$reasons_of_skips" "$tap" >"$results/$1.skips"
+        ;;
+    esac >"$results/$1.count"
     printf '%-40s %3d passed %3d failed' "${2#"$BUILD"/}" "$passed" "$failed"
     if [ "$skipped" -ne 0 ]; then
         printf ' %3d skipped' "$skipped"
@@ -142,8 +168,6 @@ COUNTS
         if [ -n "$why" ]; then
             printf '    %s: %s\n' "$2" "$why"
         fi
-    elif [ "$skipped" -ne 0 ]; then
-        grep -i '^[no t]*ok .*# *skip' "$tap" | sed 's/^/    /'
     fi
 }
 
@@ -153,7 +177,7 @@ bats_files()
 {
     for source; do
         [ ! -e "$source" ] || echo "$source"
-    done | xargs -r awk -F = "$list_passes"
+    done | xargs -r awk -F = -v tier="$(tier_of "$1")" "$list_passes"
 }
 
 # shellcheck disable=SC2016 # the dollars are awk's
@@ -165,7 +189,7 @@ list_passes='
         tags = "," of_file "," of_test ","
         of_test = ""
         pass = FILENAME (tags ~ /,timed,/ ? "+timed" : "")
-        if (!seen[pass]++) {
+        if (tier != (tags ~ /,large,/ ? "!large" : "large") && !seen[pass]++) {
             print pass
         }
     }'
@@ -217,6 +241,10 @@ export ASAN_OPTIONS="verify_asan_link_order=0:${ASAN_OPTIONS:-}"
 # and keep them alive after their unmount. Without the right to make one, no test can do that.
 export OWN_MOUNTS="unshare --mount --propagation slave"
 $OWN_MOUNTS true 2>/dev/null || OWN_MOUNTS=
+export CANNOT_MOUNT=
+if [ -z "$OWN_MOUNTS" ] || [ ! -c /dev/fuse ] || ! (: <>/dev/fuse) 2>/dev/null; then
+    CANNOT_MOUNT='needs root and /dev/fuse'
+fi
 
 # Sorts test files: first those in $longest, in that order, then the bats files with the most lines.
 longest_first()
@@ -242,12 +270,29 @@ files_of_all()
 # run_files JOBS: runs the files named on standard input, JOBS at a time.
 run_files() { tr '\n' '\0' | xargs -0 -r -n 1 -P "$1" "$0" --file "$results"; }
 
+# skip_files NAME REASON: notes the tests of the bats files on standard input as skipped.
+skip_files() { sed 's/+timed$//' | sort -u | xargs -r grep -h '^@test ' | sed "s|.*|$2|" >"$results/$1.skips"; }
+
+# Prints each reason for a skip once. In CI, it counts the unexpected ones as failures.
+tell_skips()
+{
+    cat "$results"/*.skips 2>/dev/null | sort | uniq -c | while read -r count reason; do
+        if [ -z "${CI:-}" ] || grep -qxF -e "$reason" tests/skips.txt; then
+            echo "$count skipped: $reason"
+        else
+            echo "$count skipped, which CI does not allow: $reason"
+            echo "0 $count 0" >>"$results/skips.count"
+        fi
+    done
+}
+
 # Unit tests start first, because their failures are the most precise.
 long=
 short=
 for kind in $kinds; do
-    case $kind in
-    unit | raft | sanitized | fuzz) short="$short $kind" ;;
+    case $kind${CANNOT_MOUNT:+!} in
+    mount! | promises!) files_of_all "$kind" | skip_files "$kind" "$CANNOT_MOUNT" ;;
+    unit* | raft* | sanitized* | fuzz*) short="$short $kind" ;;
     *) long="$long $kind" ;;
     esac
 done
@@ -258,19 +303,22 @@ grep '+timed$' "$results/files" | run_files 1
 
 # A test file that produced no count has failed too, for example because the disk was full.
 lost=$(($(wc -l <"$results/files") - $(find "$results" -name '*.count' | wc -l)))
-counts=$(cat "$results"/*.count 2>/dev/null | awk -v failed="$lost" '
-    { passed += $1; failed += $2; skipped += $3; seconds += $4 }
+tell_skips
+{ echo "0 $lost 0" && cat "$results"/*.count 2>/dev/null; } >"$results/counts"
+case $TIER in
+'!large') cp "$results/counts" "$BUILD/small.counts" ;;
+large) cat "$BUILD/small.counts" >>"$results/counts" ;;
+esac
+counts=$(awk '
+    { passed += $1; failed += $2; seconds += $3 }
     END {
         if (passed + failed == 0) {
             print "no test found" > "/dev/stderr"
             failed = 1
         }
-        if (skipped) {
-            print skipped " skipped"
-        }
         printf "processor: %d s\n", seconds
         print passed + 0 " passed, " failed + 0 " failed"
-    }')
+    }' "$results/counts")
 echo "$counts"
 case $counts in
 *", 0 failed") exit 0 ;;

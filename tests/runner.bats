@@ -5,30 +5,31 @@
 
 setup()
 {
-    mkdir -p "$BATS_TEST_TMPDIR/tests/mount"
+    mkdir -p "$BATS_TEST_TMPDIR"/tests/{cluster,mount,raft,unit}
     cd "$BATS_TEST_TMPDIR" || return 1
     cp "$BATS_TEST_DIRNAME"/{run.sh,bats.bash} tests
-    unset ONLY SOAK QUORUMFS_SAN QUORUMFS_EMULATOR SLOWNESS BUSY_MS
+    unset ONLY SOAK QUORUMFS_SAN QUORUMFS_EMULATOR SLOWNESS BUSY_MS CI QUORUMFS_SAN_UNIT
+    export BUILD=$PWD
     export TEST_JOBS=4
 }
 
-# add_test FILE TAGS COMMANDS: appends a test to tests/mount/FILE.bats.
-add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"tests/mount/$1.bats"; }
+# add_test FILE TAGS COMMANDS: appends a test to tests/cluster/FILE.bats.
+add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"tests/cluster/$1.bats"; }
 
 @test "a failed test fails the run and does not run again, with the tag timed or without" {
     add_test a '' '[ -e other.ran ] || { touch other.ran; false; }'
     add_test a timed '[ -e timed.ran ] || { touch timed.ran; false; }'
     add_test b '' true
-    run -1 tests/run.sh mount
+    run -1 tests/run.sh cluster
     [ "${lines[-1]}" = "1 passed, 2 failed" ]
 }
 
 @test "make soak gives timed tests no allowance for a busy machine, except under sanitizers" {
     add_test a timed 'echo "timed=${BUSY_MS:-default}" >>busy'
     add_test a '' 'echo "other=${BUSY_MS:-default}" >>busy'
-    tests/run.sh mount
-    SOAK=1 tests/run.sh mount
-    SOAK=1 QUORUMFS_SAN=address tests/run.sh mount
+    tests/run.sh cluster
+    SOAK=1 tests/run.sh cluster
+    SOAK=1 QUORUMFS_SAN=address tests/run.sh cluster
     [ "$(xargs <busy)" = "other=default timed=default other=default timed=0 other=default timed=default" ]
 }
 
@@ -38,32 +39,77 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     add_test a '' 'sleep 0.2; echo other >>order' # duration: lets a timed test overtake
     add_test b uml,timed "$timed"
     add_test c uml 'echo other >>order'
-    run -0 tests/run.sh mount
+    run -0 tests/run.sh cluster
     [ "$(xargs <order)" = "other other in out in out" ]
     [ "${lines[-1]}" = "4 passed, 0 failed" ]
 }
 
 @test "a test file does not see the mounts of another that runs at the same time" {
-    unshare --mount true || skip "needs a mount namespace"
+    unshare --mount true || skip "needs root and /dev/fuse"
     mkdir folder
     mkfifo mounted looked
     add_test a '' 'mount -t tmpfs tmpfs folder; touch folder/file; echo >mounted; read -r _ <looked; umount folder'
     add_test b '' 'read -r _ <mounted; seen=$(ls folder); echo >looked; [ -z "$seen" ]'
-    run -0 tests/run.sh mount
+    run -0 tests/run.sh cluster
+}
+
+@test "make test leaves out the tests with the tag large, and make check counts each test once" {
+    add_test a '' 'echo small >>order'
+    add_test a large 'echo large >>order'
+    add_test b large,timed 'echo timed >>order'
+    ONLY=cluster run -0 tests/run.sh --small
+    [ "${lines[-1]}" = "1 passed, 0 failed" ]
+    ONLY=cluster run -0 tests/run.sh --large
+    [ "${lines[-1]}" = "3 passed, 0 failed" ]
+    [ "$(xargs <order)" = "small large timed" ]
+}
+
+@test "a unit test under sanitizers counts only if it fails" {
+    mkdir -p san/tests/unit
+    touch tests/unit/test_a.c
+    printf '#!/bin/sh\necho 1..1; echo ok 1\n' | tee tests/unit/test_a >san/tests/unit/test_a
+    chmod +x {.,san}/tests/unit/test_a
+    QUORUMFS_SAN_UNIT=san run -0 tests/run.sh unit sanitized
+    [ "${lines[-1]}" = "1 passed, 0 failed" ]
+    echo 'exit 1' >>san/tests/unit/test_a
+    QUORUMFS_SAN_UNIT=san run -1 tests/run.sh unit sanitized
+    [ "${lines[-1]}" = "1 passed, 1 failed" ]
+}
+
+@test "each reason for a skip is printed once, and in CI an unexpected one fails" {
+    add_test a '' true
+    add_test a '' 'skip "no moon"'
+    add_test b '' 'skip "no moon"'
+    echo 'no sun' >tests/skips.txt
+    run -0 tests/run.sh cluster
+    [ "$(grep moon <<<"$output")" = "2 skipped: no moon" ]
+    CI=true run -1 tests/run.sh cluster
+    [ "${lines[-1]}" = "1 passed, 2 failed" ]
+    echo 'no moon' >>tests/skips.txt
+    CI=true run -0 tests/run.sh cluster
+}
+
+@test "without /dev/fuse the tests of mounts are left out" {
+    unshare --mount true || skip "needs root and /dev/fuse"
+    add_test a '' true
+    add_test b '' false
+    mv tests/cluster/b.bats tests/mount
+    run -0 unshare --mount sh -c 'mount --bind tests/run.sh /dev/fuse && tests/run.sh cluster mount'
+    [[ $output == *"1 skipped: needs root and /dev/fuse"*"1 passed, 0 failed" ]]
 }
 
 @test "a signal during the first test fails all tests of the file" {
     add_test a '' 'read -r _ _ _ parent _ </proc/$BASHPID/stat; kill "$parent"'
     add_test a '' true
-    run ! tests/bats.bash tests/mount/a.bats
+    run ! tests/bats.bash tests/cluster/a.bats
     [ "$(grep -c '^not ok' <<<"$output")" -eq 2 ]
 }
 
 @test "a failure of setup_file fails all tests of the file, and names its command first and once" {
-    echo 'setup_file() { echo noise; test -e missing; }' >tests/mount/a.bats
+    echo 'setup_file() { echo noise; test -e missing; }' >tests/cluster/a.bats
     add_test a '' true
     add_test a '' true
-    run ! tests/bats.bash tests/mount/a.bats
+    run ! tests/bats.bash tests/cluster/a.bats
     [ "$(grep -c '^not ok' <<<"$output")" -eq 2 ]
     [ "${lines[2]}" = '# test -e missing' ]
     [ "${lines[3]}" = '#   a.bats, line 1' ]
@@ -75,13 +121,14 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     sleep 1000 3>&- &
     stranger=$!
     cp -r "$BATS_TEST_DIRNAME/lib" tests
-    printf '%s\n' 'load ../lib/ensemble' 'setup() { ensemble_setup; }' 'teardown() { ensemble_teardown; }' >tests/mount/a.bats
+    printf '%s\n' 'load ../lib/ensemble' 'setup() { ensemble_setup; }' 'teardown() { ensemble_teardown; }' >tests/cluster/a.bats
     add_test a '' "in_background sleep 1000; echo \$! >own; OTHERS+=($stranger); HOLDERS[a]=$stranger"
-    run -0 tests/bats.bash tests/mount/a.bats
+    run -0 tests/bats.bash tests/cluster/a.bats
     [ ! -e "/proc/$(<own)" ]
     kill "$stranger"
 }
 
+# bats test_tags=large
 @test "bats, bash and Python files are linted unless they are listed as old" {
     mkdir -p .ci packaging/demo tests/lib build
     rm tests/run.sh tests/bats.bash
@@ -92,19 +139,20 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     chmod +x packaging/demo/empty.sh
     add_test a '' 'rm $BATS_TEST_TMPDIR/file'
     printf '%s\n' '# shellcheck shell=bash' 'rm $1' >tests/lib/b.bash
-    echo 'import os' >tests/mount/c.py
+    echo 'import os' >tests/cluster/c.py
     printf '%s\n' '#!/usr/bin/python3' 'print(unknown)' >packaging/demo/d
     chmod +x packaging/demo/d
     run -1 lint
-    [[ $output == *"In tests/mount/a.bats line 3"* && $output == *"In tests/lib/b.bash line 2"* ]]
-    [[ $output == *"tests/mount/c.py:1"*"unused"* && $output == *"packaging/demo/d:2"*"undefined name"* ]]
-    printf '%s\n' tests/mount/a.bats tests/lib/b.bash tests/mount/c.py packaging/demo/d >tests/unlinted.txt
+    [[ $output == *"In tests/cluster/a.bats line 3"* && $output == *"In tests/lib/b.bash line 2"* ]]
+    [[ $output == *"tests/cluster/c.py:1"*"unused"* && $output == *"packaging/demo/d:2"*"undefined name"* ]]
+    printf '%s\n' tests/cluster/a.bats tests/lib/b.bash tests/cluster/c.py packaging/demo/d >tests/unlinted.txt
     run -0 lint
-    rm tests/mount/c.py
+    rm tests/cluster/c.py
     run -1 lint
-    [[ $output == *"tests/unlinted.txt: tests/mount/c.py does not exist"* ]]
+    [[ $output == *"tests/unlinted.txt: tests/cluster/c.py does not exist"* ]]
 }
 
+# bats test_tags=large
 @test "the analyzer repeats only files with findings, and those whose preprocessed text has changed" {
     [[ $(clang-format --version) == *"version 14."* ]] || skip "needs LLVM 14"
     mkdir -p common fs server build/gen/common

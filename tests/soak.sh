@@ -18,6 +18,8 @@ export SOAK=1
 STAGES='
 check        make check
 old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers locks" make mount-tests
+linux-5.10   tests/kernel/debian11.sh
+static       make static && OTHER_QUORUMD=$PWD/build/static/bin/quorumd make mixed-tests
 faults       make soak-faults
 promises     make soak-promises
 sanitizers   make SAN=address,undefined mount-tests && make SAN=address,undefined soak-promises SECONDS=300

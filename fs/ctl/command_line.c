@@ -88,7 +88,7 @@ static enum ctl_exit take_global_option(struct ctl *ctl, int option, bool *out_d
         *out_done = true;
         break;
     case OPTION_VERSION:
-        (void)printf("quorumctl %s\n", version_text);
+        version_print("quorumctl");
         *out_done = true;
         break;
     }

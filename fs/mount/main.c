@@ -269,7 +269,7 @@ static int run(int argc, char **argv)
     } else if (options.help) {
         (void)fputs(mount_options_help, stdout);
     } else if (options.version) {
-        (void)printf("quorumfs %s\n", version_text);
+        version_print("quorumfs");
     } else if (!options.fake) {
         if (options.debug) {
             logging_set_level(LOG_LEVEL_DEBUG);

@@ -5,9 +5,12 @@
 # $RUN/1, and those of a mount are beside its mount point. The pid and the start time of each part's process are
 # recorded, so that a reused pid is never mistaken for that process.
 
+# The command to which the user adds `up` or `down`.
+: "${DEMO_COMMAND:=make}"
+
 fail()
 {
-    echo "make up: $1" >&2
+    echo "$DEMO_COMMAND up: $1" >&2
     exit 1
 }
 
@@ -43,12 +46,15 @@ is_mounted()
     cut -d ' ' -f 2,3 /proc/mounts | grep -qxF "$point fuse.quorumfs"
 }
 
+# Some builds of busybox have no flock.
+lock() { ! command -v flock >/dev/null || flock "$@"; }
+
 # Makes RUN, which must exist, an absolute path. Waits until no other `make up` or `make down` is using it.
 enter_run()
 {
     RUN=$(cd "$RUN" && pwd)
     exec 9>"$RUN/lock"
-    flock 9
+    lock 9
 }
 
 # start PART COMMAND...: runs the command in the background, in its own session.

@@ -29,6 +29,26 @@ if [ "$(printf '%s' "$RUN" | wc -c)" -gt 100 ]; then
     fail "RUN=$RUN: must be at most 100 bytes, because the path of a unix socket is limited"
 fi
 
+# Quotes a word for the shell.
+quoted()
+{
+    case $1 in
+    *[!A-Za-z0-9_./-]*) printf "'%s'" "$(printf '%s' "$1" | sed "s/'/'\\\\''/g")" ;;
+    *) printf '%s' "$1" ;;
+    esac
+}
+
+shown=$RUN
+case $RUN in
+"$PWD"/*) shown=${RUN#"$PWD"/} ;;
+esac
+shown=$(quoted "$shown")
+case $shown/$DEMO_COMMAND in
+run/*) down="$DEMO_COMMAND down" ;;
+*/make) down="make down RUN=$shown" ;;
+*) down="RUN=$shown $DEMO_COMMAND down" ;;
+esac
+
 found=0
 for part in 1 2 3 a b; do
     if is_running "$part"; then
@@ -36,7 +56,7 @@ for part in 1 2 3 a b; do
     fi
 done
 if [ "$found" -eq 5 ]; then
-    echo "quorumfs runs already: $RUN/a and $RUN/b (make down ends it)"
+    echo "quorumfs runs already: $RUN/a and $RUN/b ($down ends it)"
     exit 0
 fi
 
@@ -44,7 +64,7 @@ fi
 clean_up()
 {
     if [ "$1" -ne 0 ] && [ "$found" -eq 0 ]; then
-        flock -u 9
+        lock -u 9
         "$here/down.sh" >/dev/null
     fi
     exit "$1"
@@ -58,6 +78,7 @@ servers()
     printf 'unix:%s/%s/sock,unix:%s/%s/sock,unix:%s/%s/sock' "$RUN" "$1" "$RUN" "$2" "$RUN" "$3"
 }
 
+ln -sfn "$QUORUMFS_BIN" "$RUN/bin"
 if [ ! -e "$RUN/key" ]; then
     (umask 077 && head -c 32 /dev/urandom | od -An -tx1 | tr -d ' \n' >"$RUN/key")
 fi
@@ -94,21 +115,7 @@ is_running b || start b "$QUORUMFS_BIN/quorumfs" -f "$(servers 2 3 1)" "$RUN/b"
 wait_until a is_mounted a
 wait_until b is_mounted b
 
-# Quotes a word for the shell.
-quoted()
-{
-    case $1 in
-    *[!A-Za-z0-9_./-]*) printf "'%s'" "$(printf '%s' "$1" | sed "s/'/'\\\\''/g")" ;;
-    *) printf '%s' "$1" ;;
-    esac
-}
-
-shown=$RUN
-case $RUN in
-"$PWD"/*) shown=${RUN#"$PWD"/} ;;
-esac
-shown=$(quoted "$shown")
-QUORUMCTL=$(quoted "$QUORUMFS_BIN/quorumctl")
+QUORUMCTL=$shown/bin/quorumctl
 cat <<TEXT
 Three replicas (client ports $PORT, $((PORT + 1)), $((PORT + 2))) and two mounts of one tree are ready. Try:
 
@@ -118,6 +125,7 @@ Three replicas (client ports $PORT, $((PORT + 1)), $((PORT + 2))) and two mounts
     $QUORUMCTL --mount $shown/a ls /
     kill -9 "\$(cat $shown/1/pid)"; echo v2 > $shown/a/conf; sync $shown/b; cat $shown/b/conf
 
-A page that shows the state: http://127.0.0.1:$((PORT + 710))/
-Logs are in $shown/*/log. make down ends all of it and keeps the data.
+A page that shows the state: http://127.0.0.1:$((PORT + 711))/
+The programs are in $shown/bin, and the logs in $shown/*/log.
+$down ends all of it and keeps the data.
 TEXT

@@ -361,11 +361,6 @@ static int on_log(void *context, int level, const char *text)
     return SASL_OK;
 }
 
-bool login_is_wanted(const struct config *config)
-{
-    return config->sasl_users[0] != '\0' || config->sasl_keytab[0] != '\0';
-}
-
 enum err login_begin(const struct config *config, struct buffer *error)
 {
     static const sasl_callback_t callbacks[] = {

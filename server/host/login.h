@@ -11,7 +11,10 @@
 #include "server/host/config.h"
 
 /* True if a SASL mechanism is configured. */
-bool login_is_wanted(const struct config *config);
+static inline bool login_is_wanted(const struct config *config)
+{
+    return config->sasl_users[0] != '\0' || config->sasl_keytab[0] != '\0';
+}
 
 /* Reads the SASL files. Call once per process, because libsasl2 has global state. `config` must stay valid until exit.
  * Fails with ERR_MEMORY, or with ERR_CONFIG and a sentence in `error`. */

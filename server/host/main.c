@@ -116,7 +116,7 @@ static bool parse_arguments(int argc, char **argv, struct arguments *out, int *o
             out->give_to = optarg;
             break;
         case 'V':
-            (void)printf("quorumd %s\n", version_text);
+            version_print("quorumd");
             *out_status = EXIT_SUCCESS;
             return false;
         case 'h':

@@ -148,7 +148,6 @@ tree_of()
 }
 
 @test "the name of a saved snapshot is synced" {
-    command -v strace || skip "strace is missing"
     start_ensemble 1
     mkdir "$T/backups"
     # LeakSanitizer does not work under ptrace.

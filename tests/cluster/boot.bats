@@ -4,6 +4,8 @@
 # A site boots and shuts down, with the packages and systemd, as docs/using/hosts.md says. Machines 1 to 3 have
 # replicas. On 4 and 5, nginx and sshd read from the tree; 4 mounts it by fstab, and 5 by the unit. SOAK=1 adds more
 # orders of booting.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/packages

@@ -103,7 +103,8 @@ both_lack()
 @test "--check refuses a disk without the space or the inodes for a start" {
     write_configs 1
     mkdir "$T/disk"
-    mount -t tmpfs -o size=64k,nr_inodes=100 tmpfs "$T/disk" || skip "no tmpfs can be mounted here"
+    needs_root
+    mount -t tmpfs -o size=64k,nr_inodes=100 tmpfs "$T/disk"
     DISKS+=("$T/disk")
     configure 1 data "$T/disk/data"
     both_lack "the disk of $T/disk is full"
@@ -211,7 +212,7 @@ while True: u.accept()' "$T/taken" "${CLIENT_PORTS[1]}" "${PEER_PORTS[1]}"
 check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - quorumd --check --config "$1"; }
 
 @test "a member's name that does not resolve is an error before the first start, and a warning later" {
-    unshare -n true || skip "needs a network namespace"
+    needs_root
     write_configs 1
     { cat "$T/1/conf" && echo "2 = no-such-host.invalid:2888"; } >"$T/bad"
     fails 1 '*member 2: cannot resolve no-such-host.invalid*' check_offline "$T/bad"

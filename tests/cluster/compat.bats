@@ -131,6 +131,7 @@ for port in ports:
 PYTHON
 }
 
+# bats test_tags=large
 @test "replicas of feature levels 4 and 5 agree, and their new rules begin together" {
     write_configs 3
     configure 2 feature_level 4

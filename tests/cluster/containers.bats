@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The image, the compose file and the pods of packaging/container, run by podman as docs/using/containers.md says.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/packages

@@ -8,6 +8,7 @@ load ../lib/cluster
 setup()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers are slow"
+    needs_root
     unset RUN # Never use the developer's own ensemble.
     ensemble_setup
     export RUN="$T/with blank"
@@ -17,7 +18,7 @@ setup()
 
 teardown()
 {
-    [ -z "${QUORUMFS_SAN:-}" ] || return 0
+    [ -n "${T:-}" ] || return 0 # The test was skipped.
     if [ -n "${RUN:-}" ]; then # Without RUN, down.sh would stop the demo in ./run.
         down >/dev/null || true
         [ -n "${BATS_TEST_COMPLETED:-}" ] || tail -n 5 "$RUN"/*/log "$RUN"/*.log 2>/dev/null || true
@@ -25,7 +26,7 @@ teardown()
     ensemble_teardown
 }
 
-up() { "$BATS_TEST_DIRNAME/../../packaging/demo/up.sh" 3>&- 8>&-; }
+up() { "${ON_KERNEL[@]}" "$BATS_TEST_DIRNAME/../../packaging/demo/up.sh" 3>&- 8>&-; }
 down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
 
 @test "make up starts three replicas and two mounts and reports them; make down stops them and keeps the data" {
@@ -75,25 +76,22 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
     [ -d "$RUN/b/lock" ]
 }
 
-# Prints the lines of the tour in README.md, with the ports of this test.
-tour()
+# examples_hold PAGE COUNT: runs the lines in the page's blocks of shell that use the demo, at least COUNT, and compares
+# the output of each with its comment.
+examples_hold()
 {
-    sed -n '/^## A tour/,/^## On/s/^    //p' "$BATS_TEST_DIRNAME/../../README.md" |
-        sed "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/"
-}
-
-@test "each line of the tour in README prints what its comment says" {
+    local i steps comment printed
+    mapfile -t steps < <(awk '/^```/ { if (block ~ /run\/(a|b|bin)/ && block !~ /^make/) printf "%s", block; block = ""; is_shell = /sh$/; next }
+        is_shell { block = block $0 "\n" }' "$BATS_TEST_DIRNAME/../../$1" | sed "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/")
+    [ "${#steps[@]}" -ge "$2" ]
     run -0 up
-    mkdir -p "$T/tour/build"
-    ln -s "$RUN" "$T/tour/run"
-    ln -s "${QUORUMFS_BIN%/bin}" "$T/tour/build/release"
-    mapfile -t steps < <(tour)
-    [ "${#steps[@]}" -gt 25 ]
-    cd "$T/tour"
+    mkdir "$T/examples"
+    ln -s "$RUN" "$T/examples/run"
+    cd "$T/examples" || return 1
     for i in "${!steps[@]}"; do
         printf '{ %s\n} >output.%s 2>&1 || : >failed.%s\n' "${steps[i]}" "$i" "$i" >>commands
     done
-    LC_ALL=C PATH=$PATH:/usr/share/zookeeper/bin timeout 120 bash commands 3>&- 8>&-
+    LC_ALL=C PATH=$PATH:/usr/share/zookeeper/bin timeout 120 "${ON_KERNEL[@]}" bash commands 3>&- 8>&-
     for i in "${!steps[@]}"; do
         comment=$(sed -n 's/ *\.\.\. */*/g; s/.*  # *//p' <<<"${steps[i]}")
         printed=$(tr -s '[:space:]' ' ' <"output.$i" | sed 's/^ //; s/ $//')
@@ -102,7 +100,35 @@ tour()
         [[ $printed == $comment ]]
         [[ -n $comment || ! -e failed.$i ]]
     done
+}
+
+@test "each example of the README prints what its comment says" {
+    examples_hold README.md 12
+}
+
+@test "the examples of the README hold with the system calls of RHEL 8" {
+    ON_KERNEL=("$QUORUMFS_TESTS/mount/older_kernel" rhel8)
+    examples_hold README.md 12
+}
+
+@test "the examples of the README hold with the system calls of Linux 5.4" {
+    ON_KERNEL=("$QUORUMFS_TESTS/mount/older_kernel" 5.4)
+    examples_hold README.md 12
+}
+
+# bats test_tags=large
+@test "each line of the tour prints what its comment says" {
+    examples_hold docs/using/tour.md 25
     wait_for 5 test ! -e run/b/locks/job # the node is removed when its shell exits
+}
+
+@test "make down stops a demo that was started with RUN" {
+    mkdir -p "$T/clone/build"
+    cp -r "$BATS_TEST_DIRNAME"/../../{Makefile,packaging} "$T/clone"
+    run -0 up
+    echo "$RUN" >"$T/clone/build/demos"
+    run -0 env -u RUN -u MAKEFLAGS make -C "$T/clone" down
+    not grep -F "$T" /proc/mounts
 }
 
 @test "two concurrent runs of make up start one ensemble" {

@@ -41,6 +41,7 @@ says()
     wait_for 10 json_says "$@"
 }
 
+# bats test_tags=large
 @test "every replica shows the figures of all members; a lost member is a risk, a lost majority stops changes" {
     version=$(quorumd --version)
     start_replicas

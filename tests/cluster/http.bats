@@ -44,6 +44,7 @@ shows() { get 1 "$1" && is_true "${@:2}" "$T/body"; }
     wait_for 20 responds '200 *' /ready
 }
 
+# bats test_tags=large
 @test "the metrics change with the work and pass promtool's check" {
     ctl 1 create /a 1
     ctl 1 set /a 1
@@ -60,6 +61,7 @@ shows() { get 1 "$1" && is_true "${@:2}" "$T/body"; }
 # value NAME LABEL: prints one metric of the mount.
 value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metrics"; }
 
+# bats test_tags=large
 @test "a mount has its own metrics, which node_exporter finds through a link" {
     mount_tree a 1
     echo x >"$T/a/file"
@@ -81,6 +83,7 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
     wait_for 10 prints 0 value waiting_requests ''
 }
 
+# bats test_tags=large
 @test "the alerts and the dashboard use only metrics that exist" {
     promtool check rules packaging/monitoring/alerts.yml
     sed "s|RULES|$PWD/packaging/monitoring/alerts.yml|" tests/cluster/alerts.yml >"$T/alerts.yml"
@@ -190,6 +193,7 @@ time.sleep(1000)' "${HTTP[1]}" "$T/connected"
     responds '200 *' /health -m 5
 }
 
+# bats test_tags=large
 @test "many concurrent listings of a large directory do not block the replica for long" {
     /usr/bin/python3 - "127.0.0.1:${CLIENT_PORTS[1]}" <<'SCRIPT'
 import sys

@@ -30,7 +30,7 @@ $T/root/usr/local/bin/other" ]
 }
 
 @test "with another PREFIX, or not as root, install leaves /sbin and systemd alone and says so" {
-    [ "$(id -u)" -eq 0 ] || skip "needs root"
+    unshare --mount true || skip "needs root and /dev/fuse"
     local before
     before=$(links_of_this_machine)
     PREFIX=$T/opt run packaging/install.sh install
@@ -63,28 +63,44 @@ rocksdb_of()
     printf 'Name: rocksdb\nDescription: a store\nVersion: %s\n' "$1" >"$T/lib/pkgconfig/rocksdb.pc"
 }
 
-@test "the build refuses a RocksDB that can lose the store, unless another one is linked in" {
-    local version header=$T/build/gen/common/wire.pb-c.h make=(make "BUILD=$T/build")
-    for version in 8.9.1 8.10.0 8.11.4 9.0.0 9.4.1; do
-        rocksdb_of "$version"
-        PKG_CONFIG_PATH=$T/lib/pkgconfig run -2 "${make[@]}" "$header"
-        [[ $output == *"RocksDB $version can lose"*"ROCKSDB=PREFIX"* ]]
-    done
-    run -2 "${make[@]}" "ROCKSDB=$T" "$header"
-    [ ! -e "$header" ]
-    PKG_CONFIG_PATH=$T/lib/pkgconfig "${make[@]}" ROCKSDB=/usr "$header"
+@test "a RocksDB that can lose the store stops only the link of quorumd" {
+    local version verdict=(env PKG_CONFIG=pkg-config packaging/libraries.sh rocksdb rocksdb)
+    export PKG_CONFIG_PATH=$T/lib/pkgconfig
     for version in 8.1.1 8.8.1 9.5.2 9.10.0; do
         rocksdb_of "$version"
-        PKG_CONFIG_PATH=$T/lib/pkgconfig "${make[@]}" "$header"
+        "${verdict[@]}"
     done
-    run -2 "${make[@]}" "ROCKSDB=$T/none"
+    for version in 8.9.1 8.10.0 8.11.4 9.0.0 9.4.1; do
+        rocksdb_of "$version"
+        run -1 "${verdict[@]}"
+        [[ $output == *"RocksDB $version can lose"*"make static"*"ROCKSDB=PREFIX"* ]]
+    done
+    make "BUILD=$T/build" "$T"/build/obj/fs/{mount,ctl}/main.o
+    # With nothing to compile first, only the link remains.
+    run -2 make "BUILD=$T/build" "$T/build/bin/quorumd" --old-file="$T"/build/{lib{server,net,common}.a,obj/server/host/main.o}
+    [[ $output == *"RocksDB 9.4.1 can lose"* ]]
+    run -2 make "BUILD=$T/build" "ROCKSDB=$T/none"
     [[ $output == *"has no lib/pkgconfig/rocksdb.pc"* ]]
+}
+
+@test "make up and make test say in one line that the libraries do not suit, and go on in Debian 12" {
+    local target
+    mkdir -p "$T/clone/tests"/{unit,raft}
+    cp -r Makefile common debian packaging "$T/clone"
+    # shellcheck disable=SC2016 # the script expands it
+    printf '#!/bin/sh\necho "in Debian 12: $1"\nexit 1\n' >"$T/clone/packaging/debian12.sh"
+    rocksdb_of 8.9.1
+    for target in up:static test:test; do
+        PKG_CONFIG_PATH=$T/lib/pkgconfig run -2 env -u MAKEFLAGS make -sC "$T/clone" "${target%:*}"
+        [[ ${lines[0]} == *"do not suit (RocksDB 8.9.1 can lose data"*"Debian 12"* ]]
+        [ "${lines[1]}" = "in Debian 12: ${target#*:}" ]
+    done
 }
 
 @test "without dpkg, make unit installs nothing and names every missing library" {
     local program
     mkdir "$T/bin" "$T/modules"
-    for program in cat cmp dirname env find gcc make mkdir nproc pkg-config protoc protoc-gen-c sed sort uname; do
+    for program in cat cmp dirname env find gcc grep make mkdir nproc pkg-config protoc protoc-gen-c sed sort uname; do
         ln -s "$(command -v "$program")" "$T/bin"
     done
     pkg-config --variable pc_path pkg-config | tr : '\n' | while read -r folder; do
@@ -96,6 +112,6 @@ rocksdb_of()
     [[ $output == *"Install them"*"cmocka (Debian: libcmocka-dev)"*"0 passed, 1 failed"* ]]
     rm "$T"/modules/{fuse3,libuv}.pc "$T/bin/protoc"
     run -2 unit
-    [[ $output == *"protoc (Debian: protobuf-compiler)"*"fuse3 (Debian: libfuse3-dev)"*"libuv (Debian: libuv1-dev)"* ]]
+    [[ $output == *"protoc (Debian: protobuf-compiler)"*"fuse3 >= 3.11 (Debian: libfuse3-dev)"*"libuv (Debian: libuv1-dev)"* ]]
     [[ $output != *"not found"* && ! -e $T/build/obj ]]
 }

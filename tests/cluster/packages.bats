@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Tests the Debian packages, built from the existing binaries, and the RPM spec file.
+#
+# bats file_tags=large
 
 bats_require_minimum_version 1.5.0
 load ../lib/packages

@@ -4,6 +4,8 @@
 # The status page in Chromium. SHOTS=FOLDER saves screenshots, and HOSTS=997 makes 1,000 hosts.
 #
 # shellcheck disable=SC2016 # other shells expand these commands
+#
+# bats file_tags=large
 
 load ../lib/cluster
 

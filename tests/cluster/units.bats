@@ -3,6 +3,8 @@
 #
 # The packaged systemd units on a bad day: docs/using/hosts.md, "Mounting at boot" and "Order". boot.bats shuts whole
 # machines down.
+#
+# bats file_tags=large
 
 load ../lib/packages
 load ../lib/machine_copy

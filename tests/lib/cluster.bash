@@ -29,8 +29,6 @@ cluster_teardown()
     [ -z "${NETNS:-}" ] || netns_teardown
 }
 
-needs_root() { [ "$EUID" -eq 0 ] || skip "needs root"; }
-
 # ---- expectations ----
 
 # matches TEXT PATTERN: the pattern matches the whole text. Its only wildcard is `*`.
@@ -235,6 +233,7 @@ written_bytes() { python3 -ISc 'import sys; print(len(open(sys.argv[1], "rb").re
 on_small_disk()
 {
     local i
+    needs_root
     for i in "${@:2}"; do
         mkdir "$T/disk$i"
         truncate -s "$1M" "$T/image$i"

@@ -26,6 +26,13 @@ exec {IDLE}<> <(:)
 # pause SECONDS: sleeps without starting a process.
 pause() { read -r -t "$1" -u "$IDLE" || true; }
 
+# In a plain container root lacks the rights that these tests need, so run.sh probes them and sets CANNOT_MOUNT.
+needs_root()
+{
+    [ "$EUID" -eq 0 ] || skip "needs root and /dev/fuse"
+    [ -z "${CANNOT_MOUNT:-}" ] || skip "$CANNOT_MOUNT"
+}
+
 ensemble_setup()
 {
     T=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-test.XXXXXX")
@@ -362,6 +369,7 @@ mount_tree()
 {
     local name=$1
     shift
+    needs_root
     is_mounted "$name" || mkdir -p "$T/$name" # stat of a dead mount fails
     # shellcheck disable=SC2086 # words are wanted
     "$QUORUMFS_BIN/quorumfs" -f ${OPTIONS:-} "$(servers "$@")" "$T/$name" \

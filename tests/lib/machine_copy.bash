@@ -18,7 +18,12 @@ prepare_machine()
     mkdir "$T/changes/files" "$T/changes/work"
     mount -t overlay -o "lowerdir=/,upperdir=$T/changes/files,workdir=$T/changes/work" overlay "$T/machine"
     cd "$T/machine" || return 1
-    mount --rbind /dev dev
+    # systemd adds names to /dev, and changes owners there.
+    mount -t tmpfs -o mode=755 tmpfs dev
+    find /dev -maxdepth 1 ! -type d -exec cp -a -t dev {} +
+    mkdir dev/pts dev/shm
+    mount -t devpts -o ptmxmode=666 devpts dev/pts
+    mount -t tmpfs tmpfs dev/shm
     mount -t proc proc proc
     for folder in run mnt tmp var/tmp; do
         mount -t tmpfs tmpfs "$folder"
@@ -58,7 +63,6 @@ on_a_new_machine()
 # if the script fails.
 on_a_booted_machine()
 {
-    [ -x /lib/systemd/systemd ] || skip "systemd is missing"
     save_script
     : >"$T/console"
     cat >"$T/script.service" <<UNIT

@@ -20,6 +20,7 @@
 # shellcheck disable=SC2034 # PREFIX: start_replica uses it
 netns_setup()
 {
+    needs_root
     NETNS=quorumfs-$$-$RANDOM
     NETNS_COUNT=$1
     local i

@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# Replicas of this machine beside those of another release of Debian or another architecture. OTHER_QUORUMD is the
-# command that starts the other one; tests/debian13.sh and tests/arm64.sh set it.
+# Replicas of this machine beside static ones, or those of another release of Debian or another architecture.
+# OTHER_QUORUMD is the command that starts the other one; stages of the soak set it.
 
 load ../lib/ensemble
 

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Hosts without quorumfs access the tree through NFS and Samba servers, as described in docs/using/hosts.md.
+#
+# bats file_tags=large
 
 load ../lib/mounts
 load ../lib/samba

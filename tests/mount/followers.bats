@@ -22,6 +22,7 @@ reader.stdin.close()
 assert reader.wait() == 0" "$@"
 }
 
+# bats test_tags=large
 @test "a read-only user of LMDB sees each commit, also while the database grows" {
     # LMDB's table of readers is shared memory, so a reader on another host must do without it.
     local host reader='
@@ -79,6 +80,7 @@ rotates()
     done
 }
 
+# bats test_tags=large
 @test "busybox tail and GNU tail follow a log through copytruncate" {
     local host
     : >"$A/log"
@@ -90,6 +92,7 @@ rotates()
     rotates "$T"/{busybox,gnu}-{a,b}
 }
 
+# bats test_tags=large
 @test "rsyslog follows a log through copytruncate" {
     local host
     : >"$A/log"

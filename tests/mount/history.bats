@@ -114,6 +114,7 @@ describe()
     has "$A/moved/.quorumfs/at/$zxid/sub/f" text
 }
 
+# bats test_tags=large
 @test "find, cp -a, updatedb and rm -r never see the view, and the past survives rm -r" {
     start
     mkdir "$C/sub"
@@ -303,6 +304,7 @@ time_name() { date -u -d "$1" +%FT%TZ; }
     wait_for 10 is_unlisted
 }
 
+# bats test_tags=large
 @test "Samba offers previous versions" {
     start_days_ago
     start_samba "$C" "vfs objects = shadow_copy2

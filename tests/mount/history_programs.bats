@@ -62,6 +62,7 @@ saves()
     [ "$(ls -A)" = app.conf ]
 }
 
+# bats test_tags=large
 @test "vim saves by a backup that it removes, and in place" {
     saves vim.tiny replaced vim.tiny -es -u NONE -i NONE -N \
         -c 'set writebackup backupskip= backupcopy=no updatecount=200' -c '%s/^1/one/' -c wq app.conf
@@ -70,6 +71,7 @@ saves()
         -c 'set writebackup backupskip= backupcopy=yes' -c '%s/^1/one/' -c wq app.conf
 }
 
+# bats test_tags=large
 @test "emacs saves with a lock and a backup that stays" {
     saves emacs replaced emacs -Q --batch --eval '(setq backup-enable-predicate (lambda (name) t))' \
         app.conf --eval '(progn (insert "one") (save-buffer))'

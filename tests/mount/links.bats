@@ -98,6 +98,7 @@ rounds()
     done
 }
 
+# bats test_tags=large
 @test "exactly one of the processes on two hosts that link to a lock succeeds" {
     rounds
 }
@@ -110,10 +111,12 @@ kill_leader()
     start_replica "$leader"
 }
 
+# bats test_tags=large
 @test "exactly one link to a lock succeeds while the leader is killed" {
     rounds kill_leader
 }
 
+# bats test_tags=large
 @test "cp, rsync, tar, git and ssh-keygen keep and use links" {
     mkdir "$A/from" "$A/from/sub"
     echo text >"$A/from/a"

@@ -222,6 +222,7 @@ for text in b'a secret sentence', ARGS[0].encode(), base64.b64decode(ARGS[0]):
 PYTHON
 }
 
+# bats test_tags=large
 @test "unencrypted ZooKeeper clients of other hosts are served if the configuration says so, as nobody" {
     start 3 'plain = everywhere'
     mount_at 4 a 10.77.0.1 "key=$T/web.key"

@@ -257,7 +257,7 @@ pid=\$(cat "\$ROOT/run/dnsmasq.pid" 2>/dev/null) && kill "\$pid" &&
     while grep -qs '^State:.[^Z]' "/proc/\$pid/status"; do sleep 0.02; done
 rm -f "\$ROOT/run/dnsmasq.pid"
 exec dnsmasq --conf-file="\$ROOT/etc/dnsmasq.d/options.conf" --pid-file="\$ROOT/run/dnsmasq.pid" --port=$PORT \
-    --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility=/dev/null
+    --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility="\$ROOT/dnsmasq.log"
 SCRIPT
     echo 'address=/db.example/192.0.2.7' >"$A/config/dnsmasq.conf"
     watch_as 1 'dnsmasq options'

@@ -6,6 +6,8 @@
 # STRESS_SECONDS=600 selects the long run, which uses all stressors. On a machine with other load, use:
 #
 #     OPTIONS='-o session_timeout=60,timeo=60' STRESS_SECONDS=600 ONLY=mount/stress nice -n -10 make mount-tests
+#
+# bats file_tags=large
 
 load ../lib/mounts
 

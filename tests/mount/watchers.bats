@@ -52,6 +52,7 @@ watches() { grep -qs "inotify .* ino:$(printf %x "$(stat -c %i "$2")") " "/proc/
 # watch a replaced file.
 entr_waits() { watches "$@" && grep -q '^7 0x[0-9a-f]* 0x[0-9a-f]* 0xffffffff* ' "/proc/$1/syscall"; }
 
+# bats test_tags=large
 @test "entr runs its command for each change of a file, by > and by rename, and for a new file with -d" {
     local i
     echo "$B/d/f" >"$T/list"

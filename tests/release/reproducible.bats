@@ -12,7 +12,8 @@ load ../lib/repository
     make release
     [ -z "${KEEP:-}" ] || cp -rT build/dist "$KEEP"
     (cd build/dist && sha256sum --check --strict SHA256SUMS)
-    prints 'SHA256SUMS*quorumfs-*.tar.gz*quorumfs-server_*.deb*quorumfs_*.deb' env LC_ALL=C ls build/dist
+    prints 'SHA256SUMS*-sources.tar*-linux-*.tar.gz*quorumfs-*.tar.gz*server_*.deb*static-*.rpm*static_*.deb*quorumfs_*.deb' \
+        env LC_ALL=C ls build/dist
     prints '' git status --porcelain
 
     mkdir "$T/temporary"

@@ -1,0 +1,9 @@
+#!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
+#
+#   ./install.sh [install | uninstall]
+#
+# Installs, upgrades or removes the programs of this archive, below PREFIX (default: /usr/local).
+set -eu
+BUILD=. "$(dirname "$0")/packaging/install.sh" "${1:-install}"
+[ "${1:-install}" != install ] || [ -n "${DESTDIR:-}" ] || echo "quorumfs is installed in ${PREFIX:-/usr/local}."
