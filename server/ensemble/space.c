@@ -53,6 +53,8 @@
 /* The pause after a reclaim: at least this long, and PAUSE_FACTOR times as long as the reclaim took. */
 #define PAUSE_MS     2000u
 #define PAUSE_FACTOR 4u
+/* Stepping over a tombstone takes about as long as compacting this many bytes. */
+#define SKIPPED_ROW_BYTES 32u
 
 static uint64_t less(uint64_t bytes, uint64_t part)
 {
@@ -307,7 +309,8 @@ static void measure(struct replica *replica, uint64_t expected)
 }
 
 /* Asks the store to reclaim when garbage has reached half of the tree, or half of the room. Without room, any change
- * may have freed some, also one that the size of the tree does not show. */
+ * may have freed some, also one that the size of the tree does not show. It also asks when tombstones have cost the
+ * scans as much time as a reclaim takes. */
 static void reclaim_if_due(struct replica *replica, uint64_t expected)
 {
     struct space *space = &replica->space;
@@ -325,6 +328,7 @@ static void reclaim_if_due(struct replica *replica, uint64_t expected)
         return;
     }
     bool is_wanted = less(use->store + use->unflushed, space->live) > garbage_max ||
+                     use->skipped_rows * SKIPPED_ROW_BYTES > use->tables + MIB ||
                      (has_changed && (room == 0 || space_is_short(replica)));
     bool is_time =
         replica->now_ms >= space->reclaim_due_ms || (space->report.is_short && has_changed);

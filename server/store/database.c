@@ -222,6 +222,16 @@ void database_cursor_next(struct database_cursor *cursor)
     }
 }
 
+uint64_t database_skipped_rows(void)
+{
+    rocksdb_set_perf_level(rocksdb_enable_count);
+    rocksdb_perfcontext_t *counters = rocksdb_perfcontext_create();
+    uint64_t count = rocksdb_perfcontext_metric(counters, rocksdb_internal_delete_skipped_count);
+
+    rocksdb_perfcontext_destroy(counters);
+    return count;
+}
+
 bool database_read_page(const struct database *database, const void *from, size_t from_len,
                         size_t prefix_len, bool only_checks)
 {

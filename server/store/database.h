@@ -106,5 +106,8 @@ void database_cursor_close(struct database_cursor *cursor);
 bool database_cursor_get(const struct database_cursor *cursor, struct omap_entry *out_row);
 void database_cursor_next(struct database_cursor *cursor);
 
+/* Returns how many tombstones the cursors of this thread have stepped over. Only differences have a meaning. */
+uint64_t database_skipped_rows(void);
+
 /* Logs an error line and ends the process with status 1. */
 _Noreturn void store_die(const char *event, const char *error);

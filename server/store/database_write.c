@@ -70,10 +70,9 @@ static enum err write_batch(struct database *database)
 
 enum err database_write(struct database *database, const struct row_map *map)
 {
-    const struct omap_entry **rows = row_map_sorted(map);
-    size_t count = row_map_count(map);
+    size_t count = 0;
+    const struct omap_entry **rows = row_map_sorted(map, &count);
 
-    CHECK_OP(count, >, 0);
     if (rows == NULL) {
         store_die("write_failed", err_text(ERR_MEMORY));
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * What the store measures about the disk of the data folder, and how the replica asks for space back
- * (docs/internals/consensus.md, "Disk space"). All values are bytes.
+ * (docs/internals/consensus.md, "Disk space"). Sizes are in bytes.
  */
 #pragma once
 
@@ -28,6 +28,7 @@ struct disk_use {
 
     bool is_writing; /* a flush or a compaction is running */
     bool is_reclaiming;
+    uint64_t skipped_rows; /* the tombstones that have slowed down scans since the newest reclaim */
     /* The newest reclaim found `found_live` in the store when the replica expected `expected_live`. */
     uint64_t found_live;
     uint64_t expected_live;

@@ -34,15 +34,28 @@ void overlay_done(struct overlay *overlay)
     }
 }
 
-const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key, size_t key_len)
+/* Searches the maps from map `first` on. */
+static const struct omap_entry *get_from(const struct overlay *overlay, size_t first,
+                                         const void *key, size_t key_len)
 {
     const struct omap_entry *entry = NULL;
 
-    for (size_t i = 0; i < MAPS && entry == NULL; i++) {
+    for (size_t i = first; i < MAPS && entry == NULL; i++) {
         const struct row_map *map = map_at(overlay, i);
         entry = map != NULL ? row_map_get(map, key, key_len) : NULL;
     }
     return entry;
+}
+
+const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key, size_t key_len)
+{
+    return get_from(overlay, 0, key, key_len);
+}
+
+const struct omap_entry *overlay_get_frozen(const struct overlay *overlay, const void *key,
+                                            size_t key_len)
+{
+    return get_from(overlay, 1, key, key_len);
 }
 
 enum err overlay_freeze(struct overlay *overlay)

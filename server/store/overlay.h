@@ -42,6 +42,10 @@ void overlay_done(struct overlay *overlay);
 const struct omap_entry *overlay_get(const struct overlay *overlay, const void *key,
                                      size_t key_len);
 
+/* Like overlay_get, but without the active map. */
+const struct omap_entry *overlay_get_frozen(const struct overlay *overlay, const void *key,
+                                            size_t key_len);
+
 /* Freezes the active map and starts a new one. There must be a free slot for a frozen map. On ERR_MEMORY nothing is
  * changed. */
 enum err overlay_freeze(struct overlay *overlay);

@@ -134,6 +134,11 @@ void reclaim_begin(struct reclaim *reclaim, const struct reclaim_request *reques
     }
 }
 
+bool reclaim_is_running(const struct reclaim *reclaim)
+{
+    return atomic_load(&reclaim->is_running);
+}
+
 void reclaim_report(struct reclaim *reclaim, struct disk_use *use)
 {
     use->is_reclaiming = atomic_load(&reclaim->is_running);

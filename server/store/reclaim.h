@@ -18,5 +18,7 @@ void reclaim_free(struct reclaim *reclaim);
 /* Starts the work, unless it is running. It covers the rows that have been written to the database. */
 void reclaim_begin(struct reclaim *reclaim, const struct reclaim_request *request);
 
+bool reclaim_is_running(const struct reclaim *reclaim);
+
 /* Sets the fields of `use` that are about reclaiming. */
 void reclaim_report(struct reclaim *reclaim, struct disk_use *use);

@@ -7,7 +7,7 @@
  *
  * Invariants:
  *   1. Each row has one slot, and at least half of the slots are empty.
- *   2. Each row is either in the tree or in the list of unordered rows of its kind.
+ *   2. An unordered row is in the list of its kind. Any other row is in the tree, unless it is hidden.
  *   3. `large` has a key if and only if the row with this key has a large value. The row points to the value there.
  */
 #include "server/store/row_map.h"
@@ -37,7 +37,9 @@ struct row {
         struct row *next_unordered;
     };
     uint8_t *room; /* the place for a small value */
-    size_t room_bytes;
+    uint32_t room_bytes;
+    bool is_unordered;
+    bool is_hidden;
     uint8_t key[];
 };
 
@@ -199,7 +201,15 @@ static struct slot *find_slot(const struct row_map *map, uint32_t hash, const vo
     }
 }
 
-/* Returns the row with this key. If there is none, adds one with room for a value of room_bytes. Returns NULL if there
+static void show(struct row_map *map, struct row *row)
+{
+    if (row->is_hidden && !row->is_unordered) {
+        (void)RB_INSERT(row_tree, &map->tree, row);
+    }
+    row->is_hidden = false;
+}
+
+/* Returns the row with this key, which is then not hidden. If there is none, adds one with room for a value of room_bytes. Returns NULL if there
  * is no memory. */
 static struct row *find_or_add(struct row_map *map, const void *key, size_t key_len,
                                size_t room_bytes)
@@ -211,6 +221,7 @@ static struct row *find_or_add(struct row_map *map, const void *key, size_t key_
     }
     struct slot *slot = find_slot(map, hash, key, key_len);
     if (slot->number != 0) {
+        show(map, map->rows[slot->number - 1]);
         return map->rows[slot->number - 1];
     }
     struct row *row = cut(map, sizeof(*row) + key_len + room_bytes);
@@ -219,7 +230,7 @@ static struct row *find_or_add(struct row_map *map, const void *key, size_t key_
     }
     *row = (struct row){.entry = {.key = row->key, .key_len = key_len},
                         .room = row->key + key_len,
-                        .room_bytes = room_bytes};
+                        .room_bytes = (uint32_t)room_bytes};
     memcpy(row->key, key, key_len);
     map->rows[map->count++] = row;
     *slot = (struct slot){.hash = hash, .number = (uint32_t)map->count};
@@ -228,6 +239,7 @@ static struct row *find_or_add(struct row_map *map, const void *key, size_t key_
     if (unordered->count == UNORDERED_MAX) {
         (void)RB_INSERT(row_tree, &map->tree, row);
     } else {
+        row->is_unordered = true;
         row->next_unordered = unordered->first;
         unordered->first = row;
         unordered->count++;
@@ -264,7 +276,7 @@ static enum err put_small(struct row_map *map, const void *key, size_t key_len, 
     }
     if (value_len > row->room_bytes) {
         /* The old room is lost, so a value that keeps growing must not move each time. */
-        row->room_bytes = MAX(value_len, MIN(2 * row->room_bytes, LARGE_VALUE_BYTES));
+        row->room_bytes = (uint32_t)MAX(value_len, MIN(2 * row->room_bytes, LARGE_VALUE_BYTES));
         row->room = cut(map, row->room_bytes);
         if (row->room == NULL) {
             return ERR_MEMORY;
@@ -288,6 +300,19 @@ enum err row_map_put(struct row_map *map, const void *key, size_t key_len, const
     }
     enum err err = omap_put(map->large, key, key_len, value, value_len);
     return err != ERR_OK ? err : put_large(map, omap_get(map->large, key, key_len));
+}
+
+void row_map_hide(struct row_map *map, const void *key, size_t key_len)
+{
+    const struct slot *slot = find_slot(map, hash_of(map, key, key_len), key, key_len);
+
+    CHECK(slot->number != 0);
+    struct row *row = map->rows[slot->number - 1];
+    CHECK(row->entry.deleted && !row->is_hidden);
+    if (!row->is_unordered) {
+        (void)RB_REMOVE(row_tree, &map->tree, row);
+    }
+    row->is_hidden = true;
 }
 
 enum err row_map_take(struct row_map *map, struct omap *rows)
@@ -327,7 +352,10 @@ static void order(struct row_map *map, struct unordered *unordered)
     for (; unordered->count != 0; unordered->count--) {
         struct row *row = unordered->first;
         unordered->first = row->next_unordered;
-        (void)RB_INSERT(row_tree, &map->tree, row);
+        row->is_unordered = false;
+        if (!row->is_hidden) {
+            (void)RB_INSERT(row_tree, &map->tree, row);
+        }
     }
 }
 
@@ -390,25 +418,30 @@ static int compare_sort_keys(const void *a, const void *b)
                         right->entry->key_len);
 }
 
-const struct omap_entry **row_map_sorted(const struct row_map *map)
+const struct omap_entry **row_map_sorted(const struct row_map *map, size_t *out_count)
 {
     struct sort_key *keys = reallocarray(NULL, map->count + 1, sizeof(*keys));
     const struct omap_entry **sorted =
         keys != NULL ? reallocarray(NULL, map->count + 1, sizeof(struct omap_entry *)) : NULL;
+    size_t count = 0;
 
     if (sorted != NULL) {
         for (size_t i = 0; i < map->count; i++) {
             const struct row *row = map->rows[i];
             uint8_t head[sizeof(keys->head)] = {0};
+            if (row->is_hidden) {
+                continue;
+            }
             memcpy(head, row->key, MIN(row->entry.key_len, sizeof(head)));
-            keys[i] = (struct sort_key){{omap_word(head), omap_word(head + 8)}, &row->entry};
+            keys[count++] = (struct sort_key){{omap_word(head), omap_word(head + 8)}, &row->entry};
         }
-        qsort(keys, map->count, sizeof(*keys), compare_sort_keys);
-        for (size_t i = 0; i < map->count; i++) {
+        qsort(keys, count, sizeof(*keys), compare_sort_keys);
+        for (size_t i = 0; i < count; i++) {
             sorted[i] = keys[i].entry;
         }
     }
     free(keys);
+    *out_count = count;
     return sorted;
 }
 

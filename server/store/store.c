@@ -10,6 +10,7 @@
  *   3. store_is_writing() is true exactly while a job is outstanding. If a frozen map exists, a job is outstanding.
  *   4. Maps reach RocksDB in order and without gaps, because later results depend on earlier ones. If a map cannot
  *      be written, no later map is.
+ *   5. A tombstone is hidden only if the layers below its map have no value for its key.
  *
  * A checkpoint freezes a map at once, even if another is still being written. Its states:
  *
@@ -35,6 +36,7 @@
 #include "server/store/warm.h"
 
 #define UPDATES_IN_A_TURN 1024u  /* rows updated in the cache per turn */
+#define SCAN_START_ROWS   32u    /* starting a scan takes as long as stepping over this many rows */
 #define COLD_MS           10000u /* how long has_cold_rows stays set after a cold row was seen */
 
 enum checkpoint_state {
@@ -53,7 +55,7 @@ struct store {
     struct reclaim *reclaim;     /* owned */
     struct store_warm *warm;     /* owned; may be NULL */
     struct fetch *fetch;         /* owned */
-    struct buffer cached_row;    /* scratch buffer of row_is_cached */
+    struct buffer cached_row;    /* scratch buffer */
     bool has_cold_rows;          /* a cold row was seen recently */
     uint64_t cold_ms;            /* when the last cold row was seen */
     bool read_only;
@@ -70,6 +72,7 @@ struct store {
     enum err checkpoint_err;
     bool reclaim_waits; /* the reclaim begins when the thread has written the frozen map */
     struct reclaim_request reclaim_request;
+    uint64_t skipped_rows; /* for disk_use */
 };
 
 /* ---- The rows ---- */
@@ -171,22 +174,65 @@ static void row_put(void *context, const void *key, size_t key_len, const void *
         row_map_put(store->overlay.active, key, key_len, value != NULL ? value : "", value_len));
 }
 
+/* True if the active map has this row, and no layer below has a value for it. False also if it would be costly to find out: a large row
+ * may have a large predecessor, and a cold row needs the disk. */
+static bool is_only_active(struct store *store, const void *key, size_t key_len)
+{
+    const struct omap_entry *active = row_map_get(store->overlay.active, key, key_len);
+    bool is_found = false;
+
+    if (active == NULL || active->value_len >= LARGE_VALUE_BYTES) {
+        return false;
+    }
+    const struct omap_entry *frozen = overlay_get_frozen(&store->overlay, key, key_len);
+    if (frozen != NULL) {
+        return frozen->deleted;
+    }
+    buffer_clear(&store->cached_row);
+    return database_get_cached(store->database, key, key_len, &store->cached_row, &is_found) &&
+           !is_found;
+}
+
+/* Locks and queues make and remove rows all the time. Their tombstones cover nothing, and would slow down each scan. */
 static void row_remove(void *context, const void *key, size_t key_len)
 {
     struct store *store = context;
+    bool covers_nothing = is_only_active(store, key, key_len);
 
     check_applied(row_map_put(store->overlay.active, key, key_len, NULL, 0));
+    if (covers_nothing) {
+        row_map_hide(store->overlay.active, key, key_len);
+    }
 }
 
 static void row_take(void *context, struct omap *rows)
 {
     struct store *store = context;
+    const struct omap_entry *next = NULL;
 
+    for (const struct omap_entry *row = omap_seek(rows, NULL, 0); row != NULL; row = next) {
+        next = omap_next(rows, row);
+        if (row->deleted) {
+            row_remove(store, row->key, row->key_len);
+            omap_remove(rows, row->key, row->key_len);
+        }
+    }
     check_applied(row_map_take(store->overlay.active, rows));
 }
 
 typedef bool row_fn(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                     size_t value_len);
+
+/* Counts the tombstones that have made a scan more than twice as slow, unless a reclaim is removing them. Each reclaim
+ * flushes a few live rows that soon become tombstones, so counting all would cause one reclaim after another. */
+static void count_skipped(struct store *store, uint64_t skipped, uint64_t found)
+{
+    uint64_t allowed = found + SCAN_START_ROWS;
+
+    if (skipped > allowed && !store->reclaim_waits && !reclaim_is_running(store->reclaim)) {
+        store->skipped_rows += skipped - allowed;
+    }
+}
 
 /* Scans from the key `from` through the last key that has the prefix `last`. Merges the overlay with RocksDB. If a key
  * is in both, the overlay takes precedence. */
@@ -196,6 +242,9 @@ static void scan_range(struct store *store, const void *from, size_t from_len, c
     struct overlay_cursor overlay;
     struct omap_entry stored;
     uint8_t last_kind = last_len != 0 ? *(const uint8_t *)last : UINT8_MAX;
+    uint64_t skipped_before = database_skipped_rows();
+    uint64_t skipped = 0;
+    uint64_t found = 0;
 
     overlay_seek(&store->overlay, from, from_len, last_kind, &overlay);
     struct database_cursor *cursor =
@@ -210,6 +259,8 @@ static void scan_range(struct store *store, const void *from, size_t from_len, c
             omap_compare(row->key, MIN(row->key_len, last_len), last, last_len) > 0) {
             break;
         }
+        skipped += row->deleted;
+        found += !row->deleted;
         if (!row->deleted && !each(arg, row->key, row->key_len, row->value, row->value_len)) {
             break;
         }
@@ -221,6 +272,7 @@ static void scan_range(struct store *store, const void *from, size_t from_len, c
         }
     }
     database_cursor_close(cursor);
+    count_skipped(store, skipped + database_skipped_rows() - skipped_before, found);
 }
 
 static void row_scan(void *context, const void *from, size_t from_len, size_t prefix_len,
@@ -450,6 +502,7 @@ void store_disk_use(const struct store *store, struct disk_use *out)
 {
     *out = meter_get(store->meter);
     out->unflushed += overlay_bytes(&store->overlay);
+    out->skipped_rows = store->skipped_rows;
     reclaim_report(store->reclaim, out);
     out->is_writing = out->is_writing || store_is_writing(store);
     out->is_reclaiming = out->is_reclaiming || store->reclaim_waits;
@@ -462,6 +515,7 @@ bool store_reclaim(struct store *store, const struct reclaim_request *request)
         return false;
     }
     store->reclaim_waits = true;
+    store->skipped_rows = 0;
     store->reclaim_request = *request;
     freeze(store);
     give(store, /* flush */ false, /* checkpoint */ NULL);

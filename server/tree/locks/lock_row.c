@@ -111,9 +111,9 @@ static struct row_key key_of_index(struct lock_set set, enum lock_state state,
 
 /* ---- the first row of a set ---- */
 
-/* A lock_front remembers the first live row of a lock set, so that scans can start there. Each handover of a lock
- * leaves a tombstone in the store, and tombstones remain for some time even after a flush. Without the lock_front,
- * every scan would have to skip them all. */
+/* A lock_front remembers the first live row of a lock set, so that scans can start there. The rows of a long queue of waiters
+ * reach RocksDB, so each leaves a tombstone until the next reclaim. Without the lock_front, every handover would step over
+ * those of all earlier waiters. */
 
 static struct lock_front *front_of(struct tree *tree, enum lock_state state)
 {

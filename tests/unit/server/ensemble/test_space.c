@@ -141,6 +141,17 @@ TEST_F(garbage_is_reclaimed_without_a_request_but_not_all_the_time)
     assert_int_equal(fixture->reclaims, 1);
 }
 
+TEST_F(scans_over_many_tombstones_cause_a_reclaim)
+{
+    set_disk(0, 0);
+    fixture->disk.skipped_rows = 1000;
+    replica_fixture_turn(fixture);
+    assert_int_equal(fixture->reclaims, 0);
+    fixture->disk.skipped_rows = STORE_FLUSH_BYTES;
+    replica_fixture_turn(fixture);
+    assert_int_equal(fixture->reclaims, 1);
+}
+
 TEST_F(no_reclaim_starts_if_the_copy_of_the_live_rows_barely_fits)
 {
     (void)with_two_files();

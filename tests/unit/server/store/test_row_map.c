@@ -62,11 +62,12 @@ static void expect_scan(const uint8_t *key, size_t key_len, uint8_t last_kind)
 
 static void expect_all(void)
 {
-    const struct omap_entry **sorted = row_map_sorted(map);
+    size_t count = 0;
+    const struct omap_entry **sorted = row_map_sorted(map, &count);
     const struct omap_entry *expected = omap_seek(model, NULL, 0);
     bool has_large = false;
 
-    assert_int_equal(row_map_count(map), omap_count(model));
+    assert_int_equal(count, omap_count(model));
     for (size_t i = 0; expected != NULL; i++, expected = omap_next(model, expected)) {
         expect_same(sorted[i], expected);
         has_large = has_large || expected->value_len >= LARGE_VALUE_BYTES;
@@ -111,6 +112,28 @@ TEST_F(random_work_equals_a_plain_map)
             expect_scan(key, key_len, rand_r(&seed) % 4 == 0 ? UINT8_MAX : key[0]);
         }
         if (step % 100 == 0) { /* Scans meet the most unordered rows in a young map. */
+            expect_all();
+            assert_true(teardown(NULL) == 0 && setup(NULL) == 0);
+        }
+    }
+}
+
+TEST_F(a_hidden_tombstone_is_in_no_scan_until_its_row_is_written_again)
+{
+    unsigned seed = test_seed(27182);
+    uint8_t key[STORE_FIXTURE_KEY_BYTES];
+
+    for (unsigned step = 1; step <= STEPS; step++) {
+        change(&seed);
+        size_t key_len = store_fixture_key(&seed, key);
+        put(key, key_len, NULL, 0);
+        row_map_hide(map, key, key_len);
+        omap_remove(model, key, key_len);
+        assert_true(row_map_get(map, key, key_len)->deleted);
+        if (rand_r(&seed) % 16 == 0) {
+            expect_scan(key, 1, rand_r(&seed) % 4 == 0 ? UINT8_MAX : key[0]);
+        }
+        if (step % 100 == 0) {
             expect_all();
             assert_true(teardown(NULL) == 0 && setup(NULL) == 0);
         }

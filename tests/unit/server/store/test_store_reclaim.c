@@ -107,6 +107,61 @@ TEST_F(the_space_of_small_rows_comes_back)
     check_space_comes_back(2 * KIB);
 }
 
+static bool count_row(void *arg, UNUSED const uint8_t *key, UNUSED size_t key_len,
+                      UNUSED const uint8_t *value, UNUSED size_t value_len)
+{
+    (*(size_t *)arg)++;
+    return true;
+}
+
+/* Scans all rows, of which there must be so many. Returns the tombstones that have slowed it down. */
+static uint64_t skipped_by_scan(size_t expected_rows)
+{
+    struct disk_use before;
+    struct disk_use after;
+    size_t rows = 0;
+
+    store_disk_use(local.store, &before);
+    local.kv.scan(local.kv.context, "", 0, 0, count_row, &rows);
+    store_disk_use(local.store, &after);
+    assert_int_equal(rows, expected_rows);
+    return after.skipped_rows - before.skipped_rows;
+}
+
+TEST_F(rows_that_never_reached_rocksdb_leave_no_tombstone)
+{
+    struct omap *removals = omap_new();
+
+    store_fixture_put(&local, "stays", "x");
+    for (size_t i = 0; i < ROWS; i++) {
+        store_fixture_put(&local, key_of(i), "x");
+        if (i % 2 == 0) {
+            store_fixture_remove(&local, key_of(i));
+        } else {
+            assert_ok(omap_put(removals, key_of(i), strlen(key_of(i)), NULL, 0));
+        }
+    }
+    local.kv.take(local.kv.context, removals);
+    omap_free(removals);
+    assert_int_equal(skipped_by_scan(1), 0);
+    store_fixture_reopen(&local);
+    assert_int_equal(skipped_by_scan(1), 0);
+}
+
+TEST_F(scans_count_the_tombstones_of_stored_rows_until_a_reclaim_removes_them)
+{
+    fill(10);
+    for (size_t i = 1; i < ROWS; i++) {
+        store_fixture_put(&local, key_of(i), "again");
+        store_fixture_remove(&local, key_of(i));
+    }
+    assert_in_range(skipped_by_scan(1), ROWS - 100, ROWS);
+    store_fixture_reopen(&local);
+    assert_in_range(skipped_by_scan(1), ROWS - 100, ROWS);
+    assert_int_equal(reclaim(0).skipped_rows, 0);
+    assert_int_equal(skipped_by_scan(1), 0);
+}
+
 TEST_F(the_store_can_be_closed_during_a_reclaim)
 {
     fill(5 * KIB);
