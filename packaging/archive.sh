@@ -19,7 +19,7 @@ refuse()
 must_name_version()
 {
     found=$(sed -n "$2" "$1" | head -n 1)
-    [ "$found" = "$version" ] || refuse "common/version.h has the version $version, but $1 has '$found'; make them equal"
+    [ "$found" = "$version" ] || refuse "common/base/version.h has the version $version, but $1 has '$found'; make them equal"
 }
 
 [ -e .git ] || refuse "a release is made in a git clone; here, use make deb"
@@ -29,11 +29,11 @@ $changes"
 
 version=$(packaging/version.sh)
 version=${version%%+*}
-must_name_version debian/changelog 's/^quorumfs (\(.*\)) .*/\1/p'
+must_name_version packaging/debian/changelog 's/^quorumfs (\(.*\)) .*/\1/p'
 must_name_version packaging/quorumfs.spec 's/^Version: *//p'
-must_name_version CHANGELOG.md 's/^## \([^, ]*\).*/\1/p'
-grep -q "^## $version, 20[0-9][0-9]-[01][0-9]-[0-3][0-9] " CHANGELOG.md ||
-    refuse "the section of $version in CHANGELOG.md has no date; write '## $version, YYYY-MM-DD (feature level N)'"
+must_name_version docs/CHANGELOG.md 's/^## \([^, ]*\).*/\1/p'
+grep -q "^## $version, 20[0-9][0-9]-[01][0-9]-[0-3][0-9] " docs/CHANGELOG.md ||
+    refuse "the section of $version in docs/CHANGELOG.md has no date; write '## $version, YYYY-MM-DD (feature level N)'"
 
 # These settings of the user would change the archive.
 mkdir -p "$folder"

@@ -21,6 +21,7 @@ for each in *; do
 done
 version=$(packaging/version.sh)
 cd "$source"
+cp -aL packaging/debian . # dpkg looks only there
 # The copied source tree has no git history, so store the version in a file.
 echo "$version" >version
 sed -i "1s/(.*)/($version)/" debian/changelog

@@ -18,7 +18,7 @@ cross=${QUORUMFS_CROSS:-}
 # looks those up.
 tools="fuse3 libsasl2-modules libsasl2-modules-gssapi-mit
     attr inotify-tools" # the README and the tour need these two
-libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/../debian/control")
+libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/debian/control")
 to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
     ${cross:+crossbuild-essential-$cross}"
 to_package="build-essential debhelper po-debconf rpm

@@ -80,7 +80,7 @@ systemd-sysusers quorumfs-server.conf
 
 %files
 %license LICENSE
-%doc CHANGELOG.md
+%doc docs/CHANGELOG.md
 %{_bindir}/quorumctl
 %{_bindir}/quorumfs
 %{_sbindir}/mount.*quorumfs

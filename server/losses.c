@@ -12,7 +12,7 @@
  */
 #include <inttypes.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "server/ensemble/members.h"
 #include "server/replica_internal.h"
 

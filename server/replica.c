@@ -15,9 +15,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/plant.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
 #include "server/clients/client.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
 #include "server/clients/client.h"
 #include "server/clients/leases.h"
 #include "server/clients/proposal.h"

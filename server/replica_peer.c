@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/logging.h"
-#include "common/version.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
 #include "server/clients/host_records.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"

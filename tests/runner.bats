@@ -155,10 +155,10 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
 # bats test_tags=large
 @test "the analyzer repeats only files with findings, and those whose preprocessed text has changed" {
     [[ $(clang-format --version) == *"version 14."* ]] || skip "needs LLVM 14"
-    mkdir -p common fs server build/gen/common
+    mkdir -p common fs server build/gen/common/wire
     cp "$BATS_TEST_DIRNAME/tidy.sh" tests
     cp "$BATS_TEST_DIRNAME/../.clang-tidy" .
-    touch build/gen/common/wire.pb-c.h
+    touch build/gen/common/wire/wire.pb-c.h
     echo -I. >build/flags
     analyze() { XDG_CACHE_HOME=$PWD/cache BUILD=build tests/tidy.sh analyzer; }
     echo '#define PARTS 1' >common/parts.h

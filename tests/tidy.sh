@@ -131,7 +131,10 @@ check_layers()
                 words = words " " right[i]
             }
         }
-        return found ? "common " words : "none"
+        if (folder !~ /^common\/(base|wire|node|host)$/) {
+            words = words " common/base common/wire common/node common/host"
+        }
+        return found ? words : "none"
     }
     FILENAME == "tests/layers.txt" {
         sub(/^#.*/, "")
@@ -163,7 +166,7 @@ check_layers()
             gsub(/"/, "", header)
         }
         verdict = 0
-        if (is_ours && header != "common/wire.pb-c.h" && folder_of(header) == own) {
+        if (is_ours && header != "common/wire/wire.pb-c.h" && folder_of(header) == own) {
             verdict = 1
         }
         if (!is_ours) {
@@ -179,7 +182,7 @@ check_layers()
         for (i = 1; i <= count && !verdict; i++) {
             # The generated header lies in no folder of ours: only its full name allows it.
             verdict = words[i] == header
-            if (header != "common/wire.pb-c.h" && allows(words[i], header)) {
+            if (header != "common/wire/wire.pb-c.h" && allows(words[i], header)) {
                 verdict = 1
             }
         }
@@ -484,8 +487,8 @@ remember_results() { sed "s|:.*||; s|^|$cache/|" "$work/new" | xargs -r touch; }
 list_for_lint()
 {
     sources | grep '\.c$' >"$files"
-    if [ ! -e "$BUILD/gen/common/wire.pb-c.h" ]; then
-        echo "$BUILD/gen/common/wire.pb-c.h is missing; run make tidy"
+    if [ ! -e "$BUILD/gen/common/wire/wire.pb-c.h" ]; then
+        echo "$BUILD/gen/common/wire/wire.pb-c.h is missing; run make tidy"
     fi
 }
 

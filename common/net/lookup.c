@@ -24,7 +24,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 struct lookup {
     LIST_ENTRY(lookup) link;

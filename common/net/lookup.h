@@ -9,7 +9,7 @@
 #include <sys/queue.h>
 #include <uv.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 struct lookup;
 

@@ -6,7 +6,7 @@
  */
 #include "common/net/pieces.h"
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 static enum err unpack(const struct frame *frame, Wire__ToClient **out)
 {

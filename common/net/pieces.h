@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/frame.h"
-#include "common/wire.h"
+#include "common/wire/frame.h"
+#include "common/wire/wire.h"
 
 /* Takes the next frame of a connection. `pieces` holds the start of a long frame between calls; it starts zeroed, and
  * the caller frees it. *out_message is NULL until a message is whole, and is then the caller's (wire_free). That message

@@ -16,11 +16,11 @@
 #include <sys/socket.h>
 #include <uv.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/frame.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "common/net/lookup.h"
 #include "common/net/tls.h"
+#include "common/wire/frame.h"
 
 struct stream;
 

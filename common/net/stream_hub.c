@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "common/net/stream_internal.h"
 
 /* While an admitted stream has waited this long, a turn admits only one new stream. */

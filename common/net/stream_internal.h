@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/net/stream.h"
 
 /*   OPEN ---> ENDING ---> FAREWELL ---> CLOSING ---> CLOSED

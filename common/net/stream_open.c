@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "common/net/stream_internal.h"
 
 #define KEEPALIVE_S 30u

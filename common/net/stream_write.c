@@ -4,7 +4,7 @@
  */
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "common/net/stream_internal.h"
 
 #define KEEP_BYTES    (64u * KIB)  /* larger buffers are freed when they are empty */

@@ -13,9 +13,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 #include "common/net/tls_internal.h"
-#include "common/parse.h"
 
 #define RECORD_BYTES       SSL3_RT_MAX_PLAIN_LENGTH
 #define RECORD_EXTRA_BYTES 32u /* header, content type and tag of a record, rounded up */

@@ -16,10 +16,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/limits.h"
-#include "common/validity.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
+#include "common/host/validity.h"
 
 /* The first byte of each TLS connection; no other protocol of ours begins with it. */
 #define TLS_FIRST_BYTE 0x16u

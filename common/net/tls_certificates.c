@@ -10,10 +10,10 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
 #include "common/net/tls_internal.h"
-#include "common/text.h"
 
 /* ---- dates ---- */
 

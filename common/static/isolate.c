@@ -7,7 +7,7 @@
 #include <openssl/crypto.h>
 #include <stddef.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 __attribute__((constructor)) static void isolate(void)
 {

@@ -11,10 +11,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/text.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
 #include "fs/client/client_internal.h"
 #include "fs/client/jitter.h"
 

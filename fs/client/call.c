@@ -10,11 +10,11 @@
 #include <unistd.h>
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/frame.h"
-#include "common/version.h"
-#include "common/wire_level.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/version.h"
+#include "common/wire/frame.h"
+#include "common/wire/wire_level.h"
 #include "fs/client/client_internal.h"
 
 /* limit on unfinished calls; further calls fail with ERR_LIMIT */

@@ -13,9 +13,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/version.h"
 #include "fs/client/client_internal.h"
 
 /* A timer that fires this late means that the process was stalled. */

@@ -19,11 +19,11 @@
 
 #include <uv.h>
 
-#include "common/err.h"
-#include "common/limits.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
 #include "common/net/lookup.h"
 #include "common/net/tls.h"
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "fs/client/request.h"
 
 #define CLIENT_ENSEMBLE_BYTES 16u /* length of an ensemble's id */

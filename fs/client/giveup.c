@@ -16,7 +16,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/client/client_internal.h"
 
 /* Queues a request that cancels this sent write, ahead of all waiting writes. */

@@ -8,9 +8,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/check.h"
-#include "common/key_file.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/host/key_file.h"
 #include "fs/client/client_internal.h"
 
 #define KEY_REFUSED_MS 2000u /* a key counts as removed if replicas refuse it for this long */

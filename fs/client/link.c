@@ -9,9 +9,9 @@
 #include <string.h>
 #include <sys/utsname.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 #include "common/net/pieces.h"
-#include "common/version.h"
 #include "fs/client/client_internal.h"
 #include "fs/client/relay_socket.h"
 

@@ -2,8 +2,8 @@
  *
  * Pings the replica. Its pongs renew the lease, and its silence makes the client look for another replica.
  */
-#include "common/clock.h"
-#include "common/logging.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
 #include "fs/client/client_internal.h"
 #include "fs/client/jitter.h"
 

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "fs/client/client_internal.h"
 
 #define FORGETS_MAX 65536u /* limit on unsent Forgets; further ones are dropped */

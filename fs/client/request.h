@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 /* ---- Addresses of nodes ---- */
 

@@ -16,7 +16,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "common/parse.h"
+#include "common/host/parse.h"
 #include "fs/client/jitter.h"
 
 #define DEFAULT_PORT 2181u /* the same as ZooKeeper's client port */

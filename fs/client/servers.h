@@ -9,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 
 #define SERVERS_NAMED_MAX   16u /* limit on the servers that the user names; equals MEMBERS_MAX */
 #define SERVERS_MAX         32u /* includes learned addresses, which may duplicate named servers */

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
 #include "fs/client/client_internal.h"
 
 #define NONCE_BYTES 16u

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 /* The smallest window. Data of up to this size always goes as one command. It takes a quarter of a second from a leader
  * to two followers at 2 Mbit/s. */

@@ -16,8 +16,8 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "common/path.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/node/path.h"
 #include "fs/client/client_internal.h"
 
 /*   UNSENT ---> SENT <---> ASKED;  a new link leads back to UNSENT, and an error to FAILED for good. */

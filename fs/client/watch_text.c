@@ -6,8 +6,8 @@
 
 #include <string.h>
 
-#include "common/path.h"
-#include "common/text.h"
+#include "common/base/text.h"
+#include "common/node/path.h"
 
 const char *watch_text_event(const Wire__Change *change)
 {

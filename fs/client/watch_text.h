@@ -8,8 +8,8 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/wire/wire.h"
 
 /* Returns the name of the event: created, data, attr, removed, renamed or exchanged. */
 const char *watch_text_event(const Wire__Change *change);

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
 #include "fs/client/servers.h"
 #include "fs/ctl/commands.h"
 #include "fs/ctl/help.h"

@@ -22,7 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/acl.h"
+#include "common/node/acl.h"
 
 #define TASKS_MAX          768u
 #define BUFFERED_BYTES_MAX (32u * MIB)

@@ -53,7 +53,7 @@ struct migrate_node {
     struct buffer data;
     bool null_data; /* the data is null rather than empty */
     struct buffer
-        acl; /* in the format of common/acl.h; OP_READ leaves it empty if the node has no ACL */
+        acl; /* in the format of common/node/acl.h; OP_READ leaves it empty if the node has no ACL */
     bool acl_is_lost; /* the source lacks the node's ACL, so all access is denied */
 };
 

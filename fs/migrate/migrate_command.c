@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/path.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/node/path.h"
 #include "fs/client/request.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/migrate/migrate.h"

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/acl.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/node/acl.h"
 #include "fs/migrate/migrate.h"
 
 #define AT(task) AT_PATH((task)->path, strlen((task)->path))

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/acl.h"
-#include "common/check.h"
+#include "common/base/check.h"
+#include "common/node/acl.h"
 #include "fs/ctl/restore/snapshot_rows.h"
 #include "fs/migrate/migrate.h"
 #include "fs/zookeeper/files.h"

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/core/node.h"
 #include "fs/migrate/migrate.h"
 

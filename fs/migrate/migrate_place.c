@@ -10,9 +10,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/parse.h"
-#include "common/path.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
+#include "common/node/path.h"
 #include "fs/migrate/migrate.h"
 
 #define SCHEME       "zk://"

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/acl.h"
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/node/acl.h"
 #include "fs/migrate/migrate.h"
 
 #define PROGRESS_MS 1000u

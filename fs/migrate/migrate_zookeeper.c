@@ -21,7 +21,7 @@
 #include <zookeeper/zookeeper.h>
 #undef buffer
 
-#include "common/acl.h"
+#include "common/node/acl.h"
 #include "fs/migrate/migrate.h"
 
 #define SESSION_TIMEOUT_MS    30000

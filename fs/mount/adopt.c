@@ -8,9 +8,9 @@
 #include <linux/fuse.h>
 #include <stdlib.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "fs/mount/base/handover.h"
-#include "fs/mount/changes.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"

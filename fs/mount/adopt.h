@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "fs/mount/base/mount.h"
 
 /* Step 1: creates the inodes recorded in mount->handover and requests their state from the replica. The event loop

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/disk.h"
+#include "common/base/disk.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/holder.h"
 

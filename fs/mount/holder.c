@@ -21,9 +21,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/systemd.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/host/systemd.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/base/timer.h"

@@ -15,13 +15,13 @@
 #include <string.h>
 #include <sys/resource.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
 #include "fs/mount/adopt.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
-#include "fs/mount/changes.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"
@@ -32,7 +32,7 @@
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/mirror/answers.h"
-#include "fs/mount/mirroring.h"
+#include "fs/mount/mirroring/mirroring.h"
 #include "fs/mount/modules.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/ops/dispatch.h"

@@ -16,10 +16,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/key_file.h"
-#include "common/logging.h"
-#include "common/systemd.h"
-#include "common/version.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
+#include "common/host/key_file.h"
+#include "common/host/systemd.h"
 #include "fs/mount/ask_reload.h"
 #include "fs/mount/base/mount_file.h"
 #include "fs/mount/base/mount_options.h"

@@ -6,7 +6,7 @@
 
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/control/relay_sessions.h"
 #include "fs/mount/files/handle.h"

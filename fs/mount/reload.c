@@ -6,7 +6,7 @@
 
 #include <sys/param.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"

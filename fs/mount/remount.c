@@ -16,7 +16,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/disk.h"
+#include "common/base/disk.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/nodes/inode.h"
 

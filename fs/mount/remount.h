@@ -4,8 +4,8 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "fs/mount/base/mount_options.h"
 
 /* Makes the mount on options->mountpoint read-only or writable, and sets its kernel flags (nosuid, noexec, ...). All

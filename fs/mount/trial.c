@@ -7,9 +7,9 @@
 
 #include <string.h>
 
-#include "common/check.h"
-#include "common/key_file.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/host/key_file.h"
 #include "fs/mount/nodes/inode.h"
 
 #define TRIAL_MS 10000u

@@ -30,7 +30,7 @@ struct files_writer;
  * directory exists, or with a disk error. In the last two cases `error` gets a message. */
 enum err files_write_begin(const char *folder, struct files_writer **out, struct buffer *error);
 /* Writes a node. Its parent must have been written before. The first node is the root, whose path is empty. `acl` has
- * the format of common/acl.h. */
+ * the format of common/node/acl.h. */
 enum err files_write_node(struct files_writer *writer, const char *path,
                           const struct jute_bytes *data, const struct buffer *acl,
                           const struct image_stat *stat);
@@ -63,6 +63,6 @@ enum err files_unpack(const char *path, struct scratch *scratch, struct jute_byt
  * match. */
 bool files_take_header(struct jute_in *in, const char letters[4]);
 
-/* Reads a vector of ACLs and stores it in the scratch area, in the format of common/acl.h. Fails with ERR_MALFORMED,
+/* Reads a vector of ACLs and stores it in the scratch area, in the format of common/node/acl.h. Fails with ERR_MALFORMED,
  * ERR_MEMORY or an error of scratch_take. */
 enum err files_take_acl(struct jute_in *in, struct scratch *scratch, struct jute_bytes *out);

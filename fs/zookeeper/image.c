@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 
 /* The upper 24 bits of the owner field have this value if the field encodes a TTL (ZooKeeper's EphemeralType). */
 #define TTL_MARK 0xff0000u

@@ -11,8 +11,8 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/err.h"
-#include "common/jute.h"
+#include "common/base/err.h"
+#include "common/wire/jute.h"
 #include "fs/zookeeper/scratch.h"
 
 /* ZooKeeper's StatPersisted: the metadata of a node on disk. */
@@ -40,7 +40,7 @@ struct image_node {
     const char *path; /* empty for the root; not NUL-terminated */
     size_t path_len;
     struct jute_bytes data;
-    struct jute_bytes acl; /* in the format of common/acl.h; null if the files lack the ACL */
+    struct jute_bytes acl; /* in the format of common/node/acl.h; null if the files lack the ACL */
     struct image_stat stat;
     bool is_owned; /* in image->owned */
 };

@@ -16,7 +16,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 /* The address space to reserve. It cannot be much larger, because some arm64 kernels give a process only 512 GiB. */
 #define ADDRESSES      (sizeof(size_t) > 4 ? (size_t)1 << 37 : (size_t)1 << 30)

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 #define SCRATCH_RESIDENT_BYTES_MAX (32u * 1024 * 1024) /* approximate limit of resident pages */
 

@@ -8,7 +8,7 @@
 
 #include <zlib.h>
 
-#include "common/acl.h"
+#include "common/node/acl.h"
 #include "fs/zookeeper/files.h"
 
 #define SESSION_BYTES  12u

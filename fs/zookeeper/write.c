@@ -16,9 +16,9 @@
 
 #include <zlib.h>
 
-#include "common/acl.h"
-#include "common/disk.h"
-#include "common/table.h"
+#include "common/base/disk.h"
+#include "common/base/table.h"
+#include "common/node/acl.h"
 #include "fs/zookeeper/files.h"
 
 /* Capacity of the cache that maps ACLs to their numbers. If an evicted ACL occurs again, it gets a new number.

@@ -65,7 +65,7 @@ ifdef COVERAGE
 LINKING += -fprofile-instr-generate=$(abspath $(BUILD))/counts/%m%c.profraw
 HARDENING := -O1 $(lastword $(LINKING)) -fcoverage-mapping -mllvm -runtime-counter-relocation
 endif
-# Deliberate bugs for the simulator to find (common/plant.h). No other build contains them.
+# Deliberate bugs for the simulator to find (common/base/plant.h). No other build contains them.
 ifdef PLANTS
 HARDENING += -DQUORUMFS_PLANTS
 endif

@@ -23,7 +23,7 @@ test-libraries: libraries
 
 check_rocksdb = @PKG_CONFIG='$(PKG_CONFIG)' packaging/libraries.sh rocksdb $(rocksdb)
 
-$(WIRE).c $(WIRE).h &: common/wire.proto | libraries
+$(WIRE).c $(WIRE).h &: common/wire/wire.proto | libraries
 	@mkdir -p $(BUILD)/gen
 	$(call say,GEN,$<) protoc --c_out=$(BUILD)/gen $<
 
@@ -82,7 +82,7 @@ $(BUILD)/lib%.a: $(BUILD)/sources
 	$(call say,AR,$@) rm -f $@ && ar rcs $@ $(filter %.o,$^)
 
 # Linked before the library, so that the linker skips the library's own version object.
-$(BUILD)/version.o: common/version.c common/version.h $(BUILD)/version $(BUILD)/flags
+$(BUILD)/version.o: common/base/version.c common/base/version.h $(BUILD)/version $(BUILD)/flags
 	$(call say,CC,$<) $(CC) $(C_FLAGS) $(WARNINGS) -DQUORUMFS_BUILD='"$(shell cat $(BUILD)/version)"' -c -o $@ $<
 
 # lld, if present, links tests in a fifth of the time. Installed programs always use the default linker.

@@ -5,7 +5,7 @@
 in_folders = $(wildcard $(addsuffix /*.c,$(1)))
 objects = $(patsubst %.c,$(BUILD)/obj/%.o,$(1))
 
-SOURCES_common := $(call in_folders,common)
+SOURCES_common := $(call in_folders,common/base common/wire common/node common/host)
 SOURCES_net := $(call in_folders,common/net)
 SOURCES_server := $(filter-out server/host/main.c server/static/%,$(call in_folders,server server/* server/*/*))
 SOURCES_fsclient := $(call in_folders,fs/client)
@@ -35,7 +35,7 @@ CLIENTS := $(patsubst %.c,$(BUILD)/%,$(SOURCES_clients))
 FUZZERS := $(patsubst %.c,$(BUILD)/%,$(SOURCES_fuzz))
 TRIES := $(patsubst tests/fuzz/fuzz_%.c,$(BUILD)/tests/fuzz/try_%,$(SOURCES_fuzz))
 
-WIRE := $(BUILD)/gen/common/wire.pb-c
+WIRE := $(BUILD)/gen/common/wire/wire.pb-c
 LIB_common := $(BUILD)/libcommon.a
 LIB_net := $(BUILD)/libnet.a
 LIB_server := $(BUILD)/libserver.a

@@ -26,7 +26,7 @@ $(STATIC)/%.libraries: FORCE | libraries
 	@mkdir -p $(@D)
 	@text=$$(packaging/static/linked.sh versions $*) && { printf '%s\n' "$$text" | cmp -s - $@ || printf '%s\n' "$$text" > $@; }
 
-$(STATIC)/%.version.o: common/version.c common/version.h $(STATIC)/%.libraries $(BUILD)/version $(BUILD)/flags
+$(STATIC)/%.version.o: common/base/version.c common/base/version.h $(STATIC)/%.libraries $(BUILD)/version $(BUILD)/flags
 	$(call say,CC,$<) $(CC) $(C_FLAGS) $(WARNINGS) -DQUORUMFS_BUILD='"$(shell cat $(BUILD)/version)"' \
 		-DQUORUMFS_LIBRARIES="\"$$(cat $(STATIC)/$*.libraries)\"" -c -o $@ $<
 

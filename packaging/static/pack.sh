@@ -75,7 +75,7 @@ pack_deb()
 Package: quorumfs-static
 Version: $version
 Architecture: $architecture
-$(grep -E '^(Maintainer|Section|Priority):' debian/control)
+$(grep -E '^(Maintainer|Section|Priority):' packaging/debian/control)
 Installed-Size: $(($(find "$work/deb" -type f -exec cat {} + | wc -c) / 1024))
 Provides: quorumfs, quorumfs-server
 Conflicts: quorumfs, quorumfs-server

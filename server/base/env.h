@@ -9,10 +9,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/limits.h"
-#include "common/validity.h"
-#include "common/wire.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
+#include "common/host/validity.h"
+#include "common/wire/wire.h"
 #include "server/log/log.h"
 #include "server/raft/raft.h"
 #include "server/store/disk_use.h"

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/plant.h"
-#include "common/wire.h"
+#include "common/base/plant.h"
+#include "common/wire/wire.h"
 #include "server/raft/raft.h"
 
 enum lane {

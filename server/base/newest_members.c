@@ -4,7 +4,7 @@
  */
 #include "server/base/newest_members.h"
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 #define READ_BYTES (1u * MIB)
 #define READ_COUNT 512u

@@ -4,8 +4,8 @@
  */
 #include "server/base/state.h"
 
-#include "common/check.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 
 #define READS_FOR_ONE 16u /* one read in this many is timed */
 

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/limits.h"
 #include "server/base/env.h"
 #include "server/base/stats.h"
 #include "server/tree/tree.h"

@@ -6,7 +6,7 @@
 
 #include <stdint.h>
 
-#include "common/histogram.h"
+#include "common/host/histogram.h"
 
 /* greater than the highest field number in Op (wire.proto) */
 #define STATS_OPERATIONS 32u

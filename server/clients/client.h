@@ -12,8 +12,8 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/client_name.h"
-#include "common/err.h"
+#include "common/base/err.h"
+#include "common/wire/client_name.h"
 #include "server/base/env.h"
 #include "server/clients/host_records.h"
 #include "server/clients/share.h"

@@ -11,11 +11,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/plant.h"
-#include "common/version.h"
-#include "common/wire_level.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
+#include "common/base/version.h"
+#include "common/wire/wire_level.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"

@@ -9,8 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/wire.h"
+#include "common/base/err.h"
+#include "common/wire/wire.h"
 
 struct client;
 struct replica;

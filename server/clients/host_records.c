@@ -17,8 +17,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/frame.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/wire/frame.h"
 #include "server/clients/client.h"
 #include "server/ensemble/reports.h"
 

@@ -9,8 +9,8 @@
 #include <stdbool.h>
 #include <sys/queue.h>
 
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/limits.h"
+#include "common/wire/wire.h"
 
 struct client;
 struct host_records;

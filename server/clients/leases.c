@@ -16,10 +16,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/logging.h"
-#include "common/plant.h"
-#include "common/text.h"
-#include "common/version.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
+#include "common/base/text.h"
+#include "common/base/version.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"

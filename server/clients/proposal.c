@@ -19,8 +19,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/plant.h"
+#include "common/base/check.h"
+#include "common/base/plant.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/ensemble/members.h"

@@ -11,9 +11,9 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/err.h"
-#include "common/table.h"
-#include "common/wire.h"
+#include "common/base/err.h"
+#include "common/base/table.h"
+#include "common/wire/wire.h"
 #include "server/clients/weight.h"
 
 struct client;

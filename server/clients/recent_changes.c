@@ -18,8 +18,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
 
 #define CACHE_SLOTS     1024u /* slots in the path cache */
 #define RECORD_OVERHEAD 16u   /* malloc overhead per record, in bytes */

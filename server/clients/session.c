@@ -12,8 +12,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/plant.h"
+#include "common/base/check.h"
+#include "common/base/plant.h"
 #include "server/tree/tree.h"
 
 #define BATCHES_MAX    64u

@@ -11,8 +11,8 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/err.h"
-#include "common/table.h"
+#include "common/base/err.h"
+#include "common/base/table.h"
 #include "server/base/env.h"
 #include "server/clients/usage.h"
 

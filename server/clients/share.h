@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct client;
 struct proposal;

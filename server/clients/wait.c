@@ -15,8 +15,8 @@
 
 #include <stdlib.h>
 
-#include "common/check.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 

@@ -7,8 +7,8 @@
 
 #include <stdint.h>
 
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/limits.h"
+#include "common/wire/wire.h"
 
 struct replica;
 

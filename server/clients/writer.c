@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/tree/tree.h"
 
 #define HOST_COLUMNS    80u

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "common/buffer.h"
+#include "common/base/buffer.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/command.h"

@@ -7,7 +7,7 @@
 
 #include <inttypes.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "server/base/state.h"
 
 #define NS_PER_MS    INT64_C(1000000)

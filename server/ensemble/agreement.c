@@ -21,7 +21,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 
 #define SEND_MS 1000u /* interval for sending digests */
 

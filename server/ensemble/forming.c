@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "server/ensemble/members.h"
 
 #define FORM_AGAIN_MS 500u /* interval for resending a Form to an empty peer */

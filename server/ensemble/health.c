@@ -11,8 +11,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/text.h"
-#include "common/version.h"
+#include "common/base/text.h"
+#include "common/base/version.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/lag.h"
 #include "server/ensemble/members.h"

@@ -11,8 +11,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "common/logging.h"
-#include "common/plant.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
 #include "server/ensemble/lag.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/space.h"

@@ -19,9 +19,9 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/host/parse.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"

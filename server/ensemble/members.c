@@ -16,7 +16,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 
 struct peer *peers_find(struct peers *peers, uint64_t id)
 {

@@ -13,9 +13,9 @@
 
 #include <inttypes.h>
 
-#include "common/logging.h"
-#include "common/plant.h"
-#include "common/version.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
+#include "common/base/version.h"
 #include "server/ensemble/reports.h"
 
 #define REASON                                                                               \

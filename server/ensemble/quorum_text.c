@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/parse.h"
+#include "common/host/parse.h"
 
 #define LINE_BYTES_MAX 1024u /* two addresses and the rest of a line */
 #define BLANKS         " \t\r"

@@ -16,9 +16,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
 
 struct quorum_server {
     uint64_t id;

@@ -17,9 +17,9 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "common/logging.h"
-#include "common/plant.h"
-#include "common/version.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
+#include "common/base/version.h"
 #include "server/ensemble/lag.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"

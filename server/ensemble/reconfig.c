@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/parse.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/host/parse.h"
 #include "server/ensemble/members.h"
 
 #define CHECK_MS 100u /* check interval; a membership change triggers a check at once */

@@ -10,8 +10,8 @@
 
 #include <string.h>
 
-#include "common/text.h"
-#include "common/version.h"
+#include "common/base/text.h"
+#include "common/base/version.h"
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/leadership.h"
 #include "server/ensemble/pasts.h"

@@ -12,7 +12,7 @@
 
 #include <sys/param.h>
 
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/ensemble/members.h"
 
 /* A retention ends if its peer saves no entry for this long. Installing a snapshot takes about twenty syncs. */

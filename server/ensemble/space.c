@@ -20,8 +20,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/logging.h"
-#include "common/plant.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
 #include "server/ensemble/leadership.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"

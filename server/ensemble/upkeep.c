@@ -9,8 +9,8 @@
 
 #include <inttypes.h>
 
-#include "common/logging.h"
-#include "common/plant.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reports.h"
 #include "server/ensemble/retention.h"

@@ -14,8 +14,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/parse.h"
-#include "common/service.h"
+#include "common/host/parse.h"
+#include "common/host/service.h"
 #include "server/host/owner.h"
 
 #define RUNTIME_FOLDER "/run/quorumfs" /* systemd makes it for the service */

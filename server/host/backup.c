@@ -12,9 +12,9 @@
 #include <unistd.h>
 #include <zlib.h>
 
-#include "common/disk.h"
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
 #include "server/log/log.h"
 #include "server/store/store.h"
 

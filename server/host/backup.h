@@ -15,8 +15,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "server/tree/kv.h"
 
 #define BACKUP_FIRST_LINE "quorumfs-snapshot 1\n"

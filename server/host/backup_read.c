@@ -7,8 +7,8 @@
 #include <string.h>
 #include <zlib.h>
 
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
 #include "server/host/backup.h"
 
 #define LINE_BYTES     256u

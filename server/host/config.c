@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads and checks the configuration of a replica. common/ini.c parses the lines; config_keys.c interprets them.
+ * Reads and checks the configuration of a replica. common/host/ini.c parses the lines; config_keys.c interprets them.
  *
  * Invariant: reading stops at the first error, which is the one reported.
  */
@@ -16,11 +16,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/ini.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
+#include "common/host/ini.h"
+#include "common/host/parse.h"
 #include "common/net/tls.h"
-#include "common/parse.h"
-#include "common/version.h"
 #include "server/host/config_keys.h"
 
 /* The retained log has at least this many segments, because compaction removes only whole segments. */

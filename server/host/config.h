@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The configuration of a replica: an INI file, checked as a whole before anything starts. quorumd(8) describes the
- * keys, and common/ini.h the syntax. Keys, sections and keywords are case-insensitive. Relative paths start at the
+ * keys, and common/host/ini.h the syntax. Keys, sections and keywords are case-insensitive. Relative paths start at the
  * working directory. Any thread.
  */
 #pragma once
@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "server/base/env.h"
 #include "server/host/explain.h"
 #include "server/raft/raft.h"

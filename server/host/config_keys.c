@@ -12,11 +12,11 @@
 #include <strings.h>
 #include <sys/un.h>
 
-#include "common/acl.h"
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/parse.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
+#include "common/host/parse.h"
+#include "common/node/acl.h"
 
 #define PEER_PORT        2888u
 #define ID_MAX           65535u

@@ -20,9 +20,9 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/systemd.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/host/systemd.h"
 #include "server/host/data.h"
 #include "server/host/health_log.h"
 #include "server/host/host.h"

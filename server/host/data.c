@@ -11,8 +11,8 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "common/logging.h"
-#include "common/systemd.h"
+#include "common/base/logging.h"
+#include "common/host/systemd.h"
 #include "server/base/newest_members.h"
 #include "server/host/memory.h"
 #include "server/store/snapshot.h"

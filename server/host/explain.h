@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/buffer.h"
+#include "common/base/buffer.h"
 
 /* Appends a formatted sentence to `error`. The value of the expression is `result`. */
 #define EXPLAIN(error, result, ...) ((void)buffer_printf(error, __VA_ARGS__), (enum err)(result))

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <xxhash.h>
 
-#include "common/logging.h"
-#include "common/systemd.h"
+#include "common/base/logging.h"
+#include "common/host/systemd.h"
 #include "server/ensemble/health.h"
 
 /* Hashes the health. The figures for disk, clock and lag are left out, because they change all the time. Returns 0 if

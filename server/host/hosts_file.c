@@ -10,10 +10,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/disk.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/disk.h"
+#include "common/base/logging.h"
 #include "server/clients/host_records.h"
 
 #define PAUSE_MS    5000u /* between two saves, and one more ms for each PAUSE_BYTES of the file */

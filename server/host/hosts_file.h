@@ -7,7 +7,7 @@
 
 #include <uv.h>
 
-#include "common/buffer.h"
+#include "common/base/buffer.h"
 #include "server/host/identity.h"
 
 struct replica;

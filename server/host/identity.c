@@ -29,9 +29,9 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/check.h"
-#include "common/disk.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/disk.h"
+#include "common/host/parse.h"
 
 #define FILE_BYTES     16384u /* more than any identity needs */
 #define CHECKSUM_BYTES 26u    /* "checksum " + 16 digits + newline */

@@ -15,8 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/ini.h"
-#include "common/logging.h"
+#include "common/base/logging.h"
+#include "common/host/ini.h"
 
 #define SERVICE     "zookeeper"
 #define DIGEST_HOST "zk-sasl-md5" /* the host name that clients use for every server */

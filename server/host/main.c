@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/clock.h"
-#include "common/version.h"
+#include "common/base/clock.h"
+#include "common/base/version.h"
 #include "server/host/as_service.h"
 #include "server/host/config.h"
 #include "server/host/daemon.h"

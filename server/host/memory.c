@@ -14,9 +14,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/err.h"
-#include "common/limits.h"
-#include "common/parse.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
 
 /* Tests and builds with sanitizers are linked without tcmalloc. */
 #pragma weak MallocExtension_GetNumericProperty

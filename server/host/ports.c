@@ -9,7 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "common/net/tls.h"
 #include "server/host/config_keys.h"
 #include "server/host/data.h"

@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include "common/validity.h"
+#include "common/host/validity.h"
 #include "server/host/config.h"
 
 struct preflight_result {

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "server/host/identity.h"
 
 #define START_MIB         2u

@@ -14,7 +14,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "server/base/newest_members.h"
 #include "server/host/data.h"
 #include "server/tree/tree.h"

@@ -14,8 +14,8 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/disk.h"
+#include "common/base/clock.h"
+#include "common/base/disk.h"
 #include "server/host/backup.h"
 #include "server/host/data.h"
 #include "server/host/recover.h"

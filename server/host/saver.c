@@ -21,11 +21,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/disk.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "server/host/backup.h"
 #include "server/store/snapshot.h"
 

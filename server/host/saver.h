@@ -10,7 +10,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "server/base/env.h"
 #include "server/store/store.h"
 

@@ -12,7 +12,7 @@
 #include <openssl/rand.h>
 #include <stdlib.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "server/host/saver.h"
 #include "server/net/snapshot_receive.h"
 #include "server/net/snapshot_send.h"

@@ -9,7 +9,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "server/net/peer_conn.h"
 #include "server/replica.h"
 #include "server/store/store.h"

@@ -6,8 +6,8 @@
 
 #include <stdlib.h>
 
-#include "common/prometheus.h"
-#include "common/text.h"
+#include "common/base/text.h"
+#include "common/host/prometheus.h"
 #include "server/base/state.h"
 
 enum err answer_json(struct answer *answer, json_t *json)

@@ -9,7 +9,7 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#include "common/buffer.h"
+#include "common/base/buffer.h"
 
 struct time_series;
 struct replica;
@@ -51,7 +51,7 @@ answer_fn answer_script;    /* page.c: its script */
 enum err answer_json(struct answer *answer, json_t *json);
 /* Answers with the text of `err`, and a status that fits it. */
 enum err answer_failure(struct answer *answer, enum err err);
-/* Returns a name or path as a JSON string, with \xNN for bytes that are not text (common/text.h). Returns NULL if out
+/* Returns a name or path as a JSON string, with \xNN for bytes that are not text (common/base/text.h). Returns NULL if out
  * of memory. */
 json_t *json_of_name(const void *bytes, size_t len);
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/text.h"
+#include "common/base/text.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
 #include "server/http/public_log.h"

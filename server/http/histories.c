@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/prometheus.h"
+#include "common/host/prometheus.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
 #include "server/http/public_log.h"

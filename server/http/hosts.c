@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/text.h"
+#include "common/base/text.h"
 #include "server/http/answer.h"
 
 /* A hidden name is null, and a host without a key has "". */

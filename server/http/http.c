@@ -12,8 +12,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/limits.h"
-#include "common/parse.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
 #include "server/http/answer.h"
 #include "server/http/rollout_survey.h"
 #include "server/http/time_series.h"

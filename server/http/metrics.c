@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <protobuf-c/protobuf-c.h>
 
-#include "common/prometheus.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/host/prometheus.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"

@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 
-#include "common/log_lines.h"
+#include "common/node/log_lines.h"
 #include "server/tree/nodes/history.h"
 
 #define PUBLIC_LOG_CHANGES_MAX \

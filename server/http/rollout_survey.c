@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "common/prometheus.h"
+#include "common/host/prometheus.h"
 #include "server/base/state.h"
 #include "server/http/answer.h"
 #include "server/tree/rollout/rollout.h"

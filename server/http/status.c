@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/session.h"

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/log/log_internal.h"
 
 #define ZEROS_BYTES (64u * KIB) /* bytes zeroed in advance at a time */

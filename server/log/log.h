@@ -18,8 +18,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "server/raft/raft.h"
 
 /* The file operations that the log uses. The simulator replaces them with a virtual disk. Each returns what its system

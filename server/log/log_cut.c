@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/log/log_internal.h"
 
 /* Turns ERR_NO_SPACE into ERR_IO, so that the caller does not retry. A half-done change is not safe to repeat. */

@@ -15,7 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/log/log_internal.h"
 
 /* A call fails after this many interruptions. */

@@ -24,7 +24,7 @@
 #include <fcntl.h>
 #include <sys/param.h>
 
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/log/log_internal.h"
 
 #define END_NAME  "end"

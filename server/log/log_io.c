@@ -14,7 +14,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/disk.h"
+#include "common/base/disk.h"
 
 static int system_open(void *context, const char *path, int flags, mode_t mode)
 {

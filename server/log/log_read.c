@@ -9,7 +9,7 @@
 #include <fcntl.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/log/log_internal.h"
 
 /* The size of one read. It is large, so that an append message for a follower needs few system calls. */

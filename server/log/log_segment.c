@@ -9,8 +9,8 @@
 #include <sys/param.h>
 #include <xxhash.h>
 
-#include "common/check.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 #include "server/log/log_format.h"
 
 #define SEGMENT_MAGIC   UINT64_C(0x51464c4f47534547) /* "QFLOGSEG" */

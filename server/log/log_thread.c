@@ -25,9 +25,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
 #include "server/log/log_internal.h"
 
 #define RETRY_MS       200  /* interval between attempts while the disk is full */

@@ -19,7 +19,7 @@
 #include <fcntl.h>
 #include <string.h>
 
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/log/log_internal.h"
 
 #define VOTE_NAME     "vote"

@@ -6,11 +6,11 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/wire/wire.h"
 
 struct op_context {
-    uint32_t level; /* feature level of the ensemble (common/version.h) */
+    uint32_t level; /* feature level of the ensemble (common/base/version.h) */
     /* The default ACL that ZooKeeper clients see on new nodes. Can be empty. */
     const struct buffer *acl;
     uint64_t file_bytes_max;

@@ -5,8 +5,8 @@
  * file also handles clients that release promises, or reclaim them after moving to another replica. Promises are
  * granted in answer.c.
  */
-#include "common/check.h"
-#include "common/plant.h"
+#include "common/base/check.h"
+#include "common/base/plant.h"
 #include "server/base/state.h"
 #include "server/clients/proposal.h"
 #include "server/clients/recent_changes.h"

@@ -24,8 +24,8 @@
 #include <string.h>
 #include <sys/queue.h>
 
-#include "common/check.h"
-#include "common/path.h"
+#include "common/base/check.h"
+#include "common/node/path.h"
 #include "server/clients/recent_changes.h"
 #include "server/native/feed.h"
 #include "server/native/read.h"

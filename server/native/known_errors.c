@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 /* The errors of the releases that send no list, with the level of the first release that had them. */
 static const struct {

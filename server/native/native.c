@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/logging.h"
-#include "common/plant.h"
+#include "common/base/logging.h"
+#include "common/base/plant.h"
 #include "server/base/state.h"
 #include "server/clients/command.h"
 #include "server/clients/recent_changes.h"

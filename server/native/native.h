@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declarations shared by the files that implement the native protocol of mounts and quorumctl (common/wire.proto).
+ * Declarations shared by the files that implement the native protocol of mounts and quorumctl (common/wire/wire.proto).
  * native.c dispatches each message. It passes requests to request.c and messages about change streams to feed.c.
  * answer.c and the handlers of read.h build the answers. event.c notifies each client of the changes made by other
  * clients. Event loop thread only.

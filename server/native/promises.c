@@ -12,10 +12,10 @@
 #include <bsd/sys/tree.h>
 #include <stdlib.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/plant.h"
-#include "common/table.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/plant.h"
+#include "common/base/table.h"
 
 /* The promises on one node, in a search tree that is ordered by watcher. A tree is used because thousands of mounts can
  * cache the same node. */

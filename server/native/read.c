@@ -8,8 +8,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "common/check.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 #include "server/ensemble/space.h"
 #include "server/native/recent_data.h"
 #include "server/native/removed_nodes.h"

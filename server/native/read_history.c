@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/clients/writer.h"
 #include "server/native/read.h"
 #include "server/tree/nodes/history.h"

@@ -8,8 +8,8 @@
 
 #include <stdlib.h>
 
-#include "common/limits.h"
-#include "common/table.h"
+#include "common/base/limits.h"
+#include "common/base/table.h"
 #include "server/tree/nodes/cached.h"
 
 struct key {

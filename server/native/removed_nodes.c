@@ -13,9 +13,9 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/table.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/table.h"
 #include "server/tree/removal_hook.h"
 
 /* Limit on the nodes dropped per call, so that the loop does not stall. */

@@ -7,7 +7,7 @@
  */
 #include <xxhash.h>
 
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/base/state.h"
 #include "server/native/native.h"
 

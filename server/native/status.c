@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "server/clients/command.h"
 #include "server/clients/hosts.h"
 #include "server/clients/member_requests.h"

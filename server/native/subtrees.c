@@ -13,9 +13,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/digest.h"
-#include "common/table.h"
+#include "common/base/check.h"
+#include "common/base/table.h"
+#include "common/wire/digest.h"
 #include "server/native/native.h"
 
 #define TURN_ROWS 3000 /* rows that are read for mirrors in one turn: about 3 ms */

@@ -18,10 +18,10 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/parse.h"
-#include "common/refusal.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/host/parse.h"
+#include "common/host/refusal.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
 #include "server/net/client_internal.h"

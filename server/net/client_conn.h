@@ -10,7 +10,7 @@
 #include <uv.h>
 
 #include "common/net/stream.h"
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "server/replica.h"
 
 struct client_conns;

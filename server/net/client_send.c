@@ -9,8 +9,8 @@
  */
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
 #include "server/clients/client.h"
 #include "server/net/client_internal.h"
 

@@ -10,7 +10,7 @@
 #include <openssl/rand.h>
 #include <string.h>
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 #define PEER_VERSION 1u /* the lowest supported version */
 /* This version adds TLS after the key proofs, and sends one proof per key. */

@@ -18,10 +18,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/frame.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "common/net/tls.h"
+#include "common/wire/frame.h"
 #include "server/replica.h"
 
 #define HANDSHAKE_KEYS_MAX 2u

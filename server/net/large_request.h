@@ -16,9 +16,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/frame.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/limits.h"
+#include "common/wire/frame.h"
 
 #define LARGE_REQUEST_HEAD_BYTES 12u         /* length, xid and type */
 #define LARGE_REQUEST_PARTS      (64u * KIB) /* approximate size of one packet of a transaction */

@@ -19,8 +19,8 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "common/disk.h"
-#include "common/logging.h"
+#include "common/base/disk.h"
+#include "common/base/logging.h"
 
 /* When a replica dies, all its mounts connect to the surviving replicas at once. So the queue must be long. Linux cuts
  * it to net.core.somaxconn, by default 4,096. */

@@ -7,8 +7,8 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 
 struct listener;
 

@@ -11,10 +11,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/frame.h"
-#include "common/limits.h"
-#include "common/table.h"
-#include "common/wire.h"
+#include "common/base/limits.h"
+#include "common/base/table.h"
+#include "common/wire/frame.h"
+#include "common/wire/wire.h"
 
 struct body {
     UT_hash_handle hh;

@@ -10,8 +10,8 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 
 /* The state that the outboxes of a replica share. Starts zeroed. */
 struct outboxes {

@@ -20,10 +20,10 @@
 #include <sys/queue.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/refusal.h"
-#include "common/text.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
+#include "common/host/refusal.h"
 #include "server/net/peer_internal.h"
 #include "server/net/peer_wire.h"
 

@@ -11,7 +11,7 @@
 #include <uv.h>
 
 #include "common/net/stream.h"
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "server/net/handshake.h"
 #include "server/raft/raft.h"
 #include "server/replica.h"

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/host/parse.h"
 #include "server/net/peer_internal.h"
 #include "server/net/peer_wire.h"
 

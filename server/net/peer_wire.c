@@ -6,8 +6,8 @@
 
 #include <stdlib.h>
 
-#include "common/frame.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
+#include "common/wire/frame.h"
 
 #define ENTRY_HEADER_BYTES (8u + 8u + 8u + 1u + 4u)
 

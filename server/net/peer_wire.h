@@ -12,9 +12,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/wire/wire.h"
 #include "server/raft/raft.h"
 
 /* Appends one frame. Fails with ERR_MEMORY. ERR_TOO_BIG is impossible for a message that respects APPEND_BYTES_MAX. */

@@ -11,9 +11,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/frame.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/limits.h"
+#include "common/wire/frame.h"
 
 /* Approximate size of a part. A path longer than this gets a part of its own. */
 #define SET_WATCHES_PART_BYTES (8u * KIB)

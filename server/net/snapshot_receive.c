@@ -17,10 +17,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "server/store/snapshot.h"
 
 #define DIAL_AGAIN_MS 500u /* delay before redialing a lost connection */

@@ -12,8 +12,8 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "common/err.h"
-#include "common/wire.h"
+#include "common/base/err.h"
+#include "common/wire/wire.h"
 #include "server/net/peer_conn.h"
 
 struct snapshot_receiver;

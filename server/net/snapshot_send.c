@@ -17,11 +17,11 @@
 #include <sys/queue.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/disk.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "server/store/snapshot.h"
 
 #define RECEIVER_SILENT_MS 30000u /* timeout for a receiver that does not read */

@@ -10,7 +10,7 @@
  *   3. Effects stay pending until raft_effects_done. Between raft_effects and raft_effects_done, an event is allowed
  *      only if it cannot truncate the log. The effects of such an event belong to the next turn.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 #include <stdlib.h>

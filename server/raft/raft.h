@@ -18,9 +18,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
 
 enum raft_role {
     RAFT_FOLLOWER,

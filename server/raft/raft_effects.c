@@ -4,7 +4,7 @@
  * It then builds the effects of the turn. Appends, heartbeats, acknowledgements and saves are computed here, once for
  * all events of the turn.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 #include <stdlib.h>

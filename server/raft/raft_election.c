@@ -31,7 +31,7 @@
  * Rule 2 does not apply after the leader's connection broke, so that a killed leader is replaced at once. Nor does it
  * apply to the votes of a leadership transfer.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 #define FAILOVER_MS  30u /* longest delay of a pre-vote after the leader's connection broke */

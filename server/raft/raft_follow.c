@@ -11,7 +11,7 @@
  *   3. A follower acknowledges only entries that are both durable and verified. An entry is verified once a message
  *      from this term's leader has shown that it matches that leader's log. A message of an older leader is not enough.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 enum fit {

@@ -9,7 +9,7 @@
 
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/raft/raft_state.h"
 
 /* Returns the memory size of an entry. Callers use it to enforce limits. */

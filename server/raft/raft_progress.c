@@ -16,7 +16,7 @@
  *
  * Invariants: match < next; inflight_count is 0 in PROBE and SNAPSHOT; `inflight` is sorted by last_index.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 #include <string.h>

@@ -21,7 +21,7 @@
  *
  * Invariant: the first `asked` reads have a round, in ascending order; the others have none.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 #include <stdlib.h>

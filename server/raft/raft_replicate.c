@@ -10,7 +10,7 @@
  *      acknowledgements of this term and of the current connection count.
  *   4. Heartbeats carry no entries and are sent even if the peer's window of appends is full.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 #define NOOP_NS_MAX 1000000u /* maximum random increment of a no-op's timestamp */

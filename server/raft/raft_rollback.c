@@ -11,7 +11,7 @@
  *   2. When a message reveals a loss, the receiver enters the sender's term. The reason is that the disk might have
  *      lost the latest term too. In an older term, the receiver could form a majority with a deposed leader.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
 
 void raft_loss_note(const struct raft *raft, struct raft_progress *peer, uint64_t index,

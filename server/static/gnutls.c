@@ -6,7 +6,7 @@
  */
 #include <stdlib.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 /* libmicrohttpd calls these two at the start and the end of every program. */
 int gnutls_global_init(void);

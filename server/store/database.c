@@ -15,9 +15,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "server/store/no_wait.h"
 
 /* Maximum length of the key that RocksDB gets as the upper bound of a scan. If the key is longer, the scan runs without

@@ -12,9 +12,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/omap.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/base/omap.h"
 #include "server/store/row_map.h"
 #include "server/store/store.h"
 

@@ -21,9 +21,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/disk.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "server/store/database_internal.h"
 
 static int sync_file(void *arg, int folder_fd, const char *name)

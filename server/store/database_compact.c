@@ -11,8 +11,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "common/disk.h"
-#include "common/logging.h"
+#include "common/base/disk.h"
+#include "common/base/logging.h"
 #include "server/store/database_internal.h"
 
 #define BOTTOMMOST_FORCE_OPTIMIZED 3 /* BottommostLevelCompaction of RocksDB */

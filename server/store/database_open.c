@@ -21,9 +21,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/disk.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
 #include "server/store/database_internal.h"
 
 #define BLOCK_CACHE_BYTES_DEFAULT (16u * MIB)

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
 #include "server/store/database_internal.h"
 
 /* A write batch is reused if it does not exceed this size. Allocating a batch takes longer than filling it. */

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 struct disk_use {
     uint64_t total; /* size of the file system; 0: unknown */

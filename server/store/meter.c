@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/disk.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/disk.h"
 
 /* A reopened store needs this much beside its rows: its reserve, and the next entries of the log. */
 #define REOPEN_BYTES (3u * MIB)

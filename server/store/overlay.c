@@ -10,7 +10,7 @@
  */
 #include "server/store/overlay.h"
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 #define MAPS (1u + OVERLAY_FROZEN_MAX)
 

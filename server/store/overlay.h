@@ -9,8 +9,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "common/err.h"
-#include "common/limits.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
 #include "server/store/row_map.h"
 
 /* The active map counts as full at this size. So the active map and one frozen map together fit into

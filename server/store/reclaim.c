@@ -18,8 +18,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
 
 #define FREE_PART 4u /* a round of step 2 uses this part of the free space */
 

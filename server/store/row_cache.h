@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* Maximum size of a cached row (key plus value). A node's row fits even with inline file data
  * (DATA_INLINE_BYTES_MAX). */

@@ -12,9 +12,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/limits.h"
-#include "common/omap.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
+#include "common/base/omap.h"
 
 /* A value of at least this size is large. RocksDB keeps large values in blob files. */
 #define LARGE_VALUE_BYTES (4u * KIB)

@@ -12,9 +12,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/disk.h"
-#include "common/limits.h"
-#include "common/parse.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
 
 struct path {
     char text[700];

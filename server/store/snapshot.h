@@ -23,8 +23,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 
 #define SNAPSHOT_NAME_BYTES 64u /* name of a RocksDB file, with the NUL */
 

@@ -23,10 +23,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "server/store/database.h"
 #include "server/store/fetch.h"
 #include "server/store/overlay.h"

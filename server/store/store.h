@@ -15,8 +15,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "server/store/disk_use.h"
 #include "server/tree/kv.h"
 

@@ -29,9 +29,9 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 
 /* Interval for measuring the disk while nothing is written. The shorter one applies on a nearly full disk, where writes
  * may be waiting for space. */

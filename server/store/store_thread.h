@@ -8,7 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "server/store/database.h"
 #include "server/store/meter.h"
 #include "server/store/store.h"

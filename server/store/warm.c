@@ -13,10 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/disk.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
 #include "server/store/database_internal.h"
 
 #define STEP_BYTES (256u * KIB) /* bytes per read */

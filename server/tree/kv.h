@@ -12,8 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/omap.h"
+#include "common/base/buffer.h"
+#include "common/base/omap.h"
 
 struct kv {
     void *context;

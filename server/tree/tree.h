@@ -12,11 +12,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/client_name.h"
-#include "common/err.h"
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
+#include "common/wire/client_name.h"
+#include "common/wire/wire.h"
 #include "server/tree/kv.h"
 #include "server/tree/nodes/acl.h"
 #include "server/tree/nodes/client_key.h"
@@ -57,10 +57,10 @@ uint64_t tree_applied_term(const struct tree *tree);
 int64_t tree_applied_time_ns(const struct tree *tree);
 uint64_t tree_digest(const struct tree *tree); /* equal on all replicas */
 
-/* The feature level that all replicas support (common/version.h). */
+/* The feature level that all replicas support (common/base/version.h). */
 uint32_t tree_feature_level(const struct tree *tree);
 
-/* True if this feature level (common/version.h) defines every field of a packed command. A tree at that level refuses
+/* True if this feature level (common/base/version.h) defines every field of a packed command. A tree at that level refuses
  * any other command. The bytes must be well-formed. */
 bool tree_command_is_known(const uint8_t *bytes, size_t len, uint32_t level);
 

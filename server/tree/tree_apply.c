@@ -12,7 +12,7 @@
  *      parts. A cancel that takes effect returns ERR_CANCELED.
  *   3. The state row is written once per entry, last, so that rows and applied index stay consistent.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/tree/ops/exactly_once.h"
 #include "server/tree/ops/history.h"
 #include "server/tree/ops/multi.h"

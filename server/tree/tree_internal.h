@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 #include "server/tree/nodes/access.h"
 #include "server/tree/nodes/history_rows.h"
 #include "server/tree/nodes/link.h"

@@ -7,7 +7,7 @@
 
 #include <obstack.h>
 
-#include "common/buffer.h"
+#include "common/base/buffer.h"
 #include "server/tree/nodes/node.h"
 #include "server/tree/nodes/place.h"
 

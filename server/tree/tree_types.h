@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/limits.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
 
 #define ROOT_INO 0u
 
@@ -133,7 +133,7 @@ struct tree_moment {
  * are not known. */
 struct data_change {
     uint64_t old_mzxid; /* of the data before the write */
-    uint64_t chunks;    /* the chunks with changed or added bytes (common/chunks.h) */
+    uint64_t chunks;    /* the chunks with changed or added bytes (common/wire/chunks.h) */
     uint32_t from;      /* [from, to) covers these bytes */
     uint32_t to;
     bool only_appends;

@@ -32,9 +32,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
 
 struct client;
 struct change_record;

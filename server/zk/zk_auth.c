@@ -6,9 +6,9 @@
 #include <openssl/evp.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/refusal.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/host/refusal.h"
 #include "server/zk/zk_internal.h"
 
 #define SHA1_BYTES  20u

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/tree/nodes/cached.h"
 #include "server/zk/zk_internal.h"
 

@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/refusal.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
+#include "common/host/refusal.h"
 #include "server/zk/zk_internal.h"
 
 /* Clients are disconnected when there has been no leader for this long. They can then connect to a different replica

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/table.h"
+#include "common/base/check.h"
+#include "common/base/table.h"
 #include "server/zk/zk_internal.h"
 
 /* ---- counts ---- */

@@ -12,7 +12,7 @@
 
 #include <stdlib.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/zk/zk_internal.h"
 
 static struct zk_cached_dir *find(const struct zk_dir_cache *dir_cache, uint64_t ino)

@@ -7,7 +7,7 @@
 
 #include <sys/queue.h>
 
-#include "common/table.h"
+#include "common/base/table.h"
 #include "server/zk/zk_names.h"
 #include "server/zk/zk_packed.h"
 

@@ -10,8 +10,8 @@
 
 #include <sys/queue.h>
 
-#include "common/jute.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
+#include "common/wire/jute.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/command.h"

@@ -24,7 +24,7 @@
  */
 #include <stdlib.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/zk/zk_list.h"
 
 /* True if the whole answer is built in memory before it is sent. */

@@ -5,8 +5,8 @@
  */
 #include <inttypes.h>
 
-#include "common/logging.h"
-#include "common/text.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
 #include "server/zk/zk_internal.h"
 
 #define QUOTA_PAUSE_MS   1000u /* minimum time between lines */

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "server/tree/tree.h"
 
 static const char digits[] = "0123456789abcdef";

@@ -14,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/jute.h"
+#include "common/base/buffer.h"
+#include "common/wire/jute.h"
 
 /* The length of the escaped name. */
 size_t zk_name_len(const uint8_t *name, size_t len);

@@ -11,7 +11,7 @@
  *
  * Invariant: when writing ends, exactly the names of that moment have been written.
  */
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/zk/zk_internal.h"
 
 #define LENGTH_BYTES 4u /* length prefix of each name */

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/jute.h"
+#include "common/wire/jute.h"
 #include "server/tree/tree.h"
 
 /* The state of a read of a directory's names. A read either counts the names or writes them out. To start counting, set

@@ -6,7 +6,7 @@
 
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* ZooKeeper's ZooDefs.OpCode. */
 enum zk_type {

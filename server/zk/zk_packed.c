@@ -13,9 +13,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/jute.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/wire/jute.h"
 #include "server/zk/zk_name.h"
 
 #define PART_BYTES   (8u * KIB)

@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 
 struct zk_packed {
     struct buffer slots;  /* array of struct slot (zk_packed.c) */

@@ -16,8 +16,8 @@
  */
 #include <string.h>
 
-#include "common/check.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 #include "server/clients/command.h"
 #include "server/zk/zk_internal.h"
 

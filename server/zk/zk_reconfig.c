@@ -19,9 +19,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
 #include "server/ensemble/quorum_text.h"
 #include "server/zk/zk_internal.h"
 

@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/logging.h"
-#include "common/table.h"
+#include "common/base/logging.h"
+#include "common/base/table.h"
 #include "server/zk/zk_event_access.h"
 #include "server/zk/zk_internal.h"
 

@@ -6,7 +6,7 @@
 
 #include <sys/queue.h>
 
-#include "common/jute.h"
+#include "common/wire/jute.h"
 #include "server/base/state.h"
 
 struct watched_path;

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "server/ensemble/reports.h"
 #include "server/zk/zk_words.h"
 

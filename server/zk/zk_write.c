@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/path.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
+#include "common/node/path.h"
 #include "server/zk/zk_internal.h"
 
 #define PART_BYTES_MIN 18u /* minimum bytes of a part: header, path and version */

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/jute.h"
+#include "common/wire/jute.h"
 #include "server/base/state.h"
 
 struct zk_call;

@@ -24,9 +24,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
 #include "common/net/stream_internal.h"
 #include "fs/client/client_internal.h"
 #include "tests/lib/load.h"

@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
 #include "tests/lib/load.h"
 
 #define COUNT_MAX   30000u /* twice this number is below LOCKS_PER_SESSION_MAX */

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <time.h>
 
-#include "common/check.h"
-#include "common/clock.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
 #include "tests/lib/connect.h"
 #include "tests/lib/load.h"
 

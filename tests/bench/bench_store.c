@@ -9,11 +9,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/buffer.h"
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/omap.h"
-#include "common/parse.h"
+#include "common/base/buffer.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/omap.h"
+#include "common/host/parse.h"
 #include "server/store/store.h"
 #include "tests/lib/load.h"
 #include "tests/lib/store_fixture.h"

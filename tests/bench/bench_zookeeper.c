@@ -27,10 +27,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/jute.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
+#include "common/wire/jute.h"
 #include "tests/lib/load.h"
 
 #define HOSTS_MAX   8u

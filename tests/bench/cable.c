@@ -22,9 +22,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
 
 #define BURST_PACKETS 256u
 #define IDLE_US       500000u

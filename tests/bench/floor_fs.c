@@ -15,8 +15,8 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "common/check.h"
-#include "common/table.h"
+#include "common/base/check.h"
+#include "common/base/table.h"
 
 #define NODES_MAX     (1u << 17)
 #define NAME_BYTES    256u

@@ -20,11 +20,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/buffer.h"
-#include "common/check.h"
-#include "common/jute.h"
-#include "common/limits.h"
-#include "common/parse.h"
+#include "common/base/buffer.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
+#include "common/wire/jute.h"
 
 #define SERVERS      3u
 #define LEADER       0u

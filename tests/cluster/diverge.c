@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "common/buffer.h"
-#include "common/check.h"
+#include "common/base/buffer.h"
+#include "common/base/check.h"
 #include "server/store/store.h"
 #include "server/tree/nodes/node.h"
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Floods: clients that send at full speed and never read, and a replica that receives nothing. The memory that replicas
-# use for them is bounded by common/limits.h. The figures are printed as TAP comments.
+# use for them is bounded by common/base/limits.h. The figures are printed as TAP comments.
 
 load ../lib/cluster
 
@@ -16,10 +16,10 @@ setup()
 # For a longer run: FLOOD_SECONDS=30 bats tests/cluster/flood.bats
 FLOOD_SECONDS=${FLOOD_SECONDS:-1}
 
-# Prints a limit of common/limits.h, in MiB.
+# Prints a limit of common/base/limits.h, in MiB.
 limit_mib()
 {
-    sed -n "s/^#define $1  *(\([0-9]*\)u \* MIB).*/\1/p" "$BATS_TEST_DIRNAME/../../common/limits.h"
+    sed -n "s/^#define $1  *(\([0-9]*\)u \* MIB).*/\1/p" "$BATS_TEST_DIRNAME/../../common/base/limits.h"
 }
 
 # Prints the memory that a replica may use for its own work: the Raft core, two overlays (one in use, one being written)

@@ -15,8 +15,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 
 enum {
     /* Stay below the kernel's ephemeral ports, because an outgoing connection could take such a port before the replica

@@ -86,7 +86,7 @@ rocksdb_of()
 @test "make up and make test say in one line that the libraries do not suit, and go on in Debian 12" {
     local target
     mkdir -p "$T/clone/tests"/{unit,raft}
-    cp -r Makefile common debian packaging "$T/clone"
+    cp -r Makefile common packaging "$T/clone"
     # shellcheck disable=SC2016 # the script expands it
     printf '#!/bin/sh\necho "in Debian 12: $1"\nexit 1\n' >"$T/clone/packaging/debian12.sh"
     rocksdb_of 8.9.1

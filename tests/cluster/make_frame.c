@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/frame.h"
+#include "common/base/check.h"
+#include "common/wire/frame.h"
 
 static void append_hex(const char *hex, struct buffer *to)
 {

@@ -8,7 +8,7 @@ load ../lib/repository
 
 enter_small_repository()
 {
-    enter_new_repository "$T/clone" .gitignore Makefile CHANGELOG.md common/version.h debian packaging
+    enter_new_repository "$T/clone" .gitignore Makefile docs/CHANGELOG.md common/base/version.h packaging
     VERSION=$(packaging/version.sh | cut -d + -f 1)
 }
 
@@ -21,13 +21,13 @@ release_is_refused()
 
 @test "make release refuses a changed, staged, removed or new file, and a folder that is no clone" {
     enter_small_repository
-    echo >>debian/control
-    release_is_refused 'differs from its commit* M debian/control'
-    git add debian/control
-    release_is_refused 'differs from its commit*M  debian/control'
+    echo >>packaging/debian/control
+    release_is_refused 'differs from its commit* M packaging/debian/control'
+    git add packaging/debian/control
+    release_is_refused 'differs from its commit*M  packaging/debian/control'
     git reset --quiet --hard
-    rm debian/copyright
-    release_is_refused 'differs from its commit* D debian/copyright'
+    rm packaging/debian/copyright
+    release_is_refused 'differs from its commit* D packaging/debian/copyright'
     git reset --quiet --hard
     git config status.showUntrackedFiles no
     touch common/new.c
@@ -39,17 +39,17 @@ release_is_refused()
 @test "make release refuses versions that differ, a changelog without a date, and another build" {
     local file
     enter_small_repository
-    for file in debian/changelog packaging/quorumfs.spec CHANGELOG.md common/version.h; do
+    for file in packaging/debian/changelog packaging/quorumfs.spec docs/CHANGELOG.md common/base/version.h; do
         sed -i "s/$VERSION/$VERSION.1/" "$file"
         commit_all
         release_is_refused "$file has *$VERSION.1"
         git reset --quiet --hard HEAD^
     done
-    sed -i "s/^## $VERSION,/## Unreleased\n\n&/" CHANGELOG.md
+    sed -i "s/^## $VERSION,/## Unreleased\n\n&/" docs/CHANGELOG.md
     commit_all
-    release_is_refused "CHANGELOG.md has 'Unreleased'"
+    release_is_refused "docs/CHANGELOG.md has 'Unreleased'"
     git reset --quiet --hard HEAD^
-    sed -i "s/^## $VERSION, [0-9-]*/## $VERSION/" CHANGELOG.md
+    sed -i "s/^## $VERSION, [0-9-]*/## $VERSION/" docs/CHANGELOG.md
     commit_all
     release_is_refused 'has no date'
     git reset --quiet --hard HEAD^

@@ -21,9 +21,9 @@
 #include <sys/queue.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
 
 #define PORTS_MAX      9u
 #define PACKET_BYTES   2048u  /* more than the MTU */

@@ -14,11 +14,11 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/frame.h"
-#include "common/limits.h"
-#include "common/parse.h"
-#include "common/wire.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
+#include "common/wire/frame.h"
+#include "common/wire/wire.h"
 #include "tests/lib/connect.h"
 
 #define DEPTH_MAX       4u

@@ -12,8 +12,8 @@
 #include <stdio.h>
 #include <sys/socket.h>
 
-#include "common/check.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
 
 #define QUEUE_BYTES (64 * (int)MIB)
 

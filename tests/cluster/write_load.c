@@ -15,10 +15,10 @@
 
 #include <uv.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/logging.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
+#include "common/host/parse.h"
 #include "fs/client/client.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/pace.h"

@@ -6,7 +6,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/host/backup.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

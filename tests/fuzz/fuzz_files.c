@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/zookeeper/files.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/frame.h"
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/wire/frame.h"
+#include "common/wire/wire.h"
 #include "server/net/peer_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

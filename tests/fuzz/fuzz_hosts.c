@@ -8,9 +8,9 @@
  */
 #include <stdlib.h>
 
-#include "common/check.h"
-#include "common/frame.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/wire/frame.h"
 #include "server/clients/host_records.h"
 #include "server/clients/hosts.h"
 #include "tests/lib/replica_fixture.h"

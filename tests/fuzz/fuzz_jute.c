@@ -11,8 +11,8 @@
  */
 #include <string.h>
 
-#include "common/check.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 #include "server/clients/client.h"
 #include "server/zk/zk.h"
 #include "tests/lib/replica_fixture.h"

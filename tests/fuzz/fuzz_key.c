@@ -3,7 +3,7 @@
  * Fuzzes key files: an input is refused with a message, or gives a key that is unchanged after writing and reading
  * it again.
  */
-#include "common/key_file.h"
+#include "common/host/key_file.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,8 +8,8 @@
 #include <stdint.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/frame.h"
+#include "common/base/check.h"
+#include "common/wire/frame.h"
 #include "fs/mount/mirror/copy_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

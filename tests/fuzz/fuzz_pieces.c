@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "common/net/pieces.h"
 
 #define TO_CLIENT(kind, field, message) \

@@ -3,9 +3,9 @@
  * Fuzzes the filter of a mount's relay: whatever a user writes, a request reaches the replica only with that user's
  * identity, and with no path outside the relay's directory.
  */
-#include "common/check.h"
-#include "common/frame.h"
-#include "common/path.h"
+#include "common/base/check.h"
+#include "common/node/path.h"
+#include "common/wire/frame.h"
 #include "fs/mount/control/relay_filter.h"
 
 #define USER 1000u

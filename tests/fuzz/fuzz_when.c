@@ -8,9 +8,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
 
 #define NS_PER_S INT64_C(1000000000)
 #define NOW_NS   (INT64_C(1797768000) * NS_PER_S)

@@ -13,9 +13,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
 #include "tests/lib/tree_fixture.h"
 
 #define TRY_MS          500u

@@ -4,9 +4,9 @@
  */
 #pragma once
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
 #include "tests/lib/test.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))

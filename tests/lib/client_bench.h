@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <unistd.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "fs/client/client_internal.h"
 #include "tests/lib/fake_replica.h"
 #include "tests/lib/files.h"

@@ -11,8 +11,8 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "common/check.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 
 int connect_to(const char *address)
 {

@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/buffer.h"
-#include "common/check.h"
-#include "common/frame.h"
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/buffer.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
+#include "common/wire/frame.h"
 #include "tests/lib/messages.h"
 
 struct fake_conn {

@@ -7,7 +7,7 @@
 
 #include <uv.h>
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 #define FAKE_REQUESTS_MAX 1024u
 

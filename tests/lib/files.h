@@ -7,7 +7,7 @@
 #include <ftw.h>
 #include <stdio.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 /* Creates or replaces the file. */
 static inline void test_file_write(const char *path, const void *bytes, size_t len)

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The tree's kv interface over common/omap. Tests can inspect the rows in the map.
+ * The tree's kv interface over common/base/omap. Tests can inspect the rows in the map.
  */
 #include "tests/lib/kv_memory.h"
 
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 static bool get(void *context, const void *key, size_t key_len, struct buffer *out)
 {

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 #include "server/tree/kv.h"
 
 /* A kv whose rows lie in `map`, which the caller owns and which outlives it. Running out of memory

@@ -14,10 +14,10 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/key_file.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/host/key_file.h"
+#include "common/host/parse.h"
 
 #define OPTIONS_MAX 16
 

@@ -4,7 +4,7 @@
  */
 #include "tests/lib/locks.h"
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/ops/ops.h"

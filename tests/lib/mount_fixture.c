@@ -10,7 +10,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/client/watch.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"

@@ -15,8 +15,8 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/limits.h"
 #include "fs/client/client.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/files/handle.h"

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 #define START_MS     1000u
 #define SETTLE_STEPS 200000u

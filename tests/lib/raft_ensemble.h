@@ -11,7 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
+#include "common/base/buffer.h"
 #include "server/raft/raft.h"
 
 #define ENSEMBLE_NODES_MAX 7u

@@ -4,7 +4,7 @@
  */
 #include "tests/lib/replica_fixture.h"
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
 

@@ -5,9 +5,9 @@
  */
 #pragma once
 
-#include "common/jute.h"
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
+#include "common/wire/jute.h"
 #include "server/replica.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/kv_memory.h"

@@ -27,7 +27,7 @@ enter_new_repository()
     mkdir -p "$folder"
     tar -C "$SOURCES" -c --anchored --exclude=./{.git,build,run,quorum-data} "$@" | tar -C "$folder" -x --no-same-owner
     cd "$folder" || return 1
-    [ ! -e CHANGELOG.md ] || sed -i '/^## Unreleased/d' CHANGELOG.md
+    [ ! -e docs/CHANGELOG.md ] || sed -i '/^## Unreleased/d' docs/CHANGELOG.md
     git -c init.defaultBranch=main init --quiet
     git config core.compression 0
     commit_all

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 #define SECTOR_BYTES 512u
 #define FD_FIRST     3 /* so that 0 is never a descriptor */

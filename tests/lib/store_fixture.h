@@ -11,8 +11,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "common/buffer.h"
-#include "common/omap.h"
+#include "common/base/buffer.h"
+#include "common/base/omap.h"
 #include "server/store/store.h"
 
 #define STORE_FIXTURE_KEY_BYTES 5u

@@ -7,7 +7,7 @@
 #include <netinet/in.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "common/net/stream.h"
 #include "server/net/listener.h"
 #include "tests/lib/asserts.h"

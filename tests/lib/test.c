@@ -4,7 +4,7 @@
  */
 #include "tests/lib/test.h"
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 #define TESTS_MAX 256
 

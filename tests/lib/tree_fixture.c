@@ -4,7 +4,7 @@
  */
 #include "tests/lib/tree_fixture.h"
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "tests/lib/history_check.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/lib/messages.h"

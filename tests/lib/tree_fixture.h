@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/omap.h"
-#include "common/wire.h"
+#include "common/base/omap.h"
+#include "common/wire/wire.h"
 #include "server/tree/tree.h"
 
 struct tree_fixture {

@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
@@ -91,7 +91,7 @@ enum err open_numbered_session(uint32_t number, bool in_order);
 /* Acts as a ZooKeeper client with these ids, which are not copied. */
 void become_client_with(ProtobufCBinaryData ids);
 
-/* ZooKeeper's ACLs and ids in the format of common/acl.h. */
+/* ZooKeeper's ACLs and ids in the format of common/node/acl.h. */
 #define BYTES(literal) wire_bytes(literal, sizeof(literal) - 1)
 #define ANYONE         "\5world\0\6anyone"
 #define NO_ACL         wire_bytes(NULL, 0)

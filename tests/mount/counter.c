@@ -39,8 +39,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 
 #define WORKERS      8
 #define LIVES_MAX    100000u     /* most workers that are started in one run */

@@ -59,7 +59,7 @@ make_tree()
 }
 
 @test "git clone and a build of a part of this project work on a mount" {
-    local objects=(build/release/obj/common/{clock,word}.o)
+    local objects=(build/release/obj/common/{base/clock,node/word}.o)
     symbols() { (cd "$1" && nm --defined-only -j "${objects[@]}"); }
     mkdir "$T/source"
     (cd "$BATS_TEST_DIRNAME/../.." && cp -r --parents Makefile common packaging/libraries.sh packaging/make "$T/source")

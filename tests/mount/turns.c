@@ -24,8 +24,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 
 #define LOOKS_OUTSIDE 3
 

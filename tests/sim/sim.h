@@ -25,9 +25,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/omap.h"
-#include "common/plant.h"
-#include "common/wire.h"
+#include "common/base/omap.h"
+#include "common/base/plant.h"
+#include "common/wire/wire.h"
 #include "tests/sim/sim_client.h"
 #include "tests/sim/sim_model.h"
 #include "tests/sim/sim_node.h"

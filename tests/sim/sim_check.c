@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/session.h"

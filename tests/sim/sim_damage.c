@@ -16,7 +16,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 

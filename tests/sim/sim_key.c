@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "tests/sim/sim.h"

@@ -10,7 +10,7 @@
  */
 #include <inttypes.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/lib/messages.h"
 #include "tests/sim/sim.h"
 

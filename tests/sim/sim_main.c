@@ -11,8 +11,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/logging.h"
-#include "common/parse.h"
+#include "common/base/logging.h"
+#include "common/host/parse.h"
 #include "tests/sim/sim.h"
 
 #define SEEDS_FOR_ALL 100u

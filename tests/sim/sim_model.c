@@ -17,9 +17,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/session.h"

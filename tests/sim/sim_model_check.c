@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/base/lane.h"
 #include "server/base/state.h"
 #include "server/ensemble/members.h"

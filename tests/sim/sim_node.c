@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 #include "server/base/state.h"
 #include "server/replica.h"
 #include "tests/sim/sim.h"

@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/omap.h"
-#include "common/wire.h"
+#include "common/base/omap.h"
+#include "common/wire/wire.h"
 #include "server/log/log.h"
 #include "server/replica.h"
 #include "tests/lib/sim_disk.h"

@@ -3,7 +3,7 @@
  * The kinds of operations that the log can hold. They are taken from the descriptors of wire.proto, so a new operation
  * is missing until a simulated client or replica uses it. A set has one bit for each field of Op, and then of Part.
  */
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/sim/sim.h"
 
 #define OPS   wire__op__descriptor

@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/sim/sim.h"
 
 #define COPY_AGAIN_US 100000u

@@ -13,7 +13,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/sim/sim.h"
 
 #define TEAR_CALLS 8u

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
 #include "tests/sim/sim.h"

@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/lib/kv_memory.h"
 #include "tests/sim/sim.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The program `sim-teeth` shows that the simulator finds bugs. `sim-teeth SEEDS [FIRST]` plants each bug of
- * common/plant.h in turn and runs seeds until one fails. The test fails if a bug goes undetected for SEEDS seeds. The
+ * common/base/plant.h in turn and runs seeds until one fails. The test fails if a bug goes undetected for SEEDS seeds. The
  * output is TAP. `sim-teeth SEEDS FIRST NAME` plants only the named bug. `sim-teeth --plant NAME --seed N` prints the
  * trace of one seed with that bug. The program is built with QUORUMFS_PLANTS; see `make sim-teeth`.
  *
@@ -16,9 +16,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/host/parse.h"
 #include "tests/sim/sim.h"
 
 #define GREEN_SEEDS  50u /* seeds that must pass without a planted bug */

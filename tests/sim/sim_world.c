@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "server/base/state.h"
 #include "server/clients/client.h"
 #include "server/clients/command.h"

@@ -15,10 +15,10 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/host/service.h"
 #include "common/net/tls.h"
-#include "common/service.h"
 #include "fs/ctl/core/ctl.h"
 
 #define AUTHORITY     "ca" /* its files are ca.pem and ca.key */

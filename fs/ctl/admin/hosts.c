@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/text.h"
-#include "common/version.h"
+#include "common/base/text.h"
+#include "common/base/version.h"
 #include "fs/ctl/core/ctl.h"
 
 #define ROW          "%-*s  %-*s  %-*s  %6s  %7s  %s"

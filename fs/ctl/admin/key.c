@@ -12,10 +12,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/disk.h"
-#include "common/key_file.h"
-#include "common/parse.h"
-#include "common/version.h"
+#include "common/base/disk.h"
+#include "common/base/version.h"
+#include "common/host/key_file.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/ctl.h"
 
 enum {

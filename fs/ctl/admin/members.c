@@ -5,8 +5,8 @@
  */
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/parse.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/ctl.h"
 
 #define WAIT_MS_DEFAULT 60000u

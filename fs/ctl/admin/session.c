@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/parse.h"
+#include "common/host/parse.h"
 
 enum err session_page(struct ctl *ctl, uint64_t after, struct answers *pages, Wire__Answer **out)
 {

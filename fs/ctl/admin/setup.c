@@ -18,9 +18,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/disk.h"
-#include "common/ini.h"
-#include "common/parse.h"
+#include "common/base/disk.h"
+#include "common/host/ini.h"
+#include "common/host/parse.h"
 #include "fs/ctl/admin/setup.h"
 
 #define FOLDER          "/etc/quorumfs"

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fs/ctl/core/ctl.h"
 
 #define SETUP_KEY_BYTES 128u /* size of the key as text, with its NUL */

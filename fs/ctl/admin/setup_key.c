@@ -18,9 +18,9 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
 #include "common/net/tls.h"
-#include "common/parse.h"
 #include "fs/ctl/admin/setup.h"
 
 /* The code has 80 bits, so nobody can guess it while the command runs. Afterwards the code is useless. The alphabet

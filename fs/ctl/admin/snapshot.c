@@ -14,9 +14,9 @@
 #include <unistd.h>
 #include <zlib.h>
 
-#include "common/check.h"
-#include "common/disk.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
 #include "fs/ctl/core/ctl.h"
 
 #define COPY_BYTES     (256u * KIB)

@@ -5,7 +5,7 @@
  */
 #include <string.h>
 
-#include "common/text.h"
+#include "common/base/text.h"
 #include "fs/ctl/core/ctl.h"
 
 #define ROW "%-6s %-8s %-5s %9s %8s %7s  %-*s  %s\n"

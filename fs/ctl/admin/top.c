@@ -10,7 +10,7 @@
 #include <termios.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/admin/session.h"
 
 #define DELAY_MS_DEFAULT 2000u

@@ -8,12 +8,12 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/key_file.h"
-#include "common/limits.h"
-#include "common/omap.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/omap.h"
+#include "common/base/version.h"
+#include "common/host/key_file.h"
 #include "fs/ctl/core/resolve.h"
 
 #define READ_BYTES         65536u

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/parse.h"
-#include "common/text.h"
+#include "common/base/text.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/when.h"
 
 /* ---- messages ---- */

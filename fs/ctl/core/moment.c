@@ -4,7 +4,7 @@
  */
 #include "fs/ctl/core/moment.h"
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/core/resolve.h"
 
 #define NS_PER_S 1000000000

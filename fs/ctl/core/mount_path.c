@@ -9,10 +9,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/limits.h"
-#include "common/mounted.h"
-#include "common/parse.h"
-#include "common/path.h"
+#include "common/base/limits.h"
+#include "common/host/mounted.h"
+#include "common/host/parse.h"
+#include "common/node/path.h"
 #include "fs/client/relay_socket.h"
 #include "fs/ctl/core/ctl.h"
 

@@ -10,9 +10,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/text.h"
-#include "common/word.h"
+#include "common/base/clock.h"
+#include "common/base/text.h"
+#include "common/node/word.h"
 
 #define NS_PER_S    1000000000
 #define COLUMN_MAX  48u

@@ -9,7 +9,7 @@
 
 #include <jansson.h>
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
 /* ---- text ---- */
 

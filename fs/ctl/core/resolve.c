@@ -8,8 +8,8 @@
 
 #include <string.h>
 
-#include "common/limits.h"
-#include "common/path.h"
+#include "common/base/limits.h"
+#include "common/node/path.h"
 
 struct walk {
     struct ctl *ctl;

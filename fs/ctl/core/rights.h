@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "common/posix_acl.h"
+#include "common/node/posix_acl.h"
 #include "fs/ctl/core/subtree.h"
 
 struct rights {

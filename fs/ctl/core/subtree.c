@@ -13,9 +13,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/limits.h"
-#include "common/path.h"
-#include "common/posix_acl.h"
+#include "common/base/limits.h"
+#include "common/node/path.h"
+#include "common/node/posix_acl.h"
 #include "fs/ctl/core/node.h"
 
 /* The address of the node at subtree->path. Call subtree_join first to set that path. */

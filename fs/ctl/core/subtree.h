@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 #include "fs/ctl/core/ctl.h"
 
 #define SUBTREE_NONE      SIZE_MAX      /* no index */

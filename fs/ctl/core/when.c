@@ -12,9 +12,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
-#include "common/parse.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
 
 #define NS_PER_S  1000000000
 #define NS_PER_MS 1000000

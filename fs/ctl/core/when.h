@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 /* A point in the history, given as a zxid or as a time. At most one of the two is greater than 0; if neither
  * is, the point is the newest state. */

@@ -11,9 +11,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/disk.h"
-#include "common/word.h"
+#include "common/base/check.h"
+#include "common/base/disk.h"
+#include "common/node/word.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/subtree.h"
 

@@ -4,9 +4,9 @@
  */
 #include <stdlib.h>
 
-#include "common/clock.h"
-#include "common/parse.h"
-#include "common/text.h"
+#include "common/base/clock.h"
+#include "common/base/text.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/rollout_table.h"
 #include "fs/ctl/history/journal.h"

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/log_lines.h"
+#include "common/node/log_lines.h"
 #include "fs/ctl/core/ctl.h"
 
 /* The caller sets the first two fields and zeroes the rest. */

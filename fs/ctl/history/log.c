@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/word.h"
+#include "common/node/word.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/history/journal.h"
 

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/acl.h"
+#include "common/node/acl.h"
 #include "fs/ctl/core/ctl.h"
 
 static enum err show(struct ctl *ctl)

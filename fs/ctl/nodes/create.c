@@ -4,9 +4,9 @@
  */
 #include <string.h>
 
-#include "common/limits.h"
-#include "common/parse.h"
-#include "common/path.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
+#include "common/node/path.h"
 #include "fs/ctl/core/node.h"
 
 /* Creates the missing ancestors of ctl->path. */

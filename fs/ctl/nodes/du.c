@@ -4,8 +4,8 @@
  *
  * Directories are listed one after another, so the sums are not those of one moment, unless --at names one.
  */
-#include "common/limits.h"
-#include "common/text.h"
+#include "common/base/limits.h"
+#include "common/base/text.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 

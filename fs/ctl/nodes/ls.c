@@ -4,7 +4,7 @@
  */
 #include <stdlib.h>
 
-#include "common/word.h"
+#include "common/node/word.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/resolve.h"

@@ -2,7 +2,7 @@
  *
  * quorumctl quota: shows or sets the limits of a directory's subtree.
  */
-#include "common/parse.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/node.h"
 
 #define NONE 1 /* id of --none, which has no short option */

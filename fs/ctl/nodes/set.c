@@ -3,7 +3,7 @@
  * quorumctl set: replaces the data of a node atomically. Large data is first uploaded in parts, which readers cannot
  * see. The upload then replaces the old data in one step.
  */
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fs/ctl/core/ctl.h"
 
 /* The caller has already put the node's address and the version condition of -v into `request`. */

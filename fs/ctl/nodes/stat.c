@@ -2,7 +2,7 @@
  *
  * quorumctl stat: shows everything about a node except its data.
  */
-#include "common/word.h"
+#include "common/node/word.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 

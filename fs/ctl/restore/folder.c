@@ -20,9 +20,9 @@
 
 #include <xxhash.h>
 
-#include "common/clock.h"
-#include "common/kind.h"
-#include "common/limits.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/node/kind.h"
 #include "fs/ctl/core/rights.h"
 
 #define FIRST_INO (UINT64_C(1) << 63)

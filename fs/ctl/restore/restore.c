@@ -10,8 +10,8 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/subtree.h"

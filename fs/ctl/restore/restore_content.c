@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/word.h"
+#include "common/node/word.h"
 #include "fs/ctl/restore/restore_plan.h"
 
 #define SET_ID_BITS (uint32_t)(S_ISUID | S_ISGID)

@@ -15,9 +15,9 @@
 
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
-#include "common/omap.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/omap.h"
 #include "fs/ctl/core/node.h"
 
 #define BATCH_PARTS 400u /* operations in one transaction; a full one takes about 10 ms */

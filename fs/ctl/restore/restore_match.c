@@ -13,7 +13,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 
 struct matching {
     const struct subtree *past;

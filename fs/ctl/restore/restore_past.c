@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/history/journal.h"

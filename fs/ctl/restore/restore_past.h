@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 #include "fs/ctl/restore/restore_plan.h"
 
 /* Runs the command with the arguments PATH [TO]. Reads the options --at, -n (dry run), -r (replace) and -f

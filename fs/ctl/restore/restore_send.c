@@ -13,7 +13,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "fs/ctl/restore/restore_plan.h"
 
 /* The parts in one request. A replica may add a default ACL to each part, and the result must fit into a log entry. */

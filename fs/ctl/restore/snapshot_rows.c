@@ -13,9 +13,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/omap.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/omap.h"
 #include "fs/ctl/core/ctl.h"
 #include "server/host/backup.h"
 

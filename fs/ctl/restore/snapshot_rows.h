@@ -13,8 +13,8 @@
 #undef LOCK_READ
 #undef LOCK_WRITE
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "server/tree/tree.h"
 
 struct saved;

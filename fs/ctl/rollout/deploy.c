@@ -22,7 +22,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "fs/ctl/restore/restore_past.h"
 
 /* The condition of invariant 1, for a transaction. */

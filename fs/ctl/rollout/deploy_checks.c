@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "common/path.h"
+#include "common/node/path.h"
 #include "fs/ctl/rollout/deploy.h"
 
 /* ---- the history ---- */

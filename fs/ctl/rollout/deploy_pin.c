@@ -5,7 +5,7 @@
 #include <pwd.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/rollout/deploy.h"
 
 enum err deploy_report(const struct deploy *deploy, enum err err)

@@ -4,7 +4,7 @@
  */
 #include <stdarg.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/rollout/deploy.h"
 
 #define NAMED_MAX 20u /* exceptions in the whole text; the JSON has all */

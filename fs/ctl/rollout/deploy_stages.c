@@ -8,7 +8,7 @@
  *   2. A poll counts only if the session that has the turn has read the table. No other session sees the watches above the
  *      path.
  */
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/rollout/deploy.h"
 
 /* The wait for hosts that are at work on an earlier change ends if none has finished for this time. */

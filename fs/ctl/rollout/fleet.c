@@ -17,7 +17,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/path.h"
+#include "common/node/path.h"
 
 /* What is known about a host beyond its last report. */
 struct memory {

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 #include "fs/ctl/core/rollout_table.h"
 #include "fs/ctl/rollout/share.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/path.h"
+#include "common/node/path.h"
 #include "fs/ctl/rollout/fleet.h"
 
 /* The hosts of one row, which follow each other in fleet->hosts. */

@@ -4,9 +4,9 @@
  */
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/parse.h"
-#include "common/version.h"
+#include "common/base/clock.h"
+#include "common/base/version.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/rollout/rollout.h"

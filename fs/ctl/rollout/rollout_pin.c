@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/rollout/rollout.h"
 

@@ -4,8 +4,8 @@
  */
 #include <string.h>
 
-#include "common/clock.h"
-#include "common/text.h"
+#include "common/base/clock.h"
+#include "common/base/text.h"
 #include "fs/ctl/rollout/rollout.h"
 
 #define HOSTS_SHOWN 10u /* without --long */

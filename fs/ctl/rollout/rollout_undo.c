@@ -14,8 +14,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/path.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/node/path.h"
 #include "fs/ctl/restore/restore_past.h"
 #include "fs/ctl/rollout/rollout.h"
 

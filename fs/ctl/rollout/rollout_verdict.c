@@ -3,7 +3,7 @@
  * Judges a table of rollouts: whether the hosts run a change (docs/using/rollout.md, "Waiting"), and how far an undo
  * may go back. No function here does I/O.
  */
-#include "common/path.h"
+#include "common/node/path.h"
 #include "fs/ctl/rollout/rollout.h"
 
 static bool is_within(ProtobufCBinaryData path, ProtobufCBinaryData top)

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/resolve.h"
 

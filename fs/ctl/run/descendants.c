@@ -12,8 +12,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/ctl.h"
 
 /* Sends a signal to every child of this process. Signal 0 only counts the children. Returns their number, or -1 if the

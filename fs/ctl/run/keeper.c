@@ -13,8 +13,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
 
 #define NAME               "quorum-keeper"
 #define CHECKS_PER_TIMEOUT 40u /* checks of the lease in one session timeout */

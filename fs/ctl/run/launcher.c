@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/ctl/run/descendants.h"
 
 #define WAIT_MS_MAX 3600000u /* longest wait for a signal */

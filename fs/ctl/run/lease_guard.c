@@ -4,7 +4,7 @@
  */
 #include "fs/ctl/run/lease_guard.h"
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 /* Returns count/16 of the session timeout. lease_guard.h lists the deadlines in this unit. */
 static uint64_t sixteenths(const struct lease_guard *guard, uint64_t count)

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/run/register.h"
 

@@ -18,7 +18,7 @@
 
 #include <xxhash.h>
 
-#include "common/path.h"
+#include "common/node/path.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/rights.h"
 

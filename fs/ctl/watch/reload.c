@@ -30,9 +30,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/path.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
+#include "common/node/path.h"
 #include "fs/client/jitter.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/watch/reload_report.h"

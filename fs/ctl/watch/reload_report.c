@@ -11,7 +11,7 @@
 
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/client/jitter.h"
 
 #define REFRESH_MS     (24u * 3600u * 1000u)

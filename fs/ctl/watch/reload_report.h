@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fs/ctl/core/ctl.h"
 
 /* The result of a round; the fields are those of wire.proto's ReportOp. */

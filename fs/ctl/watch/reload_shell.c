@@ -16,7 +16,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/parse.h"
+#include "common/host/parse.h"
 
 #define STATUS_SIGNALS 128   /* as in the shell: 128 plus the number of the signal */
 #define STOP_MS        5000u /* after a signal to quorumctl, a command has this long to finish */

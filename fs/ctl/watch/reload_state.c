@@ -15,10 +15,10 @@
 
 #include <xxhash.h>
 
-#include "common/check.h"
-#include "common/disk.h"
-#include "common/limits.h"
-#include "common/posix_acl.h"
+#include "common/base/check.h"
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/node/posix_acl.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/subtree.h"
 

@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 #define VARIABLE "QUORUMFS_UNDOER"
 

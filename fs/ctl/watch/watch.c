@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/word.h"
+#include "common/node/word.h"
 #include "fs/client/watch_text.h"
 
 #define DEBOUNCE_MS_DEFAULT 100u

@@ -10,8 +10,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/posix_acl.h"
+#include "common/base/check.h"
+#include "common/node/posix_acl.h"
 #include "fs/mount/base/process.h"
 
 struct caller *caller_new(uint32_t uid, uint32_t gid, size_t group_count)

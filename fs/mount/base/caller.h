@@ -13,8 +13,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/limits.h"
+#include "common/wire/wire.h"
 #include "fs/mount/base/mount.h"
 
 /* The credentials of the calling process. Immutable once shared. */

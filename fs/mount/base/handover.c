@@ -10,7 +10,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "common/disk.h"
+#include "common/base/disk.h"
 
 #define HEAD_BYTES 4096u
 #define NODES_MAX  (16ull << 20)

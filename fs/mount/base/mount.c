@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 int64_t mount_time_ns(const struct mount *mount)
 {

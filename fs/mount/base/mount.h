@@ -10,7 +10,7 @@
 
 #include <uv.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "fs/client/client.h"
 #include "fs/mount/base/mount_options.h"
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/ini.h"
+#include "common/host/ini.h"
 
 #define BLANKS      " \t"
 #define LINE_BREAKS "\r\n"

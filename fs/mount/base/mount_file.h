@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 
 /* All strings are owned, and empty if they are not set. They have no line break. */
 struct mount_file {

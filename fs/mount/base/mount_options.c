@@ -16,9 +16,9 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
-#include "common/limits.h"
-#include "common/parse.h"
-#include "common/path.h"
+#include "common/base/limits.h"
+#include "common/host/parse.h"
+#include "common/node/path.h"
 #include "fs/client/servers.h"
 
 #define TIMEO_S_DEFAULT       10u

@@ -16,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/mount/base/timer.h"
 
 /* The worker thread is checked every CHECK_NS. Its job is abandoned if ASLEEP_CHECKS_MAX checks in a row find the

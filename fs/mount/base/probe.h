@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 
 bool probe_has_pidfds(void);  /* pidfd_open(2): Linux 5.3, but not RHEL 8 */
 bool probe_has_openat2(void); /* Linux 5.6, and RHEL 8 */

@@ -34,8 +34,8 @@
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/table.h"
+#include "common/base/clock.h"
+#include "common/base/table.h"
 #include "fs/mount/base/offload.h"
 #include "fs/mount/base/probe.h"
 

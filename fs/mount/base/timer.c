@@ -4,7 +4,7 @@
  */
 #include "fs/mount/base/timer.h"
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 static void on_fired(uv_timer_t *handle)
 {

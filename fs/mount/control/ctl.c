@@ -29,8 +29,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/text.h"
+#include "common/base/check.h"
+#include "common/base/text.h"
 #include "fs/mount/base/handover.h"
 #include "fs/mount/control/ctl_line.h"
 #include "fs/mount/locks/lifetime.h"

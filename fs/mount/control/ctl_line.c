@@ -6,11 +6,11 @@
 
 #include <string.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/parse.h"
-#include "common/path.h"
-#include "common/text.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/text.h"
+#include "common/host/parse.h"
+#include "common/node/path.h"
 #include "fs/client/request.h"
 
 #define FILE_MODE 0644u

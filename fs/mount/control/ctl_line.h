@@ -16,9 +16,9 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/wire/wire.h"
 #include "fs/mount/base/process.h"
 
 struct owned;

@@ -16,8 +16,8 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/parse.h"
+#include "common/base/check.h"
+#include "common/host/parse.h"
 #include "fs/client/watch.h"
 #include "fs/client/watch_text.h"
 

@@ -5,8 +5,8 @@
  */
 #include "fs/mount/control/own.h"
 
-#include "common/clock.h"
-#include "common/prometheus.h"
+#include "common/base/clock.h"
+#include "common/host/prometheus.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/latency.h"
 #include "fs/mount/locks/lease.h"

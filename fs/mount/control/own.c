@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/parse.h"
+#include "common/host/parse.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/tasks/reply.h"
 

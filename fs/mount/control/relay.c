@@ -23,8 +23,8 @@
 
 #include <utlist.h>
 
+#include "common/host/refusal.h"
 #include "common/net/stream.h"
-#include "common/refusal.h"
 #include "fs/mount/control/relay_filter.h"
 #include "fs/mount/control/relay_sessions.h"
 

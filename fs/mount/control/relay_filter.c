@@ -5,8 +5,8 @@
  */
 #include "fs/mount/control/relay_filter.h"
 
-#include "common/path.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/node/path.h"
 #include "fs/client/link.h"
 
 #define PERMISSION_BITS 0777u

@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/wire/wire.h"
 
 /* The limits of one relay. */
 struct relay_scope {

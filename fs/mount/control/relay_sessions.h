@@ -7,8 +7,8 @@
 
 #include <stdint.h>
 
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/limits.h"
+#include "common/wire/wire.h"
 
 #define RELAYS_USER_MAX (RELAYS_MAX / 4) /* so that one user cannot shut out the others */
 

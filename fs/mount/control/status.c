@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/watched.h"

@@ -12,8 +12,8 @@
 
 #include <utlist.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
 #include "fs/mount/base/process.h"
 
 #define CONDITIONS_MAX 4096u

@@ -13,7 +13,7 @@
 
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct refused {
     enum err err; /* reason for the refusal, or ERR_OK if nothing is missing */

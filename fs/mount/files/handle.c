@@ -9,8 +9,8 @@
 
 #include <utlist.h>
 
-#include "common/logging.h"
-#include "common/text.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/reader.h"

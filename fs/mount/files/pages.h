@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct pages {
     uint8_t *bytes; /* all pages from offset 0; only known pages are valid */

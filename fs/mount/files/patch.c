@@ -12,8 +12,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
 
 static uint64_t range_end(const struct patch_range *range)
 {

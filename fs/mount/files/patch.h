@@ -14,9 +14,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/wire/wire.h"
 
 struct patch_range {
     uint64_t offset;

@@ -17,9 +17,9 @@
 
 #include <utlist.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/stale.h"

@@ -10,9 +10,9 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/handle.h"

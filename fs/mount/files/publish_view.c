@@ -12,7 +12,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/mount/files/handle.h"
 
 /* A program that replaces the content of a file is assumed to finish within this time. */

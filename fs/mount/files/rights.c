@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/check.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/version.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish_internal.h"
 

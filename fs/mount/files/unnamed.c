@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/limits.h"
-#include "common/logging.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish_internal.h"
 

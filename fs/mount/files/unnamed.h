@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "fs/mount/nodes/inode.h"
 
 struct publish;

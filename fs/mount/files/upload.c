@@ -24,10 +24,10 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "common/logging.h"
-#include "common/version.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
 #include "fs/mount/files/publish_internal.h"
 
 /* Parts of half a MiB can fill the largest window. One more flight is for invariant 3. */

@@ -8,7 +8,7 @@
 #include <sched.h>
 #include <sys/mount.h>
 
-#include "common/mounted.h"
+#include "common/host/mounted.h"
 #include "fs/mount/kernel/mountpoint.h"
 
 #define HIDDEN_MAX 4096u /* bind mounts */

@@ -26,8 +26,8 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
 #include "fs/mount/base/probe.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/kernel/intercept.h"

@@ -7,8 +7,8 @@
 
 #include <sys/types.h>
 
-#include "common/buffer.h"
-#include "common/limits.h"
+#include "common/base/buffer.h"
+#include "common/base/limits.h"
 #include "fs/mount/base/mount.h"
 
 #define DEVICE_NOTIFY_RESEND 7 /* FUSE_NOTIFY_RESEND, which <linux/fuse.h> of Debian 12 lacks */

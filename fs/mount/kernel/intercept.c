@@ -10,7 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 
 static struct {
     atomic_int fd; /* -1: none */

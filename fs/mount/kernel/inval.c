@@ -25,11 +25,11 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/clock.h"
-#include "common/limits.h"
-#include "common/logging.h"
-#include "common/table.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
+#include "common/base/logging.h"
+#include "common/base/table.h"
 #include "fs/mount/base/timer.h"
 
 /* Maximum number of queued names. */

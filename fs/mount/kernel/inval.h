@@ -14,7 +14,7 @@
 
 #include <uv.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 
 struct fuse_session;
 struct inval;

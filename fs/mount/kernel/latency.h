@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/histogram.h"
-#include "common/table.h"
+#include "common/base/table.h"
+#include "common/host/histogram.h"
 
 #define LATENCY_KINDS 64u /* greater than the highest FUSE opcode */
 

@@ -25,8 +25,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/logging.h"
-#include "common/mounted.h"
+#include "common/base/logging.h"
+#include "common/host/mounted.h"
 
 #define LOCK_TRIES    300u
 #define LOCK_PAUSE_NS 10000000

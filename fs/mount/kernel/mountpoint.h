@@ -6,8 +6,8 @@
 
 #include <stdbool.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
 #include "fs/mount/base/mount_options.h"
 
 /* True if the path is on an autofs, as with x-systemd.automount, and nothing is mounted on top of that yet. */

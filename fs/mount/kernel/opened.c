@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <sys/xattr.h>
 
-#include "common/table.h"
+#include "common/base/table.h"
 #include "fs/mount/kernel/statx.h"
 
 #define UNIQUE_RESENT (1ull << 63)

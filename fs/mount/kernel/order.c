@@ -11,8 +11,8 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
 #include "fs/mount/kernel/device.h"
 
 /* An invalidation counts as stuck after `timeo` plus this slack. Until then it might simply be waiting for a page that

@@ -13,8 +13,8 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"

@@ -15,9 +15,9 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/word.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/node/word.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/watched.h"

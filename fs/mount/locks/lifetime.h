@@ -12,7 +12,7 @@
 
 #include <sys/types.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/inode.h"

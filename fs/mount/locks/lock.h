@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "fs/mount/locks/release.h"
 #include "fs/mount/tasks/task.h"
 

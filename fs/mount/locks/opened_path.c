@@ -6,7 +6,7 @@
 
 #include <sys/param.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 
 /* A file gets a barrier once it has been open for this long. Most files are closed sooner, and cost no request. This is
  * also the shortest time between two barriers. */

@@ -12,7 +12,7 @@
 
 #include <utlist.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"

@@ -26,7 +26,7 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/mapped.h"

@@ -12,8 +12,8 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/table.h"
+#include "common/base/check.h"
+#include "common/base/table.h"
 #include "fs/mount/base/probe.h"
 #include "fs/mount/locks/release.h"
 

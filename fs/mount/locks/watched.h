@@ -6,7 +6,7 @@
 
 #include <sys/types.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/base/process.h"
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <utlist.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/mount/mirror/copy_change.h"
 
 #define EVENT_BYTES (3u * KIB) /* of an unpacked event, without its data */

@@ -17,7 +17,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
-#include "common/path.h"
+#include "common/node/path.h"
 
 #define ALL_PERMS 07u
 

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The copy of a subtree that a mirror keeps in memory: all names, attributes, data and extended attributes. This module
- * does no I/O. It keeps the digests of the directories current (common/digest.h), and lists what is still missing and
+ * does no I/O. It keeps the digests of the directories current (common/wire/digest.h), and lists what is still missing and
  * what has changed.
  *
  * If memory runs out, a function sets copy->has_failed. The copy must then be freed.
  */
 #pragma once
 
-#include "common/digest.h"
+#include "common/wire/digest.h"
 #include "fs/mount/nodes/content.h"
 
 struct copy_name {

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/frame.h"
+#include "common/wire/frame.h"
 
 #define RECORD_NAMES_MAX 512u        /* with the longest names, half a MiB */
 #define PIECE_BYTES      (64u * KIB) /* the unit in which changed data is written; part of the format */

@@ -2,7 +2,7 @@
  *
  * Converts between a copy and the bytes of its file. This module does no I/O.
  *
- * The file is a sequence of frames (common/frame.h), each with one MirrorRecord of wire.proto:
+ * The file is a sequence of frames (common/wire/frame.h), each with one MirrorRecord of wire.proto:
  *
  *     head  part part ... commit  part ... commit  ...
  *

@@ -19,9 +19,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/disk.h"
-#include "common/path.h"
+#include "common/base/check.h"
+#include "common/base/disk.h"
+#include "common/node/path.h"
 
 #define FILE_NAME "tree"
 #define NEW_NAME  "tree.new"

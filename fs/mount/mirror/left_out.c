@@ -6,8 +6,8 @@
 
 #include <inttypes.h>
 
-#include "common/logging.h"
-#include "common/text.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
 
 #define NAMED_MAX 10u    /* nodes in one warning, for each reason */
 #define DEPTH_MAX 16u    /* names in a path */

@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
 
 #define SAVE_MS  1000u /* between two saves */
 #define RETRY_MS 5000u /* after a failed save, which makes the next one write the whole file */

@@ -16,8 +16,8 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/chunks.h"
+#include "common/base/check.h"
+#include "common/wire/chunks.h"
 
 /* The memory of one or more contents. A version that only appends shares the block of the version before it. */
 struct block {

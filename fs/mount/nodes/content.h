@@ -17,7 +17,7 @@ struct content {
     size_t len;
     uint8_t *data;
     struct block *block; /* the memory of `data` */
-    uint64_t missing;    /* the chunks that are not loaded (common/chunks.h) */
+    uint64_t missing;    /* the chunks that are not loaded (common/wire/chunks.h) */
     size_t missing_from; /* the bytes before this offset are loaded, even in a chunk of `missing` */
 };
 

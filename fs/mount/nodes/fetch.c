@@ -14,8 +14,8 @@
 
 #include <utlist.h>
 
-#include "common/chunks.h"
-#include "common/logging.h"
+#include "common/base/logging.h"
+#include "common/wire/chunks.h"
 #include "fs/mount/nodes/removed.h"
 
 /* The number of requests in flight starts at one, and grows with each answer that takes less than this time. On a slow

@@ -9,7 +9,7 @@
 
 /* The content that a waiter needs. A zeroed struct stands for a complete inode->content. */
 struct fetch_goal {
-    uint64_t chunks; /* if not 0, only these chunks (common/chunks.h) */
+    uint64_t chunks; /* if not 0, only these chunks (common/wire/chunks.h) */
     /* If not NULL, the chunks are those of this replaced content. ERR_STALE means that the replica has dropped it. */
     struct content *version;
     /* The kinode that a reader is opening, or NULL. The reader needs the whole file, but not all later changes, or it

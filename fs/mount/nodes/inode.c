@@ -12,9 +12,9 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/digest.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "common/wire/digest.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/listing.h"

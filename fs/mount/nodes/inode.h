@@ -10,10 +10,10 @@
 
 #include <sys/stat.h>
 
-#include "common/buffer.h"
-#include "common/limits.h"
-#include "common/table.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/base/limits.h"
+#include "common/base/table.h"
+#include "common/wire/wire.h"
 #include "fs/mount/nodes/kinode.h"
 
 enum face {

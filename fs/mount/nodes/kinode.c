@@ -14,7 +14,7 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/inode.h"
 

@@ -10,8 +10,8 @@
 
 #include <utlist.h>
 
-#include "common/clock.h"
-#include "common/limits.h"
+#include "common/base/clock.h"
+#include "common/base/limits.h"
 
 /* The longest time that a thread is assumed to wait for a CPU after its READDIR was answered. */
 #define CONSUMED_MS 10000u

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "fs/mount/nodes/inode.h"
 
 /* The size of one page, as requested from the replica. */

@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/check.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
 
 /* Stands for the ino of a name that has changed and must be looked up again. It is needed in a directory with
  * names.has_all, where removing the name from the cache would mean that the name does not exist. */

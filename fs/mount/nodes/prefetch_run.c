@@ -13,7 +13,7 @@
 
 #include <utlist.h>
 
-#include "common/digest.h"
+#include "common/wire/digest.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/listing.h"

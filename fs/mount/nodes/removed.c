@@ -10,7 +10,7 @@
 
 #include <utlist.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/fetch.h"

@@ -18,7 +18,7 @@
 
 #include <string.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/fetch.h"
 

@@ -8,8 +8,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/acl.h"
-#include "common/word.h"
+#include "common/node/acl.h"
+#include "common/node/word.h"
 
 /* The data from which the values of virtual attributes are computed. */
 struct source {

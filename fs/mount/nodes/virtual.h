@@ -7,9 +7,9 @@
 
 #include <stdbool.h>
 
-#include "common/buffer.h"
-#include "common/err.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+#include "common/wire/wire.h"
 
 #define VIRTUAL             "user.znode" /* all attributes, one `name value` per line */
 #define VIRTUAL_IF_VERSION  "user.znode.if-version"

@@ -17,7 +17,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"

@@ -7,7 +7,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/nodes/listing.h"

@@ -5,8 +5,8 @@
  */
 #include "fs/mount/ops/ops.h"
 
-#include "common/clock.h"
-#include "common/version.h"
+#include "common/base/clock.h"
+#include "common/base/version.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/rights.h"

@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/kernel/order.h"

@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "common/kind.h"
-#include "common/version.h"
+#include "common/base/version.h"
+#include "common/node/kind.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/lifetime.h"

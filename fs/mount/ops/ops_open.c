@@ -19,7 +19,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/recognized.h"

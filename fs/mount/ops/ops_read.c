@@ -16,7 +16,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "common/chunks.h"
+#include "common/wire/chunks.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 

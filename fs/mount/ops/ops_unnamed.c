@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/xattr.h>
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/kernel/device.h"

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/files/writer.h"

@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
-#include "common/acl.h"
-#include "common/parse.h"
-#include "common/word.h"
+#include "common/host/parse.h"
+#include "common/node/acl.h"
+#include "common/node/word.h"
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/rights.h"

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "common/clock.h"
-#include "common/parse.h"
+#include "common/base/clock.h"
+#include "common/host/parse.h"
 #include "fs/mount/past/view_task.h"
 
 #define TIME_FORMAT     "%Y-%m-%dT%H:%M:%SZ"

@@ -14,8 +14,8 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
 
 _Static_assert(sizeof(struct view_key) == 32, "the key has no padding");
 _Static_assert(offsetof(struct view_node, text) ==

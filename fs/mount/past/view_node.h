@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "common/table.h"
+#include "common/base/table.h"
 #include "fs/mount/nodes/inode.h"
 
 enum view_kind {

@@ -16,7 +16,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "common/disk.h"
+#include "common/base/disk.h"
 #include "fs/mount/base/probe.h"
 #include "fs/mount/replay/replayer.h"
 

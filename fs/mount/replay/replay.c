@@ -16,9 +16,9 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
-#include "common/logging.h"
-#include "common/text.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
 #include "fs/mount/kernel/order.h"
 
 #define LOOK_MAX 64u /* how many queued operations are searched for one that can start */

@@ -10,7 +10,7 @@
 
 #include <utlist.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/kernel/inval.h"
 

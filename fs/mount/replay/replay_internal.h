@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "common/table.h"
+#include "common/base/table.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/replay/replay.h"
 

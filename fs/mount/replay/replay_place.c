@@ -16,7 +16,7 @@
 
 #include <utlist.h>
 
-#include "common/parse.h"
+#include "common/host/parse.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/kernel/inval.h"
 

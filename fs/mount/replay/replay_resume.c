@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/logging.h"
-#include "common/path.h"
+#include "common/base/logging.h"
+#include "common/node/path.h"
 #include "fs/client/watch.h"
 #include "fs/mount/mirror/copy.h"
 

@@ -14,8 +14,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "common/check.h"
-#include "common/logging.h"
+#include "common/base/check.h"
+#include "common/base/logging.h"
 #include "fs/mount/mirror/copy.h"
 
 #define STUCK_MS      5000u /* a worker is abandoned if one operation takes this long */

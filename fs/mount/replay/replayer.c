@@ -22,7 +22,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "common/disk.h"
+#include "common/base/disk.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/replay/beneath.h"

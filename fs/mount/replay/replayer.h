@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 enum replay_kind {
     REPLAY_GREETING, /* a lookup in the mount's own folder that reveals the worker's pid */

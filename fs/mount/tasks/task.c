@@ -12,7 +12,7 @@
 
 #include <utlist.h>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/mirror/answers.h"

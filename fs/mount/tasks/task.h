@@ -15,7 +15,7 @@
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"

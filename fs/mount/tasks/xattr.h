@@ -7,8 +7,8 @@
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
 
-#include "common/buffer.h"
-#include "common/wire.h"
+#include "common/base/buffer.h"
+#include "common/wire/wire.h"
 
 #define XATTR_USER       "user."
 #define XATTR_TRUSTED    "trusted."

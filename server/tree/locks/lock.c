@@ -15,7 +15,7 @@
  */
 #include "server/tree/locks/lock.h"
 
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/tree/ops/operation.h"
 
 /* ---- lists of locks in a buffer ---- */

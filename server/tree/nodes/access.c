@@ -7,7 +7,7 @@
  */
 #include <linux/capability.h>
 
-#include "common/posix_acl.h"
+#include "common/node/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/tree_internal.h"
 

@@ -9,7 +9,7 @@
  * Invariant: a node has an 'A' row exactly while has_acl is set. An open ACL, which allows everything to everybody, is
  * stored only for a native node (see acl_store).
  */
-#include "common/posix_acl.h"
+#include "common/node/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/tree_internal.h"
 

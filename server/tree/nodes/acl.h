@@ -17,7 +17,7 @@
  */
 #pragma once
 
-#include "common/acl.h"
+#include "common/node/acl.h"
 #include "server/tree/tree_types.h"
 
 struct tree;

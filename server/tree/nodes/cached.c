@@ -8,7 +8,7 @@
  */
 #include "server/tree/nodes/cached.h"
 
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/tree_internal.h"
 
 #define NONE UINT64_MAX

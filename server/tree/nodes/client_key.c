@@ -6,7 +6,7 @@
  *   1. Each key has a 'V' row that maps its name to its 'U' row. There are no other 'V' rows.
  *   2. Only the secrets of a key change. A new key with the same name has a different id.
  */
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/ops/operation.h"
 
 #define KEY_FORMAT 1u

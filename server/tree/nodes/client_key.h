@@ -12,9 +12,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/err.h"
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/err.h"
+#include "common/base/limits.h"
+#include "common/wire/wire.h"
 
 struct tree;
 struct tree_address;

@@ -23,7 +23,7 @@
  *   6. At startup the tree drops all data that was kept for the hook, because the new hook does not know about it.
  */
 #include "server/tree/nodes/data.h"
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/tree/tree_internal.h"
 
 size_t data_chunk_bytes(uint64_t data_bytes, uint64_t at)

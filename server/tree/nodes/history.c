@@ -8,7 +8,7 @@
  *   2. No rename moves a node to another history, and all names of a file belong to the same one.
  *   3. A history does not show a subdirectory that has its own setting, not even in earlier states.
  */
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/tree_internal.h"
 
 #define SETTING_FORMAT    1u

@@ -15,8 +15,8 @@
  *   3. A past state hides every node whose old rows might not have been saved. These are ephemeral nodes, directories
  *      with their own history setting, and nodes that past_hide has marked with an 'H' 'P' row.
  */
-#include "common/path.h"
-#include "common/plant.h"
+#include "common/base/plant.h"
+#include "common/node/path.h"
 #include "server/tree/nodes/data.h"
 #include "server/tree/nodes/history_journal_row.h"
 #include "server/tree/rows/absent.h"

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "common/omap.h"
+#include "common/base/omap.h"
 #include "server/tree/nodes/history.h"
 #include "server/tree/nodes/place.h"
 

@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/tree_internal.h"
 
 #define COOKIE_DIGITS 16u

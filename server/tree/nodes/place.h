@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "common/wire.h"
+#include "common/wire/wire.h"
 #include "server/tree/nodes/node.h"
 
 struct apply;
@@ -45,7 +45,7 @@ void place_init(struct place *place);
 bool place_load(struct tree *tree, uint64_t ino, struct place *out);
 /* Inserts a slash and a name at the start of a path. Returns false if out of memory. */
 bool path_prepend(struct buffer *path, struct node_name name);
-/* Like path_next in common/path.h, for a struct node_name. */
+/* Like path_next in common/node/path.h, for a struct node_name. */
 bool path_next_name(struct node_name path, size_t *offset, struct node_name *out);
 /* Resolves an address. If only the last name is missing, this succeeds with has_node false and has_parent true. */
 enum err place_resolve(struct tree *tree, const struct tree_address *at,

@@ -2,7 +2,7 @@
  *
  * The reads of tree.h: attributes, data, listings and paths. They change no row.
  */
-#include "common/posix_acl.h"
+#include "common/node/posix_acl.h"
 #include "server/tree/nodes/data.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/tree_internal.h"

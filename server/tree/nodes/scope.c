@@ -8,7 +8,7 @@
  * Invariant: tree->scope, which caches the directory of the most recently used key, is never stale. The cache is
  * cleared for each log entry. Within an entry, a command cannot move the directory of its own key.
  */
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/ops/operation.h"
 
 /* ---- the directory of a key ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Extended attributes, including those that the tree interprets: POSIX ACLs (common/posix_acl.h) and file capabilities.
+ * Extended attributes, including those that the tree interprets: POSIX ACLs (common/node/posix_acl.h) and file capabilities.
  * The rules are those of setxattr(2), xattr(7) and acl(5).
  *
  * All attributes of a node lie in one row: the format, then for each attribute be16 name length, be32 value length,
@@ -9,7 +9,7 @@
  * Invariant: a node has the row exactly while has_xattrs is set.
  */
 #include "server/tree/nodes/xattr.h"
-#include "common/posix_acl.h"
+#include "common/node/posix_acl.h"
 #include "server/tree/tree_internal.h"
 
 #define XATTRS_FORMAT 1u

@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/path.h"
-#include "common/posix_acl.h"
+#include "common/node/path.h"
+#include "common/node/posix_acl.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/ops/file.h"
 #include "server/tree/ops/operation.h"

@@ -7,7 +7,7 @@
  * as a whole.
  */
 #include "server/tree/ops/file.h"
-#include "common/chunks.h"
+#include "common/wire/chunks.h"
 #include "server/tree/locks/lock.h"
 #include "server/tree/nodes/xattr.h"
 #include "server/tree/ops/operation.h"

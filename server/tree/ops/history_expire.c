@@ -13,7 +13,7 @@
  * states before that entry. So since_zxid is raised to the entry's zxid before any of its rows is removed.
  */
 #include "server/tree/ops/history_expire.h"
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/tree/nodes/data.h"
 #include "server/tree/nodes/history_journal_row.h"
 #include "server/tree/ops/operation.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Feature levels (docs/internals/consensus.md, "Feature levels"): finds the level that a packed command needs, and
- * raises the level of the tree. The levels themselves are in common/wire_level.c.
+ * raises the level of the tree. The levels themselves are in common/wire/wire_level.c.
  *
  * The check reads the packed bytes, because an unpacked command does not show which fields were present. This matters
  * if a command encodes a new field with the field's default value. An older replica would refuse the command because of
@@ -10,7 +10,7 @@
  *
  * A packed message is a sequence of fields, each a tag (varint of `field << 3 | wire type`) and a value.
  */
-#include "common/wire_level.h"
+#include "common/wire/wire_level.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/rollout/pin.h"
 #include "server/tree/update/ephemeral.h"

@@ -2,7 +2,7 @@
  *
  * The operation that removes a name.
  */
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/ops/subtree.h"
 #include "server/tree/update/dir.h"

@@ -12,7 +12,7 @@
  *   5. A session is "ending" if it was closed but had too many ephemeral nodes or locks to remove in one log entry. No
  *      client can use it any more. Further SessionCloseOps remove the remaining nodes and locks.
  */
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/tree/locks/lock.h"
 #include "server/tree/nodes/session_row.h"
 #include "server/tree/ops/exactly_once.h"

@@ -18,7 +18,7 @@
 
 #include <xxhash.h>
 
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/rollout/watched.h"
 #include "server/tree/update/event.h"

@@ -8,7 +8,7 @@
  */
 #include "server/tree/rollout/rollout.h"
 
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/rollout/watched.h"
 
 #define obstack_chunk_alloc malloc

@@ -13,7 +13,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "common/digest.h"
+#include "common/wire/digest.h"
 #include "server/tree/rows/absent.h"
 #include "server/tree/tree_internal.h"
 

@@ -4,7 +4,7 @@
  * the rows and their invariants.
  */
 #include "server/tree/update/data_patch.h"
-#include "common/plant.h"
+#include "common/base/plant.h"
 #include "server/tree/nodes/data.h"
 #include "server/tree/tree_internal.h"
 #include "server/tree/update/quota.h"

@@ -7,7 +7,7 @@
  *   2. `creates` never decreases and grows with every added name. It is the number that the next sequential child gets.
  */
 #include "server/tree/update/dir.h"
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/tree_internal.h"
 #include "server/tree/update/attr.h"
 #include "server/tree/update/drop.h"

@@ -4,7 +4,7 @@
  * expire with the entry. An index by path lets a reader find the changes of one file among millions.
  */
 #include "server/tree/update/history_journal.h"
-#include "common/path.h"
+#include "common/node/path.h"
 #include "server/tree/nodes/history_journal_row.h"
 #include "server/tree/tree_internal.h"
 #include "server/tree/update/event.h"

@@ -36,7 +36,7 @@ enum err stage_find(const struct apply *apply, uint64_t id, uint32_t part_count,
 struct stage_part {
     uint64_t from; /* [from, to) covers all ranges of the part */
     uint64_t to;
-    uint64_t chunks; /* the chunks that these ranges touch (common/chunks.h) */
+    uint64_t chunks; /* the chunks that these ranges touch (common/wire/chunks.h) */
     uint64_t append_at;
     uint64_t append_to;
 };

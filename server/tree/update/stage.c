@@ -15,8 +15,8 @@
  *      refused and the client resends it after a break. So from FEATURE_PIECES on, the summary of a stage of chunks
  *      ends with the be64 sequence number of its newest command.
  */
-#include "common/chunks.h"
-#include "common/plant.h"
+#include "common/base/plant.h"
+#include "common/wire/chunks.h"
 #include "server/tree/nodes/data.h"
 #include "server/tree/ops/operation.h"
 

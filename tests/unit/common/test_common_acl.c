@@ -2,7 +2,7 @@
  *
  * Tests of common/acl: ACLs as bytes and as text.
  */
-#include "common/acl.h"
+#include "common/node/acl.h"
 #include "tests/lib/asserts.h"
 
 #define DIGEST "digest:jan:lK75jTNcA+U9vtVEw5vB51mj/w4=:cdrwa"

@@ -2,8 +2,8 @@
  *
  * Tests of common/buffer, and of common/frame, which is the first code that sees untrusted bytes.
  */
-#include "common/buffer.h"
-#include "common/frame.h"
+#include "common/base/buffer.h"
+#include "common/wire/frame.h"
 #include "tests/lib/asserts.h"
 
 #define BODY_BYTES_MAX (FRAME_BYTES_MAX - FRAME_HEADER_BYTES)

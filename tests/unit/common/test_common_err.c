@@ -4,7 +4,7 @@
  */
 #include <errno.h>
 
-#include "common/err.h"
+#include "common/base/err.h"
 #include "tests/lib/asserts.h"
 
 #define ROW(name, number, errno_value, text) {#name, number, errno_value, text},

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of common/logging, common/check, common/refusal and common/clock. The tests read stderr through a pipe.
+ * Tests of common/logging, common/check, common/refusal and common/base/clock. The tests read stderr through a pipe.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -9,9 +9,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/logging.h"
-#include "common/refusal.h"
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/host/refusal.h"
 #include "tests/lib/asserts.h"
 
 static int real_stderr;

@@ -2,8 +2,8 @@
  *
  * Tests of common/parse and common/path: numbers, addresses, names and paths.
  */
-#include "common/path.h"
-#include "common/text.h"
+#include "common/base/text.h"
+#include "common/node/path.h"
 #include "tests/lib/asserts.h"
 
 #define REFUSED 77u /* A parser that refuses a text must leave this value in its result. */

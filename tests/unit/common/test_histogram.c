@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of common/histogram.
+ * Tests of common/host/histogram.
  */
-#include "common/histogram.h"
+#include "common/host/histogram.h"
 #include "tests/lib/test.h"
 
 TEST(a_time_counts_in_the_first_bucket_that_holds_it)

@@ -3,7 +3,7 @@
  * Tests of reading key files, both as they are printed and as people save them. The error message for a damaged file
  * must not show the secret.
  */
-#include "common/key_file.h"
+#include "common/host/key_file.h"
 #include "tests/lib/temp_folder.h"
 
 #define SECRET "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHv8="

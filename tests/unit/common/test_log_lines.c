@@ -2,7 +2,7 @@
  *
  * Tests of common/log_lines: which changes become one line. tests/mount/history_programs.bats has real programs.
  */
-#include "common/log_lines.h"
+#include "common/node/log_lines.h"
 #include "tests/lib/test.h"
 
 #define CHANGES_MAX 16u

@@ -4,7 +4,7 @@
  *
  * link: -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
  */
-#include "common/omap.h"
+#include "common/base/omap.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/failing_alloc.h"
 

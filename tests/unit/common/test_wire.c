@@ -2,9 +2,9 @@
  *
  * Tests of common/wire: messages are unpacked as they were packed, and untrusted bytes do no harm.
  */
-#include "common/wire.h"
+#include "common/wire/wire.h"
 
-#include "common/frame.h"
+#include "common/wire/frame.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
 

@@ -4,8 +4,8 @@
  */
 #include <stdlib.h>
 
-#include "common/version.h"
-#include "common/wire_level.h"
+#include "common/base/version.h"
+#include "common/wire/wire_level.h"
 #include "tests/lib/tree_steps.h"
 
 /* Above every field number and enum value of wire.proto. */
@@ -20,7 +20,7 @@ static void count(struct census *census, uint32_t level, const char *type, uint3
                   bool exists)
 {
     if (exists != (level <= FEATURE_LEVEL_MAX)) {
-        fail_msg("number %u of %s %s in common/wire_level.c", number, type,
+        fail_msg("number %u of %s %s in common/wire/wire_level.c", number, type,
                  exists ? "needs a row" : "does not exist, but has a row");
     } else if (exists) {
         census->added[level]++;

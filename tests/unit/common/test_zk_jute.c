@@ -2,7 +2,7 @@
  *
  * Tests of Jute: written values are read back, and the reader never passes the end of a truncated or changed packet.
  */
-#include "common/jute.h"
+#include "common/wire/jute.h"
 #include "tests/lib/asserts.h"
 
 #define RANDOM_PACKETS 20000u

@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 #include <sys/stat.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 #include "tests/lib/stream_fixture.h"
 

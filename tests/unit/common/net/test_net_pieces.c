@@ -2,7 +2,7 @@
  *
  * Tests the limit on joined pieces. tests/fuzz/fuzz_pieces.c tests everything that short inputs reach.
  */
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "common/net/pieces.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/test.h"

@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <signal.h>
 
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/limits.h"
+#include "common/wire/wire.h"
 #include "tests/lib/stream_fixture.h"
 
 #define TURNS_MAX 200000

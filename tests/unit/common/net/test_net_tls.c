@@ -3,7 +3,7 @@
  * Tests of TLS with keys and with certificates. Both sides of a connection run in this process. OpenSSL's own client
  * shows that other programs can connect.
  */
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "common/net/tls.h"
 
 #include <fcntl.h>

@@ -2,7 +2,7 @@
  *
  * Tests of fs/ctl/core/when: moments and durations as people write them.
  */
-#include "common/parse.h"
+#include "common/host/parse.h"
 #include "fs/ctl/core/when.h"
 #include "tests/lib/test.h"
 

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "common/frame.h"
+#include "common/wire/frame.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/test.h"
 

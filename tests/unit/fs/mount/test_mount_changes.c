@@ -2,7 +2,7 @@
  *
  * Tests of fs/mount/changes and inode: the invalidations that each event causes, and the requests after a reconnect.
  */
-#include "fs/mount/changes.h"
+#include "fs/mount/changes/changes.h"
 
 #include "fs/mount/files/stat.h"
 #include "fs/mount/nodes/content.h"

@@ -6,7 +6,7 @@
 
 #include <fcntl.h>
 
-#include "fs/mount/changes.h"
+#include "fs/mount/changes/changes.h"
 #include "tests/lib/mount_fixture.h"
 
 FIXTURE(void, mount_setup_file, mount_teardown);

@@ -5,7 +5,7 @@
  */
 #include "fs/mount/locks/lease.h"
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/lib/locks.h"
 
 FIXTURE(void, locks_setup, locks_teardown);

@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fs/mount/changes.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/watched.h"
 #include "tests/lib/mount_fixture.h"

@@ -4,7 +4,7 @@
  */
 #include "fs/mount/nodes/names.h"
 
-#include "fs/mount/changes.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/nodes/stale.h"
 #include "tests/lib/mount_fixture.h"
 

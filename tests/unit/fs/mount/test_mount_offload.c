@@ -6,7 +6,7 @@
 
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/lib/test.h"
 
 struct sum {

@@ -8,8 +8,8 @@
 
 #include <sys/mman.h>
 
-#include "common/clock.h"
-#include "fs/mount/changes.h"
+#include "common/base/clock.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/unfinished.h"

@@ -4,7 +4,7 @@
  */
 #include "fs/mount/files/patch.h"
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "tests/lib/test.h"
 
 #define MAX 4096u

@@ -6,7 +6,7 @@
 #include "fs/mount/nodes/prefetch_internal.h"
 
 #include "fs/mount/base/timer.h"
-#include "fs/mount/changes.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"

@@ -2,7 +2,7 @@
  *
  * Tests of fs/mount/control/relay_filter: the messages of user 1000 in a relay of the directory /team.
  */
-#include "common/frame.h"
+#include "common/wire/frame.h"
 #include "fs/mount/control/relay_filter.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/test.h"

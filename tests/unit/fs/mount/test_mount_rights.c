@@ -8,8 +8,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "common/version.h"
-#include "fs/mount/changes.h"
+#include "common/base/version.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/files/stat.h"
 #include "tests/lib/mount_fixture.h"
 

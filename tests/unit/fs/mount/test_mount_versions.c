@@ -6,8 +6,8 @@
 
 #include <fcntl.h>
 
-#include "common/clock.h"
-#include "fs/mount/changes.h"
+#include "common/base/clock.h"
+#include "fs/mount/changes/changes.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/content.h"

@@ -5,7 +5,7 @@
  */
 #include "fs/mount/nodes/virtual.h"
 
-#include "common/word.h"
+#include "common/node/word.h"
 #include "tests/lib/test.h"
 
 #define NODE(kind_, lifetime_, ...)                                           \

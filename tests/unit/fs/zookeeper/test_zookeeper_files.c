@@ -9,8 +9,8 @@
 #include <snappy-c.h>
 #include <zlib.h>
 
-#include "common/acl.h"
-#include "common/jute.h"
+#include "common/node/acl.h"
+#include "common/wire/jute.h"
 #include "fs/zookeeper/files.h"
 #include "tests/lib/files.h"
 #include "tests/lib/test.h"

@@ -3,7 +3,7 @@
  * Tests of proposals: they are offered in order, offered again after a change of leader, and dropped with their
  * client.
  */
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "server/clients/client.h"
 #include "server/clients/proposal.h"
 #include "server/raft/raft.h"

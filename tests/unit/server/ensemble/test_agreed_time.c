@@ -5,7 +5,7 @@
  */
 #include "server/ensemble/agreed_time.h"
 
-#include "common/logging.h"
+#include "common/base/logging.h"
 #include "tests/lib/asserts.h"
 
 #define S     INT64_C(1000000000)

@@ -7,8 +7,8 @@
  * the messages of the others. Its tree is empty, so its own digest is world.own at every index; any other number is a
  * differing digest.
  */
-#include "common/logging.h"
-#include "common/version.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
 #include "server/base/state.h"
 #include "server/ensemble/agreement.h"
 #include "server/replica.h"

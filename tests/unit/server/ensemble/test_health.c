@@ -3,8 +3,8 @@
  * Tests of the health summary with reports that replicas of this release do not send, and over long times.
  * The replica under test is number 1 of five; its core does not run, and the test says that member 2 leads.
  */
-#include "common/logging.h"
-#include "common/text.h"
+#include "common/base/logging.h"
+#include "common/base/text.h"
 #include "server/ensemble/health.h"
 #include "server/ensemble/reports.h"
 #include "server/ensemble/space.h"

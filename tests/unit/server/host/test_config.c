@@ -4,8 +4,8 @@
  */
 #include "server/host/config.h"
 
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
 #include "tests/lib/temp_folder.h"
 
 #define EXAMPLE_FILE "packaging/quorumd.conf.example"

@@ -3,7 +3,7 @@
  * Tests of reading the memory limits of control groups, from a folder that imitates their files.
  */
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "server/host/memory.h"
 #include "tests/lib/temp_folder.h"
 

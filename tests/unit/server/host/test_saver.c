@@ -7,7 +7,7 @@
 #include <signal.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/store_fixture.h"
 

@@ -9,7 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "server/log/log_internal.h"
 #include "tests/lib/log_fixture.h"
 #include "tests/lib/temp_folder.h"

@@ -4,8 +4,8 @@
  */
 #include "server/native/complete_op.h"
 
-#include "common/limits.h"
-#include "common/version.h"
+#include "common/base/limits.h"
+#include "common/base/version.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
 

@@ -4,12 +4,12 @@
  */
 #include <errno.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "server/native/known_errors.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
 
-/* The numbers in common/err.h of each release. */
+/* The numbers in common/base/err.h of each release. */
 static bool is_in_release(unsigned level, int n)
 {
     return n <= 12 || (n >= 20 && n <= 33) || (n >= 40 && n <= 43) || (n >= 60 && n <= 87) ||

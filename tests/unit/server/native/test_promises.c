@@ -2,7 +2,7 @@
  *
  * Tests of promises: grants, FORGETs that cross a newer grant, and the revocation of the oldest at the limit.
  */
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "server/native/promises.h"
 #include "tests/lib/asserts.h"
 

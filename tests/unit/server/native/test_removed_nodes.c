@@ -5,7 +5,7 @@
  */
 #include "server/native/removed_nodes.h"
 
-#include "common/version.h"
+#include "common/base/version.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"

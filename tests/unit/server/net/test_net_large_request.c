@@ -5,7 +5,7 @@
  */
 #include "server/net/large_request.h"
 
-#include "common/jute.h"
+#include "common/wire/jute.h"
 #include "server/net/set_watches.h"
 #include "server/replica.h"
 #include "server/zk/zk.h"

@@ -2,9 +2,9 @@
  *
  * Tests of outboxes: what comes out is what went in, and equal bodies take memory once.
  */
-#include "common/frame.h"
-#include "common/limits.h"
-#include "common/wire.h"
+#include "common/base/limits.h"
+#include "common/wire/frame.h"
+#include "common/wire/wire.h"
 #include "server/net/outbox.h"
 #include "tests/lib/asserts.h"
 

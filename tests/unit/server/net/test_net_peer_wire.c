@@ -4,8 +4,8 @@
  */
 #include "server/net/peer_wire.h"
 
-#include "common/frame.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
+#include "common/wire/frame.h"
 #include "tests/lib/asserts.h"
 
 static struct raft_entry *entries[2];

@@ -5,7 +5,7 @@
  */
 #include "server/net/snapshot_send.h"
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/lib/temp_folder.h"
 
 #define RECEIVER 3u

@@ -15,7 +15,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "common/clock.h"
+#include "common/base/clock.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/emulator.h"
 #include "tests/lib/files.h"

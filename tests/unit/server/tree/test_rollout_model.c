@@ -4,7 +4,7 @@
  * past. A model counts versions instead of zxids and applies the rule of docs/using/rollout.md, "Waiting". The tree and
  * quorumctl must reach the same verdict after every step. QUORUMFS_SEEDS sets the number of runs.
  */
-#include "common/parse.h"
+#include "common/host/parse.h"
 #include "server/tree/nodes/history.h"
 #include "server/tree/rollout/rollout.h"
 #include "tests/lib/tree_steps.h"

@@ -4,7 +4,7 @@
  * same later: names, data, permissions, attributes and links, also after expiry, restarts and copies from the past.
  * QUORUMFS_SEEDS sets the number of runs.
  */
-#include "common/parse.h"
+#include "common/host/parse.h"
 #include "server/tree/tree_internal.h"
 #include "tests/lib/tree_steps.h"
 

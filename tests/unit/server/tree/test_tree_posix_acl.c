@@ -2,7 +2,7 @@
  *
  * The tree stores and enforces POSIX ACLs, and keeps the extended attributes that only root may set.
  */
-#include "common/posix_acl.h"
+#include "common/node/posix_acl.h"
 #include "tests/lib/tree_steps.h"
 
 #define ACCESS_ACL  POSIX_ACL_ACCESS

@@ -2,7 +2,7 @@
  *
  * Tests of which clients may receive an event. tests/clients/acl.bats has the same with real clients.
  */
-#include "common/version.h"
+#include "common/base/version.h"
 #include "server/zk/zk_event_access.h"
 #include "tests/lib/asserts.h"
 #include "tests/lib/messages.h"

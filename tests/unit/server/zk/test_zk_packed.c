@@ -7,7 +7,7 @@
 
 #include <unistd.h>
 
-#include "common/jute.h"
+#include "common/wire/jute.h"
 #include "server/tree/tree.h"
 #include "server/zk/zk_name.h"
 #include "tests/lib/asserts.h"

@@ -1,0 +1,77 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A growable byte buffer with a maximum size, and helpers for big-endian numbers.
+ *
+ * A zeroed struct buffer is empty and has no maximum. Not thread safe.
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/base/err.h"
+
+struct buffer {
+    uint8_t *data; /* owned, NULL while capacity is 0 */
+    size_t len;
+    size_t capacity;
+    /* Maximum length, or 0 for none. An append beyond it fails with ERR_TOO_BIG and changes nothing. */
+    size_t max;
+};
+
+/* Frees the bytes. The buffer is then empty and keeps its maximum size. */
+void buffer_done(struct buffer *buffer);
+
+/* Keeps the memory, drops the content. */
+void buffer_clear(struct buffer *buffer);
+
+/* These functions append to the buffer. On ERR_MEMORY or ERR_TOO_BIG the buffer is unchanged. */
+enum err buffer_append(struct buffer *buffer, const void *bytes, size_t len);
+enum err buffer_append_u8(struct buffer *buffer, uint8_t value);
+enum err buffer_append_be16(struct buffer *buffer, uint16_t value);
+enum err buffer_append_be32(struct buffer *buffer, uint32_t value);
+enum err buffer_append_be64(struct buffer *buffer, uint64_t value);
+
+/* Appends formatted text. data is NUL-terminated afterwards, but len does not count the NUL. */
+enum err buffer_printf(struct buffer *buffer, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Reserves `len` more bytes after buffer->len and returns their address. Returns NULL if there is no memory or the
+ * maximum would be exceeded. buffer->len is unchanged; the caller adds the number of bytes written. */
+uint8_t *buffer_reserve(struct buffer *buffer, size_t len);
+
+/* Removes the first `len` (<= buffer->len) bytes. */
+void buffer_consume(struct buffer *buffer, size_t len);
+
+static inline void put_be16(uint8_t *to, uint16_t value)
+{
+    to[0] = (uint8_t)(value >> 8);
+    to[1] = (uint8_t)value;
+}
+
+static inline void put_be32(uint8_t *to, uint32_t value)
+{
+    put_be16(to, (uint16_t)(value >> 16));
+    put_be16(to + 2, (uint16_t)value);
+}
+
+static inline void put_be64(uint8_t *to, uint64_t value)
+{
+    put_be32(to, (uint32_t)(value >> 32));
+    put_be32(to + 4, (uint32_t)value);
+}
+
+static inline uint16_t get_be16(const uint8_t *from)
+{
+    return (uint16_t)((uint16_t)(from[0] << 8) | from[1]);
+}
+
+static inline uint32_t get_be32(const uint8_t *from)
+{
+    return (uint32_t)get_be16(from) << 16 | get_be16(from + 2);
+}
+
+static inline uint64_t get_be64(const uint8_t *from)
+{
+    return (uint64_t)get_be32(from) << 32 | get_be32(from + 4);
+}

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Durable writes of files and folders.
+ */
+#include "common/base/disk.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+#include <unistd.h>
+
+int disk_close(int fd, int result)
+{
+    int error = errno;
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    errno = error;
+    return result;
+}
+
+enum err disk_err(int result)
+{
+    return result == 0 ? ERR_OK : err_from_errno(errno);
+}
+
+int disk_write_all(int fd, const void *bytes, size_t len)
+{
+    for (size_t done = 0; done < len;) {
+        ssize_t count = write(fd, (const uint8_t *)bytes + done, len - done);
+        if (count < 0 && errno != EINTR) {
+            return -1;
+        }
+        done += count > 0 ? (size_t)count : 0;
+    }
+    return 0;
+}
+
+int disk_write_and_close(int fd, const void *bytes, size_t len)
+{
+    if (disk_write_all(fd, bytes, len) != 0 || fsync(fd) != 0) {
+        return disk_close(fd, -1);
+    }
+    return close(fd);
+}
+
+int disk_sync(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+    return fd < 0 ? -1 : disk_close(fd, fsync(fd));
+}
+
+int disk_sync_parent(const char *folder)
+{
+    int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return -1;
+    }
+    int parent = openat(fd, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (parent < 0) {
+        return disk_close(fd, syncfs(fd));
+    }
+    (void)close(fd);
+    return disk_close(parent, fsync(parent));
+}
+
+int disk_for_each(const char *folder, int (*each)(void *arg, int folder_fd, const char *name),
+                  void *arg)
+{
+    DIR *handle = opendir(folder);
+    int result = 0;
+
+    if (handle == NULL) {
+        return -1;
+    }
+    while (result == 0) {
+        errno = 0;
+        const struct dirent *entry = readdir(handle);
+        if (entry == NULL) {
+            result = errno == 0 ? 0 : -1;
+            break;
+        }
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0) {
+            result = each(arg, dirfd(handle), entry->d_name);
+        }
+    }
+    int error = errno;
+    (void)closedir(handle);
+    errno = error;
+    return result;
+}
+
+static int remove_file(void *arg, int folder_fd, const char *name)
+{
+    (void)arg;
+    return unlinkat(folder_fd, name, 0) == 0 || errno == ENOENT ? 0 : -1;
+}
+
+int disk_remove_folder(const char *folder)
+{
+    bool is_removed = disk_for_each(folder, remove_file, NULL) == 0 && rmdir(folder) == 0;
+
+    return is_removed || errno == ENOENT ? 0 : -1;
+}
+
+int disk_flow(int fd)
+{
+    if (sync_file_range(fd, 0, 0 /* to the end */,
+                        SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0) {
+        return 0;
+    }
+    return errno == ESPIPE || errno == EINVAL || errno == ENOSYS ? 0 : -1;
+}

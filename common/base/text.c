@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Escapes and formats text for terminals and scripts.
+ */
+#include "common/base/text.h"
+
+#include <inttypes.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+/* Returns the length of the UTF-8 character at `bytes`, or 0 if it is invalid, overlong or a surrogate. */
+static size_t utf8_len(const uint8_t *bytes, size_t len)
+{
+    static const struct {
+        uint8_t mask, lead;
+        size_t len;
+        uint32_t min;
+    } forms[] = {{0x80, 0x00, 1, 0},
+                 {0xE0, 0xC0, 2, 0x80},
+                 {0xF0, 0xE0, 3, 0x800},
+                 {0xF8, 0xF0, 4, 0x10000}};
+
+    for (size_t f = 0; f < sizeof forms / sizeof forms[0]; f++) {
+        if ((bytes[0] & forms[f].mask) != forms[f].lead || len < forms[f].len) {
+            continue;
+        }
+        uint32_t point = bytes[0] & (uint8_t)~forms[f].mask;
+        for (size_t i = 1; i < forms[f].len; i++) {
+            if ((bytes[i] & 0xC0) != 0x80) {
+                return 0;
+            }
+            point = point << 6 | (bytes[i] & 0x3Fu);
+        }
+        bool is_surrogate = point >= 0xD800 && point <= 0xDFFF;
+        return point >= forms[f].min && point <= 0x10FFFF && !is_surrogate ? forms[f].len : 0;
+    }
+    return 0;
+}
+
+/* True if the character changes the direction of the text after it: U+061C, U+200E, U+200F, U+202A to U+202E, and U+2066
+ * to U+2069 (Bidi_Control in Unicode). */
+static bool changes_direction(const uint8_t *at, size_t len)
+{
+    if (len == 2) {
+        return at[0] == 0xD8 && at[1] == 0x9C;
+    }
+    uint32_t point = len == 3 ? (at[0] & 0x0Fu) << 12 | (at[1] & 0x3Fu) << 6 | (at[2] & 0x3Fu) : 0;
+    return point == 0x200E || point == 0x200F || (point >= 0x202A && point <= 0x202E) ||
+           (point >= 0x2066 && point <= 0x2069);
+}
+
+enum err text_escape(struct buffer *out, const void *bytes, size_t len, bool blanks_too)
+{
+    const uint8_t *at = bytes;
+    enum err err = ERR_OK;
+
+    while (len > 0 && err == ERR_OK) {
+        size_t step = utf8_len(at, len);
+        bool is_control = at[0] < 0x20 || at[0] == 0x7F || at[0] == '\\' ||
+                          (step == 2 && at[0] == 0xC2 && at[1] < 0xA0) ||
+                          changes_direction(at, step);
+        if (step == 0 || is_control || (blanks_too && at[0] == ' ')) {
+            err = buffer_printf(out, "\\x%02x", at[0]);
+            step = 1;
+        } else {
+            err = buffer_append(out, at, step);
+        }
+        at += step;
+        len -= step;
+    }
+    return err;
+}
+
+#define NO_DIGIT 16u
+
+static unsigned hex_digit(char letter)
+{
+    if (letter >= '0' && letter <= '9') {
+        return (unsigned)(letter - '0');
+    }
+    letter |= 0x20;
+    return letter >= 'a' && letter <= 'f' ? (unsigned)(letter - 'a') + 10u : NO_DIGIT;
+}
+
+/* Decodes the escape at `text` into *out. Returns its length, or 0 if it is invalid. */
+static size_t escape_at(const char *text, size_t len, uint8_t *out)
+{
+    if (len >= 2 && (text[1] == '\\' || text[1] == 'n')) {
+        *out = text[1] == 'n' ? '\n' : '\\';
+        return 2;
+    }
+    if (len < 4 || text[1] != 'x' || hex_digit(text[2]) == NO_DIGIT ||
+        hex_digit(text[3]) == NO_DIGIT) {
+        return 0;
+    }
+    *out = (uint8_t)(hex_digit(text[2]) << 4 | hex_digit(text[3]));
+    return 4;
+}
+
+enum err text_unescape(struct buffer *out, const char *text, size_t len)
+{
+    enum err err = ERR_OK;
+
+    while (len > 0 && err == ERR_OK) {
+        const char *backslash = memchr(text, '\\', len);
+        size_t plain = backslash != NULL ? (size_t)(backslash - text) : len;
+        uint8_t byte = 0;
+        err = buffer_append(out, text, plain);
+        text += plain;
+        len -= plain;
+        if (len > 0 && err == ERR_OK) {
+            size_t step = escape_at(text, len, &byte);
+            err = step != 0 ? buffer_append_u8(out, byte) : ERR_INVALID;
+            text += step;
+            len -= step;
+        }
+    }
+    return err;
+}
+
+void text_plain(char *out, size_t out_bytes, const void *bytes, size_t len)
+{
+    const uint8_t *from = bytes;
+
+    len = len < out_bytes ? len : out_bytes - 1;
+    for (size_t i = 0; i < len; i++) {
+        bool is_plain = from[i] >= ' ' && from[i] <= '~' && from[i] != '"' && from[i] != '\\';
+        out[i] = (char)(is_plain ? from[i] : '?');
+    }
+    out[len] = '\0';
+}
+
+struct short_text text_of_bytes(uint64_t bytes)
+{
+    static const char *const units[] = {"KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
+    struct short_text out;
+    double value = (double)bytes / 1024;
+    size_t unit = 0;
+
+    while (value >= 1024) {
+        value /= 1024;
+        unit++;
+    }
+    (void)snprintf(out.text, sizeof out.text, "%.*f %s", unit != 0 && value < 10 ? 1 : 0, value,
+                   units[unit]);
+    return out;
+}
+
+struct short_text text_of_ms(uint64_t ms)
+{
+    static const struct {
+        uint64_t ms;
+        const char *name;
+    } units[] = {{86400000, "days"}, {3600000, "h"}, {60000, "min"}, {1000, "s"}, {1, "ms"}};
+    struct short_text out;
+    size_t i = 0;
+
+    while (units[i].ms != 1 && ms < 2 * units[i].ms) {
+        i++;
+    }
+    (void)snprintf(out.text, sizeof out.text, "%" PRIu64 " %s",
+                   ms / units[i].ms + (ms % units[i].ms * 2 >= units[i].ms), units[i].name);
+    return out;
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parses a configuration or key file, as saved by any editor: lines of KEY = VALUE and [SECTION].
+ *
+ * The parser accepts UTF-8 and UTF-16, with or without a byte order mark, and all kinds of line ending. It accepts a
+ * colon in place of the =, and ignores blanks around a key or value. A comment begins with # or ; at the beginning of a
+ * line or after a blank. A value in single or double quotes is taken literally. Any thread may call these functions.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "common/base/buffer.h"
+#include "common/base/err.h"
+
+struct ini {
+    struct buffer bytes; /* UTF-8, NUL-terminated */
+    char *rest;
+    int line; /* the line read last; the first is 1 */
+    char literal[512];
+};
+
+struct ini_line {
+    char *section; /* NULL if the line holds a key and a value */
+    char *key;
+    char *value;
+    /* The value as older releases parsed it, cut to 511 bytes. Those releases supported neither quotes nor a trailing #
+     * comment. */
+    const char *literal;
+};
+
+/* Reads the whole file. With `is_secret`, refuses a file that group or others can access. Fails with ERR_CONFIG and
+ * puts the reason into `error`. If a line is at fault, text->line is its number. Can also fail with ERR_MEMORY. Call
+ * ini_done in any case. */
+enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error);
+
+/* Reads the next line, skipping blank lines and comments. The strings in *out are valid until the next call. Returns
+ * false at the end of the file. Also returns false for a malformed line, and then writes the reason to `error`. */
+bool ini_next(struct ini *text, struct ini_line *out, struct buffer *error);
+
+void ini_done(struct ini *text);

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Parses /proc/self/mountinfo.
+ */
+#include "common/host/mounted.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/node/path.h"
+
+/* Unescapes in place: mountinfo writes blanks and backslashes in octal, such as \040. */
+static void unescape(char *text)
+{
+    char *to = text;
+
+    for (const char *from = text; *from != '\0';) {
+        if (from[0] == '\\' && from[1] >= '0' && from[1] <= '3' && from[2] >= '0' &&
+            from[2] <= '7' && from[3] >= '0' && from[3] <= '7') {
+            *to++ = (char)((from[1] - '0') * 64 + (from[2] - '0') * 8 + (from[3] - '0'));
+            from += 4;
+        } else {
+            *to++ = *from++;
+        }
+    }
+    *to = '\0';
+}
+
+/* Parses a line of the form ID PARENT MAJOR:MINOR ROOT PATH OPTIONS [...] - TYPE SOURCE OPTIONS. Returns false for any
+ * other line. */
+static bool parse(struct mounted *out)
+{
+    char *rest = out->line;
+    char *device = NULL;
+    char *word = strsep(&rest, " ");
+
+    out->path = NULL;
+    for (int field = 0; word != NULL && strcmp(word, "-") != 0; field++) {
+        device = field == 2 ? word : device;
+        out->root = field == 3 ? word : out->root;
+        out->path = field == 4 ? word : out->path;
+        word = strsep(&rest, " ");
+    }
+    out->type = strsep(&rest, " ");
+    out->source = strsep(&rest, " ");
+    if (out->path == NULL || out->source == NULL) {
+        return false;
+    }
+    unescape(out->root);
+    unescape(out->path);
+    unescape(out->source);
+    out->minor = (unsigned)strtoul(device + strcspn(device, ":") + 1, NULL, 10);
+    out->is_ours = strcmp(out->type, "fuse.quorumfs") == 0;
+    return true;
+}
+
+bool mounted_find(const char *path, struct mounted *out)
+{
+    FILE *file = fopen("/proc/self/mountinfo", "re");
+    struct mounted next = {0};
+    size_t size = 0;
+
+    *out = (struct mounted){0};
+    if (file == NULL) {
+        return false;
+    }
+    while (getline(&next.line, &size, file) > 0) {
+        /* If two mounts have the same path, the later mount hides the earlier one. */
+        if (parse(&next) && path_is_within(path, strlen(path), next.path, strlen(next.path)) &&
+            (out->line == NULL || strlen(next.path) >= strlen(out->path))) {
+            mounted_done(out);
+            *out = next;
+            next = (struct mounted){0};
+            size = 0;
+        }
+    }
+    free(next.line);
+    (void)fclose(file);
+    return out->line != NULL;
+}
+
+bool mounted_find_device(unsigned minor, struct mounted *out)
+{
+    FILE *file = fopen("/proc/thread-self/mountinfo", "re");
+    size_t size = 0;
+    bool is_found = false;
+
+    *out = (struct mounted){0};
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && getline(&out->line, &size, file) > 0) {
+        is_found = parse(out) && out->is_ours && out->minor == minor;
+    }
+    (void)fclose(file);
+    return is_found;
+}
+
+void mounted_done(struct mounted *mounted)
+{
+    free(mounted->line);
+    *mounted = (struct mounted){0};
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Implements the protocols of sd_notify(3), sd_watchdog_enabled(3) and sd_journal_stream_fd(3).
+ */
+#include "common/host/systemd.h"
+
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <syslog.h>
+#include <unistd.h>
+
+#include "common/base/disk.h"
+
+#define STATE_BYTES    1024u
+#define JOURNAL_SOCKET "/run/systemd/journal/stdout"
+/* The journal may be slow. As in libsystemd, a large buffer keeps it from holding up the writer. */
+#define JOURNAL_BUFFER_BYTES (8 << 20)
+
+/* Connects and sends the text. Returns the socket, or -1. A path that begins with @ is in the abstract namespace. */
+static int send_text(const char *path, int type, const char *text)
+{
+    struct sockaddr_un to = {.sun_family = AF_UNIX};
+    const size_t len = strlen(path);
+    if (len >= sizeof to.sun_path) {
+        return -1;
+    }
+    memcpy(to.sun_path, path, len);
+    if (path[0] == '@') {
+        to.sun_path[0] = '\0';
+    }
+    const socklen_t to_len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len);
+    int fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
+    if (fd >= 0 && (connect(fd, (const struct sockaddr *)&to, to_len) != 0 ||
+                    send(fd, text, strlen(text), MSG_NOSIGNAL) < 0)) {
+        return disk_close(fd, -1);
+    }
+    return fd;
+}
+
+void systemd_notify(const char *format, ...)
+{
+    const char *path = getenv("NOTIFY_SOCKET");
+    char state[STATE_BYTES];
+    va_list arguments;
+    if (path == NULL) {
+        return;
+    }
+    va_start(arguments, format);
+    (void)vsnprintf(state, sizeof state, format, arguments);
+    va_end(arguments);
+    (void)disk_close(send_text(path, SOCK_DGRAM, state), 0);
+}
+
+uint64_t systemd_watchdog_us(void)
+{
+    const char *time = getenv("WATCHDOG_USEC");
+    const char *pid = getenv("WATCHDOG_PID");
+    bool is_ours = pid == NULL || strtoul(pid, NULL, 10) == (unsigned long)getpid();
+    return time != NULL && is_ours ? strtoull(time, NULL, 10) : 0;
+}
+
+int systemd_open_journal(const char *name)
+{
+    const int buffer_bytes = JOURNAL_BUFFER_BYTES;
+    char head[128];
+    /* The lines: name, unit, priority, and whether lines begin with a priority or go to syslog, kmsg or the console. */
+    (void)snprintf(head, sizeof head, "%s\n\n%d\n0\n0\n0\n0\n", name, LOG_INFO);
+    int fd = send_text(JOURNAL_SOCKET, SOCK_STREAM, head);
+    if (fd >= 0 &&
+        setsockopt(fd, SOL_SOCKET, SO_SNDBUFFORCE, &buffer_bytes, sizeof buffer_bytes) != 0) {
+        (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
+    }
+    return fd;
+}
