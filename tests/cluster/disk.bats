@@ -191,16 +191,6 @@ make_leader()
     check_load 1 x
 }
 
-# create_large I FIRST LAST: creates or rewrites nodes of 1 MiB that do not compress.
-create_large()
-{
-    local i
-    head -c 1M /dev/urandom >"$T/data"
-    for i in $(seq "$2" "$3"); do
-        ctl "$1" create "/$i" - <"$T/data" &>/dev/null || ctl "$1" set "/$i" - <"$T/data"
-    done
-}
-
 @test "a backup needs no space on the replica's disk, and gives up before it fills that disk" {
     write_configs 1
     on_small_disk 64 1

@@ -209,6 +209,16 @@ create_texts()
 # fill_tree COUNT [OPTION...]: creates so many files of 100 bytes below /fill, in directories of 1,000.
 fill_tree() { "$QUORUMFS_TESTS/bench/bench_native" fill --server "$(servers)" --outstanding 256 --nodes "$@"; }
 
+# create_large I FIRST LAST: creates or rewrites nodes of 1 MiB that do not compress.
+create_large()
+{
+    local i
+    head -c 1M /dev/urandom >"$T/data"
+    for i in $(seq "$2" "$3"); do
+        ctl "$1" create "/$i" - <"$T/data" &>/dev/null || ctl "$1" set "/$i" - <"$T/data"
+    done
+}
+
 # outrun_the_log: writes more than `log_keep_mib = 16` keeps, until replicas 1 and 2 have compacted their logs. Then
 # restarts both, so that neither has old entries in memory.
 outrun_the_log()
