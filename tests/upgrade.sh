@@ -12,7 +12,7 @@ cd "$(dirname "$0")/.."
 if [ -z "${OLD_BIN:-}" ]; then
     old=$(mktemp -d "${TMPDIR:-/tmp}/quorumfs-old.XXXXXX")
     trap 'rm -rf "$old"' EXIT
-    git archive -o "$old/source.tar" "${1:-62b2351b}"
+    git archive -o "$old/source.tar" "${1:-948698df}"
     tar -C "$old" -xf "$old/source.tar"
     make -s -C "$old" -j"$(nproc)"
     OLD_BIN=$old/build/release/bin

@@ -19,7 +19,7 @@ start_on_level()
     mount_tree a 1
     dump_tree "${@:2}" >"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
-    wait_for 20 has_level 1 15
+    wait_for 20 has_level 1 16
 }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
@@ -83,6 +83,11 @@ serves_all()
 @test "a data folder of feature level 15 is served with its deploys, its pin and its history" {
     serves_all 15
     prints '*deploy v1*deploy v2*' ctl 1 log --all /past
+}
+
+@test "a data folder that release 0.3.0 has written is served with all that was stored in it" {
+    serves_all 15-release
+    prints '*deploy text 1*deploy text 2*' ctl 1 log --all /past
 }
 
 @test "a check outside of a transaction is answered, as by earlier releases" {

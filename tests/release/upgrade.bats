@@ -11,7 +11,7 @@ load ../lib/packages
 load ../lib/podman
 load ../lib/machines
 
-LAST_RELEASE=62b2351b
+LAST_RELEASE=948698df
 MACHINES=(1 2 3 4)
 
 build_last_release()
