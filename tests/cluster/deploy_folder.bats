@@ -1,0 +1,96 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# What a deploy takes from its folder (docs/using/deploying.md, "What is copied"), and the key of a pipeline.
+
+load ../lib/deploy
+
+send() { q deploy --no-hosts "$@" "$T/new" /config/app; }
+
+# files NAME:MODE...: makes these local files, or changes their modes.
+files()
+{
+    local each
+    for each; do
+        echo x >"$T/new/${each%:*}"
+        chmod "${each#*:}" "$T/new/${each%:*}"
+    done
+}
+
+# have_modes NAME:MODE...: the files in the tree have these modes.
+have_modes()
+{
+    local each
+    for each; do
+        q stat "/config/app/${each%:*}" | grep -E "^mode +0?${each#*:}" || return 1
+    done
+}
+
+@test "from a git work tree, files gain no right but x, and new ones are not writable for others" {
+    files key:600 script:640 wide:644
+    send
+    git init -q "$T"
+    files key:666 script:777 wide:600 fresh:666 new.pem:644
+    mkdir -m 777 "$T/new/dir"
+    fails 0 '*wide: its mode narrows from 644 to 600*' send --private '*.pem'
+    have_modes key:600 script:750 wide:600 fresh:644 dir:755 new.pem:600
+    send --modes
+    have_modes key:666 script:777 dir:777
+}
+
+@test "from another folder, modes are copied, with a warning if one widens" {
+    files key:600
+    send
+    files key:644 fresh:666
+    fails 0 '*key: its mode widens from 600 to 644*' send --dry-run
+    have_modes key:600
+    fails 0 "*widens*--private 'kye' matches no file*" send --private kye
+    have_modes key:644 fresh:666
+}
+
+@test "a folder without files needs --allow-empty" {
+    rm "$T/new/conf"
+    fails 1 '*remove all files*--allow-empty*' send
+    mkdir "$T/new/dir"
+    touch "$T/new/.gitkeep"
+    fails 1 '*remove all files*' send --dry-run
+    prints v1 q get /config/app/conf
+    send --allow-empty
+    fails 1 '*(NO_NODE)' q get /config/app/conf
+}
+
+@test "a deploy warns of a dropped group that had rights, and of a link that leaves the folder" {
+    needs_root
+    files passwords:640 private:600
+    chgrp 33 "$T/new/"{passwords,private}
+    ln -s ../elsewhere "$T/new/out"
+    ln -s conf "$T/new/in"
+    run -0 send
+    prints '* out: this relative link leaves* passwords: the group 33 has rights*' grep warning <<<"$output"
+    [ ${#lines[@]} -eq 2 ]
+}
+
+@test "an undo works after the history has dropped the change that the hosts run" {
+    two_hosts
+    running=$(newest)
+    q create /config/other
+    q history --keep 1s /config
+    wait_for 90 not q get --at "$running" /config/app/conf
+    q history --keep 1d /config
+    q set /config/app/conf bad
+    run -3 q rollout wait --undo -w 20 /config/app
+    prints v1 q get /config/app/conf
+}
+
+@test "key add --output can be repeated, and a second --path gives a warning" {
+    q key add ci --path /config --output "$T/ci.key"
+    cp "$T/ci.key" "$T/first"
+    q key add ci --path /config --output "$T/ci.key"
+    fails 1 '*exists with other limits*' q key add ci --output "$T/ci.key"
+    cmp "$T/first" "$T/ci.key"
+    prints 600 stat -c %a "$T/ci.key"
+    prints v1 remote --key "$T/ci.key" get /config/app/conf
+    fails 1 '*cannot be shown again*' q key add ci --path /config --output "$T/other.key"
+    [ ! -e "$T/other.key" ]
+    fails 0 '*only the last --path counts*' q key add two --path /config --path /config/app
+}
