@@ -147,7 +147,7 @@ fuzzers: $(FUZZERS)
 		-artifact_prefix=$(BUILD)/$$name- $(BUILD)/corpus/$$name $$seeds || exit 1; done
 
 bench: ## run the benchmarks; results go to stdout
-	@packaging/deps.sh test
+	@packaging/deps.sh bench
 	@$(parallel) everything
 	@tests/bench/run.sh
 

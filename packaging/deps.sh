@@ -1,12 +1,12 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-#   deps.sh [run|build|unit|small|package|test|soak|peers]
+#   deps.sh [run|build|unit|small|package|test|soak|bench|peers]
 #
 # Installs the dependencies of quorumfs on Debian 12 or 13. Each level includes the ones before it; the default is
 # `test`, for `make check`. `small` is for `make test`, and `soak` for `make soak`. `peers` adds only the filesystems of
 # tests/bench/peers.sh to `build`, `package` only the packaging tools, and `unit` has only the compiler, the libraries and
-# cmocka.
+# cmocka. `bench` adds etcd and PHP to `test`.
 # With QUORUMFS_CROSS, which `make ARCH=arm64` sets, it adds the compiler for that architecture and
 # unpacks its libraries in QUORUMFS_SYSROOT.
 # Prints and changes nothing if everything is installed. Installed servers are not started: tests start their own.
@@ -56,9 +56,10 @@ small) packages="$tools $to_build $small" ;;
 package) packages="$tools $to_build $to_package" ;;
 test) packages="$tools $to_build $to_package $to_test" ;;
 soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
+bench) packages="$tools $to_build $to_package $to_test php-cli" ;;
 peers) packages="$tools $to_build $peers" ;;
 *)
-    echo "deps.sh: '$1' is not one of run, build, unit, small, package, test, soak, peers" >&2
+    echo "deps.sh: '$1' is not one of run, build, unit, small, package, test, soak, bench, peers" >&2
     exit 2
     ;;
 esac
@@ -107,19 +108,22 @@ peer=/usr/local/lib/quorumfs-tests/zookeeper-3.9
 busybox=/usr/local/lib/quorumfs-tests/busybox
 peer_missing='' kernel_missing='' busybox_missing=''
 case ${1:-test} in
-test | soak)
+test | soak | bench)
     [ -e "$peer/zookeeper.jar" ] || peer_missing=yes
     [ "$release" != bookworm ] || [ -e "$busybox" ] || busybox_missing=yes
     [ -z "$kernel" ] || [ -e "$kernel" ] || kernel_missing=yes
     ;;
 esac
+# Benchmarks compare with the etcd of Debian 13, which is newer.
+etcd=/usr/local/lib/quorumfs-tests/etcd-3.5 etcd_missing=
+[ "${1:-}" != bench ] || [ -e "$etcd" ] || etcd_missing=yes
 # These packages are unpacked instead of installed, because installing some would remove their native counterparts.
 for_sysroot="libc6-dev libcmocka-dev $libraries"
 sysroot_missing=
 if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
     sysroot_missing=yes
 fi
-if [ -z "$missing$peer_missing$kernel_missing$busybox_missing$sysroot_missing" ]; then
+if [ -z "$missing$peer_missing$kernel_missing$busybox_missing$etcd_missing$sysroot_missing" ]; then
     exit 0
 fi
 
@@ -163,6 +167,10 @@ fi
 if [ -n "$busybox_missing" ]; then
     echo "deps.sh: unpacking a static busybox in $busybox" >&2
     "$here/unpack.sh" --alone bookworm "$(dpkg --print-architecture)" "$busybox" busybox-static
+fi
+if [ -n "$etcd_missing" ]; then
+    echo "deps.sh: unpacking etcd 3.5 of Debian 13 in $etcd" >&2
+    "$here/unpack.sh" --alone trixie "$(dpkg --print-architecture)" "$etcd" etcd-server etcd-client
 fi
 if [ -n "$sysroot_missing" ]; then
     echo "deps.sh: unpacking the libraries of $cross in $QUORUMFS_SYSROOT" >&2

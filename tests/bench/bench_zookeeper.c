@@ -4,6 +4,7 @@
  * every server. Prints lines of key=value.
  *
  *     bench_zookeeper set|get|create   keeps requests in flight for some seconds: rate and latencies
+ *     bench_zookeeper pass             like get, but reads each node once
  *     bench_zookeeper fill             only creates the nodes that the other loads need
  *     bench_zookeeper heartbeat        sets one node of its own once a second
  *     bench_zookeeper list             lists these nodes
@@ -97,6 +98,7 @@ static struct {
     struct session *sessions;
     size_t open;
     size_t opening;
+    size_t asked; /* requests of the load so far */
     bool loads; /* each answer triggers the next request */
     bool measures;
     uint64_t done;
@@ -216,7 +218,7 @@ static void send_request(struct session *session, int32_t type, const char *path
 
 static void send_next(struct session *session)
 {
-    size_t node = (size_t)(session->xid * 7919 + (session - bench.sessions) * 31) % bench.nodes;
+    size_t node = bench.asked++ * 7919 % bench.nodes; /* The prime scatters the order. */
     char path[64];
 
     if (strcmp(bench.what, "create") == 0) {
@@ -528,6 +530,8 @@ static uint64_t servers_cpu_ns(void)
 
 static void run_load(void)
 {
+    bool is_pass = strcmp(bench.what, "pass") == 0;
+
     bench.loads = true;
     for (size_t i = 0; i < bench.session_count; i++) {
         for (size_t k = 0; k < bench.in_flight; k++) {
@@ -535,12 +539,16 @@ static void run_load(void)
         }
         flush(&bench.sessions[i]);
     }
-    poll_for(bench.duration_ns / 4); /* warms up the client and the servers */
+    poll_for(is_pass ? 0 : bench.duration_ns / 4); /* warms up the client and the servers */
     bench.measures = true;
     bench.done = 0;
     uint64_t begun_ns = clock_monotonic_ns();
     uint64_t cpu_ns = servers_cpu_ns();
-    poll_for(bench.duration_ns);
+    if (is_pass) {
+        RUN_UNTIL(bench.done >= bench.nodes, "the pass");
+    } else {
+        poll_for(bench.duration_ns);
+    }
     cpu_ns = servers_cpu_ns() - cpu_ns;
     double seconds = (double)(clock_monotonic_ns() - begun_ns) / 1e9;
 

@@ -50,11 +50,12 @@ echo
 
 echo
 start_over
-for script in mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh \
+for script in jobs.sh mount.sh inotify.sh failover.sh catchup.sh zookeeper.sh sweep.sh encrypted.sh \
     mounts.sh mirror.sh follow.sh fair.sh; do
     tests/bench/$script
     echo
 done
+tests/bench/jobs.sh aged
 tests/bench/history.sh writes
 tests/bench/history.sh versions
 for script in rollout.sh move.sh snapshot.sh herd.sh; do

@@ -28,9 +28,7 @@ read -ra LOADS <<<"${LOADS:-$(echo {set,get,create}:{1,64,256})}"
 MANY=$((10000 / (${QUICK:+9} + 1)))
 BACK=$((MANY / 10))
 
-# ZooKeeper runs as Debian installs it: Java's optimising compiler is on, and every write is synced.
-JAVA=(java)
-ZOOKEEPER_OPTIONS=(-Dzookeeper.jmx.log4j.disable=true -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
+use_zookeeper_defaults
 
 declare -A ADDRESSES=() SERVER_PIDS=() # by system
 
@@ -156,16 +154,16 @@ heartbeat()
     HEARTBEATS+=($!)
 }
 
-# A million nodes do not fit the cache of rows, so reading all of them finds it cold. A hundredth of them does fit.
+# The first pass fills the cache of rows. Both go to one server, because each server has its own cache.
 large_tree()
 {
-    local nodes=$((MANY * 100)) cold warm
+    local nodes=$((MANY * 100)) pass line
     "$LOAD" --server "$servers" --nodes "$nodes" --bytes 100 fill >/dev/null
-    cold=$(run_load "$servers" "${pids[*]}" get:64 --nodes "$nodes" --bytes 100 --seconds "$TIME")
-    warm=$(run_load "$servers" "${pids[*]}" get:64 --nodes "$MANY" --bytes 100 --seconds "$TIME")
-    printf '%-10s get in %s nodes: cold %s a second at %s us of processor time, warm %s at %s us\n' "$name" "$nodes" \
-        "$(value ops_per_s <<<"$cold")" "$(value cpu_us <<<"$cold")" \
-        "$(value ops_per_s <<<"$warm")" "$(value cpu_us <<<"$warm")"
+    for pass in first second; do
+        line=$(run_load "${servers%%,*}" "${pids[*]}" pass:64 --nodes "$nodes" --bytes 100)
+        printf '%-10s get of %s nodes, %s pass: %s a second at %s us of processor time\n' "$name" "$nodes" $pass \
+            "$(value ops_per_s <<<"$line")" "$(value cpu_us <<<"$line")"
+    done
 }
 
 come_back()

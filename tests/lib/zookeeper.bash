@@ -46,6 +46,13 @@ ZOOKEEPER_OPTIONS=(
     -Dorg.slf4j.simpleLogger.defaultLogLevel=warn
 )
 
+# For benchmarks: ZooKeeper runs as Debian installs it. Java's optimising compiler is on, and every write is synced.
+use_zookeeper_defaults()
+{
+    JAVA=(java)
+    ZOOKEEPER_OPTIONS=(-Dzookeeper.jmx.log4j.disable=true -Dorg.slf4j.simpleLogger.defaultLogLevel=warn)
+}
+
 # start_zookeeper N: starts an ensemble of N servers and waits until they serve. ZOOKEEPER gets their addresses, with
 # commas, and ZOOKEEPER_PIDS their pids (indexed from 1).
 start_zookeeper()
