@@ -74,7 +74,7 @@ void version_print(const char *program);
 #define FEATURE_STAGES      16u /* a pin releases a share of the hosts */
 #define FEATURE_SAME_KEYS   16u /* adding a key can be repeated */
 #define FEATURE_SCRUBS      16u /* replicas verify and compare their rows, and report damage */
-#define FEATURE_TAKE_OVER   16u /* a restored ensemble names the one that it replaces */
+#define FEATURE_ADDRESSES   16u /* /zookeeper/config can leave out the addresses for clients */
 #define FEATURE_PATH_CHECKS 16u /* a change carries its path as a condition */
 #define FEATURE_JOBS        16u /* a node can live as long as a process group */
 #define FEATURE_LEVEL_MAX   FEATURE_HEALTH

@@ -193,6 +193,7 @@ static const struct row rows[] = {
     {&wire__zxid_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__config_op__descriptor, 1, 1, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__config_op__descriptor, 2, 2, FEATURE_RECONFIGS, NEEDED},
+    {&wire__config_op__descriptor, 3, 3, FEATURE_ADDRESSES, NEEDED},
     {&wire__key_op__descriptor, 1, 7, FEATURE_KEYS, NEEDED},
     {&wire__key_op__descriptor, 8, 9, FEATURE_NEW_SECRETS, NEEDED},
     {&wire__key_op__descriptor, 10, 10, FEATURE_SAME_KEYS, HINT},
