@@ -22,6 +22,7 @@ static const char *const lifetimes[] = {
     [WIRE__LIFETIME__LIFETIME_PROCESS] = "process",
     [WIRE__LIFETIME__LIFETIME_PARENT] = "parent",
     [WIRE__LIFETIME__LIFETIME_GROUP] = "group",
+    [WIRE__LIFETIME__LIFETIME_JOB] = "job",
 };
 
 const char *word_of_kind(Wire__Kind kind)

@@ -13,7 +13,7 @@
 /* Returns "none" for an unknown kind. */
 const char *word_of_kind(Wire__Kind kind);
 
-/* Returns "persistent", "session", "fd", "process", "parent" or "group". Returns "session" for an unknown number. That
+/* Returns the value of user.znode.lifetime, such as "persistent". Returns "session" for an unknown number. That
  * is the best guess, because no lifetime except "persistent" outlasts the session. */
 const char *word_of_lifetime(Wire__Lifetime lifetime);
 

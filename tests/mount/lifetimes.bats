@@ -61,7 +61,7 @@ let_others_go()
 @test "a directory's lifetime takes only known words, is inherited, and is set by its owner or root" {
     mkdir "$A/d"
     prints persistent znode "$A/d" lifetime
-    for word in session fd process parent group persistent parent; do
+    for word in session fd process parent group job persistent parent; do
         set_znode "$A/d" lifetime "$word"
         prints "$word" znode "$A/d" lifetime
         sync "$B"
@@ -152,6 +152,36 @@ PYTHON
     prints fd znode "$B/f/sub" lifetime
     echo x >"$A/f/sub/short"
     goes "$B/f/sub/short"
+    wait_for 2 is_figure "$A" kept_nodes 0
+}
+
+@test "job: a node lives until the last process of its group has ended or left, and zombies do not count" {
+    folder j job
+    folder p process
+    python <<'PYTHON'
+def start_job():
+    script, worker = Program(), Program()
+    for program in script, worker:
+        os.setpgid(program.pid, script.pid)
+    script.does("assert os.system('mkdir $A/j/lock') == 0")
+    return script, worker
+
+def is_held():
+    join(fork(os.mkdir, f'{A}/p/other'))
+    wait_until(lambda: not os.path.exists(f'{A}/p/other'))  # Earlier exits have been handled too.
+    sync(B)
+    return os.path.exists(f'{B}/j/lock')
+
+for end in kill, lambda pid: os.kill(pid, 9), lambda pid: os.setpgid(pid, pid):
+    script, worker = start_job()
+    assert os.getxattr(f'{A}/j/lock', 'user.znode.holder').split()[1] == b'%d' % script.pid
+    kill(script.pid)
+    time.sleep(0.25)  # duration: two looks at the group
+    assert is_held()
+    end(worker.pid)
+    wait_until(lambda: not is_held())
+kill(worker.pid)
+PYTHON
     wait_for 2 is_figure "$A" kept_nodes 0
 }
 

@@ -188,7 +188,8 @@ static enum process_relative relative_of(Wire__Lifetime policy)
 static bool is_owned_by_process(Wire__Lifetime policy)
 {
     return policy == WIRE__LIFETIME__LIFETIME_PROCESS ||
-           policy == WIRE__LIFETIME__LIFETIME_PARENT || policy == WIRE__LIFETIME__LIFETIME_GROUP;
+           policy == WIRE__LIFETIME__LIFETIME_PARENT || policy == WIRE__LIFETIME__LIFETIME_GROUP ||
+           policy == WIRE__LIFETIME__LIFETIME_JOB;
 }
 
 /* Logs a warning, only once, that a process cannot be watched. The nodes of such a process live as long as the
@@ -222,7 +223,9 @@ enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens,
     owned->mount = mount;
     owned->process.ended = process_ended;
     if (!is_fd) {
-        enum err err = watched_join(mount, tid, relative_of(policy), &owned->process);
+        enum err err = policy == WIRE__LIFETIME__LIFETIME_JOB
+                           ? watched_join_job(mount, tid, &owned->process)
+                           : watched_join(mount, tid, relative_of(policy), &owned->process);
         if (err != ERR_OK || owned->process.process == NULL) {
             free(owned);
             if (err == ERR_OK) {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Removes ephemeral nodes before their session ends. Such a node has an owner (docs/reference/locks.md, "Lifetimes").
- * The owner is either the open file that created the node, or a process. That process is the creator, or the creator's
- * parent or group leader. The node is removed when that file is closed or that process exits. The policy of the
- * directory selects the owner (wire.proto, Lifetime).
+ * The owner is either the open file that created the node, or a process. That process is the creator, the creator's
+ * parent or group leader, or the last one of its group. The node is removed when that file is closed or that process
+ * exits. The policy of the directory selects the owner (wire.proto, Lifetime).
  *
  * All such nodes are ephemerals of the mount's session, so the ensemble removes them when the mount is gone. This
  * module only removes them earlier.

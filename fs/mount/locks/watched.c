@@ -3,21 +3,27 @@
  * Polls one pidfd per watched process, or looks at the process regularly if the kernel has no pidfds. When a process
  * exits, its watchers are called.
  *
+ * A process group has an entry under its negated id. That entry watches one member, and then searches for the next. It
+ * also looks regularly, because no event tells that a process has left its group.
+ *
  * Invariant: the table is keyed by pid. It holds a process exactly until the mount learns of its exit. A new process
  * with the same pid gets a new table entry.
  */
 #include "fs/mount/locks/watched.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/table.h"
 #include "fs/mount/base/probe.h"
+#include "fs/mount/locks/job.h"
 #include "fs/mount/locks/release.h"
 
-#define LOOK_MS 100u /* without pidfds, an exit is noticed this late at most */
+#define LOOK_MS  100u /* without pidfds, an exit is noticed this late at most */
+#define AGAIN_MS 5u   /* between the two searches that prove a group to consist of zombies */
 
 struct watched {
     struct mount *mount;
@@ -26,10 +32,12 @@ struct watched {
     union {
         uv_handle_t handle;
         uv_poll_t poll;   /* polls process.pidfd */
-        uv_timer_t timer; /* without pidfds */
+        uv_timer_t timer; /* without pidfds, and for a group */
     };
     struct watcher *watchers;
-    bool ended; /* removed from the table and being closed */
+    struct watcher member; /* of a group */
+    enum job_state state;  /* of a group, at the last search */
+    bool ended;            /* removed from the table and being closed */
 };
 
 static void on_closed(uv_handle_t *handle)
@@ -50,6 +58,7 @@ static void end(struct watched *watched)
 {
     HASH_DEL(watched->mount->locks->watched, watched);
     watched->ended = true;
+    watched_leave(&watched->member);
     while (watched->watchers != NULL) { /* A callback may remove other watchers. */
         struct watcher *watcher = watched->watchers;
         leave(watcher);
@@ -71,14 +80,47 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     end_if_gone(poll->data);
 }
 
+static void on_look(uv_timer_t *timer);
+
+static void look_at_job(struct watched *job)
+{
+    pid_t group = -job->process.tgid;
+    pid_t member = 0;
+    if (job->member.process != NULL && getpgid(watched_tgid(&job->member)) == group) {
+        return;
+    }
+    watched_leave(&job->member);
+    enum job_state before = job->state;
+    job->state = job_find_member(group, &member);
+    if (job->state == JOB_RUNS) {
+        /* If this fails, the next look searches again. */
+        (void)watched_join(job->mount, member, PROCESS_ITSELF, &job->member);
+    } else if (job->state == JOB_ZOMBIES && before == JOB_RUNS) {
+        CHECK(uv_timer_start(&job->timer, on_look, AGAIN_MS, LOOK_MS) == 0);
+    } else {
+        end(job);
+    }
+}
+
 static void on_look(uv_timer_t *timer)
 {
-    end_if_gone(timer->data);
+    struct watched *watched = timer->data;
+    if (watched->process.tgid < 0) {
+        look_at_job(watched);
+    } else {
+        end_if_gone(watched);
+    }
+}
+
+static void look_soon(struct watcher *member)
+{
+    struct watched *job = (void *)((char *)member - offsetof(struct watched, member));
+    CHECK(uv_timer_start(&job->timer, on_look, 0, LOOK_MS) == 0);
 }
 
 static bool start_watching(struct watched *watched, uv_loop_t *loop, int pidfd)
 {
-    if (!probe_has_pidfds()) {
+    if (pidfd < 0 || !probe_has_pidfds()) {
         CHECK(uv_timer_init(loop, &watched->timer) == 0);
         CHECK(uv_timer_start(&watched->timer, on_look, LOOK_MS, LOOK_MS) == 0);
         return true;
@@ -142,6 +184,27 @@ enum err watched_join(struct mount *mount, pid_t tid, enum process_relative rela
     return ERR_OK;
 }
 
+enum err watched_join_job(struct mount *mount, pid_t tid, struct watcher *watcher)
+{
+    struct process group = {.tgid = tid != 0 ? -getpgid(tid) : 0, .pidfd = -1};
+    if (group.tgid >= 0) {
+        return ERR_OK; /* The thread or its group leader is in another pid namespace. */
+    }
+    struct watched *job = NULL;
+    HASH_FIND(hh, mount->locks->watched, &group.tgid, sizeof group.tgid, job);
+    if (job == NULL) {
+        enum err err = watched_new(mount, &group, &job);
+        if (err != ERR_OK) {
+            return err;
+        }
+        job->member.ended = look_soon;
+        look_soon(&job->member);
+    }
+    watcher->process = job;
+    DL_APPEND2(job->watchers, watcher, previous, next);
+    return ERR_OK;
+}
+
 void watched_leave(struct watcher *watcher)
 {
     struct watched *watched = watcher->process;
@@ -161,7 +224,7 @@ bool watched_is_gone(const struct watcher *watcher)
 
 pid_t watched_tgid(const struct watcher *watcher)
 {
-    return watcher->process->process.tgid;
+    return abs(watcher->process->process.tgid);
 }
 
 uint64_t watched_count(const struct mount *mount)

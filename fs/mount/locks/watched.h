@@ -27,14 +27,18 @@ struct watcher {
 enum err watched_join(struct mount *mount, pid_t tid, enum process_relative relative,
                       struct watcher *watcher);
 
+/* Like watched_join, for the process group of thread `tid`. `ended` is called when its last process has exited or left
+ * the group. */
+enum err watched_join_job(struct mount *mount, pid_t tid, struct watcher *watcher);
+
 /* Stops watching. Does nothing if the watcher is idle. */
 void watched_leave(struct watcher *watcher);
 
 /* True if the watched process has exited, even if `ended` has not been called yet. */
 bool watched_is_gone(const struct watcher *watcher);
 
-/* The pid of the watched process. */
+/* The pid of the watched process, or the id of the watched group. */
 pid_t watched_tgid(const struct watcher *watcher);
 
-/* The number of watched processes. */
+/* The number of watched processes and groups. */
 uint64_t watched_count(const struct mount *mount);

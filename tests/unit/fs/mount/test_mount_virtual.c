@@ -29,8 +29,8 @@ static void assert_value(const char *name, const Wire__Attr *attr, const Wire__A
 
 TEST(every_policy_converts_to_a_word_and_back)
 {
-    static const char *const words[] = {"persistent", "session", "fd",
-                                        "process",    "parent",  "group"};
+    static const char *const words[] = {"persistent", "session", "fd", "process",
+                                        "parent",     "group",   "job"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         Wire__Lifetime lifetime = (Wire__Lifetime)-1;
         assert_int_equal(word_to_lifetime(words[i], strlen(words[i]), &lifetime), ERR_OK);

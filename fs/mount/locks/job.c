@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Searches for the processes of a group. The kernel tells whether a group is empty, but it counts zombies, which the
+ * first process of a container may never collect. Only the names in /proc are read, so the search cannot block.
+ */
+#include "fs/mount/locks/job.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "fs/mount/base/probe.h"
+#include "fs/mount/base/process.h"
+
+/* kill(2) would not do, because it takes group 1 for all processes. */
+static bool is_empty(pid_t group)
+{
+    errno = 0;
+    return getpriority(PRIO_PGRP, (id_t)group) == -1 && errno == ESRCH;
+}
+
+static enum job_state search(DIR *proc, pid_t group, pid_t *out_member)
+{
+    bool has_zombie = false;
+    bool shows_all = false; /* With hidepid, /proc lacks process 1 and those of other users. */
+    for (const struct dirent *entry = readdir(proc); entry != NULL; entry = readdir(proc)) {
+        pid_t pid = (pid_t)strtoul(entry->d_name, NULL, 10);
+        shows_all = shows_all || pid == 1;
+        if (pid == 0 || getpgid(pid) != group) {
+            continue;
+        }
+        if (!process_has_ended(pid)) {
+            *out_member = pid;
+            return JOB_RUNS;
+        }
+        has_zombie = true;
+    }
+    return has_zombie && shows_all ? JOB_ZOMBIES : JOB_RUNS;
+}
+
+enum job_state job_find_member(pid_t group, pid_t *out_member)
+{
+    *out_member = 0;
+    if (getpgid(group) == group && !process_has_ended(group)) {
+        *out_member = group;
+        return JOB_RUNS;
+    }
+    enum job_state state = JOB_RUNS;
+    DIR *proc = !is_empty(group) && probe_is_proc_ours() ? opendir("/proc") : NULL;
+    if (proc != NULL) {
+        state = search(proc, group, out_member);
+        (void)closedir(proc);
+    }
+    return is_empty(group) ? JOB_ENDED : state;
+}
