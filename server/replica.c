@@ -19,6 +19,7 @@
 #include "common/base/logging.h"
 #include "common/base/plant.h"
 #include "server/clients/client.h"
+#include "server/clients/drain.h"
 #include "server/clients/leases.h"
 #include "server/clients/member_requests.h"
 #include "server/clients/proposal.h"
@@ -135,9 +136,14 @@ void replica_leave(struct replica *replica)
     leadership_leave(replica);
 }
 
+void replica_drain(struct replica *replica)
+{
+    drain_begin(replica);
+}
+
 bool replica_may_stop(const struct replica *replica)
 {
-    return leadership_may_stop(replica);
+    return leadership_may_stop(replica) && replica->drain == NULL;
 }
 
 void replica_stopping(struct replica *replica)
@@ -454,6 +460,21 @@ void replica_follow_role(struct replica *replica)
     replica->leader_ready = ready;
 }
 
+/* To its clients, a replica that cannot reach its leader has none. */
+static void follow_cut_off(struct replica *replica)
+{
+    bool is_cut_off = PLANT(CUT_OFF_SERVES, false, leases_is_cut_off(replica));
+
+    if (is_cut_off == replica->is_cut_off) {
+        return;
+    }
+    replica->is_cut_off = is_cut_off;
+    if (is_cut_off) {
+        log_warn("replica", "cut_off", "leader=%" PRIu64 " action=\"sends its clients to other replicas; check the firewall and the route to the leader\"", replica->leader);
+    }
+    native_leader_changed(replica);
+}
+
 /* Lets mounts read from a replica that finds no leader after its start. The replica first applies the entries that it
  * knew to be committed when it stopped. */
 static void follow_serving_stale(struct replica *replica)
@@ -602,6 +623,7 @@ static uint64_t run_steps(struct replica *replica)
         lag_turn(replica);
         reaper_turn(replica);
         if (!replica_is_notifying(replica)) {
+            follow_cut_off(replica);
             follow_serving(replica);
             follow_serving_stale(replica);
             clients_resume(replica);
@@ -626,6 +648,7 @@ static uint64_t run_steps(struct replica *replica)
     agreement_turn(replica);
     reconfig_turn(replica);
     if (!replica_is_notifying(replica)) {
+        drain_turn(replica);
         waits_recheck(replica);
         more = subtrees_turn(replica->subtrees) || more;
         more = zk_turn(replica) || more;

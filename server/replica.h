@@ -110,6 +110,8 @@ void replica_transfer_leader(struct replica *replica);
 
 /* Call before a planned stop, and then run turns until replica_may_stop is true. A leader hands over meanwhile. */
 void replica_leave(struct replica *replica);
+/* Call after replica_leave, if the replica can still serve its clients while they move to other replicas. */
+void replica_drain(struct replica *replica);
 bool replica_may_stop(const struct replica *replica);
 
 /* Sends the last messages to clients. Call after the last turn before a planned stop. */

@@ -11,6 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/logging.h"
 #include "server/clients/client.h"
+#include "server/clients/drain.h"
 #include "server/clients/leases.h"
 #include "server/clients/proposal.h"
 #include "server/clients/recent_changes.h"
@@ -101,6 +102,7 @@ void replica_free(struct replica *replica)
         return;
     }
     clients_free(replica);
+    drain_end(replica);
     host_records_free(replica->host_records);
     buffer_done(&replica->default_acl);
     zk_free(replica->zk);

@@ -43,6 +43,7 @@ struct stream_hub {
     uint8_t *read_bytes;        /* shared read buffer for streams without a partial frame */
     struct buffer plain;        /* shared buffer for decrypted input */
     size_t count;               /* streams that are not yet freed */
+    bool has_output_backlog; /* the last stream_hub_flush had no time for all new output */
     bool is_busy;               /* a stream had an event since the last stream_hub_flush began */
     bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
     uint64_t turn;
@@ -95,6 +96,9 @@ void stream_hub_done(struct stream_hub *hub);
 
 /* Serves the postponed input. Input is postponed if its stream is paused or a turn runs out of time. */
 void stream_hub_resume(struct stream_hub *hub);
+
+/* False if this turn should spend no time on long outputs, because pings or their answers may be waiting. */
+bool stream_hub_allows_bulk(const struct stream_hub *hub);
 
 /* Writes the output queued since the last call. Returns true if the event loop must run again without waiting. */
 bool stream_hub_flush(struct stream_hub *hub);

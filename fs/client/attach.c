@@ -97,6 +97,7 @@ static void link_drop(struct client *client)
     attach_set_phase(client, PHASE_IDLE);
     client->leader = 0;
     client->status.is_behind = false;
+    client->replica.is_stopping = false;
     client->status.replica = 0;
     client->attach.leaderless_ms = 0;
     client->pings.last = 0;
@@ -200,9 +201,24 @@ static void do_without_leader(struct client *client, uint64_t now_ms)
     }
 }
 
-const char *attach_why_no_leader(const struct client *client)
+const char *attach_trouble(const struct client *client)
 {
-    return client->status.is_behind ? "the replica is behind" : "the replica has no leader";
+    if (client->pings.pong == PONG_OVERDUE) {
+        return "no answer to a ping";
+    }
+    if (client->replica.is_stopping) {
+        return "the replica stops";
+    }
+    return client->status.is_behind ? "the replica is behind or cut off" : "the replica has no leader";
+}
+
+void attach_note_stopping(struct client *client)
+{
+    if (!attach_is_in_trouble(client)) {
+        client->probe.server = jitter_below(client->servers.count);
+        client->probe.due_ms = uv_now(client->loop);
+    }
+    client->replica.is_stopping = true;
 }
 
 void attach_set_leader(struct client *client, uint64_t leader)
@@ -214,7 +230,9 @@ void attach_set_leader(struct client *client, uint64_t leader)
     if (leader != 0) {
         client->calls.no_leader_failed = false;
         client->attach.leaderless_ms = 0;
-        probe_close(client);
+ if (!client->replica.is_stopping) {
+ probe_close(client);
+}
         if (!client->options.session || client->phase == PHASE_OPENED) {
             client->status.stale_since_ms = 0;
         }
@@ -226,15 +244,15 @@ void attach_set_leader(struct client *client, uint64_t leader)
         }
         return;
     }
-    server_note(client_server(client), attach_why_no_leader(client));
+    server_note(client_server(client), attach_trouble(client));
     client_note_stale(client);
     if (client->attach.leaderless_ms == 0) {
         client->attach.leaderless_ms = now_ms;
         /* Schedule the first probe. If the session is not attached yet, use the shorter delay. Even that delay is long
-         * enough for an election to finish. */
+         * enough for an election to finish. No election is awaited if the replica knows a leader. */
         uint32_t wait_ms =
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
-        client->probe.due_ms = now_ms + patience_ms(client, wait_ms);
+        client->probe.due_ms = now_ms + (client->status.is_behind ? stagger_ms(client) : patience_ms(client, wait_ms));
     }
     if (client->phase != PHASE_OPENED && client->status.state != CLIENT_READY) {
         do_without_leader(client, now_ms);

@@ -51,6 +51,7 @@ struct replica_facts {
     uint32_t level;   /* feature level; initially FEATURE_LEVEL_MAX */
     uint32_t clients; /* number of connections; each Pong updates it */
     bool has_watches;
+    bool is_stopping; /* a Pong has asked the client to move */
     char *root; /* directory to which the key is confined (owned), or NULL */
 };
 
@@ -119,6 +120,8 @@ enum leave {
 void attach_set_phase(struct client *client, enum phase phase);
 /* Records the leader that the replica has named, or 0. Opens the session if it was waiting for a leader. */
 void attach_set_leader(struct client *client, uint64_t leader);
+/* Call when the replica announces its stop. The client works on until a probe finds another replica. */
+void attach_note_stopping(struct client *client);
 /* Lengthens a timeout while the replicas seem overloaded. */
 uint64_t attach_scaled_ms(const struct client *client, uint64_t ms);
 /* Starts the time limit for the Welcome or the Opened again. Only `limit_ms` is lengthened under overload. */
@@ -143,7 +146,7 @@ void attach_adopt(struct client *client, struct link *link, size_t server,
 /* True if the link has its Welcome and, if the client uses a session, that session is attached. */
 bool attach_has_worked(const struct client *client);
 void attach_note_worked(struct client *client);                /* Call when that has become true. */
-const char *attach_why_no_leader(const struct client *client); /* a phrase for a message */
+const char *attach_trouble(const struct client *client); /* a phrase for a message */
 
 /* ---- session.c ---- */
 /* Sends OpenSession, which opens a new session or attaches the present one. */

@@ -118,7 +118,7 @@ static inline struct server *client_server(struct client *client)
 
 static inline bool attach_is_in_trouble(const struct client *client)
 {
-    return client->leader == 0 || client->pings.pong == PONG_OVERDUE;
+    return client->leader == 0 || client->pings.pong == PONG_OVERDUE || client->replica.is_stopping;
 }
 
 /* Limits `ms` to the session timeout divided by `divisor`, if that timeout is known. */

@@ -10,6 +10,8 @@
 #define SLOW_PONGS 4u /* a pong may take this multiple of the recent round-trip time */
 /* After this multiple of pong_limit_ms the client disconnects, even if no other replica answers. */
 #define OVERDUE_PONGS_MAX 4u
+/* The same with only one server. A new connection helps only if the old one is broken, and costs a busy replica much. */
+#define ONLY_SERVER_PONGS_MAX 10u
 #define CLOCK_JUMP_NS     UINT64_C(10000000000) /* the clocks of healthy replicas differ by less */
 
 /* ---- pings and pongs ---- */
@@ -125,7 +127,10 @@ void pings_pong(struct client *client, const Wire__Pong *pong)
                      LEAVE_FOR_SAME);
         return;
     }
-    attach_set_leader(client, pong->leader);
+    if (pong->leader_until_stop != 0) {
+ attach_note_stopping(client);
+}
+    attach_set_leader(client, MAX(pong->leader, pong->leader_until_stop));
 }
 
 /* ---- silence ---- */
@@ -148,7 +153,8 @@ static uint64_t silence_due_ms(const struct client *client)
     if (client->pings.pong == PONG_OVERDUE) {
         /* Wait for at most half the session timeout, so that there is time to attach to another replica before the
          * session expires. */
-        limit_ms = session_within_timeout(client, OVERDUE_PONGS_MAX * limit_ms, 2);
+        uint64_t pongs = client->servers.count == 1 ? ONLY_SERVER_PONGS_MAX : OVERDUE_PONGS_MAX;
+        limit_ms = session_within_timeout(client, pongs * limit_ms, 2);
     }
     return client->pings.pong == PONG_RECEIVED ? UINT64_MAX
                                                : client->pings.silent_since_ms + limit_ms;
@@ -157,7 +163,7 @@ static uint64_t silence_due_ms(const struct client *client)
 /* Marks the pong as overdue. The client does not disconnect yet, because the other replicas might be just as
  * overloaded. The client stays until a different replica answers a probe (probe.c) or a longer time limit expires.
  * Returns false if the client must disconnect now. That is the case if the longer limit has expired or the client
- * neither probes nor downloads. A client does not probe if it uses no session or knows only one server. */
+ * has neither a session nor a download. */
 static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
 {
     uint64_t spread_ms = pong_limit_ms(client);
@@ -165,7 +171,7 @@ static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
     bool is_downloading = client->link->pieces.len != 0;
 
     if (client->pings.pong == PONG_OVERDUE ||
-        (!is_downloading && (!client->options.session || client->servers.count == 1))) {
+        (!is_downloading && !client->options.session)) {
         return false;
     }
     client->pings.pong = PONG_OVERDUE;

@@ -8,7 +8,7 @@
  * replica.
  *
  * Invariant: a probe exists only while two conditions hold. First, the client's own link has received the Welcome.
- * Second, the replica on that link knows no leader or is late with its pong.
+ * Second, the replica on that link knows no leader, is late with its pong, or is about to stop.
  */
 #include <string.h>
 
@@ -94,8 +94,7 @@ void probe_message(struct client *client, const Wire__ToClient *message)
         attach_is_ours(client, client->probe.server, message->welcome)) {
         client->probe.link = NULL;
         attach_adopt(client, probe, client->probe.server, message->welcome,
-                     client->pings.pong == PONG_OVERDUE ? "no answer to a ping"
-                                                        : attach_why_no_leader(client));
+                     attach_trouble(client));
     } else {
         probe_close(client);
     }

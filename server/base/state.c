@@ -105,9 +105,14 @@ bool replica_is_connected(const struct replica *replica, uint64_t id)
     return replica->env.peer_is_connected(replica->env.context, id);
 }
 
+uint64_t replica_reached_leader(const struct replica *replica)
+{
+    return replica->is_cut_off ? 0 : replica->leader;
+}
+
 uint64_t replica_shown_leader(const struct replica *replica)
 {
-    return replica->serving ? replica->leader : 0;
+    return replica->serving ? replica_reached_leader(replica) : 0;
 }
 
 uint64_t replica_read_begins(struct replica *replica)

@@ -138,6 +138,7 @@ struct replica {
     enum raft_role role; /* as of the last turn */
     uint64_t term;
     uint64_t leader;   /* 0: none is known */
+    bool is_cut_off; /* that leader confirms none of this replica's touches */
     bool leader_ready; /* this is the leader and has applied the no-op of its term */
     bool serving;      /* this replica has caught up, and has not fallen behind since */
     /* This replica is not serving yet and finds no leader, but has rebuilt the tree that it had before its start. */
@@ -162,6 +163,7 @@ struct replica {
 
     /* server/clients */
     struct clients *clients;
+    struct drain *drain; /* NULL unless clients are moving before a planned stop */
     struct host_records *host_records;
     struct waits *waits;
     struct leases *leases;
@@ -190,6 +192,8 @@ struct replica {
 uint64_t replica_clock_us(const struct replica *replica);
 /* True if the connection to the replica `id` is up. */
 bool replica_is_connected(const struct replica *replica, uint64_t id);
+/* Returns the leader, or 0 if there is none or this replica is cut off from it. */
+uint64_t replica_reached_leader(const struct replica *replica);
 /* Returns the leader as clients are told, or 0. A replica that does not serve names none, so that its clients leave. */
 uint64_t replica_shown_leader(const struct replica *replica);
 /* Call replica_read_begins when a client's read arrives. Pass the result to replica_read_ends when the read is

@@ -55,7 +55,7 @@ bool client_origin_of_key(struct replica *replica, const char *name, struct clie
 
 bool client_keys_are_current(const struct replica *replica)
 {
-    return replica->serving && replica->leader != 0;
+    return replica_shown_leader(replica) != 0;
 }
 
 bool client_secrets_of_key(struct replica *replica, const char *name, struct tree_secrets *out)
@@ -149,6 +149,7 @@ void client_start_renewing(struct replica *replica, struct client *client, struc
     if (session->renewer != client) {
         client_stop_renewing(replica, client);
         client->renewed_session = session->id;
+        session_stop_awaiting(session);
         session->renewer = client;
         session->renewer_number = ++replica->clients->last_renewer;
     }
@@ -160,9 +161,11 @@ void client_stop_renewing(struct replica *replica, struct client *client)
     struct session *session = renewed_session(replica, client);
 
     if (session != NULL) {
+        session_stop_awaiting(session);
         session->renewer = NULL;
     }
     client->renewed_session = 0;
+    client->is_unconfirmed = false;
 }
 
 void client_touch(struct replica *replica, struct client *client)

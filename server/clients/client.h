@@ -39,6 +39,8 @@ struct client_protocol {
     /* Called when the leader has confirmed the ping with the number `ping`. The confirmation says that the client was
      * alive at that ping. The callback is NULL if the protocol does not number its pings. */
     void (*confirmed)(struct replica *replica, struct client *client, uint64_t ping);
+    /* Called when is_unconfirmed or is_drained was set. Makes the client look for another replica. */
+    void (*send_away)(struct replica *replica, struct client *client);
     /* Called when the membership change that the client requested has begun (ERR_OK) or was refused. */
     void (*members_answered)(struct replica *replica, struct client *client, uint64_t call,
                              enum err err);
@@ -63,6 +65,8 @@ struct client {
     enum client_phase phase;
     bool opening;                /* an open or attach is in progress */
     bool is_closing;             /* the client has asked to close its session */
+    bool is_unconfirmed; /* a touch of its session is overdue, so the session might expire */
+    bool is_drained; /* the client was asked to move before a planned stop */
     bool was_full;               /* the network layer has stopped reading from the client */
     struct client_name name;     /* for display */
     char version[VERSION_BYTES]; /* of its program; "": unknown */

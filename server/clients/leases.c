@@ -10,11 +10,15 @@
  *   1. A leader proposes an expiry only after a majority has answered a round of heartbeats that began after the
  *      session's deadline. So the lease has ended before any later leader is elected.
  *   2. A client never renews an ended lease by a ping. It attaches again, and the new epoch disarms the close.
+ *
+ * A ZooKeeper client has no lease, and trusts its session while it is connected. So a replica sends a client away if its
+ * touch stays unconfirmed, for whatever reason, before the session can expire.
  */
 #include "server/clients/leases.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/logging.h"
 #include "common/base/plant.h"
@@ -28,6 +32,10 @@
 
 #define TOUCH_MS  100u /* interval at which active sessions are reported to the leader */
 #define EXPIRE_MS 100u /* interval between deadline checks */
+/* A follower without active sessions sends an empty touch at this interval, to learn whether it reaches the leader. */
+#define EMPTY_TOUCH_MS 500u
+/* A follower is cut off if the leader confirms no touch for this long. That leaves most of a default lease for moving. */
+#define CUT_OFF_MS 2000u
 /* A large session is closed in several steps. A change of leader can lose a step, so a step is proposed again after
  * this time. */
 #define ENDING_AGAIN_MS    1000u
@@ -48,6 +56,10 @@ struct touch_round {
 
 struct leases {
     uint64_t touch_due_ms;
+    uint64_t touch_sent_ms;
+    uint64_t touched_leader; /* the receiver of the touches */
+    /* Intervals of TOUCH_MS since the first touch after the last confirmation. A stall of this process counts as one. */
+    uint64_t silent_intervals;
     uint64_t expire_due_ms;
     /* Invariant 1: the sessions that were expired at `at_ms` are closed when `round` of `term` is confirmed. */
     struct expiry {
@@ -207,6 +219,7 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
 /* Tells a client of this replica which of its pings is confirmed. */
 static void ping_confirmed(void *arg, struct session *session, uint64_t ping)
 {
+    session->renewer->is_unconfirmed = session->renewer->is_unconfirmed && session->awaited.batch != 0;
     if (session->renewer->protocol->confirmed != NULL) {
         session->renewer->protocol->confirmed(arg, session->renewer, ping);
     }
@@ -215,6 +228,8 @@ static void ping_confirmed(void *arg, struct session *session, uint64_t ping)
 void leases_take_touched(struct replica *replica, const Wire__Touched *touched)
 {
     struct session_ids except = {.ids = touched->except, .count = touched->n_except};
+
+    replica->leases->silent_intervals = 0;
     sessions_confirm_batch(replica->sessions, touched->batch, except, ping_confirmed, replica);
 }
 
@@ -257,10 +272,8 @@ void leases_confirm(struct replica *replica)
 
 static void send_touches(struct replica *replica)
 {
-    if (replica->now_ms < replica->leases->touch_due_ms || replica->leader == 0) {
-        return;
-    }
-    replica->leases->touch_due_ms = replica->now_ms + TOUCH_MS;
+    struct leases *leases = replica->leases;
+
     if (PLANT(STUCK_RENEWS, false, lag_is_stuck(replica))) {
         /* Let the sessions expire. Their clients would not hear of a lock that is granted to them, and could release
          * none. */
@@ -269,9 +282,11 @@ static void send_touches(struct replica *replica)
     uint64_t ids[TOUCH_SESSIONS_MAX];
     uint64_t batch = 0;
     size_t count = sessions_take_batch(replica->sessions, ids, TOUCH_SESSIONS_MAX, &batch);
-    if (count == 0) {
+    if (count == 0 && (replica->role == RAFT_LEADER || replica->now_ms - leases->touch_sent_ms < EMPTY_TOUCH_MS)) {
         return;
     }
+    leases->touch_sent_ms = replica->now_ms;
+    leases->silent_intervals = MAX(leases->silent_intervals, 1);
     Wire__Touch *touch = WIRE(Touch, touch, .batch = batch, .n_sessions = count, .sessions = ids);
     if (replica->role == RAFT_LEADER) {
         leases_take_touch(replica, replica->identity.id, touch);
@@ -279,6 +294,41 @@ static void send_touches(struct replica *replica)
         replica->env.peer_send(replica->env.context, replica->leader,
                                WIRE_TO_PEER(TOUCH, .touch = touch));
     }
+}
+
+static void touch_overdue(void *arg, struct session *session)
+{
+    struct client *client = session->renewer;
+
+    if (PLANT(OVERDUE_STAYS, false, !client->is_unconfirmed)) {
+        client->is_unconfirmed = true;
+        client->protocol->send_away(arg, client);
+    }
+}
+
+static void touches_turn(struct replica *replica)
+{
+    struct leases *leases = replica->leases;
+
+    if (leases->touched_leader != replica->leader) {
+        leases->touched_leader = replica->leader;
+        leases->silent_intervals = 0;
+    } else if (replica->now_ms < leases->touch_due_ms) {
+        return;
+    }
+    leases->touch_due_ms = replica->now_ms + TOUCH_MS;
+    if (leases->silent_intervals != 0) {
+        leases->silent_intervals++;
+    }
+    sessions_await(replica->sessions, replica->now_ms, touch_overdue, replica);
+    if (replica->leader != 0) {
+        send_touches(replica);
+    }
+}
+
+bool leases_is_cut_off(const struct replica *replica)
+{
+    return replica->role != RAFT_LEADER && replica->leases->silent_intervals > CUT_OFF_MS / TOUCH_MS;
 }
 
 /* ---- a change of leader ---- */
@@ -456,10 +506,10 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
 
 uint64_t leases_turn(struct replica *replica)
 {
-    send_touches(replica);
+    touches_turn(replica);
     begin_expiry(replica);
     continue_closing(replica);
-    uint64_t due_ms = replica->now_ms + TOUCH_MS;
+    uint64_t due_ms = replica->leases->touch_due_ms;
     uint64_t ending_ms = replica->leases->ending_due_ms;
     bool is_ending = replica->leader_ready && ending_ms > replica->now_ms;
     return is_ending && ending_ms < due_ms ? ending_ms : due_ms;

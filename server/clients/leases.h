@@ -21,6 +21,8 @@ void leases_confirm(struct replica *replica);
 void leases_expire(struct replica *replica);
 /* Handles the leader's confirmation of this replica's sessions, and notifies their clients. */
 void leases_take_touched(struct replica *replica, const Wire__Touched *touched);
+/* True if this replica hears a leader that has confirmed none of its touches for some time, as behind a one-way link. */
+bool leases_is_cut_off(const struct replica *replica);
 /* Call when a ready leader has stepped down, before replica->term changes. Tells the members how long each session has
  * left, so that a change of leader does not prolong the locks of a dead client. */
 void leases_pass_on(const struct replica *replica);

@@ -6,6 +6,7 @@
  *   1. The table holds exactly the sessions of the tree at the applied index.
  *   2. The list `touched` holds the sessions with `touched` set, oldest first, and touched_count counts them.
  *   3. No session expires before first_expiry_ms. So a large and healthy ensemble rarely visits all its sessions.
+ *   4. The list `awaited` holds the sessions with awaited.batch set. Each of them has a renewer.
  */
 #include "server/clients/session.h"
 
@@ -18,6 +19,9 @@
 
 #define BATCHES_MAX    64u
 #define CLOSE_AGAIN_MS 1000u
+/* A touch is overdue after this part of the timeout. A ZooKeeper client pings after a third, and needs time to move. */
+#define OVERDUE_PARTS 4u
+#define AGAIN_PARTS 16u /* an unconfirmed touch is repeated after this part of the timeout */
 
 /* The sessions that one Touch message listed, each with its newest ping number at that time. */
 struct batch {
@@ -34,6 +38,7 @@ struct sessions {
     struct session *all;
     TAILQ_HEAD(, session) touched;
     size_t touched_count;
+    LIST_HEAD(, session) awaited;
     uint64_t first_expiry_ms;
     uint64_t last_batch;
     struct batch batch[BATCHES_MAX];
@@ -122,6 +127,7 @@ void sessions_remove(struct sessions *sessions, uint64_t id)
     if (session == NULL) {
         return;
     }
+    session_stop_awaiting(session);
     untouch(sessions, session);
     HASH_DEL(sessions->all, session);
     free(session);
@@ -138,6 +144,40 @@ void session_touch(struct sessions *sessions, struct session *session)
         session->touched = true;
         TAILQ_INSERT_TAIL(&sessions->touched, session, in_touched);
         sessions->touched_count++;
+    }
+}
+
+void sessions_await(struct sessions *sessions, uint64_t now_ms,
+                    void (*overdue)(void *arg, struct session *session), void *arg)
+{
+    struct session *session = NULL;
+
+    TAILQ_FOREACH(session, &sessions->touched, in_touched)
+    {
+        if (session->awaited.batch == 0 && session->renewer != NULL) {
+            session->awaited.batch = sessions->last_batch + 1;
+            session->awaited.since_ms = now_ms;
+            LIST_INSERT_HEAD(&sessions->awaited, session, in_awaited);
+        }
+        session->awaited.sent_ms = now_ms;
+    }
+    LIST_FOREACH(session, &sessions->awaited, in_awaited)
+    {
+        if (PLANT(TOUCH_ONCE, false, now_ms - session->awaited.sent_ms >= session->timeout_ms / AGAIN_PARTS)) {
+            session->awaited.sent_ms = now_ms;
+            session_touch(sessions, session);
+        }
+        if (now_ms - session->awaited.since_ms >= session->timeout_ms / OVERDUE_PARTS) {
+            overdue(arg, session);
+        }
+    }
+}
+
+void session_stop_awaiting(struct session *session)
+{
+    if (session->awaited.batch != 0) {
+        session->awaited.batch = 0;
+        LIST_REMOVE(session, in_awaited);
     }
 }
 
@@ -189,6 +229,9 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
         struct session *session = sessions_find(sessions, batch->touched[i].id);
         if (session != NULL && session->renewer != NULL &&
             session->renewer_number == batch->touched[i].renewer_number) {
+            if (number >= session->awaited.batch) {
+ session_stop_awaiting(session);
+}
             each(arg, session, batch->touched[i].ping);
         }
     }

@@ -36,6 +36,13 @@ struct session {
     uint64_t ping;           /* newest ping of `renewer` */
     bool touched;            /* the renewer was active since the last batch */
     TAILQ_ENTRY(session) in_touched;
+    /* One touch of the renewer is timed at a time, until the leader confirms it or a later one. */
+    struct awaited_touch {
+        uint64_t batch; /* 0: none */
+        uint64_t since_ms;
+        uint64_t sent_ms;
+    } awaited;
+    LIST_ENTRY(session) in_awaited;
     struct usage usage;
     UT_hash_handle hh;
 };
@@ -58,6 +65,14 @@ size_t sessions_count(const struct sessions *sessions);
 
 /* Records that the session's client is active. */
 void session_touch(struct sessions *sessions, struct session *session);
+
+/* Call before each batch, also if no leader can take it. Times the new touches, and repeats those that might be lost.
+ * Calls overdue() for each session whose touch has been unconfirmed for a quarter of its timeout. */
+void sessions_await(struct sessions *sessions, uint64_t now_ms,
+                    void (*overdue)(void *arg, struct session *session), void *arg);
+
+/* Ends the timing of the session's touch. Call when its renewer changes. */
+void session_stop_awaiting(struct session *session);
 
 /* Makes a new batch from the sessions that were touched since the last call. Copies up to `max` session ids to `ids`,
  * and sets *out_batch to the batch number. Returns the number of ids, which can be 0. The batch records the current

@@ -479,6 +479,7 @@ static void on_signal(uv_signal_t *signal, int number)
     daemon->is_stopping = true;
     replica_time(daemon->replica, clock_monotonic_ms());
     leave(daemon);
+    replica_drain(daemon->replica);
 }
 
 /* ---- the configuration ---- */

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/logging.h"
 #include "common/base/plant.h"
@@ -138,20 +139,26 @@ static bool reaches_leader(const struct replica *replica)
     return leader == replica->identity.id || (leader != 0 && replica_is_connected(replica, leader));
 }
 
+static uint64_t leader_for(const struct replica *replica, const struct client *client)
+{
+    return client->is_unconfirmed ? 0 : replica_shown_leader(replica);
+}
+
 static void send_pong(struct replica *replica, struct client *client)
 {
     struct native_client *native = native_of(client);
     uint64_t confirmed_ping = PLANT(LEASE_ALONE, client->ping, native->confirmed_ping);
+    uint64_t leader = leader_for(replica, client);
     Wire__Pong *pong = WIRE(
         Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
-        .applied_zxid = replica->applied_index, .leader = replica_shown_leader(replica),
+        .applied_zxid = replica->applied_index, .leader = client->is_drained ? 0 : leader, .leader_until_stop = client->is_drained ? leader : 0,
         .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
         .reaches_leader = reaches_leader(replica),
-        .is_behind = replica->leader != replica_shown_leader(replica), .time_ns = replica->time_ns,
+        .is_behind = replica->leader != leader, .time_ns = replica->time_ns,
         .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS),
         .clients = (uint32_t)replica->clients->count);
 
-    native->is_leaderless = replica_shown_leader(replica) == 0;
+    native->is_leaderless = leader == 0;
     native->pong_ms = replica->now_ms;
     if (confirmed_ping > native->reported_ping) {
         native->reported_ping = confirmed_ping;
@@ -167,12 +174,11 @@ static void ping_confirmed(struct replica *replica, struct client *client, uint6
 {
     struct native_client *native = native_of(client);
     const struct session *session = sessions_find(replica->sessions, client->renewed_session);
-    if (ping <= native->confirmed_ping) {
-        return;
-    }
-    native->confirmed_ping = ping;
-    if (session == NULL ||
-        replica->now_ms - native->reported_ms >= session->timeout_ms / CONFIRMED_PARTS) {
+    bool is_due = ping > native->confirmed_ping && (session == NULL ||
+        replica->now_ms - native->reported_ms >= session->timeout_ms / CONFIRMED_PARTS);
+
+    native->confirmed_ping = MAX(native->confirmed_ping, ping);
+    if (is_due || (native->is_leaderless && leader_for(replica, client) != 0)) {
         send_pong(replica, client);
     }
 }
@@ -192,10 +198,19 @@ void native_leader_changed(struct replica *replica)
     LIST_FOREACH(client, &replica->clients->all, link)
     {
         if (is_native(client) && client->phase != CLIENT_CONNECTED &&
-            native_of(client)->is_leaderless != (replica_shown_leader(replica) == 0)) {
+            native_of(client)->is_leaderless != (leader_for(replica, client) == 0)) {
             send_pong(replica, client);
         }
     }
+}
+
+/* The connection stays open, so the client keeps its lease while it looks for another replica. */
+static void send_away(struct replica *replica, struct client *client)
+{
+    if (client->is_drained) {
+        feeds_stopping(replica, client);
+    }
+    send_pong(replica, client);
 }
 
 void native_stopping(struct replica *replica)
@@ -328,6 +343,7 @@ const struct client_protocol native_protocol = {
     .opened = opened,
     .applied = answer_write,
     .confirmed = ping_confirmed,
+    .send_away = send_away,
     .members_answered = members_answered,
     .closed = closed,
 };

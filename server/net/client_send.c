@@ -204,7 +204,7 @@ void client_conn_drained(void *arg)
 
 void client_conns_begin_turn(struct client_conns *conns)
 {
-    conns->turn_large_bytes = 0;
+    conns->turn_large_bytes = stream_hub_allows_bulk(conns->hub) ? 0 : TURN_LARGE_BYTES_MAX;
 }
 
 bool client_conns_are_busy(const struct client_conns *conns)

@@ -429,10 +429,18 @@ static void closed(struct replica *replica, struct client *client)
     free_closed(replica->zk, WATCHES_PAGE);
 }
 
+static void send_away(struct replica *replica, struct client *client)
+{
+    if (!zk_of(client)->is_ending) {
+        zk_client_end(replica, client, client->is_drained ? "the replica stops" : "no leader confirms the session");
+    }
+}
+
 const struct client_protocol zk_protocol = {
     .needs_session = true, /* all packets after the first belong to the session */
     .opened = opened,
     .applied = zk_applied_call,
+    .send_away = send_away,
     .members_answered = zk_reconfig_answered,
     .closed = closed,
 };
@@ -443,9 +451,9 @@ const struct client_protocol zk_protocol = {
 static bool cannot_serve(const struct replica *replica, const struct zk_client *client)
 {
     if (!client->is_read_only) {
-        return replica->leader == 0;
+        return replica_reached_leader(replica) == 0;
     }
-    return replica->leader != 0 || replica->now_ms - client->arrived_ms > client->timeout_ms;
+    return replica_reached_leader(replica) != 0 || replica->now_ms - client->arrived_ms > client->timeout_ms;
 }
 
 static void close_unserved(struct replica *replica, const char *reason)
@@ -469,7 +477,7 @@ static void track_leader(struct replica *replica)
     } else if (zk->leads_since_ms == 0) {
         zk->leads_since_ms = replica->now_ms;
     }
-    if (replica->leader != 0) {
+    if (replica_reached_leader(replica) != 0) {
         if (zk->serves_read_only) {
             zk->serves_read_only = false;
             close_unserved(replica, "there is a leader again");

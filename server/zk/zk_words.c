@@ -28,7 +28,7 @@ static struct replica_host host_of(const struct replica *replica)
  * Monitoring tools rely on that. */
 static bool is_serving(const struct replica *replica)
 {
-    return (replica->serving && replica->leader != 0) || replica->zk->serves_read_only;
+    return replica_shown_leader(replica) != 0 || replica->zk->serves_read_only;
 }
 
 static bool is_alone(const struct replica *replica)

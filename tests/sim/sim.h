@@ -15,6 +15,7 @@
  *     sim_model.c, sim_model_*.c            the model of the log
  *     sim_check.c                           invariants of the replicas
  *     sim_scene.c                           slow disks and links, with checks of progress
+ *     sim_scene_sessions.c, sim_zk_client.c scenes with ZooKeeper sessions
  *     sim_scene_space.c                     scenes of small and full disks
  *     sim_restore.c                         restores of all data folders from older copies
  *     sim_damage.c                          a disk that returns other bytes than were written
@@ -118,6 +119,11 @@ struct sim_scene {
     bool may_refuse;         /* writes may be refused for lack of space */
     bool may_fill;           /* a disk may get full */
     uint64_t refusals;
+    struct sim_zk_client zk[SIM_ZK_CLIENTS];
+    size_t zk_count;
+    bool zk_must_stay; /* no ZooKeeper client may be disconnected */
+    uint64_t handshake_us; /* the replicas admit one ZooKeeper client in this time */
+    uint64_t admitted_us;
     struct sim_progress {
         uint64_t writes;
         uint64_t reads;
@@ -187,6 +193,8 @@ uint64_t sim_scene_seed(size_t at);
 struct sim_node *sim_scene_leader(struct sim *sim); /* NULL: none */
 uint64_t sim_scene_played_us(const struct sim *sim);
 
+#define SIM_SESSION_SCRIPTS 3u
+extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
 #define SIM_SPACE_SCRIPTS 8u
 extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */
 

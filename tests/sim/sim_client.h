@@ -21,7 +21,8 @@ struct sim_node;
 
 struct client_conn {
     struct client_conn *next_made;
-    struct sim_client *owner;
+    struct sim_client *owner; /* NULL for a ZooKeeper client */
+    struct sim_zk_client *zk_owner;
     struct sim_node *node;
     uint64_t node_life;
     /* NULL if the replica has not accepted the connection, or has dropped it */
@@ -159,6 +160,28 @@ void sim_serve_resume(void *context, struct client_conn *conn);
 void sim_serve_crashed(struct sim_node *node);
 struct client_conn *sim_serve_accept(struct sim_client *client, struct sim_node *node);
 void sim_serve_post(struct client_conn *conn, const Wire__ToReplica *message); /* NULL: close */
+
+void sim_serve_send_bytes(void *context, struct client_conn *conn, const void *bytes, size_t len);
+void sim_serve_post_bytes(struct client_conn *conn, const void *bytes, size_t len);
+
+/* ---- ZooKeeper clients (sim_zk_client.c) ---- */
+
+#define SIM_ZK_CLIENTS 24u
+
+struct sim_zk_client {
+    struct client_conn *conn;
+    bool is_connected; /* the replica has answered, so the client trusts its session */
+    size_t next_node;
+    uint64_t timeout_us;
+    uint64_t session;
+    uint8_t password[PASSWORD_BYTES];
+    uint64_t sent_us;
+    uint64_t heard_us;
+};
+
+/* Starts a client at the node with this position. */
+void sim_zk_start(struct sim *sim, size_t node, uint32_t timeout_ms);
+void sim_zk_receive(struct client_conn *conn, const struct buffer *packet); /* NULL: closed */
 
 /* ---- clients (sim_client.c) and their requests (sim_load.c) ---- */
 

@@ -145,6 +145,7 @@ static void node_replica_new(struct sim_node *node)
         .peer_has_room = sim_net_is_connected,
         .client_send = sim_serve_send,
         .client_has_room = has_room,
+        .client_send_bytes = sim_serve_send_bytes,
         .client_close = sim_serve_close,
         .client_resume = sim_serve_resume,
         .log_submit = sim_save_submit,
@@ -176,6 +177,7 @@ static void node_replica_new(struct sim_node *node)
         .feature_level = FEATURE_LEVEL_MAX,
         .lacks_store = node->space.lacks_store,
         .reap_ms = 1000,
+        .zookeeper.timeout_ms_min = SESSION_TIMEOUT_MS_MIN,
         .file_bytes_max = FILE_BYTES_LIMIT, /* large enough for writes that are staged in parts */
         .seed = sim_random(sim, 0),
     };

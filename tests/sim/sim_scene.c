@@ -398,7 +398,16 @@ static const struct sim_script scripts[] = {
 };
 
 #define OWN_SCRIPTS (sizeof scripts / sizeof scripts[0])
-#define SCRIPTS     (OWN_SCRIPTS + SIM_SPACE_SCRIPTS)
+#define SCRIPTS     (OWN_SCRIPTS + SIM_SPACE_SCRIPTS + SIM_SESSION_SCRIPTS)
+
+static const struct sim_script *script_at(size_t at)
+{
+    if (at < OWN_SCRIPTS) {
+        return &scripts[at];
+    }
+    at -= OWN_SCRIPTS;
+    return at < SIM_SPACE_SCRIPTS ? &sim_space_scripts[at] : &sim_session_scripts[at - SIM_SPACE_SCRIPTS];
+}
 
 uint64_t sim_scene_seed(size_t at)
 {
@@ -452,8 +461,7 @@ bool sim_scene_draw(struct sim *sim)
     if (sim->seed % SCENE_EVERY != 0) {
         return false;
     }
-    size_t at = sim->seed / SCENE_EVERY % SCRIPTS;
-    sim->scene.script = at < OWN_SCRIPTS ? &scripts[at] : &sim_space_scripts[at - OWN_SCRIPTS];
+    sim->scene.script = script_at(sim->seed / SCENE_EVERY % SCRIPTS);
     sim->faults_until_us = BEGIN_US + sim->scene.script->duration_us;
     sim->founders = sim_chance(sim, 700000) ? 3 : 5;
     sim->node_count = sim->founders;

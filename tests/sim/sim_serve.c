@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "server/clients/client.h"
 #include "server/native/native.h"
+#include "server/zk/zk.h"
 #include "tests/sim/sim.h"
 
 /* A message in flight, in either direction, or the close of the connection. */
@@ -24,6 +25,14 @@ static struct letter *letter_new(struct client_conn *conn, const ProtobufCMessag
     letter->conn = conn;
     letter->close = message == NULL;
     CHECK(message == NULL || wire_pack(message, &letter->bytes) == ERR_OK);
+    return letter;
+}
+
+static struct letter *letter_of_bytes(struct client_conn *conn, const void *bytes, size_t len)
+{
+    struct letter *letter = sim_new(sizeof *letter);
+    letter->conn = conn;
+    CHECK(buffer_append(&letter->bytes, bytes, len) == ERR_OK);
     return letter;
 }
 
@@ -49,6 +58,11 @@ static void arrives_at_client(struct sim *sim, void *arg)
     struct letter *letter = arg;
     ProtobufCMessage *message = NULL;
     (void)sim;
+    if (letter->conn->owner == NULL) {
+        sim_zk_receive(letter->conn, letter->close ? NULL : &letter->bytes);
+        letter_free(letter);
+        return;
+    }
     if (!letter->close) {
         CHECK(wire_unpack(&wire__to_client__descriptor, letter->bytes.data, letter->bytes.len,
                           &message) == ERR_OK);
@@ -85,11 +99,17 @@ void sim_serve_send(void *context, struct client_conn *conn, const Wire__ToClien
     }
 }
 
+void sim_serve_send_bytes(void *context, struct client_conn *conn, const void *bytes, size_t len)
+{
+    const struct sim_node *node = context;
+    letter_post(node->sim, letter_of_bytes(conn, bytes, len), &conn->to_client_us, arrives_at_client);
+}
+
 void sim_serve_close(void *context, struct client_conn *conn, const char *reason)
 {
     struct sim_node *node = context;
     sim_trace(node->sim, "node %" PRIu64 " closes client %" PRIu64 ": %s", node->id,
-              conn->owner->id, reason);
+              conn->owner != NULL ? conn->owner->id : conn->zk_owner->session, reason);
     letter_post(node->sim, letter_new(conn, NULL), &conn->to_client_us, arrives_at_client);
 }
 
@@ -125,6 +145,10 @@ static void arrives_at_node(struct sim *sim, void *arg)
         if (letter->close) {
             client_closed(node->replica, conn->server);
             conn->server = NULL;
+        } else if (conn->owner == NULL) {
+            if (zk_packet(node->replica, conn->server, letter->bytes.data, letter->bytes.len) != ERR_OK) {
+                sim_serve_close(node, conn, "refused");
+            }
         } else {
             ProtobufCMessage *message = NULL;
             CHECK(wire_unpack(&wire__to_replica__descriptor, letter->bytes.data, letter->bytes.len,
@@ -145,16 +169,21 @@ static void arrives_at_node(struct sim *sim, void *arg)
 
 void sim_serve_post(struct client_conn *conn, const Wire__ToReplica *message)
 {
-    letter_post(conn->owner->sim, letter_new(conn, message != NULL ? &message->base : NULL),
+    letter_post(conn->node->sim, letter_new(conn, message != NULL ? &message->base : NULL),
                 &conn->to_node_us, arrives_at_node);
+}
+
+void sim_serve_post_bytes(struct client_conn *conn, const void *bytes, size_t len)
+{
+    letter_post(conn->node->sim, letter_of_bytes(conn, bytes, len), &conn->to_node_us, arrives_at_node);
 }
 
 struct client_conn *sim_serve_accept(struct sim_client *client, struct sim_node *node)
 {
     static const struct client_origin origin = {.trusted = true, .admin = true, .address = "sim"};
     struct client_conn *conn = sim_new(sizeof *conn);
-    conn->next_made = client->sim->conns;
-    client->sim->conns = conn;
+    conn->next_made = node->sim->conns;
+    node->sim->conns = conn;
     conn->owner = client;
     conn->node = node;
     conn->node_life = node->life;

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Scenes with ZooKeeper sessions (docs/internals/consensus.md, "One-way links"). The checks of sim_scene.c and of
+ * sim_zk_client.c apply.
+ */
+#include "server/base/state.h"
+#include "tests/sim/sim.h"
+
+#define SESSION_MS 10000u
+#define ATTACHED_US (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
+#define CUT_OFF_US (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
+#define HANDSHAKE_US 250000u /* all clients together need longer than their timeout */
+
+/* ---- a link that fails in one direction or in both ---- */
+
+static void cut_link(struct sim *sim, void *arg)
+{
+    size_t leader = sim_scene_leader(sim)->id - 1;
+    size_t victim = sim_random(sim, sim->node_count);
+    bool loses_output = sim_chance(sim, 800000);
+    bool loses_input = !loses_output || sim_chance(sim, 250000);
+    bool is_from_all = victim == leader || sim_chance(sim, 300000);
+
+    (void)arg;
+    for (size_t i = 0; i < sim->node_count; i++) {
+        if (i != victim && (i == leader || is_from_all)) {
+            sim->cut[victim][i] = loses_output;
+            sim->cut[i][victim] = loses_input;
+        }
+    }
+    sim->scene.victim = &sim->node[victim];
+    sim->scene.step_us = sim->now_us;
+    sim->scene.leaders_max = victim == leader ? 1 : 0;
+}
+
+static void begin_one_way(struct sim *sim)
+{
+    for (size_t i = 0; i < sim->node_count; i++) {
+        sim_zk_start(sim, i, SESSION_TIMEOUT_MS_MIN);
+        sim_zk_start(sim, i, ZK_TIMEOUT_MS_MIN);
+        sim_zk_start(sim, i, SESSION_MS);
+    }
+    sim_at(sim, sim->now_us + ATTACHED_US, cut_link, NULL);
+}
+
+static void check_one_way(struct sim *sim)
+{
+    const struct sim_node *victim = sim->scene.victim;
+
+    if (victim != NULL && sim->now_us > sim->scene.step_us + CUT_OFF_US && replica_shown_leader(victim->replica) != 0) {
+        sim_failed(sim, "a replica names a leader that it cannot reach", victim->id, sim->scene.step_us);
+    }
+}
+
+/* ---- handovers, which lose touches, and then slow disks ---- */
+
+static void begin_calm(struct sim *sim)
+{
+    for (size_t i = 0; i < SIM_ZK_CLIENTS; i++) {
+        sim_zk_start(sim, i, ZK_TIMEOUT_MS_MIN);
+    }
+    sim->scene.zk_must_stay = true;
+    sim->scene.leaders_max = UINT64_MAX;
+}
+
+static void check_calm(struct sim *sim)
+{
+    struct sim_node *leader = sim_scene_leader(sim);
+    uint64_t played_us = sim_scene_played_us(sim);
+
+    if (played_us > 4 * ATTACHED_US) {
+        for (size_t i = 0; i < sim->node_count; i++) {
+            sim->node[i].slow_sync_us = 2 * SIM_SECOND_US;
+        }
+    } else if (played_us > ATTACHED_US && played_us < 3 * ATTACHED_US && leader != NULL && sim->now_us >= sim->scene.step_us) {
+        sim->scene.step_us = sim->now_us + SIM_SECOND_US / 2;
+        sim_node_time(leader);
+        replica_transfer_leader(leader->replica);
+        sim_node_soon(leader);
+    }
+}
+
+/* ---- a planned stop while the other replicas admit clients slowly ---- */
+
+static void stop_first(struct sim *sim, void *arg)
+{
+    struct sim_node *node = &sim->node[0];
+
+    (void)arg;
+    sim->scene.victim = node;
+    sim->scene.handshake_us = HANDSHAKE_US;
+    sim_node_time(node);
+    replica_leave(node->replica);
+    replica_drain(node->replica);
+    sim_node_soon(node);
+}
+
+static void begin_drain(struct sim *sim)
+{
+    for (size_t i = 0; i < SIM_ZK_CLIENTS; i++) {
+        sim_zk_start(sim, 0, ZK_TIMEOUT_MS_MIN);
+    }
+    sim->scene.leaders_max = 1;
+    sim_at(sim, sim->now_us + ATTACHED_US, stop_first, NULL);
+}
+
+static void check_drain(struct sim *sim)
+{
+    struct sim_node *victim = sim->scene.victim;
+
+    if (victim == NULL || sim->scene.step != 0) {
+        return;
+    }
+    if (replica_may_stop(victim->replica)) {
+        sim->scene.step = 1;
+        sim_node_crash(victim);
+    } else if (sim_scene_played_us(sim) > 2 * ATTACHED_US + SIM_ZK_CLIENTS * HANDSHAKE_US) {
+        sim_failed(sim, "a planned stop takes longer than its clients need", victim->id, 0);
+    }
+}
+
+const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS] = {
+    {"a one-way link", begin_one_way, check_one_way, 14 * SIM_SECOND_US, 6 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"ZooKeeper sessions in handovers and on slow disks", begin_calm, check_calm, 14 * SIM_SECOND_US, 10 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"a planned stop beside busy replicas", begin_drain, check_drain, 12 * SIM_SECOND_US, 3 * SIM_SECOND_US, SESSION_MS, NULL},
+};

@@ -1,0 +1,140 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A simulated ZooKeeper client that only holds a session. Like Apache's, it pings after a third of its timeout, and goes to
+ * the next replica when it is disconnected or has heard nothing for two thirds.
+ *
+ * Checks (a violation calls sim_failed):
+ *   1. A session never ends while its client is connected. Its locks would have two holders.
+ *   2. A session does not end at all, unless the scene allows leases to end.
+ *   3. A client is not disconnected if the scene forbids that.
+ */
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/wire/jute.h"
+#include "tests/sim/sim.h"
+
+#define TICK_US 10000u
+#define PING_XID (-2)
+#define PING_TYPE 11
+
+static void post(struct sim_zk_client *client, const struct jute_out *out)
+{
+    CHECK(out->err == ERR_OK);
+    client->sent_us = client->conn->node->sim->now_us;
+    sim_serve_post_bytes(client->conn, out->buffer->data, out->buffer->len);
+    buffer_done(out->buffer);
+}
+
+static void connect_next(struct sim *sim, struct sim_zk_client *client)
+{
+    struct sim_node *node = &sim->node[client->next_node++ % sim->node_count];
+    struct jute_out out = {.buffer = &(struct buffer){0}};
+
+    if (!sim_node_is_running(node) || node == sim->scene.victim) {
+        return;
+    }
+    sim->scene.admitted_us = sim->now_us;
+    client->conn = sim_serve_accept(NULL, node);
+    client->conn->zk_owner = client;
+    client->heard_us = sim->now_us;
+    jute_put_int(&out, /* version */ 0);
+    jute_put_long(&out, /* zxid */ 0);
+    jute_put_int(&out, (int32_t)(client->timeout_us / 1000));
+    jute_put_long(&out, (int64_t)client->session);
+    jute_put_bytes(&out, client->password, PASSWORD_BYTES);
+    post(client, &out);
+}
+
+static void ping(struct sim_zk_client *client)
+{
+    struct jute_out out = {.buffer = &(struct buffer){0}};
+
+    jute_put_int(&out, PING_XID);
+    jute_put_int(&out, PING_TYPE);
+    post(client, &out);
+}
+
+static void leave(struct sim_zk_client *client)
+{
+    struct sim *sim = client->conn->node->sim;
+
+    if (sim->scene.zk_must_stay && !sim->healing) {
+        sim_failed(sim, "a ZooKeeper client is disconnected without need", client->session, client->timeout_us);
+    }
+    client->conn->closed = true;
+    sim_serve_post(client->conn, NULL);
+    client->conn = NULL;
+    client->is_connected = false;
+}
+
+static void take_session(struct sim_zk_client *client, const struct buffer *packet)
+{
+    struct jute_in in = jute_in(packet->data, packet->len);
+
+    (void)jute_long(&in); /* length and version */
+    client->is_connected = jute_int(&in) != 0;
+    client->session = (uint64_t)jute_long(&in);
+    struct jute_bytes password = jute_bytes(&in);
+    CHECK(password.len == PASSWORD_BYTES);
+    memcpy(client->password, password.data, PASSWORD_BYTES);
+}
+
+static void check_session(struct sim *sim, const struct sim_zk_client *client)
+{
+    if (sim_model_closed_us(sim, client->session) == UINT64_MAX) {
+        return;
+    }
+    if (client->is_connected) {
+        sim_failed(sim, "a connected ZooKeeper client has no session", client->session, client->timeout_us);
+    }
+    if (!sim->scene.leases_may_end) {
+        sim_failed(sim, "a healthy ZooKeeper client loses its session", client->session, client->timeout_us);
+    }
+}
+
+static void tick(struct sim *sim, void *arg)
+{
+    struct sim_zk_client *client = arg;
+
+    if (sim->ended) {
+        return;
+    }
+    if (!sim->healing) {
+        check_session(sim, client);
+    }
+    if (client->conn == NULL) {
+        if (sim->now_us >= sim->scene.admitted_us + sim->scene.handshake_us) {
+            connect_next(sim, client);
+        }
+    } else if (sim->now_us - client->heard_us > client->timeout_us * 2 / 3) {
+        leave(client);
+    } else if (client->is_connected && sim->now_us - client->sent_us >= client->timeout_us / 3) {
+        ping(client);
+    }
+    sim_at(sim, sim->now_us + TICK_US / 2 + sim_random(sim, TICK_US), tick, client);
+}
+
+void sim_zk_start(struct sim *sim, size_t node, uint32_t timeout_ms)
+{
+    CHECK(sim->scene.zk_count < SIM_ZK_CLIENTS);
+    struct sim_zk_client *client = &sim->scene.zk[sim->scene.zk_count++];
+
+    *client = (struct sim_zk_client){.next_node = node, .timeout_us = timeout_ms * UINT64_C(1000)};
+    sim_at(sim, sim->now_us + sim_random(sim, SIM_SECOND_US), tick, client);
+}
+
+void sim_zk_receive(struct client_conn *conn, const struct buffer *packet)
+{
+    struct sim_zk_client *client = conn->zk_owner;
+
+    if (conn->closed) {
+        return;
+    }
+    client->heard_us = conn->node->sim->now_us;
+    if (packet == NULL) {
+        leave(client);
+    } else if (!client->is_connected) {
+        take_session(client, packet);
+    }
+}
