@@ -193,6 +193,14 @@ struct replica_env {
     void (*fail)(void *context, enum err err, const char *what);
 };
 
+/* Whether a member wants /zookeeper/config to name the addresses for clients. The numbers are sent to peers. */
+enum zk_publish {
+    ZK_PUBLISH_UNKNOWN = 0,
+    ZK_PUBLISH_UNSET = 1,
+    ZK_PUBLISH_NO = 2,
+    ZK_PUBLISH_YES = 3,
+};
+
 /* The options for ZooKeeper clients. A zeroed struct selects ZooKeeper's defaults. */
 struct zk_options {
     uint32_t timeout_ms_min;   /* shortest session timeout; 0 means 4 s */
@@ -207,6 +215,7 @@ struct zk_options {
     char super_user[ZK_SUPER_DIGEST_BYTES_MAX + 1];
     /* If true, a client can change the members if it has write access to /zookeeper/config. */
     bool reconfig_enabled;
+    enum zk_publish publish_addresses; /* the setting; ZK_PUBLISH_UNKNOWN without one */
     /* The default ACL, as text. ZooKeeper clients see this ACL on the nodes that native clients create. If the text is
      * empty, such nodes are open to all. */
     char default_acl[ZK_DEFAULT_ACL_BYTES_MAX + 1];

@@ -86,6 +86,7 @@ struct peer {
     bool is_slow;           /* its disk was slow within the last minute */
     bool leads;
     uint32_t priority;
+    uint32_t publish_addresses; /* an enum zk_publish */
     struct goal goal;
     /* retention.c */
     struct peer_retention retention;

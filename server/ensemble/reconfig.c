@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/version.h"
 #include "common/host/parse.h"
@@ -13,18 +14,19 @@
 
 #define CHECK_MS 100u /* check interval; a membership change triggers a check at once */
 
-/* Reads and parses the member list that is published in the tree (/zookeeper/config). */
-static enum err read_published(const struct replica *replica, struct buffer *text,
-                               struct quorum_servers *out_servers, uint64_t *out_version)
+/* Reads and parses the member list in the tree, with the addresses for clients. */
+static enum err read_published(const struct replica *replica, struct quorum_servers *out_servers)
 {
+    struct buffer text = {0};
     struct buffer error = {0};
+    uint64_t version = 0;
     enum err err = ERR_OK;
 
-    *out_version = 0;
     *out_servers = (struct quorum_servers){.count = 0};
-    if (tree_config_get(replica->tree, out_version, text)) {
-        err = quorum_text_read(text->data, text->len, out_servers, &error);
+    if (tree_config_addresses(replica->tree, &text) || tree_config_get(replica->tree, &version, &text)) {
+        err = quorum_text_read(text.data, text.len, out_servers, &error);
     }
+    buffer_done(&text);
     buffer_done(&error);
     if (err == ERR_INVALID) {
         /* If the text cannot be parsed, treat it as empty. Such a text was written by a different program, and the
@@ -97,56 +99,127 @@ enum err reconfig_servers(const struct replica *replica, const struct raft_membe
                           struct quorum_servers *out)
 {
     struct quorum_servers published;
-    struct buffer text = {0};
-    uint64_t version = 0;
-    enum err err = read_published(replica, &text, &published, &version);
+    enum err err = read_published(replica, &published);
 
-    buffer_done(&text);
     if (err == ERR_OK) {
         fill_servers(replica, members, &published, out);
     }
     return err;
 }
 
-/* Appends the expected config text to `wanted` and compares it with the text in the tree. Fails with ERR_MEMBERS_BUSY
+enum zk_publish reconfig_own_wish(const struct replica *replica)
+{
+    const struct zk_options *options = &replica->options.zookeeper;
+
+    if (options->publish_addresses != ZK_PUBLISH_UNKNOWN) {
+        return options->publish_addresses;
+    }
+    return options->reconfig_enabled ? ZK_PUBLISH_YES : ZK_PUBLISH_UNSET;
+}
+
+/* Combines the wishes of all members, so that every leader decides alike. One yes is enough. */
+static enum zk_publish common_wish(const struct replica *replica, const struct raft_members *members)
+{
+    uint32_t strongest = reconfig_own_wish(replica);
+    bool are_all_known = true;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct peer *peer = peers_find(replica->peers, members->member[i].id);
+        if (peer != NULL) {
+            strongest = MAX(strongest, MIN(peer->publish_addresses, ZK_PUBLISH_YES));
+            are_all_known = are_all_known && peer->publish_addresses != ZK_PUBLISH_UNKNOWN;
+        }
+    }
+    return are_all_known || strongest == ZK_PUBLISH_YES ? (enum zk_publish)strongest : ZK_PUBLISH_UNKNOWN;
+}
+
+/* The two lists of a ConfigOp. */
+struct lists {
+    struct buffer shown;
+    struct buffer with_addresses; /* empty in an upgraded ensemble until a member has a wish */
+};
+
+static void lists_done(struct lists *lists)
+{
+    buffer_done(&lists->shown);
+    buffer_done(&lists->with_addresses);
+}
+
+static bool is_same(const struct buffer *a, const struct buffer *b)
+{
+    return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
+}
+
+static enum err put_servers(const struct quorum_servers *servers, bool with_addresses, struct buffer *out)
+{
+    enum err err = ERR_OK;
+
+    out->max = CONFIG_BYTES_MAX;
+    for (size_t i = 0; i < servers->count && err == ERR_OK; i++) {
+        struct quorum_server server = servers->server[i];
+        if (!with_addresses) {
+            server.clients[0] = '\0';
+        }
+        err = quorum_text_put(out, &server);
+    }
+    return err;
+}
+
+static enum err make_lists(const struct replica *replica, const struct raft_members *members, const struct lists *old, struct lists *out)
+{
+    enum zk_publish wish = common_wish(replica, members);
+    bool is_upgraded = old->shown.len != 0 && old->with_addresses.len == 0;
+    bool were_shown = old->shown.len != 0 && is_same(&old->shown, &old->with_addresses);
+    struct quorum_servers servers;
+    enum err err = reconfig_servers(replica, members, &servers);
+
+    if (err != ERR_OK) {
+        return err;
+    }
+    if (tree_feature_level(replica->tree) < FEATURE_ADDRESSES || (is_upgraded && wish < ZK_PUBLISH_NO)) {
+        return put_servers(&servers, /* with_addresses */ true, &out->shown);
+    }
+    err = put_servers(&servers, wish == ZK_PUBLISH_UNKNOWN ? were_shown : wish == ZK_PUBLISH_YES, &out->shown);
+    if (err != ERR_OK) {
+        return err;
+    }
+    return put_servers(&servers, /* with_addresses */ true, &out->with_addresses);
+}
+
+/* Puts the expected lists into `wanted` and compares them with those in the tree. Fails with ERR_MEMBERS_BUSY
  * while a membership change is in progress. */
-static enum err compare(const struct replica *replica, struct buffer *wanted, bool *out_same,
+static enum err compare(const struct replica *replica, struct lists *wanted, bool *out_same,
                         uint64_t *out_version)
 {
     uint64_t index = 0;
     const struct raft_members *members = raft_members_committed(replica->raft, &index);
-    struct quorum_servers published;
-    struct quorum_servers servers = {.count = 0};
-    struct buffer text = {0};
-    enum err err = read_published(replica, &text, &published, out_version);
+    struct lists old = {0};
+    enum err err = ERR_MEMBERS_BUSY;
 
-    if (err == ERR_OK && (raft_members_is_joint(members) || members_now(replica) != members)) {
-        err = ERR_MEMBERS_BUSY;
+    if (!tree_config_get(replica->tree, out_version, &old.shown)) {
+        *out_version = 0;
     }
-    if (err == ERR_OK) {
-        fill_servers(replica, members, &published, &servers);
+    (void)tree_config_addresses(replica->tree, &old.with_addresses);
+    if (!raft_members_is_joint(members) && members_now(replica) == members) {
+        err = make_lists(replica, members, &old, wanted);
     }
-    for (size_t i = 0; i < servers.count && err == ERR_OK; i++) {
-        err = quorum_text_put(wanted, &servers.server[i]);
-    }
-    *out_same = (members->count == 1 && published.count == 0) ||
-                (wanted->len != 0 && wanted->len == text.len &&
-                 memcmp(wanted->data, text.data, text.len) == 0);
-    buffer_done(&text);
+    *out_same = (members->count == 1 && old.shown.len == 0) ||
+                (is_same(&wanted->shown, &old.shown) && is_same(&wanted->with_addresses, &old.with_addresses));
+    lists_done(&old);
     return err;
 }
 
-static enum err propose(const struct replica *replica, const struct buffer *members, bool renews)
+static enum err propose(const struct replica *replica, const struct lists *lists, bool renews)
 {
     Wire__ConfigOp *config = WIRE(
-        ConfigOp, config_op, .members = wire_bytes(members->data, members->len), .renews = renews);
+        ConfigOp, config_op, .members = wire_bytes(lists->shown.data, lists->shown.len), .with_addresses = wire_bytes(lists->with_addresses.data, lists->with_addresses.len), .renews = renews);
 
     return replica_propose_op(replica, WIRE_OP(CONFIG, .config = config));
 }
 
 void reconfig_turn(struct replica *replica)
 {
-    struct buffer wanted = {.max = CONFIG_BYTES_MAX};
+    struct lists wanted = {0};
     uint64_t version = 0;
     uint64_t index = 0;
     bool same = false;
@@ -164,27 +237,27 @@ void reconfig_turn(struct replica *replica)
     if (compare(replica, &wanted, &same, &version) == ERR_OK && !same) {
         (void)propose(replica, &wanted, /* renews */ false);
     }
-    buffer_done(&wanted);
+    lists_done(&wanted);
 }
 
 enum err reconfig_renew(const struct replica *replica)
 {
-    struct buffer members = {0};
+    struct lists members = {0};
     uint64_t version = 0;
     bool can_renew = tree_feature_level(replica->tree) >= FEATURE_RECONFIGS &&
-                     tree_config_get(replica->tree, &version, &members);
+                     tree_config_get(replica->tree, &version, &members.shown);
     enum err err = can_renew ? propose(replica, &members, /* renews */ true) : ERR_OK;
 
-    buffer_done(&members);
+    lists_done(&members);
     return err;
 }
 
 bool reconfig_is_published(const struct replica *replica, uint64_t *out_version)
 {
-    struct buffer wanted = {.max = CONFIG_BYTES_MAX};
+    struct lists wanted = {0};
     bool same = false;
     enum err err = compare(replica, &wanted, &same, out_version);
 
-    buffer_done(&wanted);
+    lists_done(&wanted);
     return err == ERR_OK && same;
 }

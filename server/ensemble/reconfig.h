@@ -9,6 +9,9 @@
  * if they differ. This covers every kind of membership change, even one that was made by a previous leader. An ensemble
  * that never had more than one member publishes nothing, like a standalone ZooKeeper.
  *
+ * Curator replaces its connect string by the client addresses in the text, and so loses its chroot and its proxy. So the
+ * text names them only on request. The tree keeps them apart from the text, because mounts need them.
+ *
  * Event loop thread only.
  */
 #pragma once
@@ -16,9 +19,12 @@
 #include "server/base/state.h"
 #include "server/ensemble/quorum_text.h"
 
-/* Lists the members in order, each with the client address to publish. Fails with ERR_MEMORY. */
+/* Lists the members in order, each with its address for clients. Fails with ERR_MEMORY. */
 enum err reconfig_servers(const struct replica *replica, const struct raft_members *members,
                           struct quorum_servers *out);
+
+/* Returns what this replica's settings say about the addresses in the text; never ZK_PUBLISH_UNKNOWN. */
+enum zk_publish reconfig_own_wish(const struct replica *replica);
 
 void reconfig_turn(struct replica *replica);
 

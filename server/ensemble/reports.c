@@ -15,6 +15,7 @@
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/leadership.h"
 #include "server/ensemble/pasts.h"
+#include "server/ensemble/reconfig.h"
 #include "server/ensemble/retention.h"
 #include "server/ensemble/upkeep.h"
 
@@ -143,7 +144,7 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
         .low = upkeep_is_low(replica, replica->identity.id), .version = wire_text(version_text),
         .clock_ns = clock_ns, .applied = WIRE_ENTRY_NAME(applied), .contradicted = contradicted,
         .is_behind = !replica->serving, .is_slow = leadership_disk_is_slow(replica),
-        .priority = replica->options.priority, .certificates_from_s = certificates.from_s,
+        .priority = replica->options.priority, .publish_addresses = reconfig_own_wish(replica), .certificates_from_s = certificates.from_s,
         .certificates_until_s = certificates.until_s,
         .authority_ends_first = certificates.is_of_authority);
     for (size_t i = 0; i < replica->peers->count; i++) {
@@ -246,6 +247,7 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     from->is_slow = report->is_slow;
     from->leads = report->n_progress != 0;
     from->priority = report->priority;
+    from->publish_addresses = report->publish_addresses;
     pasts_take_report(replica, from, report);
     from->disk_bytes = report->disk_bytes;
     from->disk_free_bytes = report->disk_free_bytes;

@@ -124,6 +124,12 @@ static const char *parse_host_port(const char *value, uint16_t default_port,
 
 /* ---- parsers for single keys ---- */
 
+static const char *take_publish(struct setting *setting)
+{
+    *(enum zk_publish *)setting->field = is_word(setting, "true") ? ZK_PUBLISH_YES : ZK_PUBLISH_NO;
+    return is_word(setting, "true") || is_word(setting, "false") ? NULL : "must be true or false";
+}
+
 static const char *take_socket(struct setting *setting)
 {
     if (is_word(setting, "none")) {
@@ -293,6 +299,7 @@ const struct config_key config_keys[CONFIG_KEYS] = {
     {"zk_super_user", take_super_user, FIELD(zookeeper.super_user)},
     {"zk_read_only", take_bool, FIELD(zookeeper.read_only)},
     {"zk_reconfig_enabled", take_bool, FIELD(zookeeper.reconfig_enabled)},
+    {"zk_publish_addresses", take_publish, FIELD(zookeeper.publish_addresses)},
     {"zk_default_acl", take_default_acl, FIELD(zookeeper.default_acl)},
     {"zk_enforce_quota", take_bool, FIELD(zookeeper.enforce_quota)},
     {"zk_sasl_users", take_path, FIELD(sasl_users)},

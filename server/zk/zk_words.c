@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "common/base/version.h"
 #include "server/ensemble/reports.h"
@@ -13,6 +14,23 @@
 
 #define VERSION     "3.8.0-quorumfs-" QUORUMFS_RELEASE /* tools expect ZooKeeper's version first */
 #define NOT_SERVING "This ZooKeeper instance is not currently serving requests\n"
+
+struct date {
+    char text[sizeof "12/31/2026 23:59 GMT"];
+};
+
+/* Returns the time of the commit in the form that monitors parse, or the year 1970 if the version has none. */
+static struct date built_on(void)
+{
+    const char *build = strchr(version_text, '+');
+    struct date date = {"01/01/1970 00:00 GMT"};
+    struct tm time = {0};
+
+    if (build != NULL && strptime(build, "+%Y%m%d.%H%M", &time) != NULL) {
+        (void)strftime(date.text, sizeof date.text, "%m/%d/%Y %H:%M GMT", &time);
+    }
+    return date;
+}
 
 static struct replica_host host_of(const struct replica *replica)
 {
@@ -103,14 +121,14 @@ void zk_put_server(struct replica *replica, struct zk_text *out)
 
 static void word_srvr(struct replica *replica, struct zk_text *out)
 {
-    ZK_PRINT(out, "Zookeeper version: %s\n", VERSION);
+    ZK_PRINT(out, "Zookeeper version: %s, built on %s\n", VERSION, built_on().text);
     zk_put_server(replica, out);
 }
 
 static void word_stat(struct replica *replica, struct zk_text *out)
 {
     (void)replica;
-    ZK_PRINT(out, "Zookeeper version: %s\nClients:\n", VERSION);
+    ZK_PRINT(out, "Zookeeper version: %s, built on %s\nClients:\n", VERSION, built_on().text);
 }
 
 /* ---- mntr ---- */

@@ -142,6 +142,11 @@ bool tree_config_get(struct tree *tree, uint64_t *out_version, struct buffer *ou
     return is_set;
 }
 
+bool tree_config_addresses(struct tree *tree, struct buffer *out)
+{
+    return row_get(tree, ADDRESSES_KEY, out);
+}
+
 uint64_t tree_config_text(struct tree *tree, struct buffer *out)
 {
     uint64_t entry = 0;
@@ -156,7 +161,7 @@ bool config_is_valid(const void *message)
 {
     const Wire__ConfigOp *op = message;
 
-    return op->members.len != 0 && op->members.len <= CONFIG_BYTES_MAX;
+    return op->members.len != 0 && op->members.len <= CONFIG_BYTES_MAX && op->with_addresses.len <= CONFIG_BYTES_MAX;
 }
 
 enum err tree_config_set(struct apply *apply, const void *message)
@@ -169,9 +174,12 @@ enum err tree_config_set(struct apply *apply, const void *message)
     struct buffer *old = &tree->scratch.value;
     uint64_t entry = 0;
 
+    if (op->with_addresses.len != 0) {
+ row_put(tree, ADDRESSES_KEY, op->with_addresses.data, op->with_addresses.len);
+}
     if (!op->renews && row_get_numbered(tree, CONFIG_KEY, &entry, old) &&
         name_equals(name_of(old->data, old->len), members)) {
-        return ERR_OK; /* The list is unchanged, because a leader proposed it twice. */
+        return ERR_OK; /* The list is unchanged, so no watch fires. */
     }
     row_put_numbered(tree, CONFIG_KEY, apply->zxid, members);
     apply->who = (struct tree_identity){.trusted = true};

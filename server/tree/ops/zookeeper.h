@@ -22,6 +22,8 @@ uint64_t tree_zookeeper_sessions(const struct tree *tree);
 /* Replaces *out with the member list for ZooKeeper clients (wire.proto's ConfigOp). *out_version is a zxid as clients
  * see it. Returns false if no list was set. */
 bool tree_config_get(struct tree *tree, uint64_t *out_version, struct buffer *out);
+/* Replaces *out with ConfigOp.with_addresses. Returns false if no such list was set. */
+bool tree_config_addresses(struct tree *tree, struct buffer *out);
 /* Replaces *out with the text of /zookeeper/config and returns the index of the entry that set it. If no member list
  * was set, empties *out and returns 0. */
 uint64_t tree_config_text(struct tree *tree, struct buffer *out);

@@ -106,6 +106,8 @@ struct row_key {
 #define MEMBERS_KEY    ((struct row_key){.len = 2, .bytes = "Mm"})
 #define ZXID_BASES_KEY ((struct row_key){.len = 2, .bytes = "Mz"})
 #define CONFIG_KEY     ((struct row_key){.len = 2, .bytes = "Mc"})
+#define ADDRESSES_KEY ((struct row_key){.len = 2, .bytes = "Mn"})
+#define ORIGIN_KEY ((struct row_key){.len = 2, .bytes = "Mo"})
 #define AGE_KEY        ((struct row_key){.len = 2, .bytes = "Ma"})
 #define DROPPED_KEY    ((struct row_key){.len = 2, .bytes = "Md"})
 
