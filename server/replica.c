@@ -131,6 +131,11 @@ void replica_transfer_leader(struct replica *replica)
     }
 }
 
+const uint8_t *replica_ensemble(const struct replica *replica)
+{
+    return replica->identity.ensemble;
+}
+
 void replica_leave(struct replica *replica)
 {
     leadership_leave(replica);
@@ -470,7 +475,10 @@ static void follow_cut_off(struct replica *replica)
     }
     replica->is_cut_off = is_cut_off;
     if (is_cut_off) {
-        log_warn("replica", "cut_off", "leader=%" PRIu64 " action=\"sends its clients to other replicas; check the firewall and the route to the leader\"", replica->leader);
+        log_warn("replica", "cut_off",
+                 "leader=%" PRIu64 " action=\"sends its clients to other replicas; check the "
+                 "firewall and the route to the leader\"",
+                 replica->leader);
     }
     native_leader_changed(replica);
 }

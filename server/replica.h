@@ -108,6 +108,9 @@ bool replica_is_alone_for(const struct replica *replica, uint64_t ms);
 /* Hands leadership over if this is the leader. */
 void replica_transfer_leader(struct replica *replica);
 
+/* Returns the id of the ensemble, which is set when that forms. The pointer lives as long as the replica. */
+const uint8_t *replica_ensemble(const struct replica *replica);
+
 /* Call before a planned stop, and then run turns until replica_may_stop is true. A leader hands over meanwhile. */
 void replica_leave(struct replica *replica);
 /* Call after replica_leave, if the replica can still serve its clients while they move to other replicas. */

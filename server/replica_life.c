@@ -66,6 +66,7 @@ static bool make_modules_of_tree(struct replica *replica, const struct kv *kv)
     if (replica->tree == NULL) {
         return false;
     }
+    replica->origin = tree_origin(replica->tree);
     replica->applied_index = tree_applied_index(replica->tree);
     replica->removed_nodes = removed_nodes_new(replica->tree, replica->watches);
     replica->recent_changes =

@@ -43,7 +43,7 @@ struct stream_hub {
     uint8_t *read_bytes;        /* shared read buffer for streams without a partial frame */
     struct buffer plain;        /* shared buffer for decrypted input */
     size_t count;               /* streams that are not yet freed */
-    bool has_output_backlog; /* the last stream_hub_flush had no time for all new output */
+    bool has_output_backlog;    /* the last stream_hub_flush had no time for all new output */
     bool is_busy;               /* a stream had an event since the last stream_hub_flush began */
     bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
     uint64_t turn;

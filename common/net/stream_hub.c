@@ -17,7 +17,7 @@
 #include "common/net/stream_internal.h"
 
 /* While an admitted stream has waited this long, a turn admits only one new stream. */
-#define LATE_NS 50000000u
+#define LATE_NS    50000000u
 #define BULK_TURNS 8u /* while short messages wait, long outputs get one turn in this many */
 
 /* ---- time ---- */
@@ -175,7 +175,8 @@ static void flush_phase(struct stream_hub *hub, struct stream_list *list)
 
 bool stream_hub_allows_bulk(const struct stream_hub *hub)
 {
-    return (TAILQ_EMPTY(&hub->waiting[STREAM_ADMITTED]) && !hub->has_output_backlog) || hub->turn % BULK_TURNS == 0;
+    return (TAILQ_EMPTY(&hub->waiting[STREAM_ADMITTED]) && !hub->has_output_backlog) ||
+           hub->turn % BULK_TURNS == 0;
 }
 
 bool stream_hub_flush(struct stream_hub *hub)
@@ -184,8 +185,8 @@ bool stream_hub_flush(struct stream_hub *hub)
     flush_phase(hub, &hub->changed);
     hub->has_output_backlog = !TAILQ_EMPTY(&hub->changed);
     if (stream_hub_allows_bulk(hub)) {
-    flush_phase(hub, &hub->continued);
-}
+        flush_phase(hub, &hub->continued);
+    }
     bool has_work = hub->is_busy || !TAILQ_EMPTY(&hub->changed) || !TAILQ_EMPTY(&hub->continued);
     for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
         has_work = has_work || !TAILQ_EMPTY(&hub->waiting[rank]);

@@ -5,8 +5,8 @@
  * Invariants:
  *   1. `link` is NULL exactly in PHASE_IDLE.
  *   2. A client never switches to an ensemble with another id, such as one made by quorumd --recover-alone. That
- *      ensemble uses the same inode numbers and zxids for different things, so our state and the kernel's cache would
- *      be wrong there.
+ *      ensemble uses the same inode numbers for different things, so our state and the kernel's cache would
+ *      be wrong there. The exception is a successor (quorumd --take-over), which counts as a restore.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -209,7 +209,8 @@ const char *attach_trouble(const struct client *client)
     if (client->replica.is_stopping) {
         return "the replica stops";
     }
-    return client->status.is_behind ? "the replica is behind or cut off" : "the replica has no leader";
+    return client->status.is_behind ? "the replica is behind or cut off"
+                                    : "the replica has no leader";
 }
 
 void attach_note_stopping(struct client *client)
@@ -230,9 +231,9 @@ void attach_set_leader(struct client *client, uint64_t leader)
     if (leader != 0) {
         client->calls.no_leader_failed = false;
         client->attach.leaderless_ms = 0;
- if (!client->replica.is_stopping) {
- probe_close(client);
-}
+        if (!client->replica.is_stopping) {
+            probe_close(client);
+        }
         if (!client->options.session || client->phase == PHASE_OPENED) {
             client->status.stale_since_ms = 0;
         }
@@ -252,11 +253,30 @@ void attach_set_leader(struct client *client, uint64_t leader)
          * enough for an election to finish. No election is awaited if the replica knows a leader. */
         uint32_t wait_ms =
             client->phase == PHASE_OPENED ? client->timers.probe_after_ms : client->timers.probe_ms;
-        client->probe.due_ms = now_ms + (client->status.is_behind ? stagger_ms(client) : patience_ms(client, wait_ms));
+        client->probe.due_ms =
+            now_ms + (client->status.is_behind ? stagger_ms(client) : patience_ms(client, wait_ms));
     }
     if (client->phase != PHASE_OPENED && client->status.state != CLIENT_READY) {
         do_without_leader(client, now_ms);
     }
+}
+
+static void note_lineage(struct attach *attach, const Wire__Welcome *welcome)
+{
+    if (welcome->lineage.len == sizeof attach->lineage) {
+        memcpy(attach->lineage, welcome->lineage.data, sizeof attach->lineage);
+        attach->first_zxid = welcome->first_zxid;
+    }
+}
+
+bool attach_is_successor(const struct client *client, const Wire__Welcome *welcome)
+{
+    const struct attach *attach = &client->attach;
+
+    return welcome->leader != 0 && welcome->first_zxid > attach->first_zxid &&
+           welcome->ensemble.len == sizeof attach->ensemble &&
+           welcome->lineage.len == sizeof attach->lineage &&
+           memcmp(attach->lineage, welcome->lineage.data, sizeof attach->lineage) == 0;
 }
 
 bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *welcome)
@@ -266,9 +286,10 @@ bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *w
 
     if (attach->met == MET_NO_ENSEMBLE && has_id) {
         memcpy(attach->ensemble, welcome->ensemble.data, sizeof attach->ensemble);
+        memcpy(attach->lineage, attach->ensemble, sizeof attach->lineage);
         attach->met = MET_OWN_ENSEMBLE;
     }
-    if (attach->met == MET_NO_ENSEMBLE ||
+    if (attach->met == MET_NO_ENSEMBLE || attach_is_successor(client, welcome) ||
         (has_id && memcmp(attach->ensemble, welcome->ensemble.data, welcome->ensemble.len) == 0)) {
         return true;
     }
@@ -299,6 +320,13 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
         attach_leave(client, "the replica belongs to another ensemble", LEAVE_REFUSED);
         return;
     }
+    if (attach_is_successor(client, welcome)) {
+        memcpy(client->attach.ensemble, welcome->ensemble.data, sizeof client->attach.ensemble);
+        client->attach.met = MET_OWN_ENSEMBLE;
+        client->probe.learn_ms = 0;
+        session_taken_over(client, welcome->applied_zxid);
+    }
+    note_lineage(&client->attach, welcome);
     attach_set_phase(client, PHASE_WELCOMED);
     client_server(client)->health[0] = '\0';
     server_note_welcome(client_server(client), welcome->replica);

@@ -43,7 +43,10 @@ struct attach {
     uint64_t deadline_ms;   /* for the Welcome or the Opened */
     uint64_t leaderless_ms; /* when the leader was lost, or 0 while a leader is known */
     enum ensembles_met met;
-    uint8_t ensemble[CLIENT_ENSEMBLE_BYTES]; /* id from the first replica reached */
+    uint8_t
+        ensemble[CLIENT_ENSEMBLE_BYTES]; /* id from the first replica reached, or of a successor */
+    uint8_t lineage[CLIENT_ENSEMBLE_BYTES]; /* see Welcome; without a take-over, the same id */
+    uint64_t first_zxid;
 };
 
 /* Facts from the newest Welcome that client_status lacks. */
@@ -52,7 +55,7 @@ struct replica_facts {
     uint32_t clients; /* number of connections; each Pong updates it */
     bool has_watches;
     bool is_stopping; /* a Pong has asked the client to move */
-    char *root; /* directory to which the key is confined (owned), or NULL */
+    char *root;       /* directory to which the key is confined (owned), or NULL */
 };
 
 /* Invariants (docs/internals/consensus.md, "Leases"):
@@ -137,7 +140,9 @@ void attach_shift(struct client *client, uint64_t gap_ms);
 /* Closes the link and schedules the next attempt. `reason` is a phrase for a message. */
 void attach_leave(struct client *client, const char *reason, enum leave how);
 void attach_stop(struct client *client);
-/* True if the sender of `welcome` belongs to our ensemble. The first replica that the client reached defines our
+/* True if the sender of `welcome` belongs to a working ensemble that has taken over from ours. */
+bool attach_is_successor(const struct client *client, const Wire__Welcome *welcome);
+/* True if the sender of `welcome` belongs to our ensemble or a successor. The first replica that the client reached defines our
  * ensemble. */
 bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *welcome);
 /* Switches to a link on which `welcome` has just arrived. `reason` is a phrase for a message. */
@@ -145,13 +150,15 @@ void attach_adopt(struct client *client, struct link *link, size_t server,
                   const Wire__Welcome *welcome, const char *reason);
 /* True if the link has its Welcome and, if the client uses a session, that session is attached. */
 bool attach_has_worked(const struct client *client);
-void attach_note_worked(struct client *client);                /* Call when that has become true. */
+void attach_note_worked(struct client *client);          /* Call when that has become true. */
 const char *attach_trouble(const struct client *client); /* a phrase for a message */
 
 /* ---- session.c ---- */
 /* Sends OpenSession, which opens a new session or attaches the present one. */
 void session_open(struct client *client);
 void session_opened(struct client *client, const Wire__Opened *opened);
+/* Call before session_open if another ensemble has taken over. `zxid` is the state of its replica. */
+void session_taken_over(struct client *client, uint64_t zxid);
 /* Call when the ensemble reports that the session has expired. */
 void session_expired(struct client *client);
 /* Call when a quorum has confirmed a message that was sent at this time (CLOCK_BOOTTIME). */

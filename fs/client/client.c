@@ -316,6 +316,7 @@ void client_status(const struct client *client, struct client_status *out)
     out->server =
         client->phase >= PHASE_WELCOMED ? client->servers.list[client->server].address : "";
     out->root = client->replica.root != NULL ? client->replica.root : "/";
+    out->lineage = client->attach.lineage;
     out->ensemble = client->attach.ensemble;
     out->failed_rounds = client->attach.failures / client->servers.count;
     out->is_reached = client->link != NULL && stream_is_reached(client->link->stream);

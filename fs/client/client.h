@@ -65,6 +65,7 @@ struct client_options {
      * must outlive the client. */
     const char *key_file;
     bool session;        /* if false, the client opens no session and can only read */
+    bool is_backup;      /* also use a replica that has found no leader since its start */
     bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
     uint32_t timeout_ms; /* session timeout; 0 selects the default */
     /* If not NULL, the client attaches to this session instead of opening a new one. This option serves to close the
@@ -201,6 +202,7 @@ struct client_status {
     /* Number of times that the ensemble was restored from an older copy. When this number changes, everything cached so
      * far might be wrong. */
     uint64_t restores;
+    const uint8_t *lineage; /* CLIENT_ENSEMBLE_BYTES; see Welcome in wire.proto */
     uint64_t file_bytes_max;
     /* The clock of the log entries minus CLOCK_MONOTONIC, or 0 if no replica has sent a time yet. */
     int64_t clock_offset_ns;

@@ -12,7 +12,7 @@
 #define OVERDUE_PONGS_MAX 4u
 /* The same with only one server. A new connection helps only if the old one is broken, and costs a busy replica much. */
 #define ONLY_SERVER_PONGS_MAX 10u
-#define CLOCK_JUMP_NS     UINT64_C(10000000000) /* the clocks of healthy replicas differ by less */
+#define CLOCK_JUMP_NS         UINT64_C(10000000000) /* the clocks of healthy replicas differ by less */
 
 /* ---- pings and pongs ---- */
 
@@ -128,8 +128,8 @@ void pings_pong(struct client *client, const Wire__Pong *pong)
         return;
     }
     if (pong->leader_until_stop != 0) {
- attach_note_stopping(client);
-}
+        attach_note_stopping(client);
+    }
     attach_set_leader(client, MAX(pong->leader, pong->leader_until_stop));
 }
 
@@ -170,8 +170,7 @@ static bool mark_pong_overdue(struct client *client, uint64_t now_ms)
     /* A new connection to the same replica would only start a download again. */
     bool is_downloading = client->link->pieces.len != 0;
 
-    if (client->pings.pong == PONG_OVERDUE ||
-        (!is_downloading && !client->options.session)) {
+    if (client->pings.pong == PONG_OVERDUE || (!is_downloading && !client->options.session)) {
         return false;
     }
     client->pings.pong = PONG_OVERDUE;

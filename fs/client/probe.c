@@ -93,8 +93,7 @@ void probe_message(struct client *client, const Wire__ToClient *message)
         message->welcome->version == PROTOCOL_VERSION && is_better(client, message->welcome) &&
         attach_is_ours(client, client->probe.server, message->welcome)) {
         client->probe.link = NULL;
-        attach_adopt(client, probe, client->probe.server, message->welcome,
-                     attach_trouble(client));
+        attach_adopt(client, probe, client->probe.server, message->welcome, attach_trouble(client));
     } else {
         probe_close(client);
     }
@@ -102,8 +101,9 @@ void probe_message(struct client *client, const Wire__ToClient *message)
 
 uint64_t probe_due_ms(const struct client *client)
 {
-    bool may_probe = client->options.session && client->servers.count > 1 &&
-                     client->phase >= PHASE_WELCOMED && !client_is_closing(client);
+    bool may_probe = (client->options.session || client->watches != NULL) &&
+                     client->servers.count > 1 && client->phase >= PHASE_WELCOMED &&
+                     !client_is_closing(client);
 
     return may_probe && attach_is_in_trouble(client) ? client->probe.due_ms : UINT64_MAX;
 }

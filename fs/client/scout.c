@@ -94,7 +94,8 @@ static bool is_better(const struct client *client, const Wire__Welcome *welcome)
         welcome->clients != 0 && welcome->replica != client->status.replica &&
         client->replica.clients > welcome->clients + welcome->clients / MARGIN_PARTS + 1;
 
-    return merit == SERVER_BETTER || (is_emptier && welcome->trusted == client->status.trusted);
+    return attach_is_successor(client, welcome) || merit == SERVER_BETTER ||
+           (is_emptier && welcome->trusted == client->status.trusted);
 }
 
 /* True if the replica could serve the client now, and remembers all changes that the client has not got yet. */
@@ -103,7 +104,8 @@ static bool can_take_over(struct client *client, const Wire__Welcome *welcome)
     uint64_t zxid = MIN(client->status.replica_zxid, watches_oldest_zxid(client));
 
     return welcome->version == PROTOCOL_VERSION && welcome->leader != 0 &&
-           attach_is_ours(client, client->scout.server, welcome) && welcome->changes_from <= zxid;
+           attach_is_ours(client, client->scout.server, welcome) &&
+           (welcome->changes_from <= zxid || attach_is_successor(client, welcome));
 }
 
 void scout_message(struct client *client, const Wire__ToClient *message)

@@ -79,20 +79,28 @@ static bool opened_is_valid(const struct client *client, const Wire__Opened *ope
 }
 
 /* Handles the news that the ensemble was restored from an older copy. Some log entries that this client has seen are
- * lost, and new entries will reuse their zxids. */
-static void state_restored(struct client *client, const Wire__Opened *opened)
+ * lost, and new entries may reuse their zxids. */
+static void state_restored(struct client *client, uint64_t zxid)
 {
     log_error("client", "ensemble_restored",
               "zxid_seen=%llu zxid=%llu action=\"continuing with the older data\"",
-              (unsigned long long)client->zxid_seen, (unsigned long long)opened->zxid);
+              (unsigned long long)client->zxid_seen, (unsigned long long)zxid);
     client->status.restores++;
-    client->zxid_seen = opened->zxid;
+    client->zxid_seen = zxid;
     client->session.marked_zxid = 0;
     client->session.is_restored = client->options.promises;
     if (client->session.is_restored) {
         calls_expired(client); /* This also ends the writes that were waiting for a session. */
     }
     watches_restored(client);
+}
+
+void session_taken_over(struct client *client, uint64_t zxid)
+{
+    state_restored(client, zxid);
+    /* Without its password, the session counts as expired at the next attach. */
+    memset(client->session.password, 0, sizeof client->session.password);
+    client->session.lease_until_ms = 0;
 }
 
 static void note_attached(struct client *client, const Wire__Opened *opened)
@@ -140,13 +148,13 @@ void session_opened(struct client *client, const Wire__Opened *opened)
     } else if (!opened_is_valid(client, opened)) {
         attach_leave(client, "malformed answer to a session request", LEAVE_FOR_NEXT);
     } else if (opened->restored && client->session.id != 0) {
-        state_restored(client, opened);
+        state_restored(client, opened->zxid);
         attach_set_phase(client, PHASE_OPENED);
         /* The restored ensemble is closing our old session, so treat it as expired. */
         session_expired(client);
     } else {
         if (opened->restored) {
-            state_restored(client, opened);
+            state_restored(client, opened->zxid);
         }
         note_attached(client, opened);
     }

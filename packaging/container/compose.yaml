@@ -5,6 +5,7 @@
 x-replica: &replica
   image: localhost/quorumfs
   restart: unless-stopped
+  stop_grace_period: 30s
   environment:
     QUORUMFS_MEMBERS: replica1,replica2,replica3
   secrets: [peer.key]

@@ -131,6 +131,7 @@ struct replica {
     struct replica_identity identity; /* changes when the ensemble forms */
     struct raft *raft;                /* NULL until replica_start */
     struct tree *tree;
+    struct tree_origin origin;
     uint64_t now_ms;
     uint64_t started_ms;
     int64_t time_ns; /* the wall-clock time that a majority agrees on */
@@ -138,7 +139,7 @@ struct replica {
     enum raft_role role; /* as of the last turn */
     uint64_t term;
     uint64_t leader;   /* 0: none is known */
-    bool is_cut_off; /* that leader confirms none of this replica's touches */
+    bool is_cut_off;   /* that leader confirms none of this replica's touches */
     bool leader_ready; /* this is the leader and has applied the no-op of its term */
     bool serving;      /* this replica has caught up, and has not fallen behind since */
     /* This replica is not serving yet and finds no leader, but has rebuilt the tree that it had before its start. */

@@ -63,12 +63,12 @@ struct client {
     const struct client_protocol *protocol; /* NULL: no message received yet */
     void *own;                              /* the protocol's state for this client */
     enum client_phase phase;
-    bool opening;                /* an open or attach is in progress */
-    bool is_closing;             /* the client has asked to close its session */
-    bool is_unconfirmed; /* a touch of its session is overdue, so the session might expire */
-    bool is_drained; /* the client was asked to move before a planned stop */
-    bool was_full;               /* the network layer has stopped reading from the client */
-    struct client_name name;     /* for display */
+    bool opening;            /* an open or attach is in progress */
+    bool is_closing;         /* the client has asked to close its session */
+    bool is_unconfirmed;     /* a touch of its session is overdue, so the session might expire */
+    bool is_drained;         /* the client was asked to move before a planned stop */
+    bool was_full;           /* the network layer has stopped reading from the client */
+    struct client_name name; /* for display */
     char version[VERSION_BYTES]; /* of its program; "": unknown */
     struct host_link host_link;
     uint64_t reads;   /* number of reads requested */

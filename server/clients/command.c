@@ -229,6 +229,12 @@ enum err session_begin(struct replica *replica, struct client *client,
         replica->env.random(replica->env.context, random_nonce, sizeof random_nonce);
         nonce = wire_bytes(random_nonce, sizeof random_nonce);
     }
+    if (request->session != 0 && request->session < replica->origin.index) {
+        /* The client may believe in locks that the restored tree lacks. */
+        client->protocol->opened(replica, client,
+                                 &(struct tree_result){.err = ERR_SESSION_EXPIRED});
+        return ERR_OK;
+    }
     if (request->session != 0) {
         struct session *session = sessions_find(replica->sessions, request->session);
         if (PLANT(LEASE_AFTER_ATTACH, false, request->renews_at_once) && session != NULL &&

@@ -16,16 +16,17 @@
 #include "common/base/plant.h"
 #include "server/clients/client.h"
 #include "server/clients/session.h"
+#include "server/ensemble/leadership.h"
 #include "server/ensemble/members.h"
 
-#define FEW_CLIENTS 8u /* so many can leave at once */
-#define PORTIONS 32u /* if all clients can move in time, a portion takes less than a second */
+#define FEW_CLIENTS 8u  /* so many can leave at once */
+#define PORTIONS    32u /* if all clients can move in time, a portion takes less than a second */
 #define PORTION_MIN 2u
-#define LOOK_MS 10u /* shortest interval between two looks at the clients on their way */
-#define WIDEN_MS 1000u /* time without an arrival after which the portion doubles */
-#define GIVE_UP_MS 3000u /* time without an arrival after which the last clients are left behind */
+#define LOOK_MS     10u   /* shortest interval between two looks at the clients on their way */
+#define WIDEN_MS    1000u /* time without an arrival after which the portion doubles */
+#define GIVE_UP_MS  3000u /* time without an arrival after which the last clients are left behind */
 #define SEND_ALL_MS 20000u /* the slowest pace sends the last client away after this time */
-#define DRAIN_MS 25000u /* below TimeoutStopSec of quorumd.service */
+#define DRAIN_MS    25000u /* below TimeoutStopSec of quorumd.service */
 
 struct mover {
     uint64_t session;
@@ -54,7 +55,8 @@ static void add_movers(const struct replica *replica, bool is_zookeeper)
     LIST_FOREACH(client, &replica->clients->all, link)
     {
         if (client->session != 0 && client->protocol->needs_session == is_zookeeper) {
-            drain->mover[drain->count++] = (struct mover){.session = client->session, .epoch = client->epoch, .is_zookeeper = is_zookeeper};
+            drain->mover[drain->count++] = (struct mover){
+                .session = client->session, .epoch = client->epoch, .is_zookeeper = is_zookeeper};
         }
     }
 }
@@ -62,8 +64,7 @@ static void add_movers(const struct replica *replica, bool is_zookeeper)
 static bool has_destination(const struct replica *replica)
 {
     for (size_t i = 0; i < replica->peers->count; i++) {
-        const struct peer *peer = &replica->peers->peer[i];
-        if (!peer->is_behind && replica_is_connected(replica, peer->id)) {
+        if (replica_is_connected(replica, replica->peers->peer[i].id)) {
             return true;
         }
     }
@@ -108,7 +109,7 @@ static void send_portion(struct replica *replica)
     size_t due = (size_t)(drain->count * (replica->now_ms - drain->begin_ms) / SEND_ALL_MS);
 
     if (drain->sent < drain->count && replica->now_ms - drain->progress_ms >= WIDEN_MS) {
- drain->progress_ms = replica->now_ms;
+        drain->progress_ms = replica->now_ms;
         drain->portion = MIN(2 * drain->portion, drain->count);
     }
     while (drain->sent < MIN(drain->count, MAX(due, drain->arrived + drain->portion))) {
@@ -126,7 +127,7 @@ void drain_begin(struct replica *replica)
 {
     size_t count = replica->clients->count;
 
-    if (PLANT(DRAIN_AT_ONCE, true, count <= FEW_CLIENTS) || replica_shown_leader(replica) == 0) {
+    if (PLANT(DRAIN_AT_ONCE, true, count <= FEW_CLIENTS) || !replica->serving) {
         return;
     }
     struct drain *drain = calloc(1, sizeof *drain + count * sizeof drain->mover[0]);
@@ -155,8 +156,12 @@ void drain_turn(struct replica *replica)
         send_portion(replica);
         return;
     }
-    log_info("replica", "drained", "moved=%zu left=%zu", drain->arrived, drain->count - drain->arrived);
+    log_info("replica", "drained", "moved=%zu left=%zu", drain->arrived,
+             drain->count - drain->arrived);
     drain_end(replica);
+    if (replica->role == RAFT_LEADER && leadership_may_stop(replica)) {
+        leadership_leave(replica); /* This replica was elected meanwhile. */
+    }
 }
 
 void drain_end(struct replica *replica)

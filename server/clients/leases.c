@@ -219,7 +219,8 @@ void leases_take_touch(const struct replica *replica, uint64_t from, const Wire_
 /* Tells a client of this replica which of its pings is confirmed. */
 static void ping_confirmed(void *arg, struct session *session, uint64_t ping)
 {
-    session->renewer->is_unconfirmed = session->renewer->is_unconfirmed && session->awaited.batch != 0;
+    session->renewer->is_unconfirmed =
+        session->renewer->is_unconfirmed && session->awaited.batch != 0;
     if (session->renewer->protocol->confirmed != NULL) {
         session->renewer->protocol->confirmed(arg, session->renewer, ping);
     }
@@ -282,7 +283,8 @@ static void send_touches(struct replica *replica)
     uint64_t ids[TOUCH_SESSIONS_MAX];
     uint64_t batch = 0;
     size_t count = sessions_take_batch(replica->sessions, ids, TOUCH_SESSIONS_MAX, &batch);
-    if (count == 0 && (replica->role == RAFT_LEADER || replica->now_ms - leases->touch_sent_ms < EMPTY_TOUCH_MS)) {
+    if (count == 0 && (replica->role == RAFT_LEADER ||
+                       replica->now_ms - leases->touch_sent_ms < EMPTY_TOUCH_MS)) {
         return;
     }
     leases->touch_sent_ms = replica->now_ms;
@@ -328,7 +330,8 @@ static void touches_turn(struct replica *replica)
 
 bool leases_is_cut_off(const struct replica *replica)
 {
-    return replica->role != RAFT_LEADER && replica->leases->silent_intervals > CUT_OFF_MS / TOUCH_MS;
+    return replica->role != RAFT_LEADER &&
+           replica->leases->silent_intervals > CUT_OFF_MS / TOUCH_MS;
 }
 
 /* ---- a change of leader ---- */

@@ -21,7 +21,7 @@
 #define CLOSE_AGAIN_MS 1000u
 /* A touch is overdue after this part of the timeout. A ZooKeeper client pings after a third, and needs time to move. */
 #define OVERDUE_PARTS 4u
-#define AGAIN_PARTS 16u /* an unconfirmed touch is repeated after this part of the timeout */
+#define AGAIN_PARTS   16u /* an unconfirmed touch is repeated after this part of the timeout */
 
 /* The sessions that one Touch message listed, each with its newest ping number at that time. */
 struct batch {
@@ -163,7 +163,8 @@ void sessions_await(struct sessions *sessions, uint64_t now_ms,
     }
     LIST_FOREACH(session, &sessions->awaited, in_awaited)
     {
-        if (PLANT(TOUCH_ONCE, false, now_ms - session->awaited.sent_ms >= session->timeout_ms / AGAIN_PARTS)) {
+        if (PLANT(TOUCH_ONCE, false,
+                  now_ms - session->awaited.sent_ms >= session->timeout_ms / AGAIN_PARTS)) {
             session->awaited.sent_ms = now_ms;
             session_touch(sessions, session);
         }
@@ -230,8 +231,8 @@ void sessions_confirm_batch(struct sessions *sessions, uint64_t number, struct s
         if (session != NULL && session->renewer != NULL &&
             session->renewer_number == batch->touched[i].renewer_number) {
             if (number >= session->awaited.batch) {
- session_stop_awaiting(session);
-}
+                session_stop_awaiting(session);
+            }
             each(arg, session, batch->touched[i].ping);
         }
     }

@@ -23,7 +23,8 @@ static enum err read_published(const struct replica *replica, struct quorum_serv
     enum err err = ERR_OK;
 
     *out_servers = (struct quorum_servers){.count = 0};
-    if (tree_config_addresses(replica->tree, &text) || tree_config_get(replica->tree, &version, &text)) {
+    if (tree_config_addresses(replica->tree, &text) ||
+        tree_config_get(replica->tree, &version, &text)) {
         err = quorum_text_read(text.data, text.len, out_servers, &error);
     }
     buffer_done(&text);
@@ -118,7 +119,8 @@ enum zk_publish reconfig_own_wish(const struct replica *replica)
 }
 
 /* Combines the wishes of all members, so that every leader decides alike. One yes is enough. */
-static enum zk_publish common_wish(const struct replica *replica, const struct raft_members *members)
+static enum zk_publish common_wish(const struct replica *replica,
+                                   const struct raft_members *members)
 {
     uint32_t strongest = reconfig_own_wish(replica);
     bool are_all_known = true;
@@ -130,7 +132,8 @@ static enum zk_publish common_wish(const struct replica *replica, const struct r
             are_all_known = are_all_known && peer->publish_addresses != ZK_PUBLISH_UNKNOWN;
         }
     }
-    return are_all_known || strongest == ZK_PUBLISH_YES ? (enum zk_publish)strongest : ZK_PUBLISH_UNKNOWN;
+    return are_all_known || strongest == ZK_PUBLISH_YES ? (enum zk_publish)strongest
+                                                        : ZK_PUBLISH_UNKNOWN;
 }
 
 /* The two lists of a ConfigOp. */
@@ -150,7 +153,8 @@ static bool is_same(const struct buffer *a, const struct buffer *b)
     return a->len == b->len && (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
 }
 
-static enum err put_servers(const struct quorum_servers *servers, bool with_addresses, struct buffer *out)
+static enum err put_servers(const struct quorum_servers *servers, bool with_addresses,
+                            struct buffer *out)
 {
     enum err err = ERR_OK;
 
@@ -165,7 +169,8 @@ static enum err put_servers(const struct quorum_servers *servers, bool with_addr
     return err;
 }
 
-static enum err make_lists(const struct replica *replica, const struct raft_members *members, const struct lists *old, struct lists *out)
+static enum err make_lists(const struct replica *replica, const struct raft_members *members,
+                           const struct lists *old, struct lists *out)
 {
     enum zk_publish wish = common_wish(replica, members);
     bool is_upgraded = old->shown.len != 0 && old->with_addresses.len == 0;
@@ -176,10 +181,12 @@ static enum err make_lists(const struct replica *replica, const struct raft_memb
     if (err != ERR_OK) {
         return err;
     }
-    if (tree_feature_level(replica->tree) < FEATURE_ADDRESSES || (is_upgraded && wish < ZK_PUBLISH_NO)) {
+    if (tree_feature_level(replica->tree) < FEATURE_ADDRESSES ||
+        (is_upgraded && wish < ZK_PUBLISH_NO)) {
         return put_servers(&servers, /* with_addresses */ true, &out->shown);
     }
-    err = put_servers(&servers, wish == ZK_PUBLISH_UNKNOWN ? were_shown : wish == ZK_PUBLISH_YES, &out->shown);
+    err = put_servers(&servers, wish == ZK_PUBLISH_UNKNOWN ? were_shown : wish == ZK_PUBLISH_YES,
+                      &out->shown);
     if (err != ERR_OK) {
         return err;
     }
@@ -204,15 +211,18 @@ static enum err compare(const struct replica *replica, struct lists *wanted, boo
         err = make_lists(replica, members, &old, wanted);
     }
     *out_same = (members->count == 1 && old.shown.len == 0) ||
-                (is_same(&wanted->shown, &old.shown) && is_same(&wanted->with_addresses, &old.with_addresses));
+                (is_same(&wanted->shown, &old.shown) &&
+                 is_same(&wanted->with_addresses, &old.with_addresses));
     lists_done(&old);
     return err;
 }
 
 static enum err propose(const struct replica *replica, const struct lists *lists, bool renews)
 {
-    Wire__ConfigOp *config = WIRE(
-        ConfigOp, config_op, .members = wire_bytes(lists->shown.data, lists->shown.len), .with_addresses = wire_bytes(lists->with_addresses.data, lists->with_addresses.len), .renews = renews);
+    Wire__ConfigOp *config =
+        WIRE(ConfigOp, config_op, .members = wire_bytes(lists->shown.data, lists->shown.len),
+             .with_addresses = wire_bytes(lists->with_addresses.data, lists->with_addresses.len),
+             .renews = renews);
 
     return replica_propose_op(replica, WIRE_OP(CONFIG, .config = config));
 }

@@ -144,8 +144,8 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
         .low = upkeep_is_low(replica, replica->identity.id), .version = wire_text(version_text),
         .clock_ns = clock_ns, .applied = WIRE_ENTRY_NAME(applied), .contradicted = contradicted,
         .is_behind = !replica->serving, .is_slow = leadership_disk_is_slow(replica),
-        .priority = replica->options.priority, .publish_addresses = reconfig_own_wish(replica), .certificates_from_s = certificates.from_s,
-        .certificates_until_s = certificates.until_s,
+        .priority = replica->options.priority, .publish_addresses = reconfig_own_wish(replica),
+        .certificates_from_s = certificates.from_s, .certificates_until_s = certificates.until_s,
         .authority_ends_first = certificates.is_of_authority);
     for (size_t i = 0; i < replica->peers->count; i++) {
         if (replica->peers->peer[i].past.is_other) {

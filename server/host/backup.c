@@ -111,14 +111,16 @@ static void write_head(struct writing *writing, const struct kv *kv)
         writing->err = ERR_MEMORY;
         return;
     }
-    writing->err =
-        buffer_printf(&head,
-                      BACKUP_FIRST_LINE "release %s\nfeature_level %" PRIu32 "\nindex %" PRIu64
-                                        "\nterm %" PRIu64 "\ntime_ns %" PRId64 "\nnodes %" PRIu64
-                                        "\ndata_bytes %" PRIu64 "\nhas_keys %d\n\n",
-                      version_text, tree_feature_level(tree), tree_applied_index(tree),
-                      tree_applied_term(tree), tree_applied_time_ns(tree), tree_node_count(tree),
-                      tree_data_bytes(tree), writing->work->with_keys ? 1 : 0);
+    const struct lineage lineage = tree_origin(tree).lineage;
+    const uint8_t *id = lineage.is_known ? lineage.id : writing->work->ensemble;
+    writing->err = buffer_printf(
+        &head,
+        BACKUP_FIRST_LINE "release %s\nfeature_level %" PRIu32 "\nindex %" PRIu64 "\nterm %" PRIu64
+                          "\ntime_ns %" PRId64 "\nnodes %" PRIu64 "\ndata_bytes %" PRIu64
+                          "\nhas_keys %d\nlineage %016" PRIx64 "%016" PRIx64 "\n\n",
+        version_text, tree_feature_level(tree), tree_applied_index(tree), tree_applied_term(tree),
+        tree_applied_time_ns(tree), tree_node_count(tree), tree_data_bytes(tree),
+        writing->work->with_keys ? 1 : 0, get_be64(id), get_be64(id + 8));
     write_bytes(writing, head.data, head.len);
     buffer_done(&head);
     tree_free(tree);

@@ -21,10 +21,13 @@
 
 #define BACKUP_FIRST_LINE "quorumfs-snapshot 1\n"
 
+struct lineage;
+
 struct backup_work {
-    const char *store; /* folder of a checkpoint */
-    int fd;            /* an empty file or a pipe; stays open */
-    bool with_keys;    /* include the keys of hosts, with their secrets */
+    const char *store;       /* folder of a checkpoint */
+    const uint8_t *ensemble; /* its id, of 16 bytes */
+    int fd;                  /* an empty file or a pipe; stays open */
+    bool with_keys;          /* include the keys of hosts, with their secrets */
     atomic_bool *stop; /* any thread can set this flag; the backup then fails with ERR_CANCELED */
 };
 
@@ -34,6 +37,9 @@ enum err backup_write(const struct backup_work *work);
 
 /* Loads all rows of the file into an empty store, in key order. Calls `each_mib` after each MiB. Fails with
  * ERR_UNSUPPORTED if the file is from a newer release. Can also fail with ERR_CORRUPT or ERR_IO. On failure, `error`
- * gets a sentence and the loaded rows are useless. */
+ * gets a sentence and the loaded rows are useless. Sets *out_lineage if the file names one; it may be NULL. */
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
-                     struct buffer *error);
+                     struct lineage *out_lineage, struct buffer *error);
+
+/* Parses the 32 hexadecimal digits of a lineage. Returns false if the text is anything else. */
+bool backup_parse_lineage(const char *text, struct lineage *out);

@@ -10,6 +10,7 @@
 #include "common/base/limits.h"
 #include "common/base/version.h"
 #include "server/host/backup.h"
+#include "server/tree/tree.h"
 
 #define LINE_BYTES     256u
 #define HEAD_LINES_MAX 64u
@@ -35,8 +36,9 @@ static bool read_bytes(const struct reading *reading, void *to, size_t len)
     return len == 0 || gzread(reading->file, to, (unsigned)len) == (int)len;
 }
 
-static enum err read_head(const struct reading *reading)
+static enum err read_head(const struct reading *reading, struct lineage *out_lineage)
 {
+    static const char lineage[] = "lineage ";
     static const char level[] = "feature_level ";
     char line[LINE_BYTES] = "";
 
@@ -49,6 +51,11 @@ static enum err read_head(const struct reading *reading)
         }
         if (strcmp(line, "\n") == 0) {
             return ERR_OK;
+        }
+        line[strcspn(line, "\n")] = '\0';
+        if (out_lineage != NULL && strncmp(line, lineage, strlen(lineage)) == 0 &&
+            !backup_parse_lineage(line + strlen(lineage), out_lineage)) {
+            break;
         }
         if (strncmp(line, level, strlen(level)) == 0 &&
             strtoul(line + strlen(level), NULL, 10) > FEATURE_LEVEL_MAX) {
@@ -107,7 +114,7 @@ static enum err read_rows(const struct reading *reading, const struct kv *to,
 }
 
 enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(void *arg), void *arg,
-                     struct buffer *error)
+                     struct lineage *out_lineage, struct buffer *error)
 {
     struct reading reading = {
         .path = path, .file = gzopen(path, "rbe"), .error = error, .row = malloc(ROW_BYTES_MAX)};
@@ -118,7 +125,7 @@ enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(voi
             refuse(&reading, ERR_IO, reading.row == NULL ? err_text(ERR_MEMORY) : strerror(errno));
     } else {
         (void)gzbuffer(reading.file, GZIP_BYTES);
-        err = read_head(&reading);
+        err = read_head(&reading, out_lineage);
         if (err == ERR_OK) {
             err = read_rows(&reading, to, each_mib, arg);
         }
@@ -128,4 +135,16 @@ enum err backup_read(const char *path, const struct kv *to, void (*each_mib)(voi
     }
     free(reading.row);
     return err;
+}
+
+bool backup_parse_lineage(const char *text, struct lineage *out)
+{
+    size_t len = strspn(text, "0123456789abcdefABCDEF");
+
+    out->is_known = len == 2 * sizeof out->id && text[len] == '\0';
+    for (size_t i = 0; out->is_known && i < sizeof out->id; i++) {
+        const char digits[] = {text[2 * i], text[2 * i + 1], '\0'};
+        out->id[i] = (uint8_t)strtoul(digits, NULL, 16);
+    }
+    return out->is_known;
 }

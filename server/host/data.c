@@ -9,8 +9,10 @@
 #include "server/host/data.h"
 
 #include <inttypes.h>
+#include <poll.h>
 #include <unistd.h>
 
+#include "common/base/clock.h"
 #include "common/base/logging.h"
 #include "common/host/systemd.h"
 #include "server/base/newest_members.h"
@@ -283,4 +285,19 @@ enum err data_form(struct data *data, const struct replica_identity *identity, s
         .last_time_ns = identity->founded_ns,
     };
     return ERR_OK;
+}
+
+/* ---- work without an event loop ---- */
+
+bool data_await_store(struct store *store)
+{
+    struct disk_use use = {.is_blocked = false};
+
+    store_poll(store, clock_monotonic_ms(), 0);
+    while (store_is_full(store) && !use.is_blocked) {
+        (void)poll(NULL, 0, 1);
+        store_poll(store, clock_monotonic_ms(), 0);
+        store_disk_use(store, &use);
+    }
+    return !use.is_blocked;
 }

@@ -66,3 +66,6 @@ enum err data_check_log(const struct data *data, struct buffer *error);
 enum err data_check_vote(const struct data *data, struct buffer *error);
 /* Returns ERR_CORRUPT, and explains that the log does not match a tree with this applied index. */
 enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct buffer *error);
+
+/* For work without an event loop: waits while the store is full. Returns false if the disk is full. */
+bool data_await_store(struct store *store);

@@ -22,7 +22,8 @@
 #define EXIT_USAGE 2
 
 static const char usage[] =
-    "Usage: quorumd [--config FILE] [--join | --check | --restore FILE]\n"
+    "Usage: quorumd [--config FILE] [--join | --check]\n"
+    "       quorumd [--config FILE] --restore FILE [--take-over[=ID]]\n"
     "       quorumd [--config FILE] --recover-alone [--yes]\n"
     "       quorumd --config FILE --give-to USER\n"
     "Run one replica of a quorumfs ensemble. Without --config: a single replica on\n"
@@ -35,6 +36,8 @@ static const char usage[] =
     "      --restore FILE\n"
     "                     with an empty data folder: load the tree of a snapshot,\n"
     "                     as a new ensemble of one replica, and exit\n"
+    "      --take-over    with --restore: running mounts and watches of the lost\n"
+    "                     ensemble follow the new one, and get its older state\n"
     "      --recover-alone\n"
     "                     after a majority is lost permanently: turn this stopped\n"
     "                     replica into an ensemble of one. Without --yes, only show\n"
@@ -54,8 +57,9 @@ struct arguments {
     bool check;
     bool join;
     bool recover_alone;
-    const char *restore; /* NULL if the option was not given */
-    const char *give_to; /* NULL if the option was not given */
+    const char *restore;   /* NULL if the option was not given */
+    const char *give_to;   /* NULL if the option was not given */
+    const char *take_over; /* NULL if the option was not given; "" without an id */
     bool yes;
 };
 
@@ -70,6 +74,8 @@ static bool check_arguments(const struct arguments *arguments)
         wrong = "give only one of --join, --check, --restore, --recover-alone and --give-to";
     } else if (arguments->yes && !arguments->recover_alone) {
         wrong = "--yes needs --recover-alone";
+    } else if (arguments->take_over != NULL && arguments->restore == NULL) {
+        wrong = "--take-over needs --restore";
     } else if (arguments->give_to != NULL && arguments->config == NULL) {
         wrong = "--give-to needs --config";
     }
@@ -83,11 +89,17 @@ static bool check_arguments(const struct arguments *arguments)
 static bool parse_arguments(int argc, char **argv, struct arguments *out, int *out_status)
 {
     static const struct option options[] = {
-        {"config", required_argument, NULL, 'c'},  {"check", no_argument, NULL, 'n'},
-        {"join", no_argument, NULL, 'j'},          {"recover-alone", no_argument, NULL, 'R'},
-        {"yes", no_argument, NULL, 'y'},           {"give-to", required_argument, NULL, 'g'},
-        {"restore", required_argument, NULL, 'r'}, {"version", no_argument, NULL, 'V'},
-        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0},
+        {"config", required_argument, NULL, 'c'},
+        {"check", no_argument, NULL, 'n'},
+        {"join", no_argument, NULL, 'j'},
+        {"recover-alone", no_argument, NULL, 'R'},
+        {"yes", no_argument, NULL, 'y'},
+        {"give-to", required_argument, NULL, 'g'},
+        {"restore", required_argument, NULL, 'r'},
+        {"version", no_argument, NULL, 'V'},
+        {"help", no_argument, NULL, 'h'},
+        {"take-over", optional_argument, NULL, 't'},
+        {NULL, 0, NULL, 0},
     };
     int letter = 0;
 
@@ -108,6 +120,9 @@ static bool parse_arguments(int argc, char **argv, struct arguments *out, int *o
             break;
         case 'r':
             out->restore = optarg;
+            break;
+        case 't':
+            out->take_over = optarg != NULL ? optarg : "";
             break;
         case 'y':
             out->yes = true;
@@ -185,7 +200,7 @@ static enum err run(const struct arguments *arguments, struct buffer *text, stru
         return check(&config, arguments->config, error);
     }
     if (arguments->restore != NULL) {
-        return restore(&config, arguments->restore, text, error);
+        return restore(&config, arguments->restore, arguments->take_over, text, error);
     }
     if (arguments->join && config.peer_listen.host[0] == '\0') {
         return EXPLAIN(error, ERR_CONFIG,

@@ -15,17 +15,26 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/base/version.h"
 #include "server/base/newest_members.h"
 #include "server/host/data.h"
 #include "server/tree/tree.h"
+
+#define READ_BYTES     (1u * MIB)
+#define READ_COUNT     512u
+#define CLOCK_SLACK_NS INT64_C(60000000000) /* the clocks of healthy hosts differ by less */
+#define BLIND_SKIP \
+    (UINT64_C(1) << 40) /* entries to skip if the clock is wrong: a year at 30,000 a second */
 
 struct survivor {
     const struct config *config;
     int lock_fd;
     struct data data;
-    bool is_damaged; /* the log is damaged, so it is open read-only until truncate_log runs */
+    bool is_damaged; /* the log is damaged, so it is open read-only until begin_anew runs */
     struct tree *tree;
     struct newest_members newest;
+    struct lineage lineage;
 };
 
 /* ---- opening ---- */
@@ -105,22 +114,14 @@ static enum err open_tree(struct survivor *survivor, struct buffer *error)
     return survivor->tree != NULL ? ERR_OK : ERR_MEMORY;
 }
 
-/* Truncating a damaged log can make the log end before the tree's applied index. In that case, resets the log so that
- * it starts after the applied index. */
-static enum err align_truncated_log(struct survivor *survivor)
+/* True if the log may end before the tree: it was damaged, or a recovery was interrupted. */
+static bool is_log_superseded(const struct survivor *survivor)
 {
-    struct log_state *state = &survivor->data.log_state;
+    const struct log_state *state = &survivor->data.log_state;
     uint64_t applied = tree_applied_index(survivor->tree);
-    uint64_t term = tree_applied_term(survivor->tree);
 
-    if (!state->gave_up || state->last_index >= applied) {
-        return ERR_OK;
-    }
-    state->first_index = applied + 1;
-    state->last_index = applied;
-    state->last_term = term;
-    state->before_term = term;
-    return log_reset(survivor->data.log, applied, term);
+    return state->last_index < applied &&
+           (state->gave_up || tree_origin(survivor->tree).index == applied);
 }
 
 /* Refuses a log that does not match the tree. A normal start does the same. Even an ensemble of one could not run on
@@ -155,10 +156,7 @@ static enum err open_all(struct survivor *survivor, bool yes, struct buffer *err
     if (err == ERR_OK) {
         err = open_tree(survivor, error);
     }
-    if (err == ERR_OK) {
-        err = align_truncated_log(survivor);
-    }
-    if (err != ERR_OK) {
+    if (err != ERR_OK || is_log_superseded(survivor)) {
         return err;
     }
     return check_log_matches(survivor, error);
@@ -252,7 +250,7 @@ static void describe_consequences(struct buffer *text, const struct survivor *su
         "All entries up to %" PRIu64
         " will count as committed; later entries of other members are lost.\n"
         "The other members will be refused: never start them again with their old data folders.\n",
-        survivor->data.log_state.last_index);
+        MAX(survivor->data.log_state.last_index, tree_applied_index(survivor->tree)));
 }
 
 /* ---- the recovery ---- */
@@ -282,7 +280,7 @@ static enum err append_members(struct survivor *survivor)
 {
     const struct log_state *state = &survivor->data.log_state;
     const struct raft_members members = members_alone(survivor);
-    uint64_t term = MAX(MAX(state->term, state->last_term), state->lost_term) + 1;
+    uint64_t term = MAX(MAX(state->term, tree_applied_term(survivor->tree)), state->lost_term) + 1;
     int64_t now_ns = clock_realtime_ns();
     int64_t time_ns = MAX(MAX(state->last_time_ns, tree_applied_time_ns(survivor->tree)), now_ns);
     enum err err = log_save_term(survivor->data.log, term, survivor->data.identity.id);
@@ -290,26 +288,96 @@ static enum err append_members(struct survivor *survivor)
     if (err != ERR_OK) {
         return err;
     }
-    return data_append_members(survivor->data.log, &members, state->last_index + 1, term, time_ns);
+    return data_append_members(survivor->data.log, &members, tree_applied_index(survivor->tree) + 1,
+                               term, time_ns);
 }
 
-/* Saves the new ensemble id and then truncates the damaged log. The old ensemble relies on the lost entries, so the
- * truncated log must never be used under the old ensemble's id. */
-static enum err truncate_log(struct survivor *survivor, struct buffer *error)
+static enum err apply_entry(struct survivor *survivor, const struct raft_entry *entry)
 {
-    enum err err = new_ensemble(survivor, error);
+    const struct tree_entry tree_entry = {.index = entry->index,
+                                          .term = entry->term,
+                                          .time_ns = entry->time_ns,
+                                          .command = entry->type == RAFT_ENTRY_COMMAND,
+                                          .data = entry->data,
+                                          .len = entry->len};
+    struct tree_result result;
 
-    log_close(survivor->data.log);
-    survivor->data.log = NULL;
+    if (tree_feature_level(survivor->tree) > FEATURE_LEVEL_MAX) {
+        return ERR_UNSUPPORTED;
+    }
+    if (entry->type == RAFT_ENTRY_MEMBERS) {
+        tree_members_set(survivor->tree, entry->index, entry->data, entry->len);
+    }
+    while (!tree_apply(survivor->tree, &tree_entry, &result)) {
+        /* A large entry takes several calls. */
+    }
+    return data_await_store(survivor->data.store) ? ERR_OK : ERR_NO_SPACE;
+}
+
+static enum err apply_log(struct survivor *survivor)
+{
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK &&
+           tree_applied_index(survivor->tree) < survivor->data.log_state.last_index) {
+        struct raft_entry *entries[READ_COUNT];
+        size_t count = 0;
+        err = log_read(survivor->data.log, tree_applied_index(survivor->tree) + 1, READ_BYTES,
+                       READ_COUNT, entries, &count);
+        for (size_t i = 0; i < count; i++) {
+            if (err == ERR_OK) {
+                err = apply_entry(survivor, entries[i]);
+            }
+            raft_entry_unref(entries[i]);
+        }
+    }
+    return err;
+}
+
+/* Returns the microseconds since 1970. No ensemble makes a million entries in each second, so that is above the indexes
+ * of all earlier ensembles, even of those that were restored from the same file. It stays below 2^53, as JSON needs. */
+static uint64_t unused_index(const struct tree *tree)
+{
+    int64_t now_ns = MAX(clock_realtime_ns(), 0);
+    uint64_t now_us = (uint64_t)now_ns / 1000;
+
+    if (now_us > tree_applied_index(tree) &&
+        now_ns + CLOCK_SLACK_NS >= tree_applied_time_ns(tree)) {
+        return now_us;
+    }
+    log_warn("recover", "clock_behind",
+             "reason=\"the data is newer than this host's clock, so fences may not exceed those of "
+             "an earlier restore\" action=\"continuing; check the clock\"");
+    return MAX(now_us, tree_applied_index(tree)) + BLIND_SKIP;
+}
+
+/* Steps 2 to 5 of recover.h. */
+static enum err begin_anew(struct survivor *survivor, struct buffer *error)
+{
+    struct data *data = &survivor->data;
+    enum err err = apply_log(survivor);
+
     if (err != ERR_OK) {
         return err;
     }
-    err = data_open_log(survivor->config, DATA_LOG_GIVE_UP_DAMAGED, &survivor->data.log,
-                        &survivor->data.log_state, error);
+    tree_set_origin(survivor->tree, &(struct tree_origin){.index = unused_index(survivor->tree),
+                                                          .lineage = survivor->lineage});
+    err = store_close(data->store);
+    data->store = NULL; /* Only the tree's counters are used from here on. */
+    if (err == ERR_OK && survivor->is_damaged) {
+        log_close(data->log);
+        data->log = NULL;
+        err = data_open_log(survivor->config, DATA_LOG_GIVE_UP_DAMAGED, &data->log,
+                            &data->log_state, error);
+    }
+    if (err == ERR_OK) {
+        err = log_reset(data->log, tree_applied_index(survivor->tree),
+                        tree_applied_term(survivor->tree));
+    }
     if (err != ERR_OK) {
         return err;
     }
-    return align_truncated_log(survivor);
+    return append_members(survivor);
 }
 
 static enum err form_ensemble(struct survivor *survivor, struct buffer *text, struct buffer *error)
@@ -319,12 +387,14 @@ static enum err form_ensemble(struct survivor *survivor, struct buffer *text, st
     if (err != ERR_OK) {
         return err;
     }
-    err = append_members(survivor);
+    err = begin_anew(survivor, error);
     if (err != ERR_OK) {
-        return EXPLAIN(error, err,
-                       "cannot write the log in %s: %s; this replica has left its ensemble "
-                       "but has not formed a new one: run the command again",
-                       survivor->data.folder, err_text(err));
+        buffer_clear(error);
+        return EXPLAIN(
+            error, err,
+            "cannot write the tree and the log in %s: %s; this replica has left its ensemble "
+            "but has not formed a new one: run the command again",
+            survivor->data.folder, err_text(err));
     }
     print_ensemble(text, "This replica is now the only member of the ensemble ", survivor);
     return identity_clear_diverged(survivor->data.folder, error);
@@ -338,17 +408,15 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
     /* A replica that is the only voter needs no recovery, unless its folder is marked as diverged. Then the folder is
      * an old copy, from before the ensemble gained members, and recovery must give it a new ensemble of its own. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
-                    !data_has(data->folder, "diverged");
+                    !data_has(data->folder, "diverged") && !data->log_state.gave_up &&
+                    !is_log_superseded(survivor);
 
     describe_survivor(text, survivor);
     if (data->log_state.gave_up) {
         (void)buffer_printf(
             text, "The log was damaged: everything after its last intact entry is lost.\n");
     }
-    if (is_alone && data->log_state.gave_up) {
-        *out = RECOVER_DONE;
-        print_ensemble(text, "This replica is now the only member of the ensemble ", survivor);
-    } else if (is_alone) {
+    if (is_alone) {
         *out = RECOVER_NOT_NEEDED;
         (void)buffer_printf(
             text, "This replica is the only voter: it needs no recovery. Nothing was changed.\n");
@@ -359,18 +427,17 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
     return yes && !is_alone ? form_ensemble(survivor, text, error) : ERR_OK;
 }
 
-enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,
-                       struct buffer *text, struct buffer *error)
+static enum err recover(struct survivor survivor, bool yes, enum recover_result *out,
+                        struct buffer *text, struct buffer *error)
 {
-    struct survivor survivor = {.config = config, .lock_fd = -1, .data.folder = config->data};
-    enum err err = open_all(&survivor, yes, error);
+    const struct config *config = survivor.config;
 
+    survivor.lock_fd = -1;
+    survivor.data.folder = config->data;
     *out = RECOVER_NEEDED;
+    enum err err = open_all(&survivor, yes, error);
     if (err == ERR_OK) {
         err = find_members(&survivor, error);
-    }
-    if (err == ERR_OK && survivor.is_damaged) {
-        err = truncate_log(&survivor, error);
     }
     if (err == ERR_OK) {
         err = decide(&survivor, yes, out, text, error);
@@ -383,5 +450,23 @@ enum err recover_alone(const struct config *config, bool yes, enum recover_resul
     if (err != ERR_OK && error->len == 0) {
         (void)buffer_printf(error, "cannot inspect %s: %s", config->data, err_text(err));
     }
+    return err;
+}
+
+enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,
+                       struct buffer *text, struct buffer *error)
+{
+    return recover((struct survivor){.config = config}, yes, out, text, error);
+}
+
+enum err recover_restored(const struct config *config, const struct lineage *lineage,
+                          struct buffer *error)
+{
+    enum recover_result result = RECOVER_NEEDED;
+    struct buffer text = {0};
+    enum err err = recover((struct survivor){.config = config, .lineage = *lineage}, /* yes */ true,
+                           &result, &text, error);
+
+    buffer_done(&text);
     return err;
 }

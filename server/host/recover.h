@@ -6,23 +6,26 @@
  *
  * Each step is made durable before the next:
  *     1. The identity gets a new random ensemble id.
- *     2. The record {term, vote} gets a term above all terms in the log, and a vote for this replica.
- *     3. The log gets one more entry in that term, which makes this replica the only member.
+ *     2. The tree gets the whole log, including entries that no majority ever had. Its applied index then skips all
+ *        indexes that the old ensemble can have used, because zxids, fences and session ids are indexes.
+ *     3. The log begins anew after that index.
+ *     4. The record {term, vote} gets a term above all terms in the log, and a vote for this replica.
+ *     5. The log gets an entry in that term, which makes this replica the only member.
  *
  * The identity is changed first, so that two different logs never continue under one ensemble id. From then on, the
- * other replicas of the old ensemble are refused. If the command is interrupted before step 3, the replica finds no
- * majority and does no harm, and running the command again completes the recovery. At the first start after step 3 the
- * replica elects itself. This commits its whole log, including entries that no majority ever had.
+ * other replicas of the old ensemble are refused. If the command is interrupted, the replica does not start or finds no
+ * majority, and running the command again completes the recovery.
  *
- * A replica refuses to start with a damaged log, and recovery is also the way to repair such a log. Between steps 1 and
- * 2, the log is truncated at the point of damage. If the replica is already the only voter, steps 2 and 3 are then
- * skipped.
+ * A replica refuses to start with a damaged log, and recovery is also the way to repair such a log. Step 2 then ends at
+ * the point of damage.
  */
 #pragma once
 
 #include <stdbool.h>
 
 #include "server/host/config.h"
+
+struct lineage;
 
 enum recover_result {
     RECOVER_NEEDED,     /* --yes was not given: nothing was changed */
@@ -37,3 +40,7 @@ enum recover_result {
  * ERR_IO, ERR_NO_SPACE or ERR_MEMORY, the operator can fix the cause and try again. */
 enum err recover_alone(const struct config *config, bool yes, enum recover_result *out,
                        struct buffer *text, struct buffer *error);
+
+/* Like a confirmed recover_alone, for a folder that was filled from a snapshot. A known lineage makes it a take-over. */
+enum err recover_restored(const struct config *config, const struct lineage *lineage,
+                          struct buffer *error);

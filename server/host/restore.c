@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Builds a data folder from a snapshot. backup_read loads the rows, and recover_alone creates the new ensemble.
+ * Builds a data folder from a snapshot. backup_read loads the rows, and recover_restored creates the new ensemble.
  *
  * Invariant: the identity file is written after the store and the log, so a half-built folder is never mistaken for a
  * replica.
@@ -8,24 +8,24 @@
 #include "server/host/restore.h"
 
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "common/base/disk.h"
 #include "server/host/backup.h"
 #include "server/host/data.h"
 #include "server/host/recover.h"
 #include "server/tree/tree.h"
 
-/* The last applied entry of the restored tree. */
+/* The last applied entry of the restored tree, and the ensemble that it replaces. */
 struct restored {
     uint64_t index;
     uint64_t term;
     int64_t time_ns;
+    bool takes_over;
+    struct lineage lineage; /* known only for a take-over */
 };
 
 struct loading {
@@ -48,15 +48,8 @@ static void put_row(void *context, const void *key, size_t key_len, const void *
 static void make_room(void *arg)
 {
     struct loading *loading = arg;
-    struct disk_use use;
 
-    store_poll(loading->store, clock_monotonic_ms(), 0);
-    while (store_is_full(loading->store) && !loading->is_blocked) {
-        (void)poll(NULL, 0, 1);
-        store_poll(loading->store, clock_monotonic_ms(), 0);
-        store_disk_use(loading->store, &use);
-        loading->is_blocked = use.is_blocked;
-    }
+    loading->is_blocked = loading->is_blocked || !data_await_store(loading->store);
 }
 
 static enum err restore_store(const struct config *config, const char *path, struct restored *out,
@@ -70,15 +63,22 @@ static enum err restore_store(const struct config *config, const char *path, str
     }
     struct loading loading = {.store = store, .rows = store_kv(store)};
     err = backup_read(path, &(struct kv){.context = &loading, .put = put_row}, make_room, &loading,
-                      error);
+                      out->takes_over && !out->lineage.is_known ? &out->lineage : NULL, error);
     if (err == ERR_OK && loading.is_blocked) {
         err = ERR_NO_SPACE;
     }
+    if (err == ERR_OK && out->takes_over && !out->lineage.is_known) {
+        err = EXPLAIN(
+            error, ERR_CONFIG,
+            "%s was saved by an older release, and does not name its ensemble: use --take-over=ID, "
+            "with the line 'lineage' of .quorumfs/status in a running mount",
+            path);
+    }
     struct tree *tree = err == ERR_OK ? tree_new(&loading.rows) : NULL;
     if (tree != NULL) {
-        *out = (struct restored){.index = tree_applied_index(tree),
-                                 .term = tree_applied_term(tree),
-                                 .time_ns = tree_applied_time_ns(tree)};
+        out->index = tree_applied_index(tree);
+        out->term = tree_applied_term(tree);
+        out->time_ns = tree_applied_time_ns(tree);
     } else if (err == ERR_OK) {
         err = ERR_MEMORY;
     }
@@ -131,14 +131,16 @@ static enum err fill(const struct config *config, const char *path, struct resto
     return err;
 }
 
-enum err restore(const struct config *config, const char *path, struct buffer *text,
-                 struct buffer *error)
+enum err restore(const struct config *config, const char *path, const char *take_over,
+                 struct buffer *text, struct buffer *error)
 {
-    enum recover_result result = RECOVER_NEEDED;
-    struct restored at = {.index = 0};
-    struct buffer report = {0};
+    struct restored at = {.takes_over = take_over != NULL};
     int lock_fd = -1;
 
+    if (at.takes_over && take_over[0] != '\0' && !backup_parse_lineage(take_over, &at.lineage)) {
+        return EXPLAIN(error, ERR_CONFIG, "--take-over=%s: an id has 32 hexadecimal digits",
+                       take_over);
+    }
     if (data_has(config->data, "identity") || data_has(config->data, "log") ||
         data_has(config->data, "store")) {
         return EXPLAIN(error, ERR_EXISTS,
@@ -157,14 +159,20 @@ enum err restore(const struct config *config, const char *path, struct buffer *t
     }
     /* The snapshot names the members of the old ensemble, so this replica must leave that ensemble. */
     if (err == ERR_OK) {
-        err = recover_alone(config, /* yes */ true, &result, &report, error);
+        err = recover_restored(config, &at.lineage, error);
     }
-    buffer_done(&report);
     if (err != ERR_OK) {
         if (error->len == 0) {
             (void)buffer_printf(error, "cannot restore into %s: %s", config->data, err_text(err));
         }
         return err;
+    }
+    if (at.takes_over) {
+        (void)buffer_printf(
+            text,
+            "Warning: running mounts and watches will follow this ensemble as soon as it starts,\n"
+            "and watches will install its older state on their hosts. All locks are lost.\n"
+            "Stop the replicas of the former ensemble for good.\n");
     }
     return buffer_printf(
         text,

@@ -48,6 +48,7 @@ enum saver_state {
 struct saver {
     uv_loop_t *loop;
     struct store *store;
+    const uint8_t *ensemble;
     enum saver_state state;
     uint64_t id;        /* id of the client's request */
     uint64_t now_ms;    /* time of the newest turn */
@@ -93,13 +94,15 @@ static void fail(struct saver *saver, enum err err)
     saver->state = SAVER_FAILED;
 }
 
-struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data)
+struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data,
+                        const uint8_t *ensemble)
 {
     struct saver *saver = calloc(1, sizeof(*saver));
 
     if (saver != NULL) {
         saver->loop = loop;
         saver->store = store;
+        saver->ensemble = ensemble;
         saver->read_fd = -1;
         saver->now_ms = clock_monotonic_ms();
         (void)snprintf(saver->checkpoint, sizeof(saver->checkpoint), "%s/saving", data);
@@ -156,6 +159,7 @@ static void write_backup(uv_work_t *work)
 {
     struct saver *saver = work->data;
     const struct backup_work wanted = {.store = saver->checkpoint,
+                                       .ensemble = saver->ensemble,
                                        .fd = saver->write_fd,
                                        .with_keys = saver->with_keys,
                                        .stop = &saver->stop};

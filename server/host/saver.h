@@ -17,8 +17,9 @@
 struct saver;
 
 /* Creates the saver, and removes the files that an earlier process left behind. `data` is the data folder. Returns NULL
- * if out of memory. */
-struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data);
+ * if out of memory. `ensemble` points to the id of the ensemble, and must outlive the saver. */
+struct saver *saver_new(uv_loop_t *loop, struct store *store, const char *data,
+                        const uint8_t *ensemble);
 
 /* Handles a client's Save request (struct replica_env). */
 enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_state *out);

@@ -163,7 +163,7 @@ enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct rep
     snapshots->store = store;
     snapshots->sender = snapshot_sender_new(loop, peers, snapshots->data, BYTES_PER_S, &env);
     snapshots->receiver = snapshot_receiver_new(loop, peers, snapshots->data, &receiver_env);
-    snapshots->saver = saver_new(loop, store, snapshots->data);
+    snapshots->saver = saver_new(loop, store, snapshots->data, replica_ensemble(replica));
     return snapshots->sender != NULL && snapshots->receiver != NULL && snapshots->saver != NULL
                ? ERR_OK
                : ERR_MEMORY;

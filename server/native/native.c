@@ -65,6 +65,10 @@ static void send_welcome(struct replica *replica, struct client *client)
              .changes_from = begin.zxid + (begin.skip != 0 ? 1 : 0),
              .clients = (uint32_t)replica->clients->count);
 
+    if (replica->origin.lineage.is_known) {
+        welcome->lineage = wire_bytes(replica->origin.lineage.id, ENSEMBLE_ID_BYTES);
+        welcome->first_zxid = replica->origin.index;
+    }
     if (origin->is_bound && tree_client_key_get(replica->tree, origin->key, &key)) {
         welcome->root = wire_bytes(key.path, key.path_len);
     }
@@ -120,6 +124,7 @@ static enum err take_hello(struct replica *replica, struct client *client,
     take_name(&hello->program, client->name.program, sizeof client->name.program);
     take_name(&hello->release, client->version, sizeof client->version);
     native->takes_stale = hello->takes_stale;
+    native->is_backup = hello->is_backup;
     native->zxid_seen = hello->zxid_seen;
     native->hello_waits = true;
     if (may_welcome(replica, native)) {
@@ -151,11 +156,11 @@ static void send_pong(struct replica *replica, struct client *client)
     uint64_t leader = leader_for(replica, client);
     Wire__Pong *pong = WIRE(
         Pong, pong, .ping = client->ping, .confirmed_ping = confirmed_ping,
-        .applied_zxid = replica->applied_index, .leader = client->is_drained ? 0 : leader, .leader_until_stop = client->is_drained ? leader : 0,
+        .applied_zxid = replica->applied_index, .leader = client->is_drained ? 0 : leader,
+        .leader_until_stop = client->is_drained ? leader : 0,
         .file_bytes_max = command_file_bytes_max(replica), .mark = restored_mark(replica),
-        .reaches_leader = reaches_leader(replica),
-        .is_behind = replica->leader != leader, .time_ns = replica->time_ns,
-        .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS),
+        .reaches_leader = reaches_leader(replica), .is_behind = replica->leader != leader,
+        .time_ns = replica->time_ns, .ping_ms = (uint32_t)(replica->clients->count / PINGS_IN_MS),
         .clients = (uint32_t)replica->clients->count);
 
     native->is_leaderless = leader == 0;
@@ -174,8 +179,9 @@ static void ping_confirmed(struct replica *replica, struct client *client, uint6
 {
     struct native_client *native = native_of(client);
     const struct session *session = sessions_find(replica->sessions, client->renewed_session);
-    bool is_due = ping > native->confirmed_ping && (session == NULL ||
-        replica->now_ms - native->reported_ms >= session->timeout_ms / CONFIRMED_PARTS);
+    bool is_due = ping > native->confirmed_ping &&
+                  (session == NULL ||
+                   replica->now_ms - native->reported_ms >= session->timeout_ms / CONFIRMED_PARTS);
 
     native->confirmed_ping = MAX(native->confirmed_ping, ping);
     if (is_due || (native->is_leaderless && leader_for(replica, client) != 0)) {
@@ -384,7 +390,7 @@ static enum err take(struct replica *replica, struct client *client, const Wire_
 
 static enum host_role role_of(const struct native_client *native)
 {
-    if (native->takes_stale || native->promises) {
+    if ((native->takes_stale && !native->is_backup) || native->promises) {
         return HOST_MOUNT;
     }
     return LIST_EMPTY(&native->feeds) ? HOST_OTHER : HOST_WATCH;

@@ -17,6 +17,7 @@ struct tree_change;
 
 struct native_client {
     bool hello_waits; /* the ClientHello is waiting until this replica starts to serve */
+    bool is_backup;   /* see ClientHello */
     bool takes_stale; /* from the ClientHello, as is zxid_seen */
     uint64_t zxid_seen;
     bool is_leaderless; /* the last message about the leader told the client that there is none */

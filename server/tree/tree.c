@@ -207,6 +207,30 @@ uint64_t tree_owned_count(const struct tree *tree)
     return tree->owned_count;
 }
 
+struct tree_origin tree_origin(struct tree *tree)
+{
+    struct buffer *id = &tree->scratch.value;
+    struct tree_origin origin = {.index = 0};
+
+    if (row_get_numbered(tree, ORIGIN_KEY, &origin.index, id) &&
+        id->len == sizeof origin.lineage.id) {
+        origin.lineage.is_known = true;
+        memcpy(origin.lineage.id, id->data, id->len);
+    }
+    return origin;
+}
+
+void tree_set_origin(struct tree *tree, const struct tree_origin *origin)
+{
+    const struct lineage *lineage = &origin->lineage;
+
+    CHECK_OP(origin->index, >, tree->index);
+    row_put_numbered(tree, ORIGIN_KEY, origin->index,
+                     name_of(lineage->id, lineage->is_known ? sizeof lineage->id : 0));
+    tree->index = origin->index;
+    tree_state_store(tree);
+}
+
 void tree_members_set(struct tree *tree, uint64_t index, const uint8_t *data, size_t len)
 {
     row_put_numbered(tree, MEMBERS_KEY, index, name_of(data, len));

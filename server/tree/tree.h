@@ -21,6 +21,7 @@
 #include "server/tree/nodes/acl.h"
 #include "server/tree/nodes/client_key.h"
 #include "server/tree/ops/zookeeper.h"
+#include "server/tree/origin.h"
 #include "server/tree/tree_types.h"
 
 struct tree_entry {

@@ -432,7 +432,8 @@ static void closed(struct replica *replica, struct client *client)
 static void send_away(struct replica *replica, struct client *client)
 {
     if (!zk_of(client)->is_ending) {
-        zk_client_end(replica, client, client->is_drained ? "the replica stops" : "no leader confirms the session");
+        zk_client_end(replica, client,
+                      client->is_drained ? "the replica stops" : "no leader confirms the session");
     }
 }
 
@@ -453,7 +454,8 @@ static bool cannot_serve(const struct replica *replica, const struct zk_client *
     if (!client->is_read_only) {
         return replica_reached_leader(replica) == 0;
     }
-    return replica_reached_leader(replica) != 0 || replica->now_ms - client->arrived_ms > client->timeout_ms;
+    return replica_reached_leader(replica) != 0 ||
+           replica->now_ms - client->arrived_ms > client->timeout_ms;
 }
 
 static void close_unserved(struct replica *replica, const char *reason)

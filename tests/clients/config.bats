@@ -45,7 +45,7 @@ shows() { [ "$(members_at "$1")" = "$(lines_of "${@:2}")" ]; }
 }
 
 @test "clients get the advertised address, and no loopback addresses beside it" {
-    write_configs 3
+    SETTINGS='zk_publish_addresses = true' write_configs 3
     sed -i '1i advertise = db1.example:7000' "$T/1/conf"
     start_replicas
     session 2 config # the first ZooKeeper client causes the node to be created

@@ -29,7 +29,7 @@ first_of()
 STEADY=('election_min_ms = 1500' 'election_max_ms = 3000')
 
 @test "four-letter words have the same format as on a ZooKeeper leader and follower" {
-    start_with 3 'zk_words = *' 'zk_connections_max = 0' "${STEADY[@]}"
+    start_with 3 'zk_publish_addresses = true' 'zk_words = *' 'zk_connections_max = 0' "${STEADY[@]}"
     start_zookeeper 3
     for mode in leader follower; do
         py words compare "$(first_of $mode "$SERVERS")" "$(first_of $mode "$ZOOKEEPER")"

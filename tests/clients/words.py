@@ -26,7 +26,7 @@ def ask(address, word):
 
 def shape(text):
     """Numbers, dates and paths differ; the text around them must not."""
-    text = re.sub(r'Zookeeper version: .*', 'Zookeeper version: V', text)
+    text = re.sub(r'Zookeeper version: .*, built on [\d/-]{10} \d\d:\d\d.*', 'Zookeeper version: V', text)
     text = re.sub(r'[A-Z][a-z]{2} [A-Z][a-z]{2} \d\d \d\d:\d\d:\d\d UTC \d{4}', 'DATE', text)
     text = re.sub(r'=/\S*', '=PATH', text)
     text = re.sub(r'0x[0-9a-f]+', 'HEX', text)

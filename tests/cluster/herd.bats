@@ -66,3 +66,23 @@ is_spread() { herd check && ((${FIGURE[at1]:-0} <= $1 && ${FIGURE[at2]:-0} <= $1
     herd reported 3
     herd_has_lost_nothing
 }
+
+# shellcheck disable=SC2153 # find_roles sets LEADER
+@test "a planned stop waits until the hosts have moved, and serves them meanwhile" {
+    start_ensemble 3
+    find_roles
+    stop_replica "$OTHER"
+    configure "$LEADER" advertise "127.0.0.1:${CLIENT_PORTS[OTHER]}" # The hosts learn no third address.
+    restart_replica "$LEADER"
+    wait_for 20 takes_changes "$FOLLOWER"
+    start_herd "$LEADER" "$FOLLOWER $OTHER" --timeout-ms 120000 --scout-ms 600000
+    herd keys 100
+    herd boot 100
+    kill "${PIDS[FOLLOWER]}"
+    logs "$FOLLOWER" event=leaving
+    start_replica "$OTHER"
+    herd lock
+    exits_with 0 "$FOLLOWER"
+    has_logged "$FOLLOWER" 'event=drained moved=100 left=0'
+    herd_has_lost_nothing
+}

@@ -96,3 +96,24 @@ load ../lib/history
     stop_history
     no_gap 2500
 }
+
+@test "a learner that cannot reach the leader says so, its mount moves with its lock, and reads go on" {
+    start_netns_ensemble 3
+    find_roles
+    ctl "$LEADER" members demote "$FOLLOWER"
+    OPTIONS='-o session_timeout=30' mount_tree a "$FOLLOWER"
+    grep -x "replica $FOLLOWER" "$T/a/.quorumfs/status"
+    exec 9>"$T/a/lock" && flock 9
+    holds /lock '' "$FOLLOWER"
+    nft_at "$FOLLOWER" "add table ip oneway; add chain ip oneway out { type filter hook output priority 0; };
+        add rule ip oneway out tcp dport 2888 drop"
+    logs "$FOLLOWER" event=cut_off
+    fails 1 '*gets no answers from it*' ctl "$FOLLOWER" status
+    ctl "$FOLLOWER" get /lock
+    echo kept >&9
+    exec 9>&-
+    holds /lock kept "$LEADER"
+    grep -x 'lost_locks 0' "$T/a/.quorumfs/status"
+    nft_at "$FOLLOWER" delete table ip oneway
+    wait_for 30 ctl "$FOLLOWER" status
+}

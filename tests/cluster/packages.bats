@@ -300,6 +300,10 @@ quorumd --config $conf --restore /var/backups/quorumfs/*.snapshot | grep 'key ad
 systemctl start quorumd
 quorumctl key add web1 --file /run/web1.key --read-only
 [ "$(quorumctl --server 127.0.0.1 --key /run/web1.key get /conf)" = v2 ]
+echo OPTIONS=--with-keys >/etc/quorumfs/snapshot
+systemctl start quorumfs-snapshot.service
+quorumctl snapshot show "/var/backups/quorumfs/$(date +%F).snapshot" | grep 'has_keys 1'
+rm /etc/quorumfs/snapshot
 
 : "a new disk, and an empty folder of root"
 mkdir -p /mnt/disk/lost+found /mnt/open/empty

@@ -149,3 +149,21 @@ ensemble_of() { ctl "$1" status | awk '$1 == "ensemble" { print $2 }'; }
     fails 2 '*only one of*' daemon 1 --recover-alone --join
     fails 2 '*only one of*' daemon 1 --recover-alone --check
 }
+
+@test "a recovery that was interrupted between the tree and the log can be completed, and zxids skip the lost ones" {
+    start_ensemble 3
+    ctl 2 create /a x
+    kill_replica 2
+    wait_for 20 takes_changes 1
+    create_texts 1 5
+    lost=$(applied 1)
+    end_replicas
+    cp -a --sparse=always "$T/2/data/log" "$T/log"
+    daemon 2 --recover-alone --yes
+    rm -r "$T/2/data/log"
+    mv "$T/log" "$T/2/data/log"
+    run -1 daemon 2
+    start_recovered 2
+    [ "$(ctl 2 get /a)" = x ]
+    has_applied 2 "$lost"
+}

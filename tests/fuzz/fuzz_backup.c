@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "server/host/backup.h"
+#include "server/tree/tree.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -39,7 +40,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
     CHECK(ftruncate(fd, 0) == 0 && pwrite(fd, data, size, 0) == (ssize_t)size);
-    err = backup_read(path, &kv, each_mib, NULL, &error);
+    err = backup_read(path, &kv, each_mib, NULL, &(struct lineage){0}, &error);
     CHECK((err == ERR_OK) == (error.len == 0));
     buffer_done(&error);
     return 0;

@@ -7,3 +7,13 @@ resources: [shipped]
 patches:
   - target: {kind: StatefulSet}
     patch: '[{"op": "remove", "path": "/spec/template/spec/affinity"}]'
+  - patch: |
+      apiVersion: apps/v1
+      kind: StatefulSet
+      metadata: {name: quorumfs, namespace: quorumfs}
+      spec:
+        template:
+          spec:
+            containers:
+              - name: replica
+                env: [{name: QUORUMFS_SETTINGS, value: zk_publish_addresses = true}]

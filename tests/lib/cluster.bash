@@ -149,6 +149,9 @@ daemon() { timeout 20 quorumd --config "$T/$1/conf" "${@:2}" </dev/null 3>&- 8>&
 # remote COMMAND...: runs quorumctl over TCP to replica 1. The replica trusts such a client only if it has a --key.
 remote() { quorumctl --server "127.0.0.1:${CLIENT_PORTS[1]}" "$@"; }
 
+# zk_connect I [SESSION]: see zk_connect.py.
+zk_connect() { python3 -IS "$BATS_TEST_DIRNAME/../lib/zk_connect.py" "${CLIENT_PORTS[$1]}" "${@:2}"; }
+
 # start_ctl I COMMAND...: starts quorumctl in the background; $! is its pid.
 start_ctl() { in_background quorumctl --server "unix:$T/$1/sock" "${@:2}"; }
 

@@ -26,7 +26,8 @@ static void send_raft(void *context, const struct raft_message *message)
 static void send_peer(void *context, UNUSED uint64_t replica, const Wire__PeerMessage *message)
 {
     struct replica_fixture *fixture = context;
-    if (message->body_case == WIRE__PEER_MESSAGE__BODY_REPORT) {
+    if (message->body_case == WIRE__PEER_MESSAGE__BODY_REPORT ||
+        message->body_case == WIRE__PEER_MESSAGE__BODY_TOUCH) {
         return;
     }
     if (message->body_case != WIRE__PEER_MESSAGE__BODY_FORWARD_REFUSED) {

@@ -133,7 +133,7 @@ start_servers()
         # These are the peer's settings.
         start_with "$1" 'container_check_ms = 1000' 'zk_words = *' 'zk_connections_max = 0' \
             "zk_super_digest = $SUPER_DIGEST" "zk_enforce_quota = $ENFORCE_QUOTA" "zk_read_only = $READ_ONLY" \
-            "zk_reconfig_enabled = ${RECONFIG:-true}"
+            "zk_reconfig_enabled = ${RECONFIG:-true}" 'zk_publish_addresses = true'
     fi
 }
 

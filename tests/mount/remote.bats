@@ -224,7 +224,7 @@ PYTHON
 
 # bats test_tags=large
 @test "unencrypted ZooKeeper clients of other hosts are served if the configuration says so, as nobody" {
-    start 3 'plain = everywhere'
+    start 3 $'plain = everywhere\nzk_publish_addresses = true'
     mount_at 4 a 10.77.0.1 "key=$T/web.key"
     at_host 6 python3 -W ignore - <<'PYTHON'
 from kazoo.client import KazooClient

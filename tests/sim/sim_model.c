@@ -73,6 +73,7 @@ struct sim_model {
     struct omap *parts;   /* session, stage, part -> appended bytes */
     struct moments registers[SIM_CLIENTS];
     struct sim_locks *locks;
+    size_t zookeeper_nodes; /* /zookeeper and its children, which no client reads */
     uint64_t last_ino;
     bool has_history;
     uint64_t keys[SIM_CLIENTS]; /* the id of each client's key; 0: none */
@@ -117,17 +118,6 @@ void sim_model_free(struct sim_model *model)
     free(model);
 }
 
-uint64_t sim_entry_hash(const struct raft_entry *entry)
-{
-    uint64_t hash = 0x9e3779b97f4a7c15u ^ entry->term << 8 ^ entry->type;
-    hash = (hash ^ entry->index) * 0xbf58476d1ce4e5b9u;
-    hash = (hash ^ (uint64_t)entry->time_ns) * 0xbf58476d1ce4e5b9u;
-    for (size_t i = 0; i < entry->len; i++) {
-        hash = (hash ^ entry->data[i]) * 0x100000001b3u;
-    }
-    return hash | 1;
-}
-
 /* ---- sessions ---- */
 
 static struct model_session *session_find(const struct sim_model *model, uint64_t id)
@@ -166,6 +156,10 @@ static enum err session_open(struct sim_model *model, uint64_t index, const Wire
             memcmp(session->opened_by, op->nonce.data, sizeof session->opened_by) == 0) {
             return ERR_OK;
         }
+    }
+    if (op->in_order && model->zookeeper_nodes == 0) {
+        model->zookeeper_nodes = 3;
+        model->last_ino += 3;
     }
     model->sessions = room_for(model->sessions, &model->session_capacity, model->session_count,
                                sizeof *model->sessions);
@@ -763,7 +757,8 @@ void sim_model_check_step(struct sim_node *node)
     if (node->replica->applied_index != model->count) {
         return;
     }
-    size_t count = omap_count(model->nodes) + 1 - sim_links_count(model->nodes);
+    size_t count =
+        omap_count(model->nodes) + 1 + model->zookeeper_nodes - sim_links_count(model->nodes);
     if (tree_node_count(tree) != count) {
         sim_failed(node->sim, "the tree has other nodes", tree_node_count(tree), count);
     }

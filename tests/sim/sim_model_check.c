@@ -62,3 +62,14 @@ void sim_nodes_check(struct sim_node *node, const struct omap *nodes)
     }
     buffer_done(&data);
 }
+
+uint64_t sim_entry_hash(const struct raft_entry *entry)
+{
+    uint64_t hash = 0x9e3779b97f4a7c15u ^ entry->term << 8 ^ entry->type;
+    hash = (hash ^ entry->index) * 0xbf58476d1ce4e5b9u;
+    hash = (hash ^ (uint64_t)entry->time_ns) * 0xbf58476d1ce4e5b9u;
+    for (size_t i = 0; i < entry->len; i++) {
+        hash = (hash ^ entry->data[i]) * 0x100000001b3u;
+    }
+    return hash | 1;
+}

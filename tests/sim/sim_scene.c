@@ -406,7 +406,8 @@ static const struct sim_script *script_at(size_t at)
         return &scripts[at];
     }
     at -= OWN_SCRIPTS;
-    return at < SIM_SPACE_SCRIPTS ? &sim_space_scripts[at] : &sim_session_scripts[at - SIM_SPACE_SCRIPTS];
+    return at < SIM_SPACE_SCRIPTS ? &sim_space_scripts[at]
+                                  : &sim_session_scripts[at - SIM_SPACE_SCRIPTS];
 }
 
 uint64_t sim_scene_seed(size_t at)

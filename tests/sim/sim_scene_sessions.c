@@ -6,10 +6,10 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define SESSION_MS 10000u
-#define ATTACHED_US (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
-#define CUT_OFF_US (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
-#define HANDSHAKE_US 250000u /* all clients together need longer than their timeout */
+#define SESSION_MS   10000u
+#define ATTACHED_US  (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
+#define CUT_OFF_US   (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
+#define HANDSHAKE_US 250000u             /* all clients together need longer than their timeout */
 
 /* ---- a link that fails in one direction or in both ---- */
 
@@ -38,7 +38,7 @@ static void begin_one_way(struct sim *sim)
     for (size_t i = 0; i < sim->node_count; i++) {
         sim_zk_start(sim, i, SESSION_TIMEOUT_MS_MIN);
         sim_zk_start(sim, i, ZK_TIMEOUT_MS_MIN);
-        sim_zk_start(sim, i, SESSION_MS);
+        sim_zk_start(sim, i, 2 * SESSION_TIMEOUT_MS_MIN);
     }
     sim_at(sim, sim->now_us + ATTACHED_US, cut_link, NULL);
 }
@@ -47,8 +47,10 @@ static void check_one_way(struct sim *sim)
 {
     const struct sim_node *victim = sim->scene.victim;
 
-    if (victim != NULL && sim->now_us > sim->scene.step_us + CUT_OFF_US && replica_shown_leader(victim->replica) != 0) {
-        sim_failed(sim, "a replica names a leader that it cannot reach", victim->id, sim->scene.step_us);
+    if (victim != NULL && sim->now_us > sim->scene.step_us + CUT_OFF_US &&
+        replica_shown_leader(victim->replica) != 0) {
+        sim_failed(sim, "a replica names a leader that it cannot reach", victim->id,
+                   sim->scene.step_us);
     }
 }
 
@@ -72,7 +74,8 @@ static void check_calm(struct sim *sim)
         for (size_t i = 0; i < sim->node_count; i++) {
             sim->node[i].slow_sync_us = 2 * SIM_SECOND_US;
         }
-    } else if (played_us > ATTACHED_US && played_us < 3 * ATTACHED_US && leader != NULL && sim->now_us >= sim->scene.step_us) {
+    } else if (played_us > ATTACHED_US && played_us < 3 * ATTACHED_US && leader != NULL &&
+               sim->now_us >= sim->scene.step_us) {
         sim->scene.step_us = sim->now_us + SIM_SECOND_US / 2;
         sim_node_time(leader);
         replica_transfer_leader(leader->replica);
@@ -120,7 +123,10 @@ static void check_drain(struct sim *sim)
 }
 
 const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS] = {
-    {"a one-way link", begin_one_way, check_one_way, 14 * SIM_SECOND_US, 6 * SIM_SECOND_US, SESSION_MS, NULL},
-    {"ZooKeeper sessions in handovers and on slow disks", begin_calm, check_calm, 14 * SIM_SECOND_US, 10 * SIM_SECOND_US, SESSION_MS, NULL},
-    {"a planned stop beside busy replicas", begin_drain, check_drain, 12 * SIM_SECOND_US, 3 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"a one-way link", begin_one_way, check_one_way, 14 * SIM_SECOND_US, 6 * SIM_SECOND_US,
+     SESSION_MS, NULL},
+    {"ZooKeeper sessions in handovers and on slow disks", begin_calm, check_calm,
+     14 * SIM_SECOND_US, 10 * SIM_SECOND_US, SESSION_MS, NULL},
+    {"a planned stop beside busy replicas", begin_drain, check_drain, 12 * SIM_SECOND_US,
+     3 * SIM_SECOND_US, SESSION_MS, NULL},
 };

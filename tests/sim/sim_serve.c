@@ -102,7 +102,8 @@ void sim_serve_send(void *context, struct client_conn *conn, const Wire__ToClien
 void sim_serve_send_bytes(void *context, struct client_conn *conn, const void *bytes, size_t len)
 {
     const struct sim_node *node = context;
-    letter_post(node->sim, letter_of_bytes(conn, bytes, len), &conn->to_client_us, arrives_at_client);
+    letter_post(node->sim, letter_of_bytes(conn, bytes, len), &conn->to_client_us,
+                arrives_at_client);
 }
 
 void sim_serve_close(void *context, struct client_conn *conn, const char *reason)
@@ -146,7 +147,8 @@ static void arrives_at_node(struct sim *sim, void *arg)
             client_closed(node->replica, conn->server);
             conn->server = NULL;
         } else if (conn->owner == NULL) {
-            if (zk_packet(node->replica, conn->server, letter->bytes.data, letter->bytes.len) != ERR_OK) {
+            if (zk_packet(node->replica, conn->server, letter->bytes.data, letter->bytes.len) !=
+                ERR_OK) {
                 sim_serve_close(node, conn, "refused");
             }
         } else {
@@ -175,7 +177,8 @@ void sim_serve_post(struct client_conn *conn, const Wire__ToReplica *message)
 
 void sim_serve_post_bytes(struct client_conn *conn, const void *bytes, size_t len)
 {
-    letter_post(conn->node->sim, letter_of_bytes(conn, bytes, len), &conn->to_node_us, arrives_at_node);
+    letter_post(conn->node->sim, letter_of_bytes(conn, bytes, len), &conn->to_node_us,
+                arrives_at_node);
 }
 
 struct client_conn *sim_serve_accept(struct sim_client *client, struct sim_node *node)

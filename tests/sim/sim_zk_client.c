@@ -14,8 +14,8 @@
 #include "common/wire/jute.h"
 #include "tests/sim/sim.h"
 
-#define TICK_US 10000u
-#define PING_XID (-2)
+#define TICK_US   10000u
+#define PING_XID  (-2)
 #define PING_TYPE 11
 
 static void post(struct sim_zk_client *client, const struct jute_out *out)
@@ -60,7 +60,8 @@ static void leave(struct sim_zk_client *client)
     struct sim *sim = client->conn->node->sim;
 
     if (sim->scene.zk_must_stay && !sim->healing) {
-        sim_failed(sim, "a ZooKeeper client is disconnected without need", client->session, client->timeout_us);
+        sim_failed(sim, "a ZooKeeper client is disconnected without need", client->session,
+                   client->timeout_us);
     }
     client->conn->closed = true;
     sim_serve_post(client->conn, NULL);
@@ -86,10 +87,12 @@ static void check_session(struct sim *sim, const struct sim_zk_client *client)
         return;
     }
     if (client->is_connected) {
-        sim_failed(sim, "a connected ZooKeeper client has no session", client->session, client->timeout_us);
+        sim_failed(sim, "a connected ZooKeeper client has no session", client->session,
+                   client->timeout_us);
     }
     if (!sim->scene.leases_may_end) {
-        sim_failed(sim, "a healthy ZooKeeper client loses its session", client->session, client->timeout_us);
+        sim_failed(sim, "a healthy ZooKeeper client loses its session", client->session,
+                   client->timeout_us);
     }
 }
 
@@ -97,12 +100,10 @@ static void tick(struct sim *sim, void *arg)
 {
     struct sim_zk_client *client = arg;
 
-    if (sim->ended) {
-        return;
+    if (sim->healing) {
+        return; /* The session must now expire. */
     }
-    if (!sim->healing) {
-        check_session(sim, client);
-    }
+    check_session(sim, client);
     if (client->conn == NULL) {
         if (sim->now_us >= sim->scene.admitted_us + sim->scene.handshake_us) {
             connect_next(sim, client);

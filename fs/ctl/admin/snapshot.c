@@ -290,6 +290,28 @@ static enum ctl_exit fetch(struct ctl *ctl, uint64_t id, struct output *output, 
     return code;
 }
 
+/* Waits until the replica has all acknowledged changes. A replica without a majority cannot know them. Its tree is
+ * saved with a warning, because it may be the last copy. */
+static enum ctl_exit catch_up(struct ctl *ctl)
+{
+    enum err err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
+    struct client_status status;
+
+    if (err == ERR_OK) {
+        return CTL_OK;
+    }
+    client_status(ctl->client, &status);
+    if (status.replica == 0) {
+        return ctl_fail(ctl, NULL, err);
+    }
+    (void)fprintf(stderr,
+                  "quorumctl: snapshot: %s: replica %" PRIu64
+                  " reaches no majority, so its tree may lack acknowledged changes; save on "
+                  "another replica if one works\n",
+                  ctl->given['c'] ? "not saved" : "warning", status.replica);
+    return ctl->given['c'] ? CTL_FAILED : CTL_OK;
+}
+
 static enum ctl_exit save(struct ctl *ctl, const char *path)
 {
     struct output output = {.path = path, .fd = -1};
@@ -353,7 +375,14 @@ static enum ctl_exit run(struct ctl *ctl)
     if (strcmp(ctl->argv[0], "save") != 0) {
         return ctl_usage(ctl, "expected save or show, not '%s'", ctl->argv[0]);
     }
-    return ctl_connect(ctl, /* session */ false) ? save(ctl, ctl->argv[1]) : CTL_FAILED;
+    if (!ctl_connect_as(ctl, &(struct client_options){.is_backup = true})) {
+        return CTL_FAILED;
+    }
+    enum ctl_exit code = catch_up(ctl);
+    if (code != CTL_OK) {
+        return code;
+    }
+    return save(ctl, ctl->argv[1]);
 }
 
 const struct command command_snapshot = {
@@ -368,8 +397,10 @@ const struct command command_snapshot = {
             "'quorumctl restore' restores a directory from a snapshot. 'quorumd --restore'\n"
             "starts a new ensemble from a snapshot.\n"
             "\n"
+            "  -c, --current          fail instead of warning if the replica reaches no\n"
+            "                         majority, so that its tree may be old\n"
             "  -k, --with-keys        also save the keys of hosts, which are secret\n",
-    .options = {{'k', "with-keys", false}},
+    .options = {{'c', "current", false}, {'k', "with-keys", false}},
     .arguments_min = 2,
     .arguments_max = 2,
     .run = run,

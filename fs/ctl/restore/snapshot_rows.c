@@ -227,7 +227,8 @@ static enum err load(struct saved *saved, const char *path, void (*each_mib)(voi
         return ERR_IO;
     }
     saved->file = fdopen(fd, "w+b");
-    enum err err = saved->file != NULL ? backup_read(path, &kv, each_mib, arg, error) : ERR_IO;
+    enum err err =
+        saved->file != NULL ? backup_read(path, &kv, each_mib, arg, NULL, error) : ERR_IO;
     if (err != ERR_OK) {
         return err;
     }

@@ -104,6 +104,10 @@ void status_text(struct task *task)
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0] && err == ERR_OK; i++) {
         err = buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
     }
+    if (err == ERR_OK) {
+        err = buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\n",
+                            get_be64(status.lineage), get_be64(status.lineage + 8));
+    }
     if (err == ERR_OK && mount->mirror != NULL) {
         err = put_mirror(&mount->mirror_status, &text);
     }

@@ -161,7 +161,8 @@ bool config_is_valid(const void *message)
 {
     const Wire__ConfigOp *op = message;
 
-    return op->members.len != 0 && op->members.len <= CONFIG_BYTES_MAX && op->with_addresses.len <= CONFIG_BYTES_MAX;
+    return op->members.len != 0 && op->members.len <= CONFIG_BYTES_MAX &&
+           op->with_addresses.len <= CONFIG_BYTES_MAX;
 }
 
 enum err tree_config_set(struct apply *apply, const void *message)
@@ -175,8 +176,8 @@ enum err tree_config_set(struct apply *apply, const void *message)
     uint64_t entry = 0;
 
     if (op->with_addresses.len != 0) {
- row_put(tree, ADDRESSES_KEY, op->with_addresses.data, op->with_addresses.len);
-}
+        row_put(tree, ADDRESSES_KEY, op->with_addresses.data, op->with_addresses.len);
+    }
     if (!op->renews && row_get_numbered(tree, CONFIG_KEY, &entry, old) &&
         name_equals(name_of(old->data, old->len), members)) {
         return ERR_OK; /* The list is unchanged, so no watch fires. */

@@ -52,6 +52,8 @@
  *     'M' 'z'                              offsets of the zxids that ZooKeeper clients see: a list of
  *                                          be64(first entry) be64(offset from that entry on)
  *     'M' 'c'                              be64(entry) of the newest ConfigOp, and its members
+ *     'M' 'n'                              the newest ConfigOp.with_addresses
+ *     'M' 'o'                              be64(index) of struct tree_origin, and its lineage if that is known
  *     'M' 'a'                              be64(age of the ensemble in ms) (update/reap.c)
  *     'M' 'd'                              be64(directory) be64(cookie): children before the cookie are
  *                                          removed (ops/subtree.c)
@@ -106,8 +108,8 @@ struct row_key {
 #define MEMBERS_KEY    ((struct row_key){.len = 2, .bytes = "Mm"})
 #define ZXID_BASES_KEY ((struct row_key){.len = 2, .bytes = "Mz"})
 #define CONFIG_KEY     ((struct row_key){.len = 2, .bytes = "Mc"})
-#define ADDRESSES_KEY ((struct row_key){.len = 2, .bytes = "Mn"})
-#define ORIGIN_KEY ((struct row_key){.len = 2, .bytes = "Mo"})
+#define ADDRESSES_KEY  ((struct row_key){.len = 2, .bytes = "Mn"})
+#define ORIGIN_KEY     ((struct row_key){.len = 2, .bytes = "Mo"})
 #define AGE_KEY        ((struct row_key){.len = 2, .bytes = "Ma"})
 #define DROPPED_KEY    ((struct row_key){.len = 2, .bytes = "Md"})
 

@@ -99,3 +99,20 @@ TEST_F(an_admitted_connection_passes_a_crowd_of_new_ones)
     TURN_UNTIL(served_count == PEERS + 1);
     assert_true(served[1] == 0 || served[2] == 0); /* One new connection may fit into its turn. */
 }
+
+TEST_F(long_outputs_get_few_turns_while_admitted_connections_wait)
+{
+    size_t turns = 0;
+    size_t bulk_turns = 0;
+
+    speak(0, PEERS);
+    TURN_UNTIL(served_count == PEERS);
+    speak(0, PEERS);
+    for (; served_count < 2 * PEERS - 2; turns++) {
+        streams_turn();
+        bulk_turns += stream_hub_allows_bulk(&hub);
+    }
+    assert_in_range(bulk_turns, 1, turns / 4);
+    TURN_UNTIL(served_count == 2 * PEERS && !stream_hub_flush(&hub));
+    assert_true(stream_hub_allows_bulk(&hub));
+}

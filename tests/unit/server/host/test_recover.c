@@ -156,9 +156,9 @@ TEST_F(the_survivor_is_the_only_member_of_a_new_ensemble)
     /* higher than the terms of the vote record (4) and the log (3) */
     assert_int_equal(log_state.term, 5);
     assert_int_equal(log_state.vote, 1);
-    assert_int_equal(log_state.last_index, 4);
+    assert_true(log_state.last_index > UINT32_MAX);
     assert_int_equal(log_state.last_term, 5);
-    assert_ok(log_read(open_log, 4, 1u << 20, 1, &entry, &count));
+    assert_ok(log_read(open_log, log_state.last_index, 1u << 20, 1, &entry, &count));
     assert_int_equal(entry->type, RAFT_ENTRY_MEMBERS);
     assert_true(entry->time_ns == LATE_NS); /* time never goes back in a log */
     assert_ok(raft_members_decode(entry->data, entry->len, &members));
@@ -187,10 +187,11 @@ TEST_F(a_second_recovery_finds_nothing_to_do)
 {
     assert_ok(recover(/* yes */ true));
     struct replica_identity first = identity_now();
+    uint64_t last_index = log_now().last_index;
     assert_ok(recover(/* yes */ true));
     assert_int_equal(result, RECOVER_NOT_NEEDED);
     assert_true(is_in_ensemble(&first));
-    assert_int_equal(log_now().last_index, 4);
+    assert_int_equal(log_now().last_index, last_index);
 }
 
 /* Recovery uses the newest member list in the log, even if its entry never reached a majority. */
@@ -274,6 +275,6 @@ TEST_F(a_damaged_log_is_cut_for_a_new_ensemble)
     assert_ok(recover(/* yes */ true));
     assert_int_equal(result, RECOVER_DONE);
     assert_false(is_in_ensemble(&before));
-    assert_int_equal(log_now().last_index, 2); /* entry 1 and the new members */
+    assert_int_equal(log_now().last_index, log_now().first_index); /* only the new members */
     assert_int_equal(log_now().last_term, 5);
 }

@@ -57,7 +57,8 @@ static int setup(UNUSED void **state)
     store_fixture_init(&local);
     store_fixture_open(&local);
     store_fixture_put(&local, "key", "value");
-    saver = saver_new(&loop, local.store, local.folder);
+    static const uint8_t ensemble[ENSEMBLE_ID_BYTES];
+    saver = saver_new(&loop, local.store, local.folder, ensemble);
     assert_int_equal(uv_queue_work(&loop, &work, block_pool, NULL), 0);
     assert_ok(ASK(1, .begin = true));
     finish_checkpoint();

@@ -75,6 +75,11 @@ bool replica_snapshot_offered(UNUSED struct replica *replica, UNUSED uint64_t in
     return bytes <= room_bytes;
 }
 
+const uint8_t *replica_ensemble(UNUSED const struct replica *replica)
+{
+    return NULL;
+}
+
 void replica_snapshot_received(UNUSED struct replica *replica)
 {
 }

@@ -1,0 +1,62 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# Whether /zookeeper/config names the addresses for clients.
+
+load ../lib/cluster
+load ../lib/herd
+
+config() { ctl 1 sync >/dev/null && ctl 1 get /zookeeper/config; }
+names() { config >"$T/config" && grep -q ^server "$T/config" && [ "$(grep -c ';' "$T/config")" = "$1" ]; }
+
+restart_with()
+{
+    configure "$@"
+    restart_replica "$1"
+}
+
+@test "a new ensemble names no addresses, but tells mounts even that of a member that is down" {
+    start_ensemble 3
+    zk_connect 1
+    wait_for 20 names 0
+    end_replicas
+    revive 1 2
+    start_herd 2 1 --timeout-ms 120000
+    herd keys 40
+    herd boot 40
+    herd lock
+    names 0
+    revive 3
+    kill_replica 1
+    herd_has_lost_nothing
+    [ "${FIGURE[at3]}" -gt 0 ]
+}
+
+@test "one member's yes names the addresses, whoever leads and while that member is down" {
+    SETTINGS='zk_publish_addresses = false' start_ensemble 3
+    zk_connect 1
+    restart_with 3 zk_publish_addresses true
+    wait_for 20 names 3
+    before=$(config)
+    end_replicas
+    revive 1 2
+    ctl 1 create /a
+    [ "$(config)" = "$before" ]
+    configure 3 zk_publish_addresses
+    revive 3
+    wait_for 20 names 0
+}
+
+@test "an upgraded ensemble names the addresses until a member says no" {
+    SETTINGS='feature_level = 15' start_ensemble 2
+    zk_connect 1
+    wait_for 20 names 2
+    restart_with 1 feature_level
+    restart_with 2 feature_level
+    wait_for 20 has_level 1 16
+    restart_replica "$(leader)" # A new leader checks the text at once.
+    ctl 1 create /a
+    names 2
+    restart_with 2 zk_publish_addresses false
+    wait_for 20 names 0
+}
