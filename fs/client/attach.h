@@ -101,7 +101,8 @@ struct pings {
 struct probe {
     struct link *link; /* NULL between two probes */
     size_t server;
-    uint64_t due_ms;   /* deadline of the probe, or else the start of the next one */
+    uint64_t due_ms; /* deadline of the probe, or else the start of the next one */
+    uint64_t begin_ms;
     uint64_t learn_ms; /* earliest time to ask for the members again */
 };
 

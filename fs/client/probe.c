@@ -14,8 +14,9 @@
 
 #include "fs/client/client_internal.h"
 
-#define LONGEST_PAUSE 10u    /* longest pause between probes, in multiples of probe_ms */
-#define LEARN_MS      10000u /* timeout of the request for the members */
+#define LONGEST_PAUSE    10u    /* longest pause between probes, in multiples of probe_ms */
+#define PATIENT_CONNECTS 4u     /* longest probe, in multiples of connect_ms */
+#define LEARN_MS         10000u /* timeout of the request for the members */
 /* Minimum interval between two requests for the members. It is long because thousands of mounts attach at once when a
  * leader dies. */
 #define LEARN_AGAIN_MS 300000u
@@ -108,9 +109,20 @@ uint64_t probe_due_ms(const struct client *client)
     return may_probe && attach_is_in_trouble(client) ? client->probe.due_ms : UINT64_MAX;
 }
 
+/* A stopping replica still renews the lease. So the client can wait for a busy server, instead of wasting a handshake. */
+static bool may_wait(const struct client *client, uint64_t now_ms)
+{
+    return client->replica.is_stopping && stream_is_reached(client->probe.link->stream) &&
+           now_ms - client->probe.begin_ms < (uint64_t)PATIENT_CONNECTS * client->timers.connect_ms;
+}
+
 void probe_tick(struct client *client, uint64_t now_ms)
 {
     if (now_ms < probe_due_ms(client)) {
+        return;
+    }
+    if (client->probe.link != NULL && may_wait(client, now_ms)) {
+        client->probe.due_ms = now_ms + client->timers.probe_ms;
         return;
     }
     if (client->probe.link != NULL) {
@@ -121,6 +133,7 @@ void probe_tick(struct client *client, uint64_t now_ms)
     if (client->probe.server == client->server) {
         client->probe.server = (client->probe.server + 1) % client->servers.count;
     }
+    client->probe.begin_ms = now_ms;
     client->probe.link = link_open(client, client->probe.server);
     client->probe.due_ms = now_ms + client->timers.connect_ms;
 }

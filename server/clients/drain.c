@@ -25,8 +25,10 @@
 #define LOOK_MS     10u   /* shortest interval between two looks at the clients on their way */
 #define WIDEN_MS    1000u /* time without an arrival after which the portion doubles */
 #define GIVE_UP_MS  3000u /* time without an arrival after which the last clients are left behind */
-#define SEND_ALL_MS 20000u /* the slowest pace sends the last client away after this time */
-#define DRAIN_MS    25000u /* below TimeoutStopSec of quorumd.service */
+#define SEND_ALL_MS 20000u /* the schedule sends the last client away after this time */
+#define HURRY_TIMES \
+    3u /* portions at a time while behind that schedule, as with clients that react late */
+#define DRAIN_MS 25000u /* below TimeoutStopSec of quorumd.service */
 
 struct mover {
     uint64_t session;
@@ -107,12 +109,15 @@ static void send_portion(struct replica *replica)
 {
     struct drain *drain = replica->drain;
     size_t due = (size_t)(drain->count * (replica->now_ms - drain->begin_ms) / SEND_ALL_MS);
+    /* After the first arrival, a pause more likely means busy replicas than clients that cannot move. */
+    uint64_t widen_ms = drain->arrived == 0 ? WIDEN_MS : 2 * WIDEN_MS;
 
-    if (drain->sent < drain->count && replica->now_ms - drain->progress_ms >= WIDEN_MS) {
+    if (drain->sent < drain->count && replica->now_ms - drain->progress_ms >= widen_ms) {
         drain->progress_ms = replica->now_ms;
         drain->portion = MIN(2 * drain->portion, drain->count);
     }
-    while (drain->sent < MIN(drain->count, MAX(due, drain->arrived + drain->portion))) {
+    size_t portion = drain->portion * (drain->sent < due ? HURRY_TIMES : 1);
+    while (drain->sent < MIN(drain->count, drain->arrived + portion)) {
         struct mover *mover = &drain->mover[drain->sent++];
         const struct session *session = session_of(replica, mover);
         if (session != NULL) {
@@ -139,7 +144,7 @@ void drain_begin(struct replica *replica)
     add_movers(replica, /* is_zookeeper */ true);
     drain->begin_ms = replica->now_ms;
     drain->progress_ms = replica->now_ms;
-    drain->portion = PORTION_MIN + drain->count / PORTIONS;
+    drain->portion = MAX(PORTION_MIN, drain->count / PORTIONS);
 }
 
 void drain_turn(struct replica *replica)
