@@ -19,7 +19,8 @@ cross=${QUORUMFS_CROSS:-}
 tools="fuse3 libsasl2-modules libsasl2-modules-gssapi-mit
     attr inotify-tools" # the README and the tour need these two
 libraries=$(sed -n '/^Build-Depends:/,/^[^ B]/s/^ \(.*-dev\),$/\1/p' "$here/debian/control")
-to_build="gcc make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
+# g++ brings the C++ library that the static programs contain.
+to_build="gcc g++ make libc6-dev pkgconf protobuf-compiler protobuf-c-compiler $libraries
     ${cross:+crossbuild-essential-$cross}"
 to_package="build-essential debhelper po-debconf rpm
     libcmocka-dev procps" # the load that `make PGO=1` profiles needs these two
