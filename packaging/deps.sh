@@ -34,7 +34,7 @@ x86_64/bookworm) uml=user-mode-linux ;;
 x86_64/*) kernel=/usr/local/lib/quorumfs-tests/linux-6.1 ;;
 esac
 small="libcmocka-dev acl curl e2fsprogs faketime git iproute2 jq kmod nftables openssl procps python3 rsync sqlite3 strace
-    ${cross:+qemu-user}"
+    xz-utils ${cross:+qemu-user}"
 to_test="$small lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyflakes3
     chromium prometheus nginx-light gettext-base
     lockfile-progs procmail openssh-client openssh-server

@@ -290,6 +290,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     done
 }
 
+# bats test_tags=large
 @test "the status page and the metrics show a refusal, and hide what is not public" {
     three_hosts
     ctl 1 rollout only 'web*' /config/'a"\b'

@@ -319,6 +319,7 @@ END
 
 serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
 
+# bats test_tags=large
 @test "nginx behind --check and --exec never loads a bad or partial configuration" {
     start_ensemble 1
     mount_tree a 1

@@ -54,6 +54,7 @@ all_answer()
 
 site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
 
+# bats test_tags=large
 @test "the page takes a git checkout to nginx on five hosts" {
     [ "$EUID" -eq 0 ] || skip "needs root"
     HOSTS=() WATCHES=() PATH=$T/bin:$QUORUMFS_BIN:$PATH

@@ -18,7 +18,7 @@ make_tree()
 {
     mkdir -p "$1"/{bin,etc/deep/er,empty}
     cp /bin/ls /bin/cat "$1/bin"
-    cp /etc/passwd /etc/group /etc/services "$1/etc"
+    cp /etc/passwd /etc/group /etc/login.defs "$1/etc"
     ln -s ../bin/ls "$1/etc/link"
     ln -s nowhere "$1/etc/dangling"
     mkfifo "$1/etc/fifo"
@@ -30,7 +30,7 @@ make_tree()
     chown 1:2 "$1/etc/passwd"
     chown -h 3:4 "$1/etc/dangling"
     find "$1" -exec touch -h -d '2010-10-10 10:10:10.123456789' {} +
-    touch -d '2001-02-03 04:05:06.789012345' "$1/etc/services"
+    touch -d '2001-02-03 04:05:06.789012345' "$1/etc/login.defs"
     touch -h -d '1999-01-01 00:00:00.000000001' "$1/etc/link"
 }
 
@@ -104,7 +104,7 @@ make_tree()
     sync "$A"
     same_attributes "$T/tree" "$A/again"
     diff -r --no-dereference "$T/tree/bin" "$A/again/bin"
-    [ "$(du --apparent-size -bs --exclude=empty "$A/again/etc/services" | cut -f 1)" -eq "$(stat -c %s /etc/services)" ]
+    [ "$(du --apparent-size -bs --exclude=empty "$A/again/etc/login.defs" | cut -f 1)" -eq "$(stat -c %s /etc/login.defs)" ]
     [ "$(find "$A/again" -type f -newermt 2001-02-03 ! -newermt 2001-02-04 | wc -l)" -eq 1 ]
     [ "$(find "$A" -xdev | wc -l)" -eq "$(find "$B" -xdev | wc -l)" ]
 }

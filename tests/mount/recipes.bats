@@ -22,6 +22,7 @@ two_hosts()
     mount_both
 }
 
+# bats test_tags=large
 @test "dnsmasq follows the host files that another host writes, changes and removes" {
     two_hosts
     PORT=$(free_ports 1)
@@ -74,6 +75,7 @@ make_repository()
     diff -r --exclude=.git "$T/work" "$T/again"
 }
 
+# bats test_tags=large
 @test "GnuPG signs on two hosts in turn with one key ring, without /run/user" {
     [ "$(id -u)" -eq 0 ] || skip "needs root"
     two_hosts
@@ -92,6 +94,7 @@ done
 SCRIPT
 }
 
+# bats test_tags=large
 @test "Samba saves files that are not executable, and serves those of another host" {
     two_hosts
     start_samba "$A" "$(recipe Samba 1)"
@@ -106,6 +109,7 @@ SCRIPT
     has "$T/text" other
 }
 
+# bats test_tags=large
 @test "Ansible replaces a file once, and the next task finds it on every host" {
     two_hosts
     echo old >"$A/app.conf"
@@ -128,6 +132,7 @@ indexed()
     plocate --database "$T/index" --count needle || true
 }
 
+# bats test_tags=large
 @test "updatedb leaves the tree out" {
     [ "$(id -u)" -eq 0 ] || skip "needs root"
     two_hosts

@@ -130,6 +130,7 @@ SCRIPT
     done
 }
 
+# bats test_tags=large
 @test "nginx on three hosts answers every request while three bad changes are refused and undone" {
     local i site=$A/config/nginx/sites/main.conf
     prepare_nginx
@@ -173,6 +174,7 @@ SCRIPT
         awk -v rate="$REQUEST_RATE" 'NR == 1 { first = $1 } END { exit NR < 2 * rate * ($1 - first) }'
 }
 
+# bats test_tags=large
 @test "nginx keeps its accepted sites although one host is sick from the start, and a dead canary fails the wait" {
     local i site=$A/config/nginx/sites/main.conf
     prepare_nginx
@@ -205,6 +207,7 @@ SCRIPT
     diff -r "$T/good" "$T/web1/etc/nginx"
 }
 
+# bats test_tags=large
 @test "the check of nginx reads the new files through the absolute paths and links of Debian's layout" {
     prepare_nginx
     local etc=$T/web1/etc/nginx
@@ -228,6 +231,7 @@ haproxy_config()
     printf ' %s return status 200 content-type text/plain string %s\n' "${2:-http-request}" "$1"
 }
 
+# bats test_tags=large
 @test "HAProxy loads a good configuration, and the host tells why it refuses a bad one" {
     local config=$T/web1/etc/haproxy/haproxy.cfg
     PORT=$(free_ports 1)
@@ -248,6 +252,7 @@ haproxy_config()
     wait_for 10 answers v4
 }
 
+# bats test_tags=large
 @test "dnsmasq runs again with its previous options if the new ones stop its start" {
     PORT=$(free_ports 1)
     mkdir -p "$T/web1/"{etc/dnsmasq.d,run}
