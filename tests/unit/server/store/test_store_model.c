@@ -10,6 +10,7 @@
 #include "tests/lib/store_fixture.h"
 
 #define STEPS             6000u
+#define LARGE_ROWS        50000u
 #define KILLS             6u
 #define CHANGES_PER_ENTRY 5u
 #define COUNTER           "counter" /* the row with the number of the last entry */
@@ -67,6 +68,29 @@ TEST_F(random_work_equals_a_plain_map)
             store_fixture_check(&local, model);
         }
     }
+}
+
+/* Most rows of a large store are only in its tables, and each removal must find out whether it covers one. */
+TEST_F(rows_that_come_and_go_in_a_large_store_equal_a_plain_map)
+{
+    unsigned seed = test_seed(31415);
+
+    store_fixture_open(&local);
+    for (unsigned step = 1; step <= 2 * LARGE_ROWS; step++) {
+        unsigned row = (unsigned)rand_r(&seed) % LARGE_ROWS;
+        local.kv.put(local.kv.context, &row, sizeof(row), &step, sizeof(step));
+        assert_ok(omap_put(model, &row, sizeof(row), &step, sizeof(step)));
+        if (rand_r(&seed) % 3 == 0) {
+            local.kv.remove(local.kv.context, &row, sizeof(row));
+            omap_remove(model, &row, sizeof(row));
+        }
+        store_poll(local.store, 0, (uint64_t)step * (STORE_FLUSH_BYTES / 10000));
+        if (step % (LARGE_ROWS / 2) == 0) {
+            store_fixture_check(&local, model);
+            store_fixture_reopen(&local);
+        }
+    }
+    store_fixture_check(&local, model);
 }
 
 /* The store replaces its iterator in the middle of a long scan. */
