@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * An ordered map in memory. The store uses it for its overlay, the rows that are not yet in RocksDB. The simulator
- * keeps its whole store in one.
+ * An ordered map in memory. The store uses it for large values that are not yet in RocksDB. The simulator keeps
+ * its whole store in one.
  *
  * Small entries are allocated from chunks, which are freed only with the map. So the space of a small entry is not
  * reused after the entry was removed or reallocated. That is acceptable, because the maps of the overlay are
