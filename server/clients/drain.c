@@ -25,10 +25,9 @@
 #define LOOK_MS     10u   /* shortest interval between two looks at the clients on their way */
 #define WIDEN_MS    1000u /* time without an arrival after which the portion doubles */
 #define GIVE_UP_MS  3000u /* time without an arrival after which the last clients are left behind */
-#define SEND_ALL_MS 20000u /* the schedule sends the last client away after this time */
-#define HURRY_TIMES \
-    3u /* portions at a time while behind that schedule, as with clients that react late */
-#define DRAIN_MS 25000u /* below TimeoutStopSec of quorumd.service */
+#define SEND_ALL_MS 23000u /* the schedule sends the last client away after this time */
+#define HURRY_TIMES 3u     /* most portions at a time while behind that schedule */
+#define DRAIN_MS    25000u /* below TimeoutStopSec of quorumd.service */
 
 struct mover {
     uint64_t session;
@@ -116,8 +115,8 @@ static void send_portion(struct replica *replica)
         drain->progress_ms = replica->now_ms;
         drain->portion = MIN(2 * drain->portion, drain->count);
     }
-    size_t portion = drain->portion * (drain->sent < due ? HURRY_TIMES : 1);
-    while (drain->sent < MIN(drain->count, drain->arrived + portion)) {
+    size_t hurried = MIN(due, drain->arrived + HURRY_TIMES * drain->portion);
+    while (drain->sent < MIN(drain->count, MAX(hurried, drain->arrived + drain->portion))) {
         struct mover *mover = &drain->mover[drain->sent++];
         const struct session *session = session_of(replica, mover);
         if (session != NULL) {
