@@ -432,6 +432,18 @@ PYTHON
     run -1 grep -E 'event=(differs|off)' "$T/b.log"
 }
 
+@test "a file that somebody has emptied, overwritten or removed is written anew, although the tree is unchanged" {
+    echo precious >"$A/etc/file"
+    mount_mirror
+    for damage in 'truncate -s 0' 'shred --exact' rm; do
+        wait_for 20 is_saved
+        $damage "$T/copy/tree"
+        wait_for 20 grep -q precious "$T/copy/tree"
+    done
+    boot_alone
+    has "$B/file" precious
+}
+
 @test "a large log that never rests reaches the mirror's file" {
     local writer
     head -c 6000000 /dev/urandom >"$A/etc/log"

@@ -39,6 +39,7 @@ struct folder {
     int fd; /* -1 while the folder cannot be used */
     struct folder_change change;
     int write_errno;
+    struct stat file; /* as it was last read or written; st_nlink is 0 if there is none */
 };
 
 /* ---- opening ---- */
@@ -142,7 +143,7 @@ void folder_close(struct folder *folder)
 
 /* ---- reading ---- */
 
-int folder_load(const struct folder *folder, struct buffer *out)
+int folder_load(struct folder *folder, struct buffer *out)
 {
     struct stat status;
     if (folder->fd < 0) {
@@ -155,6 +156,7 @@ int folder_load(const struct folder *folder, struct buffer *out)
     if (!S_ISREG(status.st_mode) || status.st_uid != geteuid()) {
         return disk_close(fd, EPERM);
     }
+    folder->file = status;
     size_t end = out->len + (size_t)status.st_size;
     if (end > out->len && buffer_reserve(out, end - out->len) == NULL) {
         return disk_close(fd, ENOMEM);
@@ -171,6 +173,33 @@ int folder_load(const struct folder *folder, struct buffer *out)
 }
 
 /* ---- writing ---- */
+
+bool folder_has_lost_file(struct folder *folder)
+{
+    const struct stat *known = &folder->file;
+    struct stat now;
+    if (known->st_nlink == 0 ||
+        (fstatat(folder->fd, FILE_NAME, &now, AT_SYMLINK_NOFOLLOW) == 0 &&
+         now.st_ino == known->st_ino && now.st_size == known->st_size &&
+         now.st_uid == known->st_uid && now.st_mtim.tv_sec == known->st_mtim.tv_sec &&
+         now.st_mtim.tv_nsec == known->st_mtim.tv_nsec)) {
+        return false;
+    }
+    folder->file.st_nlink = 0;
+    return true;
+}
+
+/* Notes the state of the file after a write. Fails if somebody else has changed its length meanwhile. */
+static bool note_written(struct folder *folder)
+{
+    off_t length =
+        (folder->change.is_whole ? 0 : folder->file.st_size) + (off_t)folder->change.bytes.len;
+    if (fstatat(folder->fd, FILE_NAME, &folder->file, AT_SYMLINK_NOFOLLOW) != 0) {
+        return false;
+    }
+    errno = ESTALE;
+    return folder->file.st_size == length;
+}
 
 static int erase(int fd, const struct folder_range *range)
 {
@@ -223,11 +252,14 @@ static int replace(const struct folder *folder)
     return fsync(folder->fd);
 }
 
-/* Opens the folder again if it was unusable, or if somebody has removed it. */
+/* Opens the folder again if it was unusable, or if somebody has removed or moved it. */
 static bool keep_open(struct folder *folder)
 {
-    struct stat status;
-    bool is_there = folder->fd >= 0 && fstat(folder->fd, &status) == 0 && status.st_nlink > 0;
+    struct stat held;
+    struct stat named;
+    bool is_there = folder->fd >= 0 && fstat(folder->fd, &held) == 0 &&
+                    stat(folder->path, &named) == 0 && held.st_ino == named.st_ino &&
+                    held.st_dev == named.st_dev;
     return is_there || open_path(folder) == NULL;
 }
 
@@ -235,8 +267,12 @@ static void *run_write(void *arg)
 {
     struct folder *folder = arg;
     bool is_written = keep_open(folder) && flock(folder->fd, LOCK_EX | LOCK_NB) == 0 &&
-                      (folder->change.is_whole ? replace(folder) : append(folder)) == 0;
+                      (folder->change.is_whole ? replace(folder) : append(folder)) == 0 &&
+                      note_written(folder);
     folder->write_errno = is_written ? 0 : errno;
+    if (!is_written) {
+        folder->file.st_nlink = 0;
+    }
     return NULL;
 }
 
@@ -252,8 +288,9 @@ void folder_write(struct folder *folder, const struct folder_change *change)
     }
 }
 
-int folder_remove(const struct folder *folder)
+int folder_remove(struct folder *folder)
 {
+    folder->file.st_nlink = 0;
     return flock(folder->fd, LOCK_EX | LOCK_NB) == 0 ? unlinkat(folder->fd, FILE_NAME, 0) : -1;
 }
 

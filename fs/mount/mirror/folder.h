@@ -40,13 +40,17 @@ enum err folder_open(const char *path, const char *mountpoint, bool is_required,
 void folder_close(struct folder *folder);
 
 /* Appends the content of the file to `out`. Returns 0, or an errno. */
-int folder_load(const struct folder *folder, struct buffer *out);
+int folder_load(struct folder *folder, struct buffer *out);
 
 /* Starts to make the change durable. Takes over its memory. No other write may be running. */
 void folder_write(struct folder *folder, const struct folder_change *change);
 
+/* True, once, if somebody else has changed, replaced or removed the file since it was last read or written. No write
+ * may be running. */
+bool folder_has_lost_file(struct folder *folder);
+
 /* Removes the file. Returns 0, or -1. No write may be running. */
-int folder_remove(const struct folder *folder);
+int folder_remove(struct folder *folder);
 
 /* Returns true once for each write, when it has ended. *out_errno is then 0, or the reason for its failure. If `waits`
  * is set, waits for the end. */

@@ -148,6 +148,14 @@ static void end_save(struct saver *saver, bool waits)
     if (folder_write_ended(saver->folder, waits, &write_errno)) {
         note_outcome(saver, write_errno);
     }
+    if (!folder_is_writing(saver->folder) && folder_has_lost_file(saver->folder)) {
+        log_warn("mirror", "file_lost",
+                 "folder=%s action=\"another program has changed the file; writing it anew\"",
+                 saver->mount->options->mirror);
+        saver->mount->mirror_status.saved_zxid = 0;
+        saver->file.bytes = 0;
+        saver_note_change(saver);
+    }
 }
 
 /* The file might be all that is left of another ensemble's tree. So it stays, under that ensemble's id. */
