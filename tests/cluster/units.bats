@@ -51,6 +51,15 @@ check()
 printf '  SERVERS = %s \r\nMOUNTPOINT = "/mnt/q/"\r\n#MOUNTPOINT=/mnt/other\r\n' "$SOCKET" | check
 printf 'MOUNTPOINT=/mnt/\\\nq\nSERVERS=%s\nOPTIONS=' "$SOCKET" | iconv -t UTF-16 | check
 
+: "a service that names only quorumfs@q has the tree while it stops"
+systemd-run --unit saver --remain-after-exit -p Type=oneshot -p Requires=quorumfs@q.service -p After=quorumfs@q.service \
+    -p 'ExecStop=/bin/sleep 1' -p 'ExecStop=/bin/touch /mnt/q/saved' true # duration: an unmount that does not wait
+systemctl restart quorumfs@q
+quorumctl rm /saved
+await systemctl is-active saver
+systemctl stop quorumfs@q
+quorumctl rm /saved
+
 : "the mount unit does not mount by itself"
 printf 'SERVERS=%s\nMOUNTPOINT=/mnt/q\n' "$SOCKET" >/etc/quorumfs/mounts/q
 systemctl daemon-reload
@@ -63,6 +72,26 @@ echo MOUNTPOINT=/mnt/q >/etc/quorumfs/mounts/q
 systemctl daemon-reload
 not systemctl start job
 quorumfs --file /etc/quorumfs/mounts/q 2>&1 | grep 'add a line SERVERS='
+SCRIPT
+}
+
+@test "the unit of the page on locks in scripts runs its job only with the lock, and frees the lock" {
+    load ../lib/recipes
+    block() { PAGE=script-locks recipe "$1" 1 /mnt/q; }
+    with_a_replica <<SCRIPT
+printf 'SERVERS=%s\\nMOUNTPOINT=/mnt/q\\n' "\$SOCKET" >/etc/quorumfs/mounts/q
+echo '$(block systemd)' >/etc/systemd/system/nightly.service
+echo '$(block 'Taking a lock')' >/usr/local/bin/nightly
+echo 'ls /mnt/q/locks >>/run/runs' >/usr/local/bin/backup
+chmod +x /usr/local/bin/{nightly,backup}
+systemctl daemon-reload
+systemctl start quorumfs@q
+$(block 'The directory')
+systemctl start nightly
+await test ! -e /mnt/q/locks/backup
+mkdir /mnt/q/locks/backup
+systemctl start nightly
+[ "\$(cat /run/runs)" = backup ]
 SCRIPT
 }
 
