@@ -33,6 +33,9 @@ struct posix_acl_entry {
     uint32_t id;    /* of a named user or group */
 };
 
+/* In place of the supplementary groups: they are unknown. No group can have this id. */
+#define POSIX_GROUPS_UNKNOWN UINT32_MAX
+
 /* A user whose permissions are checked. */
 struct posix_user {
     uint32_t uid;

@@ -382,7 +382,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     }
     inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
     ops_refresh_statfs(mount);
-    (void)ops_has_level(mount, FEATURE_LEVEL_MAX);
+    (void)mount_has_level(mount, FEATURE_LEVEL_MAX);
     CHECK(uv_timer_stop(&life->root_timer) == 0);
     life->is_adopting = holder_device() >= 0;
     if ((life->is_adopting ? adopt_nodes(mount, on_adopted, life) : mount_now(life)) != ERR_OK) {

@@ -259,7 +259,7 @@ const struct fuse_ctx *fuse_req_ctx(fuse_req_t req)
 {
     static struct fuse_ctx context;
     (void)req;
-    context.pid = getpid();
+    context.pid = env.tid != 0 ? env.tid : getpid();
     return &context;
 }
 

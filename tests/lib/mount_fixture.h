@@ -85,6 +85,7 @@ struct mount_fixture {
     struct fixture_call call[FIXTURE_CALLS_MAX];
     size_t call_count;
     /* if not ERR_OK, calls fail with this error */
+    pid_t tid; /* the thread of requests; 0 for this process */
     enum err call_err;
     /* promises that the mount has returned; their `zxid` holds the grant */
     struct client_promise forgotten[FIXTURE_PUSHED_MAX];

@@ -125,3 +125,30 @@ PYTHON
     sync "$B"
     stat "$B/new/asked" "$B/new/unasked" "$B/new/"{0..49}
 }
+
+@test "changes of names in a subdirectory need no barrier" {
+    umount "$B"
+    with_slow_clock 1000 mount_with b -o session_timeout=600 "$(servers)"
+    mkdir -p "$B/app/conf"
+    python <<'PYTHON'
+calls = [cost(code, 'calls') for code in (
+    "os.mkdir('app/conf/lock'); os.rmdir('app/conf/lock')",
+    "write('app/conf/f', 'old')",
+    "assert os.system('sed -i s/old/new/ app/conf/f') == 0")]
+assert calls[:2] == [2, 2] and calls[2] <= 4, calls
+PYTHON
+}
+
+@test "with a key without root, a cached read of a public file makes no look into /proc" {
+    mount_with_key guest --no-root
+    python "${MOUNT_PIDS[guest]}" <<'PYTHON'
+def bytes_read():
+    return int(read(f'/proc/{ARGS[0]}/io').split()[1])
+
+content(f'{T}/guest/d/f1')
+before = bytes_read()
+for _ in range(100):
+    content(f'{T}/guest/d/f1')
+assert 0 < bytes_read() - before < 100 * len(read('/proc/self/status')) / 2
+PYTHON
+}

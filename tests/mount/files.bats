@@ -320,3 +320,16 @@ PYTHON
     [ ! -e "$B/d" ]
     df "$A" >/dev/null
 }
+
+@test "cp of a large file that is being written copies what has been written" {
+    python <<'PYTHON'
+write(f'{A}/from', b'a' * 100000)
+writer = os.open(f'{A}/from', O_WRONLY)
+os.write(writer, b'new')
+source, copy = os.open(f'{A}/from', O_RDONLY), os.open(f'{A}/to', O_WRONLY | O_CREAT)
+while os.copy_file_range(source, copy, 1 << 30):
+    pass
+os.close(copy)
+assert synced(B, 'to') == b'new' + b'a' * 99997
+PYTHON
+}

@@ -18,9 +18,20 @@ setup()
     mount_with b -o inotify=off,session_timeout=60,timeo=20 "unix:$T/valve.sock"
 }
 
+# blind_b COMMAND...: mounts $B anew, with a mount program that this command starts.
+blind_b()
+{
+    umount "$B"
+    in_background "$@" "$QUORUMFS_BIN/quorumfs" -f -o "inotify=off,session_timeout=60,timeo=20,log=$T/b.log" "unix:$T/valve.sock" "$B"
+    wait_for 10 test -e "$B/.quorumfs/status"
+}
+
+without_pids() { blind_b unshare --pid --fork --kill-child; }
+without_ptrace() { blind_b setpriv --bounding-set -sys_ptrace; }
+
 PRELUDE='
 import contextlib, threading
-passed = memoryview(mmap.mmap(os.open(f"{T}/valve.bytes", O_RDWR), 16)).cast("q")
+passed = memoryview(mmap.mmap(os.open(f"{T}/valve.bytes", O_RDWR), 24)).cast("q")
 
 @contextlib.contextmanager
 def deaf():
@@ -32,6 +43,11 @@ def deaf():
     finally:
         passed[1] = 0
 
+def as_user(*call):
+    libc("setfsgid", 7)
+    libc("setfsuid", 7)  # of this thread only
+    call[0](*call[1:])
+
 def start(*call):
     """Starts a call on B, and returns when it waits for the replica or has ended. The result waits for its errno."""
     errors, calls = [], figure(B, "calls")
@@ -41,7 +57,8 @@ def start(*call):
     return lambda: thread.join() or errors[0]
 '
 
-@test "a change by path reaches the node that has the path now, although the host has not heard of the switch" {
+changes_reach_new_nodes()
+{
     python <<'PYTHON'
 def replace_file(top):
     os.rename(f'{top}/new/f', f'{top}/old/f')
@@ -68,6 +85,7 @@ CHANGES = [
     (lambda d: os.rename(f'{d}/f', f'{d}/g'), lambda d: read(f'{d}/g') == b'new'),
     (lambda d: os.unlink(f'{d}/f'), lambda d: not os.path.exists(f'{d}/f')),
     (lambda d: write(f'{d}/g', b'x'), lambda d: read(f'{d}/g') == b'x'),
+    (lambda d: write(f'{d}/.znode-data', b'x'), lambda d: read(f'{d}/.znode-data') == b'x'),
     (lambda d: os.mkdir(f'{d}/g'), lambda d: os.path.isdir(f'{d}/g')),
 ]
 for switch in replace_file, rotate_file, replace_directory, switch_link:
@@ -85,6 +103,216 @@ for switch in replace_file, rotate_file, replace_directory, switch_link:
         assert not result(), (top, result())
         sync(A)
         assert is_done(f'{A}/{top}/now'), top
+PYTHON
+}
+
+new_rights_count()
+{
+    python <<'PYTHON'
+CHANGES = [
+    ('d/f', 0o644, lambda d: write(f'{d}/f', 'new')),
+    ('d/f', 0o644, lambda d: os.truncate(f'{d}/f', 0)),
+    ('d/f', 0o644, lambda d: os.setxattr(f'{d}/f', 'user.a', b'1')),
+    ('d', 0o755, lambda d: os.mkdir(f'{d}/g')),
+    ('d', 0o755, lambda d: write(f'{d}/g')),
+    ('d', 0o755, lambda d: write(f'{d}/.znode-data', 'x')),
+    ('d', 0o755, lambda d: os.unlink(f'{d}/f')),
+    ('d', 0o755, lambda d: os.rename(f'{d}/f', f'{d}/g')),
+    ('d', 0o755, lambda d: os.link(f'{d}/f', f'{d}/g')),
+    ('d', 0o755, lambda d: os.mkdir('g')),
+    ('.', 0o700, lambda d: write(f'{d}/f', 'new')),
+    ('.', 0o700, lambda d: os.mkdir(f'{d}/g')),
+]
+from concurrent.futures import ThreadPoolExecutor
+pool = ThreadPoolExecutor(1)  # Each call follows a second try of its thread that has ended in the kernel.
+os.umask(0)
+for number, (closed, mode, change) in enumerate(CHANGES):
+    os.makedirs(f'{A}/{number}/d')
+    write(f'{A}/{number}/d/f', 'old')
+    sync(B)
+    os.chdir(f'{B}/{number}/d')
+    assert read('f') == b'old' and not os.path.exists('g')
+    with deaf():
+        os.chmod(f'{A}/{number}/{closed}', mode)
+        result = start(lambda: pool.submit(as_user, change, f'{B}/{number}/d').result())
+    assert result() == EACCES, (number, result())
+PYTHON
+}
+
+last_names_count()
+{
+    python <<'PYTHON'
+os.umask(0)
+for number, remove in enumerate([os.unlink, lambda f: os.rename(f, f'{f}.1'), lambda f: os.rename(f'{f}.mine', f)]):
+    top = f'sticky{number}'
+    os.mkdir(f'{B}/{top}', 0o1777)
+    for name, uid in ('f', 7), ('f.mine', 7), ('new', 0):
+        write(f'{B}/{top}/{name}')
+        os.chown(f'{B}/{top}/{name}', uid, uid)
+    with deaf():
+        sync(A)
+        os.rename(f'{A}/{top}/new', f'{A}/{top}/f')
+        result = start(as_user, remove, f'{B}/{top}/f')
+    assert result() == EPERM, (top, result())
+
+for number, remove in enumerate([os.rmdir, lambda job: os.rename(f'{job}.next', job)]):
+    top = f'queue{number}'
+    os.makedirs(f'{B}/{top}/job/result')
+    os.mkdir(f'{B}/{top}/job.next')
+    held = os.open(f'{B}/{top}/job', O_RDONLY)
+    with deaf():
+        sync(A)
+        os.rename(f'{A}/{top}/job', f'{A}/{top}/done')
+        os.mkdir(f'{A}/{top}/job')
+        result = start(remove, f'{B}/{top}/job')
+    assert not result() and os.listdir(f'{B}/{top}/done') == ['result'], top
+PYTHON
+}
+
+@test "a change by path reaches the node that has the path now, although the host has not heard of the switch" {
+    changes_reach_new_nodes
+}
+
+@test "a change goes by the rights and the last name that the host has not heard of" {
+    new_rights_count
+    last_names_count
+}
+
+@test "a mount without ptrace permission checks paths, rights and last names" {
+    without_ptrace
+    changes_reach_new_nodes
+    new_rights_count
+    last_names_count
+}
+
+@test "a mount that sees no pids checks paths, rights and last names" {
+    without_pids
+    changes_reach_new_nodes
+    new_rights_count
+    last_names_count
+}
+
+@test "a mount that sees no pids waits at each close, keeps conditions apart, and leaves open files usable" {
+    without_pids
+    python <<'PYTHON'
+for data in b'new', b'':
+    write(f'{B}/f', 'old')
+    fd = os.open(f'{B}/f', O_WRONLY | O_TRUNC)
+    os.write(fd, data)
+    os.close(os.dup(fd))
+    assert synced(A, 'f') == data
+    os.rename(f'{A}/f', f'{A}/g')
+    sync(B)
+    os.fchmod(fd, 0o600)
+    os.close(fd)
+    fd = os.open(f'{B}/scratch', O_WRONLY | O_CREAT)
+    os.unlink(f'{B}/scratch')
+    os.fchmod(fd, 0o644)
+    write(f'/proc/self/fd/{fd}', 'again')
+    os.close(fd)
+
+write(f'{B}/f', 'old')
+version = os.getxattr(f'{B}/f', 'user.znode.version')
+os.setxattr(f'{B}/f', 'user.znode.if-version', version)
+join(fork(fails, ESTALE, os.setxattr, f'{B}/f', 'user.znode.if-version', version))
+assert os.system('echo new >$B/f') == 0 and synced(A, 'f') == b'new\n'
+assert int(os.getxattr(f'{A}/f', 'user.znode.version')) == int(version) + 1
+PYTHON
+}
+
+@test "after a broken connection, a mount that sees no pids tells a replaced directory from its neighbour" {
+    without_pids
+    python <<'PYTHON'
+for name in 'kept', 'replaced':
+    os.mkdir(f'{B}/{name}')
+fd = os.open(f'{B}/kept/f', O_WRONLY | O_CREAT)
+with deaf():
+    sync(A)
+    os.rename(f'{A}/replaced', f'{A}/old')
+    os.mkdir(f'{A}/replaced')
+    results = start(os.fchmod, fd, 0o600), start(os.mkdir, f'{B}/replaced/new')
+    passed[2] += 1
+assert [result() for result in results] == [0, 0]
+sync(A)
+assert os.listdir(f'{A}/replaced') == ['new']
+PYTHON
+}
+
+@test "ctl refuses a caller with unknown groups only where a group could be shut out" {
+    without_pids
+    for name in open acl mode; do
+        install -m 666 /dev/null "$B/$name"
+    done
+    setfacl -m g:8:rw "$B/open"
+    setfacl -m g:8:r "$B/acl"
+    chmod 646 "$B/mode"
+    as 7 tee "$B/.quorumfs/ctl" <<<'set /open x'
+    fails_with 'Permission denied' as 7 tee "$B/.quorumfs/ctl" <<<'set /acl x'
+    fails_with 'Permission denied' as 7 tee "$B/.quorumfs/ctl" <<<'set /mode x'
+}
+
+@test "an open that looks up no name goes by the new mode" {
+    install -m 666 /dev/null "$B/f"
+    python <<'PYTHON'
+fd = os.open(f'{B}/f', os.O_PATH)
+with deaf():
+    sync(A)
+    os.chmod(f'{A}/f', 0o644)
+    result = start(as_user, write, f'/proc/self/fd/{fd}', 'x')
+assert result() == EACCES
+PYTHON
+}
+
+@test "a program of 32 bits changes the new file by path, and the old one by descriptor" {
+    [ "$(uname -m)" = x86_64 ] || skip "needs programs of 32 bits"
+    for call in '15, (int)"f"' '94, 0'; do
+        cc -m32 -nostdlib -static -fno-pie -o "$T/call${call%,*}" -xc - <<C
+static int call(int n, int a, int b) { __asm__ volatile("int \$0x80" : "+a"(n) : "b"(a), "c"(b) : "memory"); return n; }
+void _start(void) { call(33 /* access */, (int)"f", 0); call(1 /* exit */, -call($call, 0600), 0); }
+C
+    done
+    "$T/call94" >"$T/probe" <&1 || skip "needs programs of 32 bits"
+    python <<'PYTHON'
+for program, modes in ('call15', [0o644, 0o600]), ('call94', [0o600, 0o644]):
+    os.mkdir(f'{B}/{program}')
+    os.chdir(f'{B}/{program}')
+    write('f', 'old')
+    os.dup2(os.open('f', O_RDONLY), 0)
+    time.sleep(0.3)  # duration: the barrier of an open file, which start would take for the call
+    with deaf():
+        sync(A)
+        os.rename(f'{A}/{program}/f', f'{A}/{program}/old')
+        write(f'{A}/{program}/f', 'new')
+        result = start(os.system, f'{T}/{program}')
+    result()
+    assert [os.stat(name).st_mode & 0o777 for name in ('old', 'f')] == modes, program
+PYTHON
+}
+
+@test "a file that was replaced before its open gets a shared lock, but no exclusive one" {
+    python <<'PYTHON'
+write(f'{B}/db', 'old')
+write(f'{A}/new', 'new')
+assert synced(B, 'db') == b'old'
+with deaf():
+    os.rename(f'{A}/new', f'{A}/db')
+    fd = os.open(f'{B}/db', O_RDONLY)
+fcntl.lockf(fd, LOCK_SH)
+assert os.read(fd, 9) == b'old'
+fails(ESTALE, fcntl.flock, fd, LOCK_EX)
+PYTHON
+}
+
+@test "a program that looks at a moved directory and then enters it keeps its working directory" {
+    mkdir -p "$B/stage/app" "$B/live"
+    sync "$A"
+    mv "$A/stage/app" "$A/live"
+    sync "$B"
+    python <<'PYTHON'
+fails(EINVAL, os.readlink, f'{B}/live/app')
+os.chdir(f'{B}/live/app')
+join(fork(os.listdir, f'{B}/live/app'))
+assert os.getcwd() == f'{B}/live/app'
 PYTHON
 }
 

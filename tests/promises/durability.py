@@ -13,7 +13,7 @@ def prepare(directory):
 class Logger(Program):
     """Appends numbered lines to a log that all hosts share."""
 
-    hosts = ('near', 'far')
+    hosts = ('near', 'far', 'container', 'user')
 
     def start(self):
         self.lines = []

@@ -12,12 +12,12 @@ from world import error_of, read, write
 
 KINDS = ['flock', 'lockf', 'mkdir']
 # How often each Adder has added one to the number of each kind.
-ADDED = {kind: multiprocessing.RawArray('q', 3) for kind in KINDS}
+ADDED = {kind: multiprocessing.RawArray('q', 5) for kind in KINDS}
 
 
 def prepare(directory):
     for kind in KINDS:
-        ADDED[kind][:] = [0, 0, 0]
+        ADDED[kind][:] = [0] * len(Adder.hosts)
         write(f'{directory}/{kind}.number', b'0')
     for name in 'flock', 'lockf', 'cut':
         write(f'{directory}/{name}', b'')
@@ -26,7 +26,7 @@ def prepare(directory):
 class Adder(Program):
     """Adds one to a number under a lock. Two holders at once, or an old number, would lose an addition."""
 
-    hosts = ('near', 'far', 'far')
+    hosts = ('near', 'far', 'far', 'container', 'user')
     pause = 0.1
 
     def step(self):

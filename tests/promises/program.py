@@ -10,7 +10,7 @@ import time
 import traceback
 
 import journal
-from world import PATIENCE, die_with_parent
+from world import PATIENCE
 
 
 class Program:
@@ -66,7 +66,7 @@ class Program:
 
 def live(program, pipe):
     """Takes a program through its phases. Answers None after each of them, or the text of a failure."""
-    die_with_parent()
+    program.host.enter()
     try:
         program.start()
         pipe.send(None)

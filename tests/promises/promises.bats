@@ -16,8 +16,9 @@ teardown() { ensemble_teardown; }
 
 @test "programs get the promises of the README while links, replicas and mounts fail" {
     write_configs 3
+    chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
-    MOUNTS+=(near far cut hasty mirrored crashing)
+    MOUNTS+=(near far container user cut hasty mirrored crashing)
     # shellcheck disable=SC2086 # words are wanted
     T=$T python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
         { cat "$T/result"; false; }

@@ -35,6 +35,7 @@ SUBJECTS = [
     'order',
     'whole_files',
     'names',
+    'paths',
     'watchers',
     'locks',
     'outage',
@@ -89,6 +90,7 @@ def main(seed, seconds, *names):
     multiprocessing.set_start_method('fork')
     signal.signal(signal.SIGTERM, lambda *_: sys.exit('ended by SIGTERM'))
     subjects = [importlib.import_module(name) for name in names or SUBJECTS]
+    os.umask(0)  # The programs of the host `user` share the files.
     rounds = 0
     with World() as world:
         try:

@@ -6,23 +6,28 @@ import time
 import journal
 
 
+def on_links(world, order, *arguments):
+    for name in 'far', 'container', 'user':
+        getattr(world.hosts[name].link, order)(*arguments)
+
+
 def change_delay(world, random):
     seconds = random.choice([0, 0, 0.002, 0.01, 0.01, 0.05, 0.2])
-    journal.note('trouble', f'the link takes {seconds} s')
-    world.far.link.delay(seconds)
+    journal.note('trouble', f'each link takes {seconds} s')
+    on_links(world, 'delay', seconds)
 
 
 def stall_link(world, random):
-    world.far.link.stall()
+    on_links(world, 'stall')
     time.sleep(random.uniform(0.1, 1.5))
-    world.far.link.heal()
+    on_links(world, 'heal')
 
 
 def break_link(world, random):
-    world.far.link.stall()
+    on_links(world, 'stall')
     time.sleep(random.uniform(0, 0.3))
-    world.far.link.break_connections()
-    world.far.link.heal()
+    on_links(world, 'break_connections')
+    on_links(world, 'heal')
 
 
 def restart(replicas, how, random):

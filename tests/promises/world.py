@@ -13,6 +13,7 @@ from link import Link
 
 T, BIN = os.environ['T'], os.environ['QUORUMFS_BIN']
 PATIENCE = 30 * int(os.environ.get('SLOWNESS', 1))  # seconds
+NOBODY = 65534
 LIBC = ctypes.CDLL(None, use_errno=True)
 # No trouble lasts this long, so programs on such a host may get only the errors of a local disk.
 PATIENT = f'timeo={PATIENCE},session_timeout=60'
@@ -90,21 +91,32 @@ class Replica:
 
 
 class Host:
-    """A mount at `root`. It tries replica `first` first, and has a `link` if it is remote."""
+    """A mount at `root`. It tries replica `first` first, and has a `link` if it is remote.
 
-    def __init__(self, name, replicas, first, options, is_remote):
+    `under` is a command that starts the mount program. With a `uid`, the replicas take the mount for that user's.
+    """
+
+    def __init__(self, name, replicas, first, options, is_remote, under=(), uid=0):
+        self.under, self.uid = under, uid
         self.name, self.root, self.options = name, f'{T}/{name}', options
         sockets = [replica.socket for replica in replicas[first - 1:] + replicas[:first - 1]]
         self.link = None
         if is_remote:
             ends = {f'{self.root}.{place}.sock': to for place, to in enumerate(sockets)}
-            self.link, sockets = Link(ends, die_with_parent), list(ends)
+            self.link, sockets = Link(ends, self.enter), list(ends)
         self.servers = ','.join(f'unix:{path}' for path in sockets)
         self.holder = None
         os.mkdir(self.root)
 
+    def enter(self):
+        """Makes this process a program of the host."""
+        os.setresgid(self.uid, self.uid, 0)
+        os.setresuid(self.uid, self.uid, 0)
+        die_with_parent()
+
     def mount(self):
-        self.holder = start_daemon(f'{self.root}.log', f'{BIN}/quorumfs', '-f', '-o', self.options, self.servers, self.root)
+        self.holder = start_daemon(f'{self.root}.log', *self.under, f'{BIN}/quorumfs', '-f', '-o', self.options,
+                                   self.servers, self.root)
         wait_until(lambda: os.path.ismount(self.root), f'{self.name} is mounted')
 
     def unmount(self):
@@ -165,11 +177,13 @@ class World:
         self.near = self.host('near', 1, PATIENT)
         mirror = f',mirror={T}/far-copy,mirror_private' if os.environ.get('MIRROR') else ''
         self.far = self.host('far', 2, PATIENT + mirror, is_remote=True)
+        self.host('container', 3, PATIENT, is_remote=True, under=['unshare', '--pid', '--fork', '--kill-child'])
+        self.host('user', 1, PATIENT, is_remote=True, under=['setpriv', '--bounding-set', '-sys_ptrace'], uid=NOBODY)
 
-    def host(self, name, first, options, is_remote=False):
+    def host(self, name, first, options, is_remote=False, **limits):
         """Returns the host of this name, mounted. A scene that needs a host of its own unmounts it at its end."""
         if name not in self.hosts:
-            self.hosts[name] = Host(name, self.replicas, first, options, is_remote)
+            self.hosts[name] = Host(name, self.replicas, first, options, is_remote, **limits)
         if self.hosts[name].holder is None:
             self.hosts[name].options = options
             self.hosts[name].mount()

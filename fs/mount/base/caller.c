@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/version.h"
 #include "common/node/posix_acl.h"
 #include "fs/mount/base/process.h"
 
@@ -66,25 +67,65 @@ static bool is_checkable(struct mount *mount, const Wire__Identity *identity)
            (status.no_root ? identity->uid != 0 : status.is_unix && identity->uid == geteuid());
 }
 
+static struct caller *caller_of(struct mount *mount, uint32_t uid, uint32_t gid,
+                                const struct process_credentials *credentials)
+{
+    struct caller *caller = caller_new(uid, gid, MIN(credentials->group_count, GROUPS_MAX));
+    if (caller == NULL) {
+        return NULL;
+    }
+    memcpy(caller->groups, credentials->groups, caller->identity.n_groups * sizeof(uint32_t));
+    caller->capabilities = credentials->capabilities;
+    caller->is_capable_elsewhere = credentials->is_capable_elsewhere;
+    apply_options(mount, caller);
+    if (credentials->group_count > GROUPS_MAX) {
+        caller->groups_known = GROUPS_TOO_MANY;
+    } else if (!credentials->is_known) {
+        caller->groups_known = GROUPS_HIDDEN;
+    }
+    caller->is_checkable =
+        caller_has_usable_groups(mount, caller) && is_checkable(mount, &caller->identity);
+    if (mount->names_callers) {
+        /* The replicas ignore it, but older ones would refuse every request. */
+        caller->identity.shown = NULL;
+    }
+    return caller;
+}
+
 struct caller *caller_read(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid)
 {
     struct process_credentials credentials;
 
     process_read_credentials(tid, &credentials);
-    struct caller *caller = caller_new(uid, gid, MIN(credentials.group_count, GROUPS_MAX));
-    if (caller == NULL) {
-        return NULL;
+    return caller_of(mount, uid, gid, &credentials);
+}
+
+struct caller *caller_read_other(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid)
+{
+    struct process_credentials credentials;
+
+    process_other_credentials(tid, &credentials);
+    return caller_of(mount, uid, gid, &credentials);
+}
+
+struct caller *caller_read_strictly(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid)
+{
+    struct process_credentials credentials;
+
+    process_read_credentials(tid, &credentials);
+    if (!credentials.is_known && mount_has_level(mount, FEATURE_PATH_CHECKS)) {
+        credentials.groups[credentials.group_count++] = POSIX_GROUPS_UNKNOWN;
     }
-    memcpy(caller->groups, credentials.groups, caller->identity.n_groups * sizeof(uint32_t));
-    caller->capabilities = credentials.capabilities;
-    apply_options(mount, caller);
-    caller->has_all_groups = credentials.group_count <= GROUPS_MAX;
-    caller->is_checkable = caller->has_all_groups && is_checkable(mount, &caller->identity);
-    if (mount->names_callers) {
-        caller->identity.shown =
-            NULL; /* The replicas ignore it, but older ones would refuse every request. */
+    return caller_of(mount, uid, gid, &credentials);
+}
+
+bool caller_has_usable_groups(const struct mount *mount, const struct caller *caller)
+{
+    if (caller->groups_known != GROUPS_HIDDEN) {
+        return caller->groups_known == GROUPS_ALL;
     }
-    return caller;
+    return mount->feature_level >= FEATURE_PATH_CHECKS || caller->identity.trusted ||
+           caller->identity.uid == 0;
 }
 
 struct caller *caller_ref(struct caller *caller)
@@ -128,6 +169,9 @@ bool caller_may(const struct caller *caller, const Wire__Attr *attr, int access)
     bool is_owner = attr->uid == (is_root ? UID_NOBODY : caller->identity.uid);
     bool is_member = is_root ? attr->gid == UID_NOBODY : caller_is_member(caller, attr->gid);
     uint32_t granted = is_owner ? attr->mode >> 6 : is_member ? attr->mode >> 3 : attr->mode;
+    if (caller->groups_known == GROUPS_UNREAD && !is_root && !is_owner) {
+        granted &= attr->mode >> 3;
+    }
     if (attr->kind == WIRE__KIND__KIND_PLAIN && (granted & R_OK) != 0) {
         granted |= X_OK; /* as stat(2) shows it */
     }

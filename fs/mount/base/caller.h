@@ -17,11 +17,19 @@
 #include "common/wire/wire.h"
 #include "fs/mount/base/mount.h"
 
+enum groups_known {
+    GROUPS_ALL,
+    GROUPS_TOO_MANY, /* above GROUPS_MAX; a missing group might take permissions away */
+    GROUPS_HIDDEN,   /* /proc does not show the thread */
+    GROUPS_UNREAD,   /* only the ids of the request are known so far (task_caller) */
+};
+
 /* The credentials of the calling process. Immutable once shared. */
 struct caller {
     uint32_t refs;
-    uint64_t capabilities; /* those that count in the mount's user namespace */
-    bool has_all_groups;   /* false above GROUPS_MAX; a missing group might take permissions away */
+    uint64_t capabilities;     /* those that count in the mount's user namespace */
+    bool is_capable_elsewhere; /* it has some in another user namespace */
+    enum groups_known groups_known;
     /* False if the replicas would let `identity` change more than the kernel lets the caller. */
     bool is_checkable;
     Wire__Identity identity; /* points to the fields below */
@@ -33,10 +41,20 @@ struct caller {
  * must be waiting for the reply. The identity makes the replicas decide as the kernel does on this mount. */
 struct caller *caller_read(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid);
 
+/* Like caller_read, for a thread that may not be waiting. */
+struct caller *caller_read_other(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid);
+
+/* Like caller_read, for a request that the kernel does not check. If the groups are hidden, the replicas grant only
+ * what they would with any groups. */
+struct caller *caller_read_strictly(struct mount *mount, pid_t tid, uint32_t uid, uint32_t gid);
+
 /* Returns a caller with one reference and room for this many groups, or NULL if memory runs out. */
 struct caller *caller_new(uint32_t uid, uint32_t gid, size_t group_count);
 struct caller *caller_ref(struct caller *caller);
 void caller_unref(struct caller *caller);
+
+/* True if the replicas know enough about the groups of a caller from caller_read_strictly to check it alone. */
+bool caller_has_usable_groups(const struct mount *mount, const struct caller *caller);
 
 /* These two functions do not accept NULL. */
 bool caller_is_capable(const struct caller *caller, unsigned capability);
@@ -50,7 +68,7 @@ bool caller_is_member(const struct caller *caller, uint32_t gid);
                               : NULL)
 
 /* True if the node's mode grants this `access` (R_OK, W_OK, X_OK) to the caller, or if `caller` is NULL. Root counts as
- * `nobody`. ACLs are not considered. */
+ * `nobody`. ACLs are not considered. With GROUPS_UNREAD, the access must not depend on the groups. */
 bool caller_may(const struct caller *caller, const Wire__Attr *attr, int access);
 
 /* True if the caller is root and the user `nobody` lacks the requested access. Replicas treat root as `nobody`. The

@@ -104,8 +104,9 @@ struct mount {
     /* The ensemble, as far as the mount knows it. */
     uint64_t root_ino;
     uint32_t feature_level;
-    bool names_callers;  /* replicas check the caller's rights (caller.h) */
-    uint64_t grant_seen; /* newest grant number received on this connection */
+    uint64_t level_due_ms; /* earliest time to ask for the feature level again */
+    bool names_callers;    /* replicas check the caller's rights (caller.h) */
+    uint64_t grant_seen;   /* newest grant number received on this connection */
     /* Number of changes seen so far (changes.c, stale.c). The counter serves as a logical clock. Code that handles an
      * answer with a delay uses the counter to detect changes since the answer arrived. */
     uint64_t change_count;
@@ -163,6 +164,12 @@ static inline bool mount_is_up_to_date(const struct mount *mount)
  * If this function returns an error, `done` is not called. */
 enum err mount_ask(const struct mount *mount, Wire__Request *request, client_answer_fn *done,
                    void *arg);
+
+/* True if the ensemble is known to have this feature level. Otherwise returns false and requests the level again, at
+ * most once a second, because the replicas may have been upgraded. */
+bool mount_has_level(struct mount *mount, uint32_t level);
+/* Stores the feature level from a status answer in the mount, which is passed as `arg`. */
+void mount_take_level(void *arg, enum err err, const Wire__Answer *answer);
 
 /* True if the whole tree is mounted. The path of the mount's root then never changes. */
 bool mount_is_whole_tree(const struct mount *mount);

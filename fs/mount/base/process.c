@@ -22,29 +22,27 @@
 #include <dirent.h>
 #include <errno.h>
 #include <poll.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <sys/utsname.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
-#include "common/base/table.h"
 #include "fs/mount/base/offload.h"
 #include "fs/mount/base/probe.h"
 
 /* The STAT_ values are positions of fields in /proc/PID/stat, counted from the program name. */
 #define STAT_FLAGS        7u
 #define STAT_START        20u
+#define STAT_STACK        26u
 #define STAT_EXIT_CODE    50u
 #define KERNEL_PF_EXITING 0x4u /* include/linux/sched.h; the same since Linux 2.6 */
-#define FALL_ASLEEP_MS    20u
 #define ANCESTORS_MAX     64u
 #define DESCRIPTORS_MAX   256u /* maximum per scan, which blocks the event loop */
 
@@ -69,9 +67,7 @@ static bool has_no_descriptor(void)
     return errno == EMFILE || errno == ENFILE || errno == ENOMEM;
 }
 
-/* Reads the start of /proc/TID/FILE as a C string. Returns false if the thread does not exist or /proc belongs to
- * another pid namespace. */
-static bool read_proc(pid_t tid, const char *file, char *text, size_t text_bytes)
+bool process_read_file(pid_t tid, const char *file, char *text, size_t text_bytes)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)tid, file);
@@ -95,7 +91,7 @@ static uint64_t number_after(const char *text, const char *key, int base)
 struct process_family process_family(pid_t tid)
 {
     char status[512];
-    if (!read_proc(tid, "status", status, sizeof status)) {
+    if (!process_read_file(tid, "status", status, sizeof status)) {
         return (struct process_family){0};
     }
     return (struct process_family){.tgid = (pid_t)number_after(status, "\nTgid:", 10),
@@ -140,7 +136,7 @@ pid_t process_other_tgid(pid_t tid)
 static uint64_t stat_number(pid_t tid, unsigned field_number)
 {
     char text[512];
-    if (!read_proc(tid, "stat", text, sizeof text)) {
+    if (!process_read_file(tid, "stat", text, sizeof text)) {
         return 0;
     }
     /* The program name is in parentheses and may contain any character (proc(5)), so search for the last ')'. */
@@ -171,7 +167,7 @@ static uint64_t read_stat(pid_t tid, unsigned field_number)
 static bool has_memory(pid_t tid)
 {
     char pages[8];
-    return read_proc(tid, "statm", pages, sizeof pages) && pages[0] != '0';
+    return process_read_file(tid, "statm", pages, sizeof pages) && pages[0] != '0';
 }
 
 bool process_is_ending(pid_t tid)
@@ -184,7 +180,7 @@ bool process_is_executing(pid_t tid)
 {
     char pages[128];
     char *at = pages;
-    if (!read_proc(tid, "statm", pages, sizeof pages) || strtoul(at, &at, 10) == 0) {
+    if (!process_read_file(tid, "statm", pages, sizeof pages) || strtoul(at, &at, 10) == 0) {
         return false;
     }
     (void)strtoul(at, &at, 10);
@@ -201,6 +197,12 @@ bool process_is_killed(pid_t tid)
 {
     /* As for wait(2): the lowest seven bits are the signal. */
     return process_is_ending(tid) && (stat_number(tid, STAT_EXIT_CODE) & 0x7fu) != 0;
+}
+
+bool process_has_32_bits(pid_t tid)
+{
+    uint64_t stack = stat_number(tid, STAT_STACK);
+    return stack != 0 && stack <= UINT32_MAX;
 }
 
 uint64_t process_started(pid_t tgid)
@@ -221,8 +223,8 @@ static bool is_in_our_namespace(pid_t tid)
     }
     char their_map[256];
     char our_map[sizeof their_map];
-    return read_proc(tid, "uid_map", their_map, sizeof their_map) &&
-           read_proc(getpid(), "uid_map", our_map, sizeof our_map) &&
+    return process_read_file(tid, "uid_map", their_map, sizeof their_map) &&
+           process_read_file(getpid(), "uid_map", our_map, sizeof our_map) &&
            strcmp(their_map, our_map) == 0;
 }
 
@@ -230,8 +232,11 @@ void process_read_credentials(pid_t tid, struct process_credentials *out)
 {
     static const char key[] = "\nGroups:\t";
     char status[4096 + GROUPS_MAX * sizeof "4294967295"];
-    const char *line = read_proc(tid, "status", status, sizeof status) ? strstr(status, key) : NULL;
+    const char *line =
+        process_read_file(tid, "status", status, sizeof status) ? strstr(status, key) : NULL;
     out->capabilities = 0;
+    out->is_known = line != NULL;
+    out->is_capable_elsewhere = false;
     out->group_count = 0;
     if (line == NULL) {
         return;
@@ -245,13 +250,32 @@ void process_read_credentials(pid_t tid, struct process_credentials *out)
     }
     uint64_t capabilities = number_after(status, "\nCapEff:", 16);
     out->capabilities = capabilities != 0 && is_in_our_namespace(tid) ? capabilities : 0;
+    out->is_capable_elsewhere = out->capabilities != capabilities;
+}
+
+struct credentials_query {
+    pid_t tid;
+    struct process_credentials found;
+};
+
+static void find_credentials(void *arg)
+{
+    struct credentials_query *query = arg;
+    process_read_credentials(query->tid, &query->found);
+}
+
+void process_other_credentials(pid_t tid, struct process_credentials *out)
+{
+    struct credentials_query query = {.tid = tid};
+    (void)offload_run(find_credentials, &query, sizeof query);
+    *out = query.found;
 }
 
 bool process_will_continue(pid_t tid)
 {
     static const int stops[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU};
     char status[4096];
-    if (!read_proc(tid, "status", status, sizeof status)) {
+    if (!process_read_file(tid, "status", status, sizeof status)) {
         return false;
     }
     /* A pending signal is harmless if it is caught, ignored or blocked, or if it only stops the process. Any other
@@ -284,8 +308,13 @@ static bool matches(pid_t tgid, const char *descriptor, const struct descriptor_
 {
     char file[64];
     char text[256];
+    /* Skip descriptors that are no files. The kernel formats a line of fdinfo for each watch of inotify or epoll. */
+    (void)snprintf(file, sizeof file, "/proc/%d/fd/%.20s", (int)tgid, descriptor);
+    if (readlink(file, text, 1) == 1 && text[0] != '/') {
+        return false;
+    }
     (void)snprintf(file, sizeof file, "fdinfo/%.20s", descriptor);
-    if (!read_proc(tgid, file, text, sizeof text)) {
+    if (!process_read_file(tgid, file, text, sizeof text)) {
         return false; /* closed meanwhile */
     }
     return (ACCESS_MODE(number_after(text, "flags:", 8)) & filter->access_modes) != 0 &&
@@ -294,90 +323,96 @@ static bool matches(pid_t tgid, const char *descriptor, const struct descriptor_
            is_of_file(tgid, descriptor, filter);
 }
 
-/* Like process_descriptors. Subtracts the number of descriptors examined from *left. */
-static size_t count_descriptors(pid_t tgid, const struct descriptor_filter *filter, size_t *left)
+/* A search for matching descriptors in one or more processes. */
+struct scan {
+    pid_t tgid;
+    struct descriptor_filter filter;
+    size_t examined;
+    struct descriptor_count count;
+};
+
+static void scan_process(struct scan *scan, pid_t tgid)
 {
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/fdinfo", (int)tgid);
     DIR *folder = opendir(path);
     if (folder == NULL) {
-        return errno == ENOENT ? 0 : SIZE_MAX;
+        scan->count.is_partial |= errno != ENOENT;
+        return;
     }
     size_t count = 0;
     const struct dirent *entry = NULL;
-    while (*left > 0 && (entry = readdir(folder)) != NULL) {
+    while (scan->examined < DESCRIPTORS_MAX && (entry = readdir(folder)) != NULL) {
         if (entry->d_name[0] != '.') {
-            (*left)--;
-            count += matches(tgid, entry->d_name, filter) ? 1 : 0;
+            scan->examined++;
+            count += matches(tgid, entry->d_name, &scan->filter) ? 1 : 0;
         }
     }
     (void)closedir(folder);
-    return *left > 0 ? count : SIZE_MAX;
+    scan->count.most = MAX(scan->count.most, count);
+    scan->count.is_partial |= scan->examined == DESCRIPTORS_MAX;
 }
 
-static void find_descriptors(void *arg)
-{
-    struct query *query = arg;
-    size_t left = DESCRIPTORS_MAX;
-    query->answer =
-        probe_is_proc_ours() ? count_descriptors(query->tid, &query->filter, &left) : SIZE_MAX;
-}
-
-size_t process_descriptors(pid_t tgid, struct descriptor_filter filter)
-{
-    const struct query query = {.tid = tgid, .filter = filter};
-    return tgid == 0 ? SIZE_MAX : query_on_helper_thread(find_descriptors, query, SIZE_MAX);
-}
-
-/* Counts the matching descriptors of each child process of one thread, and returns the largest result. */
-static size_t count_below(pid_t tgid, const char *thread, const struct descriptor_filter *filter,
-                          size_t *left)
+static void scan_children(struct scan *scan, const char *thread)
 {
     char file[64];
     char children[512] = "";
     char *at = children;
-    size_t most = 0;
     (void)snprintf(file, sizeof file, "task/%.20s/children", thread);
-    (void)read_proc(tgid, file, children, sizeof children);
-    for (pid_t child = 0; most != SIZE_MAX && (child = (pid_t)strtoul(at, &at, 10)) > 0;) {
-        size_t writers = count_descriptors(child, filter, left);
-        most = writers > most ? writers : most;
+    (void)process_read_file(scan->tgid, file, children, sizeof children);
+    for (pid_t child = 0; (child = (pid_t)strtoul(at, &at, 10)) > 0;) {
+        scan_process(scan, child);
     }
-    return strlen(children) < sizeof children - 1 ? most : SIZE_MAX;
+    scan->count.is_partial |= strlen(children) == sizeof children - 1;
 }
 
-static size_t find_most_writers(pid_t tgid, const struct descriptor_filter *filter)
+static void scan_one(void *arg)
 {
+    struct scan *scan = arg;
+    scan_process(scan, scan->tgid);
+}
+
+static void scan_family(void *arg)
+{
+    struct scan *scan = arg;
     char path[64];
-    size_t left = DESCRIPTORS_MAX;
-    size_t most = probe_is_proc_ours() ? count_descriptors(tgid, filter, &left) : SIZE_MAX;
-    (void)snprintf(path, sizeof path, "/proc/%d/task", (int)tgid);
-    DIR *folder = most == SIZE_MAX ? NULL : opendir(path);
+    scan_process(scan, scan->tgid);
+    (void)snprintf(path, sizeof path, "/proc/%d/task", (int)scan->tgid);
+    DIR *folder = opendir(path);
     if (folder == NULL) {
-        return most;
+        return;
     }
     const struct dirent *entry = NULL;
-    while (most != SIZE_MAX && (entry = readdir(folder)) != NULL) {
+    while (scan->examined < DESCRIPTORS_MAX && (entry = readdir(folder)) != NULL) {
         if (entry->d_name[0] != '.') {
-            size_t writers = count_below(tgid, entry->d_name, filter, &left);
-            most = writers > most ? writers : most;
+            scan_children(scan, entry->d_name);
         }
     }
     (void)closedir(folder);
-    return most;
 }
 
-static void find_writers(void *arg)
+static struct descriptor_count run_scan(void (*run)(void *scan), pid_t tgid,
+                                        struct descriptor_filter filter)
 {
-    struct query *query = arg;
-    query->answer = find_most_writers(query->tid, &query->filter);
+    struct scan scan = {.tgid = tgid, .filter = filter};
+    if (tgid == 0 || !probe_is_proc_ours()) {
+        return (struct descriptor_count){.is_partial = true};
+    }
+    return offload_run(run, &scan, sizeof scan) ? scan.count
+                                                : (struct descriptor_count){.most = SIZE_MAX};
 }
 
-size_t process_writers(pid_t tgid, uint64_t st_ino)
+size_t process_descriptors(pid_t tgid, struct descriptor_filter filter)
 {
-    const struct query query = {
-        .tid = tgid, .filter = {.st_ino = st_ino, .access_modes = ~ACCESS_MODE(O_RDONLY)}};
-    return query_on_helper_thread(find_writers, query, SIZE_MAX);
+    const struct descriptor_count count = run_scan(scan_one, tgid, filter);
+    return count.is_partial ? SIZE_MAX : count.most;
+}
+
+struct descriptor_count process_writers(pid_t tgid, uint64_t st_ino)
+{
+    const struct descriptor_filter writers = {.st_ino = st_ino,
+                                              .access_modes = ~ACCESS_MODE(O_RDONLY)};
+    return run_scan(scan_family, tgid, writers);
 }
 
 static void find_parent(void *arg)
@@ -436,120 +471,14 @@ enum file_use process_maps(pid_t tgid, dev_t device, uint64_t st_ino)
                      : (enum file_use)query_on_helper_thread(find_mapping, query, USE_DATA);
 }
 
-struct system_call {
-    long number; /* -1 if unknown */
-    unsigned long arguments[2];
-    uint64_t hash; /* of the number, all arguments and the caller's address; 0 if unknown */
-};
-
-/* Reads /proc/TID/syscall, which holds the number of the system call and then its arguments in hexadecimal
- * (proc(5)). */
-static struct system_call system_call_of(pid_t tid)
-{
-    char text[256];
-    uint64_t until_ms = clock_monotonic_ms() + FALL_ASLEEP_MS;
-    while (read_proc(tid, "syscall", text, sizeof text)) {
-        char *at = text;
-        struct system_call call = {.number = (long)strtoul(text, &at, 10)};
-        if (at != text) {
-            call.arguments[0] = strtoul(at, &at, 16);
-            call.arguments[1] = strtoul(at, NULL, 16);
-            call.hash = XXH3_64bits(text, strlen(text));
-            return call;
-        }
-        if (clock_monotonic_ms() > until_ms) {
-            break;
-        }
-        /* The file says "running": the thread has sent its request, but is not asleep yet. */
-        (void)sched_yield();
-    }
-    return (struct system_call){.number = -1};
-}
-
-uint64_t process_call_hash(pid_t tid)
-{
-    return system_call_of(tid).hash;
-}
-
-bool process_mounts(pid_t tid)
-{
-    char name[PROGRAM_NAME_BYTES];
-    long number = system_call_of(tid).number;
-    if (number < 0) {
-        return read_proc(tid, "comm", name, sizeof name) && strcmp(name, "mount\n") == 0;
-    }
-    return number == SYS_mount || number == SYS_fsconfig;
-}
-
-bool process_reads(pid_t tid)
-{
-    long number = system_call_of(tid).number;
-    return number == SYS_read || number == SYS_readv;
-}
-
-bool process_opens(pid_t tid)
-{
-    long number = system_call_of(tid).number;
-    return number == SYS_openat || number == SYS_openat2;
-}
-
-bool process_changes_by_path(pid_t tid, bool if_unknown)
-{
-    /* The numbers from 424 on are the same on all architectures, and missing in the headers of Debian 12. */
-    enum {
-        FCHMODAT2 = 452,
-        SETXATTRAT = 463,
-        REMOVEXATTRAT = 466
-    };
-    static const long numbers[] = {
-        SYS_fchmodat,  SYS_fchownat,    SYS_truncate,     SYS_setxattr,
-        SYS_lsetxattr, SYS_removexattr, SYS_lremovexattr, FCHMODAT2,
-#ifdef SYS_chmod
-        SYS_chmod,     SYS_chown,       SYS_lchown,       SYS_utimes,
-#endif
-#ifdef SYS_utime
-        SYS_utime,
-#endif
-    };
-    struct system_call call = system_call_of(tid);
-    if (call.number == SYS_utimensat || call.number == SETXATTRAT || call.number == REMOVEXATTRAT) {
-        return call.arguments[1] != 0; /* These take a descriptor alone if the path is NULL. */
-    }
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++) {
-        if (call.number == numbers[i]) {
-            return true;
-        }
-    }
-    return call.number < 0 && if_unknown;
-}
-
-bool process_makes_name(pid_t tid)
-{
-    long number = system_call_of(tid).number;
-#ifdef SYS_mkdir
-    if (number == SYS_mkdir || number == SYS_mknod || number == SYS_symlink || number == SYS_link) {
-        return true;
-    }
-#endif
-    return number == SYS_mkdirat || number == SYS_mknodat || number == SYS_symlinkat ||
-           number == SYS_linkat || number == SYS_bind;
-}
-
 bool process_serves_nfs(pid_t tid)
 {
     char text[512];
     /* The uid is checked too, because any user can give a program such a name. */
-    return read_proc(process_tgid(tid), "status", text, sizeof text) &&
+    return process_read_file(process_tgid(tid), "status", text, sizeof text) &&
            (strncmp(text, "Name:\tnfsd\n", 11) == 0 ||
             strncmp(text, "Name:\tganesha.nfsd\n", 19) == 0) &&
            strstr(text, "\nUid:\t0\t") != NULL;
-}
-
-bool process_locks_for_itself(pid_t tid)
-{
-    struct system_call call = system_call_of(tid);
-    return call.number == SYS_fcntl &&
-           (call.arguments[1] == F_SETLK || call.arguments[1] == F_SETLKW);
 }
 
 struct process process_open(pid_t tid)
@@ -582,7 +511,7 @@ static void find_zombie(void *arg)
 {
     struct query *query = arg;
     char status[4096 + GROUPS_MAX * sizeof "4294967295"];
-    query->answer = read_proc(query->tid, "status", status, sizeof status) &&
+    query->answer = process_read_file(query->tid, "status", status, sizeof status) &&
                     strstr(status, "\nState:\tZ") != NULL &&
                     number_after(status, "\nThreads:", 10) == 1;
 }
@@ -688,7 +617,7 @@ static pid_t process_of(pid_t tid)
 void process_name(pid_t tid, char *name, size_t name_bytes)
 {
     char text[PROGRAM_NAME_BYTES] = "";
-    (void)read_proc(process_of(tid), "comm", text, sizeof text);
+    (void)process_read_file(process_of(tid), "comm", text, sizeof text);
     const char *end = strrchr(text, '\n'); /* The name itself may contain newlines. */
     (void)snprintf(name, name_bytes, "%.*s", end != NULL ? (int)(end - text) : 0, text);
 }

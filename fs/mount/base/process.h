@@ -25,6 +25,10 @@ struct process {
     int pidfd; /* -1 if the exit cannot be detected; if probe_has_pidfds, readable after the exit */
 };
 
+/* Reads the start of /proc/TID/FILE as a C string. Returns false if the thread does not exist or /proc belongs to
+ * another pid namespace. The head of process.c says when that can block. */
+bool process_read_file(pid_t tid, const char *file, char *text, size_t text_bytes);
+
 /* Returns the pid of the process that contains thread `tid`. Returns 0 if the thread has exited. Also returns 0 for
  * `tid` 0, which stands for a thread in a different pid namespace. */
 pid_t process_tgid(pid_t tid);
@@ -75,6 +79,9 @@ uint64_t process_started(pid_t tgid);
  * cause is unknown. */
 bool process_is_killed(pid_t tid);
 
+/* True if the blocked thread `tid` runs a program of 32 bits. This test needs ptrace access. */
+bool process_has_32_bits(pid_t tid);
+
 /* Selects descriptors by what /proc shows of them. */
 struct descriptor_filter {
     uint64_t st_ino;
@@ -88,9 +95,14 @@ struct descriptor_filter {
 /* Counts the matching descriptors of a process. Returns SIZE_MAX if the count is unknown. */
 size_t process_descriptors(pid_t tgid, struct descriptor_filter filter);
 
-/* Counts the writing descriptors of the process and of each of its children. Returns the largest count, or SIZE_MAX if
- * a count is unknown. */
-size_t process_writers(pid_t tgid, uint64_t st_ino);
+struct descriptor_count {
+    size_t
+        most; /* SIZE_MAX if /proc blocks, as it does while one of the processes is in execve(2) */
+    bool is_partial; /* /proc hides descriptors, or there are too many to look at all */
+};
+
+/* Counts the writing descriptors of the process and of each of its children. Returns the largest count. */
+struct descriptor_count process_writers(pid_t tgid, uint64_t st_ino);
 
 /* Returns the current parent of this process, or 0 if it is unknown. */
 pid_t process_parent(pid_t tgid);
@@ -111,31 +123,6 @@ enum file_use process_maps(pid_t tgid, dev_t device, uint64_t st_ino);
  * false if the answer is unknown. */
 bool process_will_continue(pid_t tid);
 
-/* True if thread `tid` requests a process-associated lock, and false for an open file description lock (F_OFD_SETLK).
- * The thread must be blocked in fcntl(2). This test needs ptrace access. Returns false if the kind of lock is
- * unknown. */
-bool process_locks_for_itself(pid_t tid);
-
-/* True if the blocked thread `tid` is creating a mount. Without ptrace access only mount(8) is recognized. */
-bool process_mounts(pid_t tid);
-
-/* True if thread `tid` is blocked in read(2). This test needs ptrace access. Returns false if the system call is
- * unknown. */
-bool process_reads(pid_t tid);
-/* Like process_reads, for openat(2). */
-bool process_opens(pid_t tid);
-
-/* True if thread `tid` is blocked in a system call that changes attributes or the length by path. Returns `if_unknown`
- * without ptrace access. */
-bool process_changes_by_path(pid_t tid, bool if_unknown);
-
-/* Returns a hash of the system call in which thread `tid` is blocked, with its arguments. Returns 0 without ptrace
- * access. */
-uint64_t process_call_hash(pid_t tid);
-
-/* True if thread `tid` is blocked in mkdir, mknod, symlink, link or bind. Returns false without ptrace access. */
-bool process_makes_name(pid_t tid);
-
 /* True if the blocked thread `tid` belongs to an NFS server that runs as root. Two servers are recognized: the kernel's
  * nfsd and NFS-Ganesha. */
 bool process_serves_nfs(pid_t tid);
@@ -144,12 +131,16 @@ bool process_serves_nfs(pid_t tid);
 struct process_credentials {
     /* The effective capabilities. None count if the thread is in another user namespace than the mount process. */
     uint64_t capabilities;
-    size_t group_count; /* above GROUPS_MAX if the groups do not fit */
+    bool is_known;             /* /proc shows the thread */
+    bool is_capable_elsewhere; /* it has capabilities in another user namespace */
+    size_t group_count;        /* above GROUPS_MAX if the groups do not fit */
     uint32_t groups[GROUPS_MAX];
 };
 
 /* Reads the credentials of the blocked thread `tid`. A thread that /proc does not show has none. */
 void process_read_credentials(pid_t tid, struct process_credentials *out);
+/* Like process_read_credentials, for a thread that may not be blocked on this mount. */
+void process_other_credentials(pid_t tid, struct process_credentials *out);
 
 /* Writes the name of the thread's process as a C string, which is empty if the process is unknown. */
 void process_name(pid_t tid, char *name, size_t name_bytes);

@@ -256,11 +256,22 @@ static void link_count_changed(struct mount *mount, const Wire__Event *event)
     }
 }
 
+/* Call before the attributes of the event are taken. */
+static void note_rights(struct mount *mount, const Wire__Attr *attr)
+{
+    struct inode *inode = attr != NULL ? inode_find(mount, attr->ino) : NULL;
+    if (inode != NULL && inode->attr.aversion != attr->aversion) {
+        inode->rights_mark = mount->change_count;
+    }
+}
+
 void changes_event(struct mount *mount, const Wire__Event *event)
 {
     const struct replay_before before = replay_before(mount, event);
     opened_paths_note_event(mount, event);
     mount->change_count++;
+    note_rights(mount, event->attr);
+    note_rights(mount, event->parent_attr);
     link_count_changed(mount, event);
     refill_note_event(mount, event);
     switch (event->kind) {

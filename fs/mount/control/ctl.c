@@ -513,7 +513,7 @@ static void ctl_write(fuse_req_t req, fuse_ino_t nodeid, const char *text, size_
     task->fi = *fi;
     task->ended = write_ended;
     ctl->task = task;
-    ctl->caller = task_read_caller(req);
+    ctl->caller = task_read_caller_strictly(req);
     ctl->at = 0;
     ctl->reason = NULL;
     ctl->failed_part = 0;

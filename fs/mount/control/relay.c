@@ -308,7 +308,7 @@ static int find_refusal(const struct mount *mount, const struct caller *caller)
 static void relay_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
-    struct caller *caller = task_read_caller(req);
+    struct caller *caller = task_read_caller_strictly(req);
     if (caller == NULL) {
         (void)fuse_reply_err(req, ENOMEM);
         return;

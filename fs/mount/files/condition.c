@@ -3,6 +3,8 @@
  * Stores version conditions and finds the one that applies to a change. Costs nothing while there are none.
  *
  * Invariant: a process is identified by its pid and start time, because pids are reused.
+ *
+ * Threads that /proc does not show cannot be told apart. They take turns: a file has at most one condition of theirs.
  */
 #include "fs/mount/files/condition.h"
 
@@ -15,6 +17,7 @@
 #include "common/base/clock.h"
 #include "common/base/limits.h"
 #include "fs/mount/base/process.h"
+#include "fs/mount/files/publish.h"
 
 #define CONDITIONS_MAX 4096u
 /* Number of processes recorded per condition: the process that sets it and the nearest ancestors. Four is enough for
@@ -24,6 +27,9 @@
 /* After another thread has consumed a condition, the condition still applies for this long to the thread that set
  * it. */
 #define CONSUMED_MS 10000u
+
+/* A condition of an unseen thread keeps other such threads from setting one for this long. */
+#define TURN_MS 10000u
 
 struct process_id {
     pid_t tgid; /* 0 if there is no process */
@@ -35,10 +41,11 @@ struct condition {
     struct condition *next;
     uint64_t ino;
     uint32_t version;
-    /* `tgid` holds the thread id, or 0 if the thread is in another pid namespace. */
+    /* `tgid` holds the thread id, or 0 if /proc does not show the thread. */
     struct process_id thread;
     struct process_id lineage[LINEAGE_MAX]; /* the thread's process, its parent, and so on */
     uint64_t consumed_ms; /* When another thread consumed the condition (CLOCK_MONOTONIC), or 0. */
+    uint64_t set_ms;      /* CLOCK_MONOTONIC */
     uint64_t parent;
     char name[NAME_BYTES_SHOWN + 1]; /* the file's name in `parent`; empty if unknown */
 };
@@ -141,14 +148,34 @@ static bool replaces(const struct condition *condition, const struct condition *
     return false;
 }
 
+/* True if another unseen thread may be between its condition and its change. The next change would use up the
+ * condition of both, and the second change would have none. */
+static bool is_turn_taken(const struct mount *mount, const struct inode *inode)
+{
+    for (const struct condition *other = mount->conditions; other != NULL; other = other->next) {
+        if (other->thread.tgid == 0 && applies_to_file(other, inode) &&
+            clock_monotonic_ms() - other->set_ms < TURN_MS) {
+            return true;
+        }
+    }
+    return false;
+}
+
 enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid, uint32_t version)
 {
+    if (process_tgid(tid) == 0) {
+        tid = 0;
+    }
+    if (tid == 0 && (is_turn_taken(mount, inode) || publish_conditional_writer(inode) != NULL)) {
+        return ERR_BAD_VERSION;
+    }
     struct condition *condition = malloc(sizeof *condition);
     if (condition == NULL) {
         return ERR_MEMORY;
     }
     *condition = (struct condition){.ino = inode->ino,
                                     .version = version,
+                                    .set_ms = clock_monotonic_ms(),
                                     .thread = {.tgid = tid, .started = process_started(tid)},
                                     .parent = inode->attr.parent};
     lineage_find(tid, condition->lineage);
@@ -193,8 +220,8 @@ enum condition_found condition_take(struct mount *mount, const struct inode *ino
             continue;
         }
         tgid = tgid == 0 ? process_tgid(tid) : tgid;
-        enum match match = match_of(condition, tid, tgid);
-        if (match > best) {
+        enum match match = match_of(condition, tgid != 0 ? tid : 0, tgid);
+        if (match > best && (tgid != 0 || !only_own)) {
             best = match;
             best_match = condition;
         }

@@ -271,8 +271,9 @@ void handle_note_page(struct inode *inode)
 /* True if this process or one of its children appears to have a copy of the handle's descriptor. /proc does not show
  * which handle a descriptor belongs to. So the function counts the writable descriptors that these processes have on
  * the file. It also counts the process's other handles on the file. If there are more descriptors than handles, one
- * descriptor is assumed to be a copy. */
-static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid)
+ * descriptor is assumed to be a copy. Returns `if_unknown` if there may be one that /proc does not show. */
+static bool has_copy(const struct mount *mount, const struct handle *handle, pid_t tgid,
+                     bool if_unknown)
 {
     const struct inode *inode = handle->inode;
     size_t other_handles = 0;
@@ -281,7 +282,9 @@ static bool has_copy(const struct mount *mount, const struct handle *handle, pid
         other_handles +=
             other != handle && handle_is_writer(other) && other->opener.tgid == tgid ? 1 : 0;
     }
-    return process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE)) > other_handles;
+    const struct descriptor_count count =
+        process_writers(tgid, inode_nodeid(mount, inode->ino, FACE_FILE));
+    return count.most > other_handles || (count.is_partial && if_unknown);
 }
 
 /* True if the handle is writing new content, and the process certainly has a copy of its descriptor. A false alarm
@@ -313,17 +316,17 @@ static bool has_certain_copy(const struct mount *mount, const struct handle *han
 
 /* True if no process that could have inherited the descriptor still has it open. Checks the opener and its children. If
  * the FLUSH comes from another process (the "flusher"), also checks the flusher, its children, its parent and its
- * siblings. */
+ * siblings. Returns `if_unknown` if that depends on what /proc does not show. */
 static bool is_last_copy_closed(const struct mount *mount, const struct handle *handle,
-                                pid_t flusher)
+                                pid_t flusher, bool if_unknown)
 {
     pid_t opener = handle->opener.tgid;
-    if (flusher == 0 || opener == 0 || has_copy(mount, handle, opener)) {
+    if (has_copy(mount, handle, opener, !if_unknown)) {
         return false;
     }
     pid_t parent = flusher == opener ? opener : process_parent(flusher);
-    return (flusher == opener || !has_copy(mount, handle, flusher)) &&
-           (parent == opener || (parent != 0 && !has_copy(mount, handle, parent)));
+    return (flusher == opener || !has_copy(mount, handle, flusher, !if_unknown)) &&
+           (parent == opener || !has_copy(mount, handle, parent, !if_unknown));
 }
 
 /* True if a process other than `flusher` has written, and has not exited or closed the file since. The checks that read
@@ -333,12 +336,13 @@ static bool has_other_writer(const struct mount *mount, const struct handle *han
     for (size_t i = 0; i < handle->writing.count; i++) {
         const struct process *writer = &handle->writing.processes[i];
         if (writer->tgid != flusher && !process_is_gone(writer) &&
-            !process_other_is_ending(writer->tgid) && has_copy(mount, handle, writer->tgid) &&
+            !process_other_is_ending(writer->tgid) &&
+            has_copy(mount, handle, writer->tgid, false /* if_unknown */) &&
             !process_is_gone(writer)) {
             return true;
         }
     }
-    return handle->writing.has_unknown;
+    return false;
 }
 
 bool handle_flush_publishes(const struct mount *mount, const struct handle *handle, pid_t tid)
@@ -348,22 +352,30 @@ bool handle_flush_publishes(const struct mount *mount, const struct handle *hand
     }
     pid_t opener = handle->opener.tgid;
     pid_t flusher = tid == opener ? tid : process_tgid(tid);
+    /* Without /proc each close may be the last. But a truncation alone must not use up the condition of the writes
+     * that follow it. */
+    bool publishes_blindly = handle->unsent == UNSENT_WRITES || !handle->is_conditional;
     bool is_opener_gone = opener != 0 && process_is_gone(&handle->opener);
-    if (flusher == 0 || has_other_writer(mount, handle, flusher)) {
+    if (flusher == 0 || opener == 0) {
+        return publishes_blindly;
+    }
+    if (has_other_writer(mount, handle, flusher)) {
         return false;
     }
     if (handle->unsent == UNSENT_WRITES &&
-        (flusher == opener || (is_opener_gone && has_writer(&handle->writing, flusher)))) {
+        (flusher == opener || (is_opener_gone && (handle->writing.has_unknown ||
+                                                  has_writer(&handle->writing, flusher))))) {
         return !has_certain_copy(mount, handle, flusher);
     }
-    return !is_opener_gone && is_last_copy_closed(mount, handle, flusher);
+    return !is_opener_gone && is_last_copy_closed(mount, handle, flusher, publishes_blindly);
 }
 
 bool handle_is_abandoned(const struct mount *mount, const struct handle *handle, pid_t tid)
 {
     return (handle->unsent == UNSENT_TRUNCATION ||
             (handle->is_conditional && handle_has_changes(handle))) &&
-           process_is_killed(tid) && is_last_copy_closed(mount, handle, process_tgid(tid));
+           process_is_killed(tid) &&
+           is_last_copy_closed(mount, handle, process_tgid(tid), false /* if_unknown */);
 }
 
 void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len)

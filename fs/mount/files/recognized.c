@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "common/base/logging.h"
+#include "fs/mount/base/process_call.h"
 #include "fs/mount/files/handle.h"
 
 void recognized_note_statfs(struct mount *mount, struct inode *dir, pid_t tid)

@@ -100,8 +100,8 @@ bool lease_is_lost_to(struct mount *mount, const struct inode *inode, pid_t tid)
         }
         tgid = tgid == 0 ? process_tgid(tid) : tgid;
         /* Compare the thread too, because a read-only handle records only the thread that opened it, not the
-         * process. */
-        if (tgid != 0 && (handle->opener.tgid == tgid || handle->opener_tid == tid)) {
+         * process. All threads that the mount cannot see count as one. */
+        if (handle->opener_tid == tid || (tgid != 0 && handle->opener.tgid == tgid)) {
             if (!handle->dead) {
                 return false;
             }

@@ -539,7 +539,10 @@ void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct l
     if (!is_unlock) {
         unfinished_locked(lock->task.mount, lock->task.handle);
     }
-    if (is_unlock) {
+    /* A shared lock on a replaced file protects what its reader reads. An empty file is only a lock. */
+    bool is_for_reading =
+        wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_READ && lock->task.inode->attr.data_bytes > 0;
+    if (is_unlock || is_for_reading) {
         change(lock);
     } else if (lock->task.handle->path == PATH_UNCHECKED) {
         lock->task.has_no_deadline = wanted->wait;

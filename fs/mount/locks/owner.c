@@ -12,6 +12,7 @@
 
 #include <utlist.h>
 
+#include "fs/mount/base/process_call.h"
 #include "fs/mount/files/publish.h"
 
 struct release *owner_find(const struct handle *handle, Wire__LockSpace space, uint64_t owner)
@@ -121,7 +122,7 @@ void owner_guard_path(struct inode *inode, pid_t tid)
     {
         DL_FOREACH2(handle->locks, noted, next)
         {
-            bool counts = tgid != 0 && noted->lock.holder.tgid == tgid;
+            bool counts = noted->lock.holder.tgid == tgid; /* also if both are unknown */
             newest = counts && noted->fence > newest ? noted->fence : newest;
         }
     }

@@ -44,12 +44,12 @@ struct unlock_flush_file {
 
 /* ---- changes that stay unpublished ---- */
 
-/* True if the process is the lock holder, or the holder's parent or child. All processes that the mount cannot see (pid
- * 0) are treated as the same process. */
+/* True if the process is the lock holder, or the holder's parent or child. Also true if the mount cannot see
+ * one of the two (pid 0). */
 static bool is_relative(const struct process_family *holder, pid_t tgid)
 {
-    return tgid == holder->tgid ||
-           (tgid != 0 && (tgid == holder->parent || process_parent(tgid) == holder->tgid));
+    return tgid == 0 || holder->tgid == 0 || tgid == holder->tgid || tgid == holder->parent ||
+           process_parent(tgid) == holder->tgid;
 }
 
 /* Classifies the processes that might still write to a file. If the file has writers of several classes, the highest
@@ -68,7 +68,7 @@ static enum writers writers_through(const struct handle *handle,
         return found;
     }
     if (handle->writing.has_unknown) {
-        found = holder->tgid == 0 ? WRITERS_RELATIVE : WRITERS_OTHER;
+        return WRITERS_RELATIVE;
     }
     for (size_t i = 0; i <= handle->writing.count && found != WRITERS_RELATIVE; i++) {
         const struct process *writer = i == 0 ? &handle->opener : &handle->writing.processes[i - 1];

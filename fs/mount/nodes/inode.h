@@ -47,6 +47,7 @@ struct inode {
     /* mount->change_count when another host last renamed the node or removed one of its names. A path that the kernel
  * has resolved before that may be out of date. */
     uint64_t moved_mark;
+    uint64_t rights_mark; /* likewise, when another host last changed its mode, owner or ACL */
     /* The dentry of a directory (ops_moved.c). */
     struct dentry {
         uint64_t parent;   /* the nodeid in which the kernel has it, or was last asked to put it */
@@ -56,12 +57,13 @@ struct inode {
     } dentry;
     /* The cached names of a directory (names.c). */
     struct dir_names {
-        uint64_t mark;   /* mount->change_count when they last changed */
-        uint64_t number; /* the key under which they are cached, or 0 if none are */
-        bool has_all;    /* all names are cached, or marked as changed */
-        bool has_listed; /* some come from a listing, not from lookups */
-        bool was_listed; /* a program has listed or made the directory */
-        uint32_t added;  /* names that other hosts have added since has_all was set */
+        uint64_t mark;      /* mount->change_count when they last changed */
+        uint64_t lost_mark; /* the same, when the mount last missed such changes */
+        uint64_t number;    /* the key under which they are cached, or 0 if none are */
+        bool has_all;       /* all names are cached, or marked as changed */
+        bool has_listed;    /* some come from a listing, not from lookups */
+        bool was_listed;    /* a program has listed or made the directory */
+        uint32_t added;     /* names that other hosts have added since has_all was set */
     } names;
     /* The listings of a directory (listing.c). */
     struct dir_listing {

@@ -37,6 +37,7 @@ void stale_all(struct mount *mount, struct inode *inode)
     mount->change_count++;
     stale_names(mount, inode);
     names_forget_all(inode);
+    inode->names.lost_mark = mount->change_count;
     stale_inode(mount, inode, false /* attr_only */);
 }
 

@@ -17,10 +17,6 @@
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
-/* Interval between queries of the feature level. The query is repeated because replicas may be upgraded while the mount
- * runs. */
-#define LEVEL_MS 1000u
-
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
 {
     enum face face = FACE_FILE;
@@ -95,25 +91,6 @@ void ops_reply_when_shown(struct task *task, void (*reply)(struct task *task))
     task->uninterruptible = true; /* The change is made. */
     task->reply = reply;
     await_shown(task);
-}
-
-void ops_take_level(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct mount *mount = arg;
-    if (err == ERR_OK && answer->status != NULL) {
-        mount->feature_level = answer->status->feature_level;
-    }
-}
-
-bool ops_has_level(struct mount *mount, uint32_t level)
-{
-    uint64_t now_ms = uv_now(mount->loop);
-    if (mount->feature_level >= level || mount->ops->level_due_ms > now_ms) {
-        return mount->feature_level >= level;
-    }
-    mount->ops->level_due_ms = now_ms + LEVEL_MS;
-    (void)mount_ask(mount, REQUEST_STATUS(), ops_take_level, mount);
-    return false;
 }
 
 void ops_name_changed(struct mount *mount, struct inode *parent, const char *name, size_t len)

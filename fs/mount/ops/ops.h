@@ -26,7 +26,6 @@ extern const struct fuse_lowlevel_ops ops_replayer;
 struct ops {
     struct statvfs statfs; /* the last statistics received from the replica */
     uint64_t statfs_ms;    /* when they arrived */
-    uint64_t level_due_ms; /* earliest time to ask for the feature level again */
 };
 
 /* An operation on a name in a directory. */
@@ -69,12 +68,6 @@ void ops_finish(struct task *task, enum err err, void (*reply)(struct task *task
 /* Calls `reply` once a change of the data shows through the file's other kernel inodes. Unlike task_reply, this wait
  * gives up, so it suits requests that hold pages. */
 void ops_reply_when_shown(struct task *task, void (*reply)(struct task *task));
-
-/* True if the ensemble is known to have this feature level. Otherwise returns false and requests the level again, at
- * most once a second, because the replicas may have been upgraded. */
-bool ops_has_level(struct mount *mount, uint32_t level);
-/* Stores the feature level from a status answer in the mount, which is passed as `arg`. */
-void ops_take_level(void *arg, enum err err, const Wire__Answer *answer);
 
 /* Returns the inode of a request. On failure, replies and returns NULL. The reply is ESTALE for an unknown nodeid,
  * EPERM for one of the mount's own files, and EROFS for a node in the view of the past. */
@@ -128,7 +121,7 @@ bool ops_may_change(fuse_req_t req);
  * struct named_task. Returns NULL if it has already replied to the request. A caller that replaces `ended` must call
  * ops_name_ended from its own callback. */
 void *ops_name_task(fuse_req_t req, fuse_ino_t parent, const char *name, size_t bytes);
-/* Like ops_name_task, but leaves a removed directory to retry_check_dirs. */
+/* Like ops_name_task, but leaves a removed directory to path_check_names. */
 void *ops_change_task(fuse_req_t req, fuse_ino_t parent, const char *name, size_t bytes);
 void ops_name_ended(struct task *task);
 

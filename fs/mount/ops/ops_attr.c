@@ -17,8 +17,8 @@
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/tasks/path_check.h"
 #include "fs/mount/tasks/quota.h"
-#include "fs/mount/tasks/retry.h"
 
 struct attr_task {
     struct task task;
@@ -323,7 +323,7 @@ static void setattr_size(struct task *task)
         ops_kill_privilege(task->req, inode);
     }
     owner_guard_path(inode, ops_tid(task));
-    publish_note_author(inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    publish_note_author(inode, task_caller(task), ops_tid(task), fuse_req_ctx(task->req)->uid);
     /* Ignore signals, because EINTR would wrongly tell the caller that nothing has changed. */
     task->uninterruptible = true;
     task_publish(task, setattr_published);
@@ -444,7 +444,7 @@ static void note_touch(struct attr_task *set, Wire__SetattrOp *setattr)
     const struct task *task = &set->task;
     struct handle *handle = handle_find_unwritten(task->inode, ops_tid(task));
     set->is_touch = handle != NULL && sets(set, TIMES);
-    if (set->is_touch && ops_has_level(task->mount, FEATURE_NEW_FILES)) {
+    if (set->is_touch && mount_has_level(task->mount, FEATURE_NEW_FILES)) {
         setattr->finishes = true;
         setattr->closes = true;
         handle->owes = OWES_NOTHING;
@@ -489,11 +489,12 @@ static void setattr_call(struct task *task, enum err published)
 
 bool ops_rights_wait(struct task *task, const struct rights *wanted)
 {
-    if (!ops_has_level(task->mount, FEATURE_RIGHTS) ||
+    if (!mount_has_level(task->mount, FEATURE_RIGHTS) ||
         !rights_defer(task->mount, task->inode, ops_tid(task), wanted)) {
         return false;
     }
-    publish_note_author(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    publish_note_author(task->inode, task_caller(task), ops_tid(task),
+                        fuse_req_ctx(task->req)->uid);
     return true;
 }
 
@@ -635,7 +636,7 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
         set->valid &= ~OWNER_AND_MODE;
     }
     if (fi == NULL) {
-        retry_check_node(task, setattr_checked);
+        path_check_node(task, setattr_checked);
     } else {
         setattr_checked(task);
     }

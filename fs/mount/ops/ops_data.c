@@ -19,6 +19,7 @@
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/tasks/path_check.h"
 
 bool ops_data_is_name(const char *name)
 {
@@ -43,11 +44,25 @@ static void attr_ask(struct task *task)
     task_look_up(task, task->inode->ino, "", 0, attr_answered);
 }
 
+static void attr_find(struct task *task)
+{
+    struct named_task *named = (void *)task;
+    if (task->mount->options->linearizable) {
+        task_barrier(task, attr_ask);
+    } else if (task->inode->promised || task->inode->gone) {
+        task->mark = task->mount->change_count;
+        named->known(named);
+    } else {
+        attr_ask(task);
+    }
+}
+
 /* Begins a request about the data of a directory; calls `known` once the directory's cached attributes are current. */
 static void data_start(fuse_req_t req, fuse_ino_t parent, const struct fuse_file_info *fi,
-                       void (*known)(struct named_task *named))
+                       bool changes, void (*known)(struct named_task *named))
 {
-    struct named_task *named = ops_name_task(req, parent, DATA_NAME, sizeof *named);
+    struct named_task *named =
+        (changes ? ops_change_task : ops_name_task)(req, parent, DATA_NAME, sizeof *named);
     if (named == NULL) {
         return;
     }
@@ -59,13 +74,11 @@ static void data_start(fuse_req_t req, fuse_ino_t parent, const struct fuse_file
     if (fi != NULL) {
         task->fi = *fi;
     }
-    if (task->mount->options->linearizable) {
-        task_barrier(task, attr_ask);
-    } else if (task->inode->promised || task->inode->gone) {
-        task->mark = task->mount->change_count;
-        known(named);
+    if (changes) {
+        path_check_names_first(task,
+                               (struct walk_change){.ends = {named->parent}, .then = attr_find});
     } else {
-        attr_ask(task);
+        attr_find(task);
     }
 }
 
@@ -84,7 +97,7 @@ static void lookup_known(struct named_task *named)
 
 void ops_data_lookup(fuse_req_t req, fuse_ino_t parent)
 {
-    data_start(req, parent, NULL, lookup_known);
+    data_start(req, parent, NULL, false /* changes */, lookup_known);
 }
 
 static void create_known(struct named_task *named)
@@ -105,7 +118,7 @@ void ops_data_create(fuse_req_t req, fuse_ino_t parent, struct fuse_file_info *f
         (void)fuse_reply_err(req, err_errno(ERR_NO_LEADER));
         return;
     }
-    data_start(req, parent, fi, create_known);
+    data_start(req, parent, fi, true /* changes */, create_known);
 }
 
 static void emptied(struct task *task, enum err err)
@@ -126,7 +139,8 @@ static void unlink_known(struct named_task *named)
         return;
     }
     owner_guard_path(task->inode, ops_tid(task));
-    publish_note_author(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    publish_note_author(task->inode, task_caller(task), ops_tid(task),
+                        fuse_req_ctx(task->req)->uid);
     /* Ignore signals, because EINTR would wrongly tell the caller that nothing has changed. */
     task->uninterruptible = true;
     task_publish(task, emptied);
@@ -134,7 +148,7 @@ static void unlink_known(struct named_task *named)
 
 void ops_data_unlink(fuse_req_t req, fuse_ino_t parent)
 {
-    data_start(req, parent, NULL, unlink_known);
+    data_start(req, parent, NULL, true /* changes */, unlink_known);
 }
 
 /* ---- renames within the directory (editors use them to replace or back up a file) ----
@@ -239,7 +253,7 @@ static bool can_move(struct rename_task *rename)
            source->publish == NULL && dir->publish == NULL && rename->to_parent == dir &&
            dir->attr.lifetime == WIRE__LIFETIME__LIFETIME_PERSISTENT &&
            (rename->flags & ~(unsigned)RENAME_NOREPLACE) == 0 &&
-           ops_has_level(from->task.mount, FEATURE_POSIX);
+           mount_has_level(from->task.mount, FEATURE_POSIX);
 }
 
 void ops_data_rename(struct rename_task *rename)

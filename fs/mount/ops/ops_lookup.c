@@ -23,12 +23,19 @@
 #include "fs/mount/tasks/reply.h"
 #include "fs/mount/tasks/retry.h"
 
+/* Like prefetch_may_serve. Reads the caller's groups only if the ids do not suffice. */
+static bool may_serve(struct task *task, const struct inode *dir, int access)
+{
+    return prefetch_may_serve(dir, task->caller, access) ||
+           prefetch_may_serve(dir, task_caller(task), access);
+}
+
 /* ---- lookup ---- */
 
 static void reply_found(struct task *task)
 {
     struct named_task *named = (void *)task;
-    retry_note_lookup(task, named->parent);
+    retry_note_lookup(task, named->parent, named->name);
     if (task->inode != NULL && inode_face(&task->inode->attr) == FACE_DIR) {
         ops_moved_reply(named);
         return;
@@ -46,8 +53,8 @@ static void reply_found(struct task *task)
 static void lookup_found(struct named_task *named)
 {
     struct task *task = &named->task;
-    if (task->inode != NULL) {
-        prefetch_note_found(task->mount, named->parent, task->inode, task->caller);
+    if (task->inode != NULL && !inode_has_lookups(task->inode)) {
+        prefetch_note_found(task->mount, named->parent, task->inode, task_caller(task));
     }
     task_reply(task, reply_found);
 }
@@ -60,7 +67,7 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
         named->no_node = true;
         lookup_found(named);
     } else if (err == ERR_STALE) {
-        retry_fail_lookup(task);
+        retry_fail_lookup(task, named->parent);
     } else if (err != ERR_OK) {
         task_fail_in_order(task, err);
     } else {
@@ -77,7 +84,7 @@ static bool lookup_known(struct named_task *named)
     const struct inode *parent = named->parent;
     uint64_t ino = 0;
     if (!parent->promised || parent->gone || mount->reclaim != RECLAIM_NONE ||
-        !prefetch_may_serve(parent, named->task.caller, X_OK) ||
+        !may_serve(&named->task, parent, X_OK) ||
         !names_find(mount, parent, named->name, named->name_len, &ino)) {
         return false;
     }
@@ -173,7 +180,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
         /* A replay looks up only the name that has changed. Another listing would not show that a name is missing. */
         if (!replay_is_worker(mount, ops_tid(&named->task)) &&
             !names_is_unlisted(mount, named->parent, name, named->name_len)) {
-            prefetch_note_miss(mount, named->parent, named->task.caller,
+            prefetch_note_miss(mount, named->parent, task_caller(&named->task),
                                names_has_changed(mount, named->parent, name, named->name_len));
         }
         lookup_send(&named->task);
@@ -392,12 +399,12 @@ void ops_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,
     list->dirents = dirents_begin(req, size, offset);
     if (offset == 0) {
         inode->names.was_listed = true;
-        prefetch_note_listing(list->task.mount, inode, list->task.caller);
+        prefetch_note_listing(list->task.mount, inode, task_caller(&list->task));
     }
     if (inode->gone) {
         task_reply_ok(&list->task); /* A removed directory is empty. */
     } else if (inode->listing.page != NULL && may_begin_with(inode->listing.page, offset) &&
-               prefetch_may_serve(inode, list->task.caller, R_OK) &&
+               may_serve(&list->task, inode, R_OK) &&
                listing_find(inode->listing.page, cookie, &from)) {
         readdir_reply(list, from);
     } else {
@@ -426,7 +433,7 @@ void ops_readlink(fuse_req_t req, fuse_ino_t nodeid)
     if (task == NULL) {
         return;
     }
-    prefetch_note_open(task->mount, inode, task->caller, true /* reads */);
+    prefetch_note_open(task->mount, inode, task_caller(task), true /* reads */);
     if (content_current(inode) != NULL) {
         readlink_fetched(task, ERR_OK);
     } else {

@@ -18,7 +18,7 @@
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
-#include "fs/mount/tasks/retry.h"
+#include "fs/mount/tasks/path_check.h"
 
 struct make_task {
     struct named_task at;
@@ -78,19 +78,20 @@ static void make_in(struct make_task *make)
         task_fail(task, err);
         return;
     }
+    lifetime_drop(task->mount, make->owned); /* of an earlier try */
     make->owned = choice.owned;
     Wire__Request *request = REQUEST_CREATE(AT_NAME(parent->ino, make->at.name, make->at.name_len),
                                             .ephemeral = choice.ephemeral);
     Wire__CreateOp *create = request->op->create;
     fill_create(make, create);
     create->unfinished = make->opens && (task->fi.flags & O_ACCMODE) != O_RDONLY &&
-                         ops_has_level(task->mount, FEATURE_NEW_FILES);
+                         mount_has_level(task->mount, FEATURE_NEW_FILES);
     if (create->kind == WIRE__KIND__KIND_DIR || create->ephemeral) {
         /* Scripts use mkdir as a lock, so record the holder for later queries. */
         process_describe(choice.holder, task->mount->options->name, holder, sizeof holder);
         create->holder = wire_text(holder);
     }
-    task_call(task, request, made);
+    path_check_call(task, request, made);
 }
 
 static void parent_answered(struct task *task, enum err err, const Wire__Answer *answer)
@@ -99,7 +100,7 @@ static void parent_answered(struct task *task, enum err err, const Wire__Answer 
         (void)ops_take_answer(task, answer);
         make_in((void *)task);
     } else {
-        task_fail_in_order(task, task_refusal(err));
+        task_fail_in_order(task, task_refusal(ops_name_error(err)));
     }
 }
 
@@ -118,12 +119,16 @@ static void make_checked(struct task *task)
 
 static void make_node(struct make_task *make)
 {
-    if (!S_ISSOCK(make->mode)) {
-        retry_check_dirs(&make->at.task, make->at.parent, NULL, make_checked);
-    } else if (make->at.parent->gone) { /* The kernel would not retry bind(2). */
-        task_fail(&make->at.task, ERR_NO_NODE);
+    struct task *task = &make->at.task;
+    const struct walk_change change = {.ends = {make->at.parent}, .then = make_checked};
+    if (S_ISSOCK(make->mode) && make->at.parent->gone) { /* The kernel would not retry bind(2). */
+        task_fail(task, ERR_NO_NODE);
+    } else if (
+        task->mount
+            ->events_missing) { /* make_checked would look at a directory that may be replaced. */
+        path_check_names_first(task, change);
     } else {
-        make_checked(&make->at.task);
+        path_check_names(task, change);
     }
 }
 
@@ -247,8 +252,6 @@ static void found_made(struct task *task, enum err err, const Wire__Answer *answ
     struct make_task *make = (void *)task;
     struct inode *inode = task_take_answer(task->mount, answer, err == ERR_OK);
     if (err == ERR_NO_NODE && ++make->tries < CREATE_TRIES_MAX) {
-        lifetime_drop(task->mount, make->owned);
-        make->owned = NULL;
         make_in(make);
     } else if (err == ERR_OK && inode != NULL && may_open(task, inode)) {
         task->inode = inode_ref(inode);

@@ -11,12 +11,13 @@
  * offers the real nodeid again, because watches, mounts and working directories belong to that one.
  *
  * The kernel does not report whether it has moved a dentry. It has if the thread's next request is for the directory.
- * It has not if the thread looks the directory up again.
+ * It has not if the thread looks the directory up again in the same system call.
  */
 #include "fs/mount/ops/ops.h"
 
 #include <sys/param.h>
 
+#include "fs/mount/base/process_call.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
@@ -89,6 +90,13 @@ static bool is_last_try(const struct walk *walk)
     return walk != NULL && (walk->attempt != ATTEMPT_FIRST || process_makes_name(walk->tid));
 }
 
+/* True if the system call that got the offer has ended, so that this lookup is no second try. */
+static bool is_in_later_call(const struct walk *walk)
+{
+    uint64_t hash = walk->offered_call != 0 ? process_call_hash(walk->tid) : 0;
+    return hash != 0 && hash != walk->offered_call;
+}
+
 static void reply_alias(struct named_task *named)
 {
     struct task *task = &named->task;
@@ -104,6 +112,9 @@ static void reply_moved(struct task *task)
     struct inode *dir = task->inode;
     uint64_t nodeid = inode_nodeid(task->mount, dir->ino, FACE_DIR);
     struct walk *walk = retry_find_walk(task->mount, ops_tid(task));
+    if (walk != NULL && walk->offered != 0 && is_in_later_call(walk)) {
+        walk->offered = 0;
+    }
     bool has_failed = walk != NULL && walk->offered != 0 &&
                       !(walk->offered == nodeid && has_returned_offer(task->mount, walk, dir));
     if (has_failed && walk->attempt == ATTEMPT_FIRST) {
@@ -117,6 +128,7 @@ static void reply_moved(struct task *task)
     if (walk != NULL && (is_elsewhere || walk->offered == nodeid)) {
         walk->offered = is_elsewhere && !needs_alias ? nodeid : 0;
         walk->offered_parent = named->parent_nodeid;
+        walk->offered_call = walk->offered != 0 ? process_call_hash(walk->tid) : 0;
         walk->aliases = task->mount->handover->head->aliases;
     }
     if (needs_alias) {

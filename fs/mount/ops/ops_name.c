@@ -13,7 +13,7 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/names.h"
-#include "fs/mount/tasks/retry.h"
+#include "fs/mount/tasks/path_check.h"
 
 /* True if the entry of this answer has changed the names of `dir`, and nothing has changed the directory since. The
  * answer then tells what the changed names refer to. */
@@ -74,7 +74,7 @@ static void remove_checked(struct task *task)
 {
     const struct remove_task *remove = (void *)task;
     Wire__Address *at = AT_NAME(remove->at.parent->ino, remove->at.name, remove->at.name_len);
-    task_call(task, REQUEST_REMOVE(at, .what = remove->what), removed);
+    path_check_call(task, REQUEST_REMOVE(at, .what = remove->what), removed);
 }
 
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, Wire__RemoveWhat what)
@@ -86,7 +86,9 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, Wir
     struct remove_task *remove = ops_change_task(req, parent, name, sizeof *remove);
     if (remove != NULL) {
         remove->what = what;
-        retry_check_dirs(&remove->at.task, remove->at.parent, NULL, remove_checked);
+        const struct walk_change change = {
+            .ends = {remove->at.parent}, .names = {remove->at.name}, .then = remove_checked};
+        path_check_names(&remove->at.task, change);
     }
 }
 
@@ -222,7 +224,7 @@ static void rename_call(struct task *task, enum err err)
         task_fail_in_order(task, err);
         return;
     }
-    task_call(
+    path_check_call(
         task,
         REQUEST_RENAME(AT_NAME(from->parent->ino, from->name, from->name_len),
                        .to = AT_NAME(rename->to_parent->ino, rename->to_name, rename->to_name_len),
@@ -312,7 +314,16 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     rename->to_name_len = strlen(to_name);
     memcpy(rename->to_name, to_name, rename->to_name_len + 1);
     rename->from.task.ended = rename_ended;
-    retry_check_dirs(&rename->from.task, rename->from.parent, to_parent, rename_checked);
+    bool may_replace = (flags & RENAME_NOREPLACE) == 0;
+    const struct walk_change change = {
+        .ends = {rename->from.parent, to_parent},
+        .names = {rename->from.name, may_replace ? rename->to_name : NULL},
+        .then = rename_checked};
+    if (ops_data_is_name(name) || ops_data_is_name(to_name)) {
+        path_check_names_first(&rename->from.task, change);
+    } else {
+        path_check_names(&rename->from.task, change);
+    }
 }
 
 /* ---- linking ----
@@ -340,7 +351,8 @@ static void link_unnamed(struct task *task)
         return;
     }
     unnamed_name(task->inode, named->parent->ino, named->name, named->name_len);
-    publish_note_author(task->inode, task->caller, ops_tid(task), fuse_req_ctx(task->req)->uid);
+    publish_note_author(task->inode, task_caller(task), ops_tid(task),
+                        fuse_req_ctx(task->req)->uid);
     task->uninterruptible = true; /* EINTR would wrongly tell the caller that the link failed. */
     task_publish(task, unnamed_linked);
 }
@@ -379,7 +391,7 @@ static void link_call(struct task *task, enum err err)
         task_fail_in_order(task, err);
     } else {
         Wire__Address *to = AT_NAME(named->parent->ino, named->name, named->name_len);
-        task_call(task, REQUEST_LINK(AT_INO(task->inode->ino), .to = to), linked);
+        path_check_call(task, REQUEST_LINK(AT_INO(task->inode->ino), .to = to), linked);
     }
 }
 
@@ -413,5 +425,10 @@ void ops_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t parent, const char *
     }
     struct task *task = &named->task;
     task->inode = inode_ref(inode);
-    retry_check_dirs(task, named->parent, inode, link_checked);
+    const struct walk_change change = {.ends = {named->parent, inode}, .then = link_checked};
+    if (inode->gone || unnamed_is(inode)) {
+        path_check_names_first(task, change);
+    } else {
+        path_check_names(task, change);
+    }
 }

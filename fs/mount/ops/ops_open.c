@@ -23,6 +23,7 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/recognized.h"
+#include "fs/mount/files/stat.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"
@@ -30,7 +31,7 @@
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/replay/replay.h"
-#include "fs/mount/tasks/retry.h"
+#include "fs/mount/tasks/path_check.h"
 
 /* A read-only open of an empty file uses the cached state if the leader does not answer within this time. */
 #define LOCK_FILE_MS 1000u
@@ -39,6 +40,7 @@ struct open_task {
     struct task task;
     uint64_t nodeid;
     enum attempt attempt;
+    uint64_t mark;     /* mount->change_count when the request came */
     uint64_t began_ns; /* CLOCK_MONOTONIC */
 };
 
@@ -107,6 +109,7 @@ enum purpose ops_open_purpose(const struct task *task)
 enum err ops_file_open(struct task *task, bool created)
 {
     struct kinode *kinode = kinode_choose(task->mount, task->inode, ops_open_purpose(task));
+    (void)task_caller(task);
     return open_file(task, kinode, created, clock_monotonic_ns(), NULL);
 }
 
@@ -209,7 +212,7 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     }
     /* All writers share one kinode, so a retry would lead a writer back to it. */
     bool is_for_writers = purpose != FOR_READING && kinode->writers > 0;
-    if (!is_for_writers && open->attempt == ATTEMPT_FIRST && retry_ask(task, purpose)) {
+    if (!is_for_writers && tid != 0 && open->attempt == ATTEMPT_FIRST && retry_ask(task, purpose)) {
         return true;
     }
     /* A reader can use this kinode if the open has been retried with a new lookup. That lookup chose the kinode while
@@ -303,16 +306,71 @@ static bool must_wait(const struct open_task *open)
     return (is_busy || unfinished_is_awaited(task->mount, task->inode)) && may_wait(open);
 }
 
-/* True if the path might now resolve to a different file, and the kernel should walk it again. If its second try may be
- * spent, a writer still risks ESTALE rather than write to a removed file. */
-static bool has_lost_path(const struct open_task *open)
+/* True unless this is the second try that the mount has asked for. */
+static bool may_be_first(const struct open_task *open)
+{
+    return open->attempt <= ATTEMPT_UNASKED || open->task.walk->is_doubtful;
+}
+
+/* True if the path might now resolve to a different file, or be closed to a writer, and the kernel should walk it again.
+ * If its second try may be spent, a writer still risks ESTALE rather than write to the wrong file. */
+static bool has_lost_path(struct open_task *open)
+{
+    struct task *task = &open->task;
+    const struct inode *inode = task->inode;
+    bool writes = handle_may_change(task->fi.flags);
+    bool is_doubtful = task->walk != NULL && task->walk->is_doubtful;
+    if (open->attempt != ATTEMPT_FIRST && !is_doubtful) {
+        return open->attempt == ATTEMPT_UNASKED && inode->gone && writes;
+    }
+    if (writes && path_check_has_new_rights(task, inode)) {
+        return true;
+    }
+    if (!is_doubtful) {
+        return inode->gone || path_check_has_moved(task, inode);
+    }
+    bool may_be_lock = open->attempt == ATTEMPT_FIRST && inode->attr.data_bytes == 0;
+    bool is_removed_elsewhere = inode->gone && inode->moved_mark != 0;
+    return (writes && is_removed_elsewhere) ||
+           ((writes || may_be_lock) && path_check_has_moved(task, inode));
+}
+
+/* Returns the bits of the mode that can apply to the caller. With an ACL, those of the group are an upper limit. */
+static unsigned granted_at_most(const struct task *task, const struct caller *caller)
+{
+    struct stat shown;
+    shown_stat(task->mount, task->inode, FACE_FILE, &shown);
+    if (caller->identity.uid == shown.st_uid) {
+        return shown.st_mode >> 6;
+    }
+    if (caller_is_member(caller, shown.st_gid)) {
+        return shown.st_mode >> 3;
+    }
+    bool is_other = caller->groups_known == GROUPS_ALL && !task->inode->attr.has_xattrs;
+    return is_other ? shown.st_mode : shown.st_mode | shown.st_mode >> 3;
+}
+
+/* True if the kernel has let the caller pass by an old mode. That happens if the mode changes during the request. It
+ * also happens beside a writer, because the kernel ignores the attributes that a write overtakes. */
+static bool is_shut_out(const struct open_task *open)
 {
     const struct task *task = &open->task;
-    if (open->attempt == ATTEMPT_FIRST) {
-        return task->inode->gone || retry_is_outdated(task, task->inode);
+    const struct inode *inode = task->inode;
+    int flags = task->fi.flags;
+    bool may_be_old = inode->rights_mark > (handle_has_changers(inode) ? 0 : open->mark);
+    if (!may_be_old || !task->mount->options->default_permissions ||
+        fuse_req_ctx(task->req)->uid == 0) {
+        return false;
     }
-    return open->attempt == ATTEMPT_UNASKED && task->inode->gone &&
-           handle_may_change(task->fi.flags);
+    unsigned wanted = handle_may_change(flags) ? W_OK : 0;
+    if ((flags & O_ACCMODE) != O_WRONLY) {
+        wanted |= handle_executes(flags) ? X_OK : R_OK;
+    }
+    struct caller *caller = task_read_caller(task->req);
+    bool is_out = caller != NULL && !caller_is_squashed(caller) && !caller->is_capable_elsewhere &&
+                  (wanted & ~granted_at_most(task, caller)) != 0;
+    caller_unref(caller);
+    return is_out && !retry_is_impossible(task);
 }
 
 static void open_start(struct task *task)
@@ -322,9 +380,13 @@ static void open_start(struct task *task)
         retry_ask(task, ops_open_purpose(task))) {
         return;
     }
-    if (open->attempt <= ATTEMPT_UNASKED &&
-        (task->inode->gone || retry_is_outdated(task, task->inode))) {
+    if (is_shut_out(open)) {
+        task_fail(task, ERR_ACCESS);
+        return;
+    }
+    if (may_be_first(open) && (task->inode->gone || path_check_has_moved(task, task->inode))) {
         /* No second try is possible, and the path is older than the move. */
+        retry_drop_outdated(task);
         task->path = (struct path_age){.mark = 0};
     }
     if (must_wait(open)) {
@@ -337,6 +399,11 @@ static void open_start(struct task *task)
     }
 }
 
+static void open_synced(struct task *task)
+{
+    path_check_settle(task, open_start);
+}
+
 static void sync_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
@@ -344,11 +411,12 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
         task_fail(task, task_refusal(err));
     } else {
         /* The barrier comes too late for a second try, whose path is not checked again. */
-        bool is_first = ((struct open_task *)(void *)task)->attempt <= ATTEMPT_UNASKED;
+        bool is_first = may_be_first((void *)task);
         task->path.is_synced = task->path.is_synced || (err == ERR_OK && is_first);
         /* A reader can open the file even without a leader. After a reconnect, task_reply waits until the mount knows
          * which files were removed meanwhile. */
-        task_reply(task, open_start);
+        bool settles = handle_may_change(task->fi.flags) || (err == ERR_OK && ops_tid(task) == 0);
+        task_reply(task, settles ? open_synced : open_start);
     }
 }
 
@@ -368,25 +436,29 @@ static void open_permitted(struct task *task)
     }
 }
 
-/* True if the kernel has let a privileged caller pass, and the cached modes do not prove that the replicas would. The
- * caller could otherwise read what another user has brought into the cache. */
-static bool needs_replica_check(const struct task *task)
+/* True if the cached modes prove that the caller may reach the file and read it. */
+static bool may_read(const struct task *task)
 {
     const struct inode *node = task->inode;
-    if (!caller_is_squashed(task->caller)) {
-        return false;
-    }
     for (size_t depth = 0; node != NULL && depth < INODE_DEPTH_MAX; depth++) {
+        int access = depth == 0 ? R_OK : X_OK;
         if (node->attr.has_xattrs || node->attr.links > 1 ||
-            !caller_may(task->caller, &node->attr, depth == 0 ? R_OK : X_OK)) {
-            return true;
+            !caller_may(task->caller, &node->attr, access)) {
+            return false;
         }
         if (node->ino == task->mount->root_ino) {
-            return false;
+            return true;
         }
         node = inode_parent(task->mount, node);
     }
-    return true;
+    return false;
+}
+
+/* True if the kernel has let a privileged caller pass, and the replicas might not. The caller could otherwise read what
+ * another user has brought into the cache. */
+static bool needs_replica_check(struct task *task)
+{
+    return task->caller != NULL && !may_read(task) && caller_is_squashed(task_caller(task));
 }
 
 static void check_answered(struct task *task, enum err err, const Wire__Answer *answer)
@@ -424,8 +496,12 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     open->task.fi = *fi;
     open->nodeid = nodeid;
-    open->attempt = retry_take(&open->task);
+    open->attempt = retry_take(&open->task, KIND_OPEN, (const struct inode *[]){inode, NULL});
+    open->mark = mount->change_count;
     open->began_ns = clock_monotonic_ns();
+    if (may_change || content_current(inode) == NULL || inode->ahead.unread_bytes != 0) {
+        (void)task_caller(&open->task); /* The open file, or reading ahead, will ask the replica. */
+    }
     if (caller_is_squashed_root(open->task.caller, &inode->attr,
                                 (fi->flags & O_ACCMODE) != O_WRONLY, may_change)) {
         task_fail(&open->task, ERR_ACCESS);

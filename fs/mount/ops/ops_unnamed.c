@@ -78,7 +78,7 @@ static void tmpfile_open(struct tmpfile_task *tmpfile)
  * file. */
 static void level_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
-    ops_take_level(task->mount, err, answer);
+    mount_take_level(task->mount, err, answer);
     if (task->mount->feature_level >= FEATURE_POSIX) {
         tmpfile_open((void *)task);
     } else {
@@ -177,7 +177,7 @@ static void unnamed_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name
         return;
     }
     enum err name_err = virtual_is_name(name) ? ERR_UNSUPPORTED : xattr_check_name(name);
-    if (strcmp(name, ACL_OF_USERS) == 0 && ops_has_level(task_mount(req), FEATURE_NEW_FILES)) {
+    if (strcmp(name, ACL_OF_USERS) == 0 && mount_has_level(task_mount(req), FEATURE_NEW_FILES)) {
         err = set_acl(req, inode, value, size);
     } else if (name_err != ERR_OK) {
         err = name_err;

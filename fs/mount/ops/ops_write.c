@@ -122,7 +122,7 @@ static enum err write_bytes(const struct write_task *io)
     uint64_t end = io->offset + io->size;
     if (end > UPLOAD_BYTES_MIN) {
         /* Uploads use the level once they know of it. */
-        (void)ops_has_level(task->mount, FEATURE_PIECES);
+        (void)mount_has_level(task->mount, FEATURE_PIECES);
     }
     enum err err = is_append(task)
                        ? publish_append(task->mount, inode, io->bytes, io->size)

@@ -26,7 +26,7 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/virtual.h"
-#include "fs/mount/tasks/retry.h"
+#include "fs/mount/tasks/path_check.h"
 #include "fs/mount/tasks/xattr.h"
 
 /* Maximum size of the extended attributes that are cached for one node. */
@@ -520,13 +520,13 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
     }
     memcpy(xattr->value, value, size);
     task->ended = saved_ended;
-    retry_check_node(task, change_checked);
+    path_check_node(task, change_checked);
 }
 
 void ops_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     struct task *task = ops_name_fits(req, name) ? xattr_task(req, nodeid, name, 0) : NULL;
     if (task != NULL) {
-        retry_check_node(task, change_checked);
+        path_check_node(task, change_checked);
     }
 }

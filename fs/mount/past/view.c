@@ -154,9 +154,9 @@ static void open_answered(struct task *task, enum err err, const Wire__Answer *a
         task_fail(task, ERR_MEMORY);
         return;
     }
-    *file =
-        (struct view_file){.node = view_of(task)->node,
-                           .caller = task->mount->names_callers ? caller_ref(task->caller) : NULL};
+    *file = (struct view_file){.node = view_of(task)->node,
+                               .caller = task->mount->names_callers ? caller_ref(task_caller(task))
+                                                                    : NULL};
     view_node_ref(task->mount, file->node);
     const struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)file, .noflush = 1};
     if (fuse_reply_open(task->req, &fi) != 0) {

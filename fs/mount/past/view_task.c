@@ -41,10 +41,11 @@ struct view_task *view_task_new(fuse_req_t req, fuse_ino_t nodeid, const char *n
 bool view_task_name_caller(struct view_task *view, uint64_t top)
 {
     struct task *task = &view->task;
-    if (task->caller == NULL) {
-        task->caller = task_read_caller(task->req);
+    if (task->caller == NULL || task->caller->groups_known == GROUPS_UNREAD) {
+        caller_unref(task->caller);
+        task->caller = task_read_caller_strictly(task->req);
     }
-    if (task->caller == NULL || !task->caller->has_all_groups) {
+    if (task->caller == NULL || !caller_has_usable_groups(task->mount, task->caller)) {
         task_fail(task, task->caller == NULL ? ERR_MEMORY : ERR_ACCESS);
         return false;
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of walks, by thread.
+ * The table of walks, by thread. The shared walk of unseen threads has thread 0, and never expects a second try.
  *
  * Invariant 1: the table is ordered by used_ms.
  * Invariant 2: a second try keeps its record in the handover until it is answered, because the next mount process may
@@ -10,8 +10,9 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "fs/mount/nodes/names.h"
+#include "fs/mount/base/process_call.h"
 
 /* A walk is dropped if its thread has made no lookup for this long, or to make room. */
 #define WALK_MS   10000u
@@ -28,6 +29,9 @@ static void end_second_try(struct walk *walk)
     walk->attempt = ATTEMPT_FIRST;
     walk->purpose = FOR_ANYTHING;
     walk->call_hash = 0;
+    walk->asked = (struct call_shape){0};
+    walk->repeats = 0;
+    walk->may_be_denied = false;
 }
 
 void retry_free_walk(struct walk *walk)
@@ -38,7 +42,7 @@ void retry_free_walk(struct walk *walk)
     }
 }
 
-struct walk *retry_find_walk(struct mount *mount, pid_t tid)
+static struct walk *find_walk(struct mount *mount, pid_t tid)
 {
     struct walk *walk = NULL;
     while ((walk = mount->tasks->walks) != NULL &&
@@ -51,17 +55,21 @@ struct walk *retry_find_walk(struct mount *mount, pid_t tid)
     return walk;
 }
 
-/* Finds or makes the thread's walk, and keeps it for the full time. Returns NULL if the thread is unknown or memory
- * runs out. */
+struct walk *retry_find_walk(struct mount *mount, pid_t tid)
+{
+    return tid != 0 ? find_walk(mount, tid) : NULL;
+}
+
+/* Finds or makes the thread's walk, and keeps it for the full time. Returns NULL if memory runs out. */
 static struct walk *use_walk(struct mount *mount, pid_t tid)
 {
-    struct walk *walk = retry_find_walk(mount, tid);
+    struct walk *walk = find_walk(mount, tid);
     if (walk != NULL && walk->used_ms == uv_now(mount->loop)) {
         return walk;
     }
     if (walk != NULL) {
         HASH_DEL(mount->tasks->walks, walk);
-    } else if (tid == 0 || (walk = calloc(1, sizeof *walk)) == NULL) {
+    } else if ((walk = calloc(1, sizeof *walk)) == NULL) {
         return NULL;
     }
     walk->tid = tid;
@@ -80,6 +88,31 @@ static pid_t tid_of(const struct task *task)
 }
 
 /* ---- lookups ---- */
+
+static uint64_t hash_of(const char *name)
+{
+    return name != NULL ? XXH3_64bits(name, strlen(name)) : 0;
+}
+
+static struct walk_step step_to(const struct inode *node, uint64_t dir, const char *name,
+                                uint64_t mark)
+{
+    return (struct walk_step){.ino = node->ino,
+                              .mark = mark,
+                              .dir = dir,
+                              .name = hash_of(name),
+                              .uid = node->attr.uid,
+                              .is_symlink = node->attr.kind == WIRE__KIND__KIND_SYMLINK};
+}
+
+/* A second try can end without a request, as when the kernel finds that the name of a mkdir(2) exists. */
+static void notice_later_call(struct walk *walk)
+{
+    uint64_t hash = walk->call_hash != 0 ? process_call_hash(walk->tid) : 0;
+    if (hash != 0 && hash != walk->call_hash) {
+        end_second_try(walk);
+    }
+}
 
 /* True if the lookup of `ino` in `dir` can belong to the same system call as the walk's last lookup. The kernel looks up
  * a name twice if its dentry was out of date. For a rename it walks to both directories before it looks into them. */
@@ -116,13 +149,34 @@ static bool stands_in(const struct walk *walk, const struct inode *dir)
     return walk->count > 0 && walk->steps[walk->count - 1].ino == dir->ino;
 }
 
-void retry_note_lookup(const struct task *task, const struct inode *dir)
+/* True if only a capability would let the caller change the node. */
+static bool is_closed_to(const struct task *task, const struct inode *node)
+{
+    uid_t uid = fuse_req_ctx(task->req)->uid;
+    return uid != 0 && uid != node->attr.uid && (node->attr.mode & (S_IWGRP | S_IWOTH)) == 0;
+}
+
+static void note_name(struct walk *walk, uint64_t dir, uint64_t name)
+{
+    walk->shape.name = name;
+    walk->repeats += name == walk->asked.name ? 1 : 0;
+    for (size_t i = 0; i < walk->count; i++) {
+        if (walk->steps[i].dir == dir && walk->steps[i].name == name) {
+            walk->steps[i].name = 0;
+        }
+    }
+}
+
+void retry_note_lookup(const struct task *task, const struct inode *dir, const char *name)
 {
     const struct inode *found = task->inode;
     struct walk *walk = use_walk(task->mount, tid_of(task));
     if (walk == NULL) {
         return;
     }
+    notice_later_call(walk);
+    note_name(walk, dir->ino, hash_of(name));
+    walk->mark = task->mark;
     if (found == NULL) {
         walk->has_missed = true;
         return;
@@ -132,14 +186,58 @@ void retry_note_lookup(const struct task *task, const struct inode *dir)
         (walk->attempt == ATTEMPT_UNASKED && !continues(walk, dir, found->ino))) {
         end_second_try(walk);
     }
+    walk->may_be_denied |= walk->shape.name == walk->asked.name && is_closed_to(task, found);
     walk->has_missed = false;
-    add_step(walk, (struct walk_step){.ino = found->ino,
-                                      .mark = task->mark,
-                                      .is_symlink = found->attr.kind == WIRE__KIND__KIND_SYMLINK});
+    add_step(walk, step_to(found, dir->ino, name, task->mark));
 }
 
-void retry_fail_lookup(struct task *task)
+const struct walk_step *retry_find_step(const struct walk *walk, uint64_t dir, const char *name)
 {
+    uint64_t hash = hash_of(name);
+    for (size_t i = 0; i < walk->count && name != NULL; i++) {
+        if (walk->steps[i].dir == dir && walk->steps[i].name == hash) {
+            return &walk->steps[i];
+        }
+    }
+    return NULL;
+}
+
+bool retry_is_unconfirmed(struct mount *mount, const struct walk_step *step)
+{
+    const struct inode *dir = inode_find(mount, step->dir);
+    return dir != NULL && dir->names.lost_mark > MAX(step->mark, step->confirmed_mark);
+}
+
+bool retry_has_moved(struct mount *mount, const struct walk_step *step)
+{
+    const struct inode *node = inode_find(mount, step->ino);
+    if (node != NULL && node->moved_mark > step->mark) {
+        return true;
+    }
+    if (node == NULL || node->gone) {
+        /* A removal by this host leaves no mark. A directory that the kernel has forgotten is in no current path. */
+        const struct inode *former = inode_find(mount, step->dir);
+        return former != NULL && (!former->promised || former->names.mark > step->mark);
+    }
+    return retry_is_unconfirmed(mount, step);
+}
+
+bool retry_has_new_rights(struct mount *mount, const struct walk_step *step)
+{
+    const struct inode *dir = inode_find(mount, step->dir);
+    const struct inode *node = inode_find(mount, step->ino);
+    return (dir != NULL && dir->rights_mark > step->mark) ||
+           (node != NULL && node->rights_mark > step->mark);
+}
+
+void retry_fail_lookup(struct task *task, const struct inode *dir)
+{
+    if (tid_of(task) == 0) {
+        retry_drop_outdated(task);
+        /* A second try in the same directory gets ENOENT without asking the replica. */
+        task_fail_in_order(task, dir->gone ? ERR_STALE : ERR_NO_NODE);
+        return;
+    }
     struct walk *walk = use_walk(task->mount, tid_of(task));
     bool may_retry = walk != NULL && (walk->attempt == ATTEMPT_FIRST || walk->has_missed) &&
                      !process_makes_name(walk->tid);
@@ -167,124 +265,111 @@ enum purpose retry_look_up(struct mount *mount, pid_t tid)
 
 /* ---- the request at the end of a walk ---- */
 
-/* True if the second try has ended without a request, as when the kernel finds that the name of a mkdir(2) exists. */
-static bool is_in_later_call(const struct walk *walk)
+/* True if a request is not proven to be the expected second try. The hash alone is no proof, because a loop makes its
+ * calls with the same addresses. So the lookups of the last name are counted where the kernel may have refused a call. */
+static bool is_doubtful(const struct walk *walk, bool changes_names, unsigned paths)
 {
-    uint64_t hash = walk->call_hash != 0 ? process_call_hash(walk->tid) : 0;
-    return hash != 0 && hash != walk->call_hash;
-}
-
-enum attempt retry_take(struct task *task)
-{
-    struct walk *walk = retry_find_walk(task->mount, tid_of(task));
-    if (walk != NULL && is_in_later_call(walk)) {
-        end_second_try(walk);
+    const struct call_shape *shape = &walk->shape;
+    bool has_hash = walk->call_hash != 0;
+    if (walk->asked.kind == 0) {
+        return walk->attempt == ATTEMPT_UNASKED && !has_hash;
     }
-    enum attempt attempt = walk != NULL ? walk->attempt : ATTEMPT_FIRST;
-    if (walk != NULL) {
-        HASH_DEL(task->mount->tasks->walks, walk);
-    }
-    task->walk = walk;
-    task->path = attempt > ATTEMPT_UNASKED ? walk->path
-                                           : (struct path_age){.mark = task->mount->change_count};
-    return attempt;
-}
-
-/* True if the path to `node` can have led through this step. The target of a symlink is unknown here. */
-static bool leads_to(struct mount *mount, const struct walk_step *step, const struct inode *node)
-{
-    for (unsigned depth = 0; node != NULL && node->ino != step->ino && depth < INODE_DEPTH_MAX;
-         depth++) {
-        node = inode_parent(mount, node);
-    }
-    return node != NULL || step->is_symlink;
-}
-
-static bool has_path_to(const struct task *task, const struct inode *node)
-{
-    for (size_t i = 0; task->walk != NULL && i < task->walk->count; i++) {
-        if (leads_to(task->mount, &task->walk->steps[i], node)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool has_changed(struct mount *mount, const struct walk_step *step)
-{
-    const struct inode *node = inode_find(mount, step->ino);
-    if (node == NULL || node->gone || node->moved_mark > step->mark) {
+    /* Under the lock of its directory, a name is looked up at most twice. */
+    if ((walk->may_be_denied && walk->repeats > paths) ||
+        (changes_names && walk->repeats > 2 * paths)) {
         return true;
     }
-    /* After a reconnect the mount knows only that the directory has changed, and has forgotten its names. */
-    const struct inode *dir = inode_parent(mount, node);
-    uint64_t ino = 0;
-    return dir != NULL && dir->names.mark > step->mark && node->name != NULL &&
-           !names_find(mount, dir, node->name, strlen(node->name), &ino);
+    /* The last name of an open can be the target of a symlink that has just been switched. */
+    bool is_same_name = shape->name == 0 || shape->name == walk->asked.name ||
+                        (has_hash && shape->kind == KIND_OPEN && !walk->may_be_denied);
+    return !is_same_name || (!has_hash && shape->kind != walk->asked.kind);
 }
 
-bool retry_is_outdated(const struct task *task, const struct inode *node)
+static const struct walk_step *find_node(const struct walk *walk, uint64_t ino)
 {
-    for (size_t i = 0; task->walk != NULL && i < task->walk->count; i++) {
-        const struct walk_step *step = &task->walk->steps[i];
-        if (has_changed(task->mount, step) && leads_to(task->mount, step, node)) {
-            return true;
+    for (size_t i = 0; i < walk->count; i++) {
+        if (walk->steps[i].ino == ino) {
+            return &walk->steps[i];
         }
     }
-    return false;
+    return NULL;
 }
 
-static void path_synced(struct task *task)
+/* Drops the steps to the node `ino`, and to the nodes that this host has removed. With `outdated_too`, drops all steps
+ * that another host's change has overtaken. */
+static void drop_steps(struct mount *mount, struct walk *walk, uint64_t ino, bool outdated_too)
 {
-    const struct inode *const *ends = task->path_ends;
-    task->path.is_synced = true;
-    if ((!retry_is_outdated(task, ends[0]) && !retry_is_outdated(task, ends[1])) ||
-        !retry_ask(task, FOR_ANYTHING)) {
-        task->then(task);
+    size_t kept = 0;
+    for (size_t i = 0; i < walk->count; i++) {
+        const struct walk_step *step = &walk->steps[i];
+        const struct inode *node = inode_find(mount, step->ino);
+        bool has_moved = retry_has_moved(mount, step);
+        bool is_removed_here = (node == NULL || node->gone) && !has_moved;
+        bool is_outdated = outdated_too && (has_moved || retry_has_new_rights(mount, step));
+        if (step->ino != ino && !is_removed_here && !is_outdated) {
+            walk->steps[kept++] = *step;
+        }
+    }
+    walk->count = kept;
+}
+
+/* Adds the steps to `node` that the lookups of other threads may have pushed out. */
+static void add_cached_path(struct mount *mount, struct walk *walk, const struct inode *node)
+{
+    for (unsigned depth = 0;
+         node != NULL && node->ino != mount->root_ino && !node->gone && depth < WALK_STEPS_MAX;
+         depth++) {
+        const struct walk_step *known = find_node(walk, node->ino);
+        add_step(walk, known != NULL
+                           ? *known
+                           : step_to(node, node->attr.parent, node->name, mount->change_count));
+        node = inode_parent(mount, node);
     }
 }
 
-/* `then` is called at once if `is_needed` is false. Without a leader the change fails at once anyway. */
-static void check_path(struct task *task, bool is_needed, void (*then)(struct task *task))
+/* Returns the walk for a request of an unseen thread, or NULL if memory runs out. */
+static struct walk *walk_of_unseen(struct task *task, uintptr_t kind,
+                                   const struct inode *const ends[2])
 {
-    task->then = then;
-    if (is_needed && !mount_is_without_leader(task->mount)) {
-        task_barrier_for_change(task, path_synced);
-    } else {
-        then(task);
+    struct mount *mount = task->mount;
+    struct walk *shared = use_walk(mount, 0);
+    struct walk *walk = shared != NULL ? malloc(sizeof *walk) : NULL;
+    if (walk == NULL) {
+        return NULL;
     }
+    drop_steps(mount, shared, UINT64_MAX, false /* outdated_too */);
+    *walk = *shared;
+    walk->is_doubtful = true;
+    if (kind == KIND_OPEN && task->inode != NULL) {
+        /* A later fchmod(2) must not answer for the path of this open. */
+        drop_steps(mount, shared, task->inode->ino, false /* outdated_too */);
+    } else if (task->inode == ends[0] && find_node(walk, ends[0]->ino) == NULL) {
+        walk->count = 0;
+        walk->mark = mount->change_count;
+    }
+    add_cached_path(mount, walk, ends[0]);
+    add_cached_path(mount, walk, ends[1]);
+    return walk;
 }
 
-/* True if the kernel has just looked up task->inode for this request. It sends the same request for fchmod(2) and the
- * like, which it would not retry. It does not report open directories. */
-static bool is_by_path(const struct task *task)
+enum attempt retry_take(struct task *task, uintptr_t kind, const struct inode *const ends[2])
 {
-    const struct walk *walk = task->walk;
-    const struct inode *inode = task->inode;
-    if (walk == NULL || walk->has_missed || !has_path_to(task, inode)) {
-        return false;
+    struct walk *walk = retry_find_walk(task->mount, tid_of(task));
+    task->path = (struct path_age){.mark = task->mount->change_count};
+    if (walk == NULL) {
+        task->walk = tid_of(task) == 0 ? walk_of_unseen(task, kind, ends) : NULL;
+        return ATTEMPT_FIRST;
     }
-    bool is_closed_file = inode->handles == NULL && inode->nlookup[FACE_DIR] == 0;
-    return process_changes_by_path(walk->tid, is_closed_file /* if_unknown */);
-}
-
-void retry_check_node(struct task *task, void (*then)(struct task *task))
-{
-    task->path_ends[0] = task->inode;
-    check_path(task, retry_take(task) == ATTEMPT_FIRST && is_by_path(task), then);
-}
-
-void retry_check_dirs(struct task *task, const struct inode *dir, const struct inode *other,
-                      void (*then)(struct task *task))
-{
-    task->path_ends[0] = dir;
-    task->path_ends[1] = other;
-    bool is_first = retry_take(task) == ATTEMPT_FIRST;
-    if (!dir->gone) {
-        check_path(task, is_first && (has_path_to(task, dir) || has_path_to(task, other)), then);
-    } else if (!is_first || !has_path_to(task, dir) || !retry_ask(task, FOR_ANYTHING)) {
-        task_fail(task, ERR_NO_NODE);
+    HASH_DEL(task->mount->tasks->walks, walk);
+    task->walk = walk;
+    notice_later_call(walk);
+    walk->shape.kind = kind;
+    walk->is_doubtful =
+        is_doubtful(walk, kind != KIND_OPEN && task->inode != ends[0], ends[1] != NULL ? 2 : 1);
+    if (walk->attempt > ATTEMPT_UNASKED && !walk->is_doubtful) {
+        task->path = walk->path;
     }
+    return walk->attempt;
 }
 
 /* Returns NULL if all records are in use. */
@@ -300,6 +385,15 @@ static struct handover_retry *record_second_try(struct mount *mount, const struc
     return NULL;
 }
 
+void retry_drop_outdated(const struct task *task)
+{
+    struct walk *shared = tid_of(task) == 0 ? find_walk(task->mount, 0) : NULL;
+    if (shared != NULL) {
+        drop_steps(task->mount, shared, UINT64_MAX, true /* outdated_too */);
+        shared->mark = task->mount->change_count;
+    }
+}
+
 bool retry_ask(struct task *task, enum purpose purpose)
 {
     struct mount *mount = task->mount;
@@ -307,8 +401,18 @@ bool retry_ask(struct task *task, enum purpose purpose)
     if (walk == NULL) {
         return false;
     }
+    if (walk->tid == 0) {
+        retry_drop_outdated(task);
+        task_fail(task, ERR_STALE);
+        return true;
+    }
     end_second_try(walk);
     walk->attempt = ATTEMPT_SAME_PATH;
+    walk->mark = mount->change_count;
+    if (task->walk != NULL) {
+        walk->asked = task->walk->shape;
+        walk->may_be_denied = task->walk->may_be_denied;
+    }
     walk->purpose = purpose;
     walk->call_hash = process_call_hash(walk->tid);
     walk->path = (struct path_age){.is_synced = task->path.is_synced, .mark = mount->change_count};
@@ -321,14 +425,14 @@ bool retry_ask(struct task *task, enum purpose purpose)
 bool retry_is_impossible(const struct task *task)
 {
     /* The kernel adds O_LARGEFILE to the flags of every open(2), except for some programs of 32 bits. */
-    return task->fi.flags == 0 || process_reads(tid_of(task));
+    return (task->fi.flags == 0 && !process_opens(tid_of(task))) || process_reads(tid_of(task));
 }
 
 void retries_adopt(struct mount *mount)
 {
     for (size_t i = 0; i < HANDOVER_RETRIES_MAX; i++) {
         struct handover_retry *record = &mount->handover->head->retries[i];
-        struct walk *walk = use_walk(mount, record->tid);
+        struct walk *walk = record->tid != 0 ? use_walk(mount, record->tid) : NULL;
         if (walk == NULL || walk->record != NULL) {
             record->tid = 0;
             continue;

@@ -48,6 +48,33 @@ struct caller *task_read_caller(fuse_req_t req)
     return caller_read(task_mount(req), context->pid, context->uid, context->gid);
 }
 
+struct caller *task_read_caller_strictly(fuse_req_t req)
+{
+    const struct fuse_ctx *context = fuse_req_ctx(req);
+    return caller_read_strictly(task_mount(req), context->pid, context->uid, context->gid);
+}
+
+struct caller *task_caller(struct task *task)
+{
+    if (task->caller == NULL || task->caller->groups_known != GROUPS_UNREAD || task->req == NULL) {
+        return task->caller;
+    }
+    const struct fuse_ctx *context = fuse_req_ctx(task->req);
+    const Wire__Identity *ids = &task->caller->identity;
+    struct caller *whole = NULL;
+    if (task->handle == NULL) {
+        whole = task_read_caller(task->req);
+    } else if (context->uid == ids->uid) {
+        /* No thread waits for a READ that the kernel makes ahead. */
+        whole = caller_read_other(task->mount, context->pid, ids->uid, ids->gid);
+    }
+    if (whole != NULL) {
+        caller_unref(task->caller);
+        task->caller = whole;
+    }
+    return task->caller;
+}
+
 bool task_is_capable(fuse_req_t req, unsigned capability)
 {
     struct caller *caller = task_read_caller(req);
@@ -82,8 +109,14 @@ static void *task_new_as(fuse_req_t req, struct inode *inode, struct caller *cal
 
 void *task_new(fuse_req_t req, struct inode *inode, size_t bytes)
 {
-    return task_new_as(req, inode, task_mount(req)->names_callers ? task_read_caller(req) : NULL,
-                       bytes);
+    const struct fuse_ctx *context = fuse_req_ctx(req);
+    struct caller *caller =
+        task_mount(req)->names_callers ? caller_new(context->uid, context->gid, 0) : NULL;
+    if (caller != NULL) {
+        caller->groups_known = GROUPS_UNREAD;
+        caller->identity.top = task_mount(req)->root_ino;
+    }
+    return task_new_as(req, inode, caller, bytes);
 }
 
 void *task_new_for_file(fuse_req_t req, const struct fuse_file_info *fi, size_t bytes)
@@ -335,7 +368,7 @@ enum err task_try_call(struct task *task, Wire__Request *request,
     task->answered = done;
     task->has_asked = true;
     if (task->caller != NULL && request->identity == NULL) {
-        request->identity = &task->caller->identity;
+        request->identity = &task_caller(task)->identity;
     }
     if (request->body_case == WIRE__REQUEST__BODY_OP &&
         request->op->body_case != WIRE__OP__BODY_LOCK) {
@@ -464,7 +497,8 @@ void task_fetch_for(struct task *task, struct fetch_goal goal,
                     void (*done)(struct task *task, enum err err))
 {
     task->done = done;
-    task->fetch = (struct fetch_waiter){.done = fetch_done, .caller = task->caller, .goal = goal};
+    task->fetch =
+        (struct fetch_waiter){.done = fetch_done, .caller = task_caller(task), .goal = goal};
     if (goal.version == NULL && mirror_give_content(task->mount, task->inode)) {
         fetch_done(&task->fetch, ERR_OK);
         return;

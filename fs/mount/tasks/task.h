@@ -51,11 +51,9 @@ struct task {
     struct caller *caller; /* the requester, or the opener of `handle`; one reference, or NULL */
     uint64_t mark;         /* the value of mount->change_count when the answer arrived */
 
-    /* The path of the system call (retry.h). */
+    /* The path of the system call (retry.h, path_check.h). */
     struct walk *walk; /* owned, or NULL */
     struct path_age path;
-    const struct inode
-        *path_ends[2]; /* the nodes whose paths are being checked; each may be NULL */
 
     /* The things that a task can wait for, and their callbacks. */
     struct call *call;
@@ -120,6 +118,13 @@ void *task_new(fuse_req_t req, struct inode *inode, size_t bytes);
 
 /* Calls caller_read for the requester. */
 struct caller *task_read_caller(fuse_req_t req);
+
+/* Likewise with caller_read_strictly. */
+struct caller *task_read_caller_strictly(fuse_req_t req);
+
+/* Returns task->caller, with its groups and capabilities. A new task lacks them, because they take a look into /proc,
+ * and most answers from the cache do not depend on them. */
+struct caller *task_caller(struct task *task);
 
 /* True if the requester has the capability. False if that is not known. */
 bool task_is_capable(fuse_req_t req, unsigned capability);

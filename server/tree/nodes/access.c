@@ -98,10 +98,42 @@ static bool may_have_acl(const struct tree *tree, const struct node_attr *attr)
            ((attr->mode & MODE_GROUP) != 0 || tree->feature_level < FEATURE_CALLERS);
 }
 
+/* True if the caller's mount cannot see its groups. Each group that would take a permission away then counts. */
+static bool has_unknown_groups(const struct tree *tree, const struct tree_identity *who)
+{
+    return who->group_count == 1 && who->groups[0] == POSIX_GROUPS_UNKNOWN &&
+           tree->feature_level >= FEATURE_PATH_CHECKS;
+}
+
+/* `gid` is the group of the node whose ACL is in tree->scratch.acl. */
+static bool acl_grants(const struct tree *tree, uint32_t gid, const struct tree_identity *who,
+                       unsigned wanted)
+{
+    const struct buffer *acl = &tree->scratch.acl;
+    struct posix_user user = user_of(who);
+    struct posix_acl_entry entry;
+
+    if (!posix_acl_grants(acl->data, acl->len, gid, &user, wanted)) {
+        return false;
+    }
+    if (!has_unknown_groups(tree, who)) {
+        return true;
+    }
+    uint32_t worst =
+        gid; /* If no named group lacks a permission, the owning group or the mask may. */
+    for (size_t at = 0; posix_acl_next(acl->data, acl->len, &at, &entry);) {
+        if (entry.tag == POSIX_ACL_GROUP && entry.id != gid &&
+            (wanted & ~(unsigned)entry.perms) != 0) {
+            worst = entry.id;
+        }
+    }
+    user.groups = &worst;
+    return posix_acl_grants(acl->data, acl->len, gid, &user, wanted);
+}
+
 static enum err check_rights(struct tree *tree, const struct node_attr *attr,
                              const struct tree_identity *who, unsigned wanted)
 {
-    const struct buffer *acl = &tree->scratch.acl;
     const struct shown shown = shown_to(who, attr);
     unsigned granted = shown.mode;
 
@@ -113,11 +145,11 @@ static enum err check_rights(struct tree *tree, const struct node_attr *attr,
         granted = shown.mode >> 6;
     } else if (shown.has_own_mode && may_have_acl(tree, attr) &&
                xattr_get(tree, attr, POSIX_ACL_ACCESS, &tree->scratch.acl)) {
-        const struct posix_user user = user_of(who);
-        return posix_acl_grants(acl->data, acl->len, shown.gid, &user, wanted) ? ERR_OK
-                                                                               : ERR_ACCESS;
+        return acl_grants(tree, shown.gid, who, wanted) ? ERR_OK : ERR_ACCESS;
     } else if (access_in_group(who, shown.gid)) {
         granted = shown.mode >> 3;
+    } else if (has_unknown_groups(tree, who)) {
+        granted &= shown.mode >> 3;
     }
     return (wanted & ~granted) == 0 ? ERR_OK : ERR_ACCESS;
 }

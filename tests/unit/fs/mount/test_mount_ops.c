@@ -9,6 +9,7 @@
 #include <sys/mman.h>
 
 #include "common/base/clock.h"
+#include "common/base/version.h"
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
@@ -70,6 +71,7 @@ FIXTURE(void, locks_setup, locks_teardown);
 TEST_F(a_committed_exchange_succeeds_even_if_no_further_call_can_start)
 {
     (void)fixture_dir(1, 2);
+    mount->feature_level = FEATURE_PATH_CHECKS;
     ops_rename(fixture_request("exchange"), ROOT_NODEID, "a", ROOT_NODEID, "b", RENAME_EXCHANGE);
     env.call_err = ERR_LIMIT;
     answer_ok("rename", .zxid = 5);
@@ -244,6 +246,7 @@ TEST_F(pages_are_tracked_until_the_last_close_after_a_failed_allocation)
 /* Makes `dir`, which the kernel knows in another directory, and which is now "new" in the root. */
 static void move_dir(void)
 {
+    env.tid = INT32_MAX; /* /proc would show this thread in another system call at each lookup. */
     root = fixture_dir(1, 2);
     dir = fixture_dir(DIR_INO, 3);
     dir->dentry.parent = 99;

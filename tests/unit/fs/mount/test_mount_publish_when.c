@@ -27,14 +27,14 @@ static struct handle *open_and_exit(void)
     return handle;
 }
 
-TEST_F(the_opener_publishes_when_something_was_written_and_no_other_writer_may_run)
+TEST_F(the_opener_publishes_when_something_was_written_even_beside_unknown_writers)
 {
     struct handle *handle = file_open(O_WRONLY, getpid());
     assert_false(handle_flush_publishes(mount, handle, getpid()));
     handle_note_write(handle, getpid());
     assert_true(handle_flush_publishes(mount, handle, getpid()));
     handle->writing.has_unknown = true;
-    assert_false(handle_flush_publishes(mount, handle, getpid()));
+    assert_true(handle_flush_publishes(mount, handle, getpid()));
 }
 
 TEST_F(after_the_exit_of_the_opener_only_a_writer_publishes)
@@ -47,10 +47,10 @@ TEST_F(after_the_exit_of_the_opener_only_a_writer_publishes)
 }
 
 /* The kernel reports every process of a foreign pid namespace as pid 0, so two pids of 0 may be different processes. */
-TEST_F(an_unknown_flusher_or_opener_leaves_the_publish_to_the_release)
+TEST_F(each_close_publishes_if_the_flusher_or_opener_is_unknown)
 {
     struct handle *handle = file_open(O_WRONLY, 0);
     handle_note_write(handle, getpid());
-    assert_false(handle_flush_publishes(mount, handle, 0));
-    assert_false(handle_flush_publishes(mount, handle, getpid()));
+    assert_true(handle_flush_publishes(mount, handle, 0));
+    assert_true(handle_flush_publishes(mount, handle, getpid()));
 }

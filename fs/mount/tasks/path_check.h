@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Keeps a change from relying on names or rights that another host had changed before the system call began. The kernel
+ * has resolved the path, and checked the caller's rights, from the mount's cache. There are two ways to confirm them:
+ *
+ * - A change of names carries them as its condition (wire.proto, Seen), which costs no round trip.
+ * - Any other request first waits for a read barrier, after which the cache is current. So does every change on an
+ *   ensemble below FEATURE_PATH_CHECKS.
+ *
+ * If the path was out of date, the kernel is made to repeat the system call (retry.h).
+ */
+#pragma once
+
+#include "fs/mount/tasks/retry.h"
+
+/* True if a name of task->walk that leads to `node` has changed since its lookup. */
+bool path_check_has_moved(const struct task *task, const struct inode *node);
+
+/* Likewise for the rights of `node` and of the directories that lead to it. */
+bool path_check_has_new_rights(struct task *task, const struct inode *node);
+
+/* Call after a barrier. Calls `then` once the two functions above can tell, which takes more calls after a reconnect. */
+void path_check_settle(struct task *task, void (*then)(struct task *task));
+
+/* Calls `then` once the path to task->inode is confirmed, or at once for a change through a descriptor. */
+void path_check_node(struct task *task, void (*then)(struct task *task));
+
+/* Begins a change of names in the directory change.ends[0]. The second end is the other node of a rename or link. The
+ * task must keep the ends and the names alive. It fails with ENOENT if the directory is removed and the kernel need not
+ * retry. Otherwise change.then is called, possibly more than once, and must send the change with path_check_call. */
+void path_check_names(struct task *task, struct walk_change change);
+
+/* Like path_check_names, but confirms the path before the only call of change.then, which may send anything. */
+void path_check_names_first(struct task *task, struct walk_change change);
+
+/* Like task_call, with the conditions of the change. `done` is not called if they fail. */
+void path_check_call(struct task *task, Wire__Request *request,
+                     void (*done)(struct task *task, enum err err, const Wire__Answer *answer));
