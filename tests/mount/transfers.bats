@@ -315,7 +315,12 @@ for name, (maker, change) in enumerate(cases):
     sync(B)
     assert os.fstat(old) and not os.path.lexists(f'{B}/{name}')
     stop()
+    calls = figure(B, 'calls')
     pid = fork(maker, f'{B}/{name}')
+    while maker is name_file and figure(B, 'calls') < calls + 2:  # Its barrier must get an answer.
+        count[1] = count[0] + 1
+        wait_until(lambda: count[0] >= count[1])
+        time.sleep(0.05)  # poll
     wait_until(os.path.lexists, f'{A}/{name}')
     change(f'{A}/{name}')
     break_link()
@@ -333,8 +338,9 @@ sync(A, B)
 stop()
 os.unlink(f'{A}/from')
 os.symlink('new', f'{A}/from')
+calls = figure(B, 'calls')
 pid = fork(os.rename, f'{B}/from', f'{B}/to')
-wait_until(os.path.lexists, f'{A}/to')
+wait_until(lambda: figure(B, 'calls') > calls)
 go_on()
 join(pid)
 assert os.readlink(f'{B}/to') == 'new'
