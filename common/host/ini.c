@@ -277,6 +277,16 @@ static const char *take_literal(struct ini *text, const char *value)
     return trim(text->literal);
 }
 
+static bool is_verbatim(const struct ini *text, const char *key)
+{
+    for (const char *const *each = text->verbatim_keys; each != NULL && *each != NULL; each++) {
+        if (strcasecmp(*each, key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool take_line(struct ini *text, char *line, struct ini_line *out, struct buffer *error)
 {
     bool is_section = *line == '[';
@@ -292,7 +302,7 @@ static bool take_line(struct ini *text, char *line, struct ini_line *out, struct
         return true;
     }
     *out = (struct ini_line){.key = trim(line), .literal = take_literal(text, end + 1)};
-    out->value = take_value(end + 1, error);
+    out->value = is_verbatim(text, out->key) ? trim(end + 1) : take_value(end + 1, error);
     return out->value != NULL;
 }
 

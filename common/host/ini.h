@@ -18,6 +18,9 @@ struct ini {
     char *rest;
     int line; /* the line read last; the first is 1 */
     char literal[512];
+    /* NULL, or a NULL-terminated list of keys whose value is the rest of the line, with quotes and comments. The caller
+     * can set it after ini_read. */
+    const char *const *verbatim_keys;
 };
 
 struct ini_line {
@@ -34,8 +37,8 @@ struct ini_line {
  * ini_done in any case. */
 enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error);
 
-/* Reads the next line, skipping blank lines and comments. The strings in *out are valid until the next call. Returns
- * false at the end of the file. Also returns false for a malformed line, and then writes the reason to `error`. */
+/* Reads the next line, skipping blank lines and comments. out->literal is valid until the next call, and the other
+ * strings until ini_done. Returns false at the end of the file. Also returns false for a malformed line, and then writes the reason to `error`. */
 bool ini_next(struct ini *text, struct ini_line *out, struct buffer *error);
 
 void ini_done(struct ini *text);

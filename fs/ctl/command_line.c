@@ -12,14 +12,11 @@
 #include "common/base/check.h"
 #include "common/base/logging.h"
 #include "common/base/version.h"
-#include "fs/client/servers.h"
 #include "fs/ctl/commands.h"
 #include "fs/ctl/help.h"
 
 #define SERVERS_DEFAULT    "unix:/run/quorumfs/quorumd.sock,127.0.0.1:2181"
 #define TIMEOUT_MS_DEFAULT 10000u
-#define TIMEOUT_MS_MIN     100u
-#define TIMEOUT_MS_MAX     86400000u
 
 /* Options common to all commands. Their values are greater than any option letter. */
 enum global_option {
@@ -43,30 +40,12 @@ static const struct option global_options[GLOBAL_OPTIONS] = {
     {"version", no_argument, NULL, OPTION_VERSION},
 };
 
-static enum ctl_exit take_servers(struct ctl *ctl)
-{
-    struct servers servers = {0};
-    struct buffer error = {0};
-    enum ctl_exit code = CTL_OK;
-
-    if (servers_parse(optarg, &servers, &error) != ERR_OK) {
-        code = ctl_usage(ctl, "%s", error.len > 0 ? (const char *)error.data : "out of memory");
-    }
-    servers_done(&servers);
-    buffer_done(&error);
-    ctl->servers = optarg;
-    ctl->is_ensemble_chosen = true;
-    return code;
-}
-
 /* Handles a global option. Sets *out_done after it has printed the help or the version. */
 static enum ctl_exit take_global_option(struct ctl *ctl, int option, bool *out_done)
 {
-    uint64_t timeout_ms = 0;
-
     switch ((enum global_option)option) {
     case OPTION_SERVER:
-        return take_servers(ctl);
+        return ctl_take_servers(ctl, optarg) ? CTL_OK : CTL_USAGE;
     case OPTION_MOUNT:
         ctl->mount = optarg;
         break;
@@ -78,11 +57,7 @@ static enum ctl_exit take_global_option(struct ctl *ctl, int option, bool *out_d
         ctl->json = true;
         break;
     case OPTION_TIMEOUT:
-        if (!ctl_duration(ctl, optarg, SECOND_MS, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX, &timeout_ms)) {
-            return CTL_USAGE;
-        }
-        ctl->timeout_ms = (uint32_t)timeout_ms;
-        break;
+        return ctl_take_timeout(ctl, optarg) ? CTL_OK : CTL_USAGE;
     case OPTION_HELP:
         help_print(ctl->command);
         *out_done = true;

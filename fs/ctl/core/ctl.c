@@ -10,7 +10,11 @@
 
 #include "common/base/text.h"
 #include "common/host/parse.h"
+#include "fs/client/servers.h"
 #include "fs/ctl/core/when.h"
+
+#define TIMEOUT_MS_MIN 100u
+#define TIMEOUT_MS_MAX 86400000u
 
 /* ---- messages ---- */
 
@@ -24,8 +28,13 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     va_start(arguments, format);
     int len = vasprintf(&text, format, arguments);
     va_end(arguments);
-    (void)fprintf(stderr, "quorumctl: %s%s%s\nTry 'quorumctl%s%s --help'\n", name,
-                  ctl->command != NULL ? ": " : "",
+    (void)fprintf(stderr, "quorumctl: %s%s", name, ctl->command != NULL ? ": " : "");
+    if (ctl->options_file != NULL && *ctl->options_line != 0) {
+        (void)fprintf(stderr, "%s:%d: ", ctl_quote(ctl->options_file), *ctl->options_line);
+    } else if (ctl->options_file != NULL) {
+        (void)fprintf(stderr, "%s: ", ctl_quote(ctl->options_file));
+    }
+    (void)fprintf(stderr, "%s\nTry 'quorumctl%s%s --help'\n",
                   len >= 0 ? ctl_quote(text) : err_text(ERR_MEMORY), blank, name);
     free(len >= 0 ? text : NULL);
     return CTL_USAGE;
@@ -136,6 +145,32 @@ bool ctl_duration(const struct ctl *ctl, const char *text, uint64_t unit_ms, uin
     (void)ctl_usage(ctl, "'%s' is not a time from %s to %s, such as 30s or 5m", text,
                     min_ms != 0 ? when_format_duration(min_ms).text : "0", text_of_ms(max_ms).text);
     return false;
+}
+
+bool ctl_take_servers(struct ctl *ctl, const char *text)
+{
+    struct servers servers = {0};
+    struct buffer error = {0};
+    enum ctl_exit code = CTL_OK;
+
+    if (servers_parse(text, &servers, &error) != ERR_OK) {
+        code = ctl_usage(ctl, "%s", error.len > 0 ? (const char *)error.data : "out of memory");
+    }
+    servers_done(&servers);
+    buffer_done(&error);
+    ctl->servers = text;
+    ctl->is_ensemble_chosen = true;
+    return code == CTL_OK;
+}
+
+bool ctl_take_timeout(struct ctl *ctl, const char *text)
+{
+    uint64_t timeout_ms = ctl->timeout_ms;
+
+    ctl->timeout_given =
+        ctl_duration(ctl, text, SECOND_MS, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX, &timeout_ms);
+    ctl->timeout_ms = (uint32_t)timeout_ms;
+    return ctl->timeout_given;
 }
 
 size_t ctl_values(const struct ctl *ctl, int option, const char *out[static CTL_LIST_MAX + 1])

@@ -67,6 +67,10 @@ struct ctl {
      * as an object of its own. */
     json_t *json_result;
     uint32_t timeout_ms;
+    bool timeout_given;
+    /* While options are read from a file: its name and the current line, for ctl_usage. Otherwise the name is NULL. */
+    const char *options_file;
+    const int *options_line;
     bool given[128];        /* whether each option was given, indexed by its letter */
     const char *value[128]; /* the last value of each option */
     /* all values of the repeatable options (command->many), NULL-terminated */
@@ -164,6 +168,10 @@ bool ctl_number(const struct ctl *ctl, int option, uint64_t min, uint64_t max, u
 bool ctl_duration(const struct ctl *ctl, const char *text, uint64_t unit_ms, uint64_t min_ms,
                   uint64_t max_ms, uint64_t *out_ms);
 
+/* These two take the values of --server and --timeout, and fail like ctl_number. `text` must outlive the command. */
+bool ctl_take_servers(struct ctl *ctl, const char *text);
+bool ctl_take_timeout(struct ctl *ctl, const char *text);
+
 /* Sets `out` to all values of a repeatable option, and a NULL. Returns their number. */
 size_t ctl_values(const struct ctl *ctl, int option, const char *out[static CTL_LIST_MAX + 1]);
 
@@ -192,8 +200,7 @@ bool ctl_open(struct ctl *ctl, const char *argument, bool session);
 void ctl_catch_signal(struct ctl *ctl, int number);
 void ctl_catch_signals(struct ctl *ctl); /* INT, TERM and HUP */
 
-/* Runs the loop until something happens, or until the loop's clock reaches `until_ms`. UINT64_MAX means no time
- * limit. */
+/* Runs the loop until something happens, or until its clock reaches `until_ms` (UINT64_MAX: never). */
 void ctl_wait(struct ctl *ctl, uint64_t until_ms);
 
 /* Runs the loop for a short time. Used as the pause between two polls. */

@@ -81,12 +81,12 @@ static void send_if_due(struct reporter *reporter)
     }
     /* The undo service succeeds for bad states too. Without a running state it has no say in how far an undo goes. */
     uint64_t running_zxid = report->undoes ? 0 : report->running_zxid;
-    Wire__ReportOp *op =
-        WIRE(ReportOp, report_op, .at = AT_PATH(reporter->path.data, reporter->path.len),
-             .host = wire_text(reporter->host), .zxid = report->zxid, .refused = report->refused,
-             .running_zxid = running_zxid, .exit_status = report->exit_status,
-             .pinned = report->pinned, .shallow = report->shallow, .undoes = report->undoes,
-             .output = wire_bytes(report->output, report->output_len));
+    Wire__ReportOp *op = WIRE(
+        ReportOp, report_op, .at = AT_PATH(reporter->path.data, reporter->path.len),
+        .host = wire_text(reporter->host), .zxid = report->zxid, .refused = report->refused,
+        .running_zxid = running_zxid, .exit_status = report->exit_status, .pinned = report->pinned,
+        .shallow = report->shallow, .undoes = report->undoes, .health = report->health,
+        .edited = report->edited, .output = wire_bytes(report->output, report->output_len));
     reporter->is_due = false;
     reporter->is_sending =
         client_call(reporter->client, REQUEST_OP(REPORT, report, op), &options, &err) != NULL;

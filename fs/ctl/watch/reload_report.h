@@ -15,6 +15,8 @@ struct report {
     bool pinned;
     bool shallow;
     bool undoes;
+    bool edited;
+    Wire__ServiceHealth health;
     int exit_status;
     size_t output_len;
     uint8_t output[REPORT_OUTPUT_BYTES_MAX];

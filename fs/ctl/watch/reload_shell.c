@@ -13,16 +13,18 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/base/disk.h"
 #include "common/host/parse.h"
 
-#define STATUS_SIGNALS 128   /* as in the shell: 128 plus the number of the signal */
-#define STOP_MS        5000u /* after a signal to quorumctl, a command has this long to finish */
-#define END_MS         2000u /* the wait after SIGTERM, and after SIGKILL */
-#define END_POLL_MS    20u
-#define FAMILY_MAX     256u /* processes of a command that can be ended */
+#define STATUS_SIGNALS  128   /* as in the shell: 128 plus the number of the signal */
+#define STOP_MS         5000u /* after a signal to quorumctl, a command has this long to finish */
+#define END_MS          2000u /* the wait after SIGTERM, and after SIGKILL */
+#define END_POLL_MS     20u
+#define STAT_START_TIME 22u  /* its field in /proc/PID/stat */
+#define FAMILY_MAX      256u /* processes of a command that can be ended */
 /* Maximum number of read() calls that drain a pipe. This is enough for the largest pipe. A limit is needed because a
  * daemon might keep writing for ever. */
 #define DRAIN_READS 256u
@@ -31,7 +33,7 @@
 
 static void forward(int to, const uint8_t *bytes, size_t len)
 {
-    while (len > 0) {
+    while (to >= 0 && len > 0) {
         ssize_t count = write(to, bytes, len);
         if (count < 0 && errno == EAGAIN) {
             (void)poll(&(struct pollfd){.fd = to, .events = POLLOUT}, 1, -1);
@@ -96,7 +98,7 @@ static int relay_open(struct shell *shell, struct shell_relay *relay, int to)
         (void)close(relay->ends[1]);
         return to;
     }
-    relay->to = to;
+    relay->to = shell->is_quiet ? -1 : to;
     relay->poll.data = relay;
     (void)uv_poll_start(&relay->poll, UV_READABLE, on_readable);
     return relay->ends[1];
@@ -105,16 +107,77 @@ static int relay_open(struct shell *shell, struct shell_relay *relay, int to)
 /* ---- processes ---- */
 
 struct child {
+    pid_t pid;
     bool ended;
     int status;
 };
 
-static void on_exit_of(uv_process_t *process, int64_t status, int signal_number)
+/* Also reaps earlier commands that have outlasted their SIGKILL. */
+static void on_child(uv_signal_t *handle, int number)
 {
-    struct child *child = process->data;
+    struct child *child = handle->data;
+    int status = 0;
+    (void)number;
 
-    child->ended = true;
-    child->status = signal_number != 0 ? STATUS_SIGNALS + signal_number : (int)status;
+    for (pid_t pid = 0; (pid = waitpid(-1, &status, WNOHANG)) > 0;) {
+        if (pid == child->pid) {
+            child->ended = true;
+            child->status =
+                WIFSIGNALED(status) ? STATUS_SIGNALS + WTERMSIG(status) : WEXITSTATUS(status);
+        }
+    }
+}
+
+/* Runs in the new process, and returns only after an error. */
+static void become_shell(const struct shell *shell, const char *command,
+                         const int outputs[static 2])
+{
+    sigset_t none;
+    int input = open("/dev/null", O_RDONLY);
+
+    for (int number = 1; number < SIGRTMIN; number++) {
+        (void)signal(number, SIG_DFL);
+    }
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    if (input < 0 || (input != STDIN_FILENO && disk_close(input, dup2(input, STDIN_FILENO)) < 0)) {
+        return;
+    }
+    for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
+        (void)dup2(outputs[fd - 1], fd);
+        (void)fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) & ~O_NONBLOCK);
+    }
+    if (shell->enter == NULL || shell->enter(shell->enter_arg)) {
+        (void)execl("/bin/sh", "/bin/sh", "-c", command, (char *)NULL);
+    }
+}
+
+/* Returns 0 or an errno. uv_spawn has no way to call shell->enter. */
+static int spawn(const struct shell *shell, const char *command, const int outputs[static 2],
+                 pid_t *out_pid)
+{
+    sigset_t all;
+    sigset_t before;
+    int ends[2];
+
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return errno;
+    }
+    (void)sigfillset(&all);
+    (void)pthread_sigmask(SIG_SETMASK, &all, &before);
+    *out_pid = fork();
+    int error = *out_pid < 0 ? errno : 0;
+    if (*out_pid == 0) {
+        become_shell(shell, command, outputs);
+        error = errno;
+        _exit(disk_write_all(ends[1], &error, sizeof error) == 0 ? CTL_NOT_RUN : CTL_BROKEN);
+    }
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    (void)close(ends[1]);
+    if (TEMP_FAILURE_RETRY(read(ends[0], &error, sizeof error)) > 0) {
+        (void)waitpid(*out_pid, NULL, 0);
+    }
+    return disk_close(ends[0], error);
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -122,7 +185,7 @@ static void on_closed(uv_handle_t *handle)
     handle->data = NULL;
 }
 
-static void close_and_wait(uv_handle_t *handle)
+void shell_close_handle(uv_handle_t *handle)
 {
     uv_close(handle, on_closed);
     while (handle->data != NULL) {
@@ -135,22 +198,45 @@ static void close_and_wait(uv_handle_t *handle)
 struct processes {
     size_t count;
     pid_t pids[FAMILY_MAX];
-    int pidfds[FAMILY_MAX];
+    /* tell a process from a later one with its pid, also without pidfds */
+    uint64_t births[FAMILY_MAX];
 };
+
+/* Returns the start time of a process, or 0 if it has ended. */
+static uint64_t birth_of(pid_t pid)
+{
+    char text[1024];
+    uint64_t birth = 0;
+
+    (void)snprintf(text, sizeof text, "/proc/%d/stat", (int)pid);
+    int fd = open(text, O_RDONLY | O_CLOEXEC);
+    ssize_t len = fd >= 0 ? read(fd, text, sizeof text - 1) : 0;
+    (void)disk_close(fd, 0);
+    text[MAX(len, 0)] = '\0';
+    char *rest = strrchr(text, ')'); /* the end of field 2 */
+    if (rest == NULL || strncmp(rest, ") Z", 3) == 0) {
+        return 0;
+    }
+    for (unsigned field = 2; field < STAT_START_TIME; field++) {
+        (void)strsep(&rest, " ");
+    }
+    return rest != NULL && parse_u64(strsep(&rest, " "), 0, UINT64_MAX, &birth) == ERR_OK ? birth
+                                                                                          : 0;
+}
 
 static void add_process(struct processes *processes, pid_t pid)
 {
-    int pidfd = processes->count < FAMILY_MAX ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
+    uint64_t birth = birth_of(pid);
 
-    if (pidfd >= 0) {
+    if (birth != 0 && processes->count < FAMILY_MAX) {
         processes->pids[processes->count] = pid;
-        processes->pidfds[processes->count++] = pidfd;
+        processes->births[processes->count++] = birth;
     }
 }
 
-static bool is_running(int pidfd)
+static bool is_running(const struct processes *processes, size_t index)
 {
-    return poll(&(struct pollfd){.fd = pidfd, .events = POLLIN}, 1, 0) == 0;
+    return birth_of(processes->pids[index]) == processes->births[index];
 }
 
 static void add_children(struct processes *processes, pid_t parent)
@@ -176,31 +262,27 @@ static void signal_all(struct ctl *ctl, struct processes *processes, int number)
     uint64_t until_ms = uv_now(&ctl->loop) + END_MS;
 
     for (size_t i = 0; i < processes->count; i++) {
-        if (is_running(processes->pidfds[i])) {
+        if (is_running(processes, i)) {
             add_children(processes, processes->pids[i]);
-            (void)syscall(SYS_pidfd_send_signal, processes->pidfds[i], number, NULL, 0);
+            (void)kill(processes->pids[i], number);
         }
     }
     for (size_t i = 0; i < processes->count; i++) {
-        while (is_running(processes->pidfds[i]) && uv_now(&ctl->loop) < until_ms) {
+        while (is_running(processes, i) && uv_now(&ctl->loop) < until_ms) {
             ctl_wait(ctl, uv_now(&ctl->loop) + END_POLL_MS);
         }
     }
 }
 
-static void end_command(struct ctl *ctl, uv_process_t *process)
+static void end_command(struct ctl *ctl, const struct child *child)
 {
     struct processes processes = {.count = 0};
-    const struct child *child = process->data;
 
-    add_process(&processes, uv_process_get_pid(process));
+    add_process(&processes, child->pid);
     signal_all(ctl, &processes, SIGTERM);
     signal_all(ctl, &processes, SIGKILL);
-    for (size_t i = 0; i < processes.count; i++) {
-        (void)close(processes.pidfds[i]);
-    }
     if (!child->ended) {
-        (void)uv_process_kill(process, SIGKILL); /* in case the kernel has no pidfds */
+        (void)kill(child->pid, SIGKILL); /* in case /proc is missing */
     }
     for (uint64_t until_ms = uv_now(&ctl->loop) + END_MS;
          !child->ended && uv_now(&ctl->loop) < until_ms;) {
@@ -215,7 +297,7 @@ static void wait_for_command(struct shell *shell, const struct child *child)
 
     uv_update_time(&ctl->loop);
     uint64_t now_ms = uv_now(&ctl->loop);
-    uint64_t long_ms = now_ms + SHELL_LONG_MS;
+    uint64_t long_ms = shell->runs_long != NULL ? now_ms + SHELL_LONG_MS : UINT64_MAX;
     uint64_t limit_ms = shell->timeout_ms != 0 ? now_ms + shell->timeout_ms : UINT64_MAX;
     uint64_t stop_ms = UINT64_MAX;
 
@@ -233,35 +315,27 @@ static void wait_for_command(struct shell *shell, const struct child *child)
 
 int shell_run(struct shell *shell, const char *command, bool captures)
 {
-    char program[] = "/bin/sh";
-    char option[] = "-c";
-    char *arguments[] = {program, option, (char *)(uintptr_t)command, NULL};
-    uv_stdio_container_t stdio[3] = {{.flags = UV_IGNORE}};
     struct child child = {.status = STATUS_SIGNALS + SIGKILL};
-    uv_process_options_t options = {.exit_cb = on_exit_of,
-                                    .file = program,
-                                    .args = arguments,
-                                    .stdio_count = 3,
-                                    .stdio = stdio};
-    uv_process_t process = {.data = &child};
+    uv_signal_t exits = {.data = &child};
+    int outputs[2];
 
     for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++) {
-        stdio[fd].flags = UV_INHERIT_FD;
-        stdio[fd].data.fd = captures ? relay_open(shell, &shell->relays[fd - 1], fd) : fd;
+        outputs[fd - 1] = captures ? relay_open(shell, &shell->relays[fd - 1], fd) : fd;
     }
     drain(shell);
     shell->relays[0].tail_len = 0;
     shell->relays[1].tail_len = 0;
-    int result = uv_spawn(&shell->ctl->loop, &process, &options);
-    if (result != 0) {
-        (void)fprintf(stderr, "quorumctl: watch: /bin/sh: %s\n", uv_strerror(result));
+    (void)uv_signal_init(&shell->ctl->loop, &exits);
+    (void)uv_signal_start(&exits, on_child, SIGCHLD);
+    shell->start_errno = spawn(shell, command, outputs, &child.pid);
+    if (shell->start_errno != 0) {
         child = (struct child){.ended = true, .status = SHELL_NOT_RUN};
     }
     wait_for_command(shell, &child);
     if (!child.ended) {
-        end_command(shell->ctl, &process);
+        end_command(shell->ctl, &child);
     }
-    close_and_wait((uv_handle_t *)&process);
+    shell_close_handle((uv_handle_t *)&exits);
     drain(shell);
     return shell->has_timed_out ? SHELL_TIMED_OUT : child.status;
 }
@@ -283,7 +357,7 @@ void shell_done(struct shell *shell)
     for (size_t i = 0; i < 2; i++) {
         struct shell_relay *relay = &shell->relays[i];
         if (relay->poll.data != NULL) {
-            close_and_wait((uv_handle_t *)&relay->poll);
+            shell_close_handle((uv_handle_t *)&relay->poll);
             (void)close(relay->ends[0]);
             (void)close(relay->ends[1]);
         }

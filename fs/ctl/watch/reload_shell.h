@@ -15,17 +15,22 @@
 struct shell_relay {
     uv_poll_t poll; /* `data` is NULL while the relay is closed */
     int ends[2];    /* read and write end of the pipe */
-    int to;
+    int to;         /* -1: nowhere */
     size_t tail_len;
     uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output */
 };
 
-/* The caller sets the fields up to `arg` and zeroes the rest. The struct must not move. */
+/* The caller sets the fields up to enter_arg and zeroes the rest. The struct must not move. */
 struct shell {
     struct ctl *ctl;
     uint64_t timeout_ms;          /* 0: none */
-    void (*runs_long)(void *arg); /* called once for a command, after SHELL_LONG_MS */
+    void (*runs_long)(void *arg); /* called once for a command, after SHELL_LONG_MS; may be NULL */
     void *arg;
+    bool is_quiet; /* captured output is not relayed */
+    /* If not NULL, the new process calls this before it becomes the shell. On failure it returns false and sets errno. */
+    bool (*enter)(void *arg);
+    void *enter_arg;
+    int start_errno;    /* the cause of SHELL_NOT_RUN */
     bool has_timed_out; /* the last command was ended because of timeout_ms */
     struct shell_relay relays[2];
 };
@@ -41,3 +46,6 @@ int shell_run(struct shell *shell, const char *command, bool captures);
 void shell_tail(const struct shell *shell, struct buffer *out);
 
 void shell_done(struct shell *shell);
+
+/* Closes a handle whose `data` is not NULL, and waits for that. */
+void shell_close_handle(uv_handle_t *handle);

@@ -6,11 +6,9 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <xxhash.h>
@@ -18,9 +16,9 @@
 #include "common/base/check.h"
 #include "common/base/disk.h"
 #include "common/base/limits.h"
-#include "common/node/posix_acl.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/subtree.h"
+#include "fs/ctl/local/blocking.h"
 
 #define COPY_TRIES 3u
 /* The value of QUORUMFS_DIR if there is no copy. An empty value would be dangerous, because
@@ -35,67 +33,6 @@ static uint64_t hash_with(uint64_t hash, const void *bytes, size_t len)
     return XXH3_64bits_withSeed(bytes, len, hash) | 1u;
 }
 
-/* Extends a hash with the content of a file. Returns 0 if the file cannot be read. */
-static uint64_t hash_with_file(uint64_t hash, const char *path)
-{
-    uint8_t bytes[16 * KIB];
-    FILE *file = fopen(path, "re");
-    size_t len = 0;
-
-    if (file == NULL) {
-        return 0;
-    }
-    while ((len = fread(bytes, 1, sizeof bytes, file)) != 0) {
-        hash = hash_with(hash, bytes, len);
-    }
-    hash = ferror(file) == 0 ? hash : 0;
-    (void)fclose(file);
-    return hash;
-}
-
-static uint64_t hash_with_entry(uint64_t hash, const FTSENT *entry)
-{
-    const struct stat *status = entry->fts_statp;
-    char target[PATH_MAX];
-
-    if (entry->fts_info == FTS_NS || entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR) {
-        return 0;
-    }
-    const uint64_t fields[] = {entry->fts_info, status->st_mode, status->st_uid, status->st_gid};
-    hash = hash_with(hash_with(hash, fields, sizeof fields), entry->fts_name, entry->fts_namelen);
-    if (entry->fts_info == FTS_SL) {
-        ssize_t len = readlink(entry->fts_accpath, target, sizeof target);
-        return len >= 0 ? hash_with(hash, target, (size_t)len) : 0;
-    }
-    uint8_t acl[POSIX_ACL_BYTES_MAX];
-    ssize_t acl_len = getxattr(entry->fts_accpath, POSIX_ACL_ACCESS, acl, sizeof acl);
-    hash = acl_len > 0 ? hash_with(hash, acl, (size_t)acl_len) : hash;
-    return entry->fts_info == FTS_F ? hash_with_file(hash, entry->fts_accpath) : hash;
-}
-
-static int by_name(const FTSENT **a, const FTSENT **b)
-{
-    return strcmp((*a)->fts_name, (*b)->fts_name);
-}
-
-/* Hashes the local copy in its current state on disk: names, modes, ACLs, owners and data. Returns 0 if the copy cannot be
- * read. */
-static uint64_t hash_of_copy(const struct state *state)
-{
-    char *tops[] = {(char *)state->copy.path.data, NULL};
-    FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
-    uint64_t hash = hash_with(0, state->data.data, state->data.len);
-
-    if (walk == NULL) {
-        return 0;
-    }
-    for (const FTSENT *entry = NULL; hash != 0 && (entry = fts_read(walk)) != NULL;) {
-        hash = hash_with_entry(hash, entry);
-    }
-    (void)fts_close(walk);
-    return hash;
-}
-
 static void set_content(struct state *state, uint64_t content)
 {
     const uint64_t fields[] = {state->attr.ino, state->attr.mzxid, (uint64_t)state->attr.mtime_ns,
@@ -105,11 +42,21 @@ static void set_content(struct state *state, uint64_t content)
     state->version = content != 0 ? hash_with(content, fields, sizeof fields) : 0;
 }
 
+/* Hashes the local copy: names, modes, ACLs, owners and data. */
+static bool hash_copy(void *arg)
+{
+    struct state *state = arg;
+    uint64_t hash = files_hash_all((const char *)state->copy.folder.data);
+
+    set_content(state, hash != 0 ? hash_with(hash, state->data.data, state->data.len) : 0);
+    return true;
+}
+
 /* ---- reading ---- */
 
 static bool has_data(const struct state *state)
 {
-    return state->attr.kind != WIRE__KIND__KIND_DIR;
+    return state->attr.kind != WIRE__KIND__KIND_DIR && state->install_name == NULL;
 }
 
 static bool has_copy(const struct state *state)
@@ -117,11 +64,24 @@ static bool has_copy(const struct state *state)
     return state->copy.path.len != 0;
 }
 
+static enum err look_up(struct ctl *ctl, Wire__Address *at, struct node_version *out)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = node_lookup(ctl, at, &answer);
+
+    if (err == ERR_OK) {
+        *out = (struct node_version){node_copy_attr(answer->attr), answer->zxid};
+    }
+    ctl_free(answer);
+    return err;
+}
+
 enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out)
 {
+    Wire__Address *at = AT_PAST(ctl->path.data, ctl->path.len, zxid);
     struct node_version version;
-    enum err err =
-        node_read(ctl, AT_PAST(ctl->path.data, ctl->path.len, zxid), &out->data, &version);
+    enum err err = out->install_name != NULL ? look_up(ctl, at, &version)
+                                             : node_read(ctl, at, &out->data, &version);
 
     if (err == ERR_OK) {
         out->zxid = zxid != 0 ? zxid : version.zxid;
@@ -134,59 +94,82 @@ enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out)
     return err;
 }
 
-static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid)
+struct checkout state_checkout(const struct state *state)
 {
-    state->copy = (struct checkout){.nodes_max = RELOAD_NODES_MAX,
-                                    .bytes_max = RELOAD_BYTES_MAX,
-                                    .is_pinned = state->is_earlier};
+    return (struct checkout){.workdir = state->workdir,
+                             .file_name = state->install_name,
+                             .nodes_max = RELOAD_NODES_MAX,
+                             .bytes_max = RELOAD_BYTES_MAX,
+                             .is_pinned = state->is_earlier};
+}
+
+static bool lacks_space(const struct state *state)
+{
+    return state->local_errno == ENOSPC || state->local_errno == EDQUOT;
+}
+
+static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid, bool has_new_times)
+{
+    state->copy = state_checkout(state);
+    state->copy.has_new_times = has_new_times;
+    state->copy.saves_space = lacks_space(state);
     enum err err = checkout_make(ctl, &ctl->path, zxid, &state->copy);
 
     if (err == ERR_OK &&
         (state->copy.attr.ino != state->attr.ino || state->copy.attr.mzxid != state->attr.mzxid)) {
         err = ERR_BAD_VERSION;
     }
+    state->local_errno = state->copy.local_errno;
     if (err != ERR_OK) {
-        state->local_errno = state->copy.local_errno;
         checkout_done(&state->copy);
     }
     return err;
 }
 
-enum err state_copy(struct ctl *ctl, struct state *state, bool is_past)
+enum err state_copy(struct ctl *ctl, struct state *state, bool is_past, bool has_new_times)
 {
     const struct subtree_node top = {.attr = state->attr};
 
-    if (!subtree_is_dir(&top)) {
+    if (!subtree_is_dir(&top) && state->install_name == NULL) {
         return ERR_OK;
     }
     uint64_t zxid = is_past ? state->zxid : 0;
     enum err err = ERR_BAD_VERSION;
     for (unsigned i = 0; err == ERR_BAD_VERSION && i < COPY_TRIES; i++) {
-        err = copy_once(ctl, state, zxid);
+        err = copy_once(ctl, state, zxid, has_new_times);
+        if (lacks_space(state)) {
+            err = copy_once(ctl, state, zxid, has_new_times);
+        }
         if (err == ERR_NO_NODE && zxid != 0 && !state->is_earlier) {
             /* The history does not record ephemeral directories. */
-            err = copy_once(ctl, state, 0);
+            err = copy_once(ctl, state, 0, has_new_times);
         }
     }
-    set_content(state, err == ERR_OK ? hash_of_copy(state) : 0);
+    set_content(state, 0);
+    if (err == ERR_OK) {
+        (void)blocking_call(ctl, hash_copy, state);
+    }
     return err;
 }
 
-bool state_is_intact(const struct state *state)
+bool state_has_trouble(const struct state *state)
 {
-    return state->content != 0 && (!has_copy(state) || hash_of_copy(state) == state->content);
+    int error = state->local_errno;
+
+    return error != 0 && error != ENAMETOOLONG && error != EEXIST && error != EILSEQ;
 }
 
 /* ---- the private file ---- */
 
-/* Writes the data to a new private file in $TMPDIR. On failure, prints an error, leaves no file and returns false. */
+/* Writes the data to a new private file. On failure, prints an error, leaves no file and returns false. */
 static bool make_file(struct state *state)
 {
     const struct buffer *data = &state->data;
     struct buffer *out_name = &state->file;
     bool done = false;
 
-    if (buffer_printf(out_name, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp")) != ERR_OK) {
+    if (buffer_printf(out_name, "%s/quorumctl-XXXXXX", workdir_temporary(state->workdir)) !=
+        ERR_OK) {
         state->local_errno = ENOMEM;
         return false;
     }
@@ -232,17 +215,20 @@ bool state_export(const struct ctl *ctl, const char *path, struct state *state)
     set_text("QUORUMFS_TARGET", ctl->path.data);
     set_number("QUORUMFS_ZXID", state->zxid);
     set_number("QUORUMFS_VERSION", state->attr.version);
-    set_text("QUORUMFS_FILE", has_data(state) ? state->file.data : NULL);
-    set_text("QUORUMFS_DIR", has_copy(state) ? (const char *)state->copy.path.data : NO_COPY);
+    state_unset_variables();
+    if (has_data(state)) {
+        set_text("QUORUMFS_FILE", state->file.data);
+    }
+    if (has_copy(state)) {
+        set_text(state->copy.is_file ? "QUORUMFS_FILE" : "QUORUMFS_DIR", state->copy.path.data);
+    }
     return true;
 }
 
-void state_unexport(struct state *state)
+void state_unset_variables(void)
 {
-    if (state->file.len != 0) {
-        (void)unlink((const char *)state->file.data);
-    }
-    buffer_clear(&state->file);
+    set_text("QUORUMFS_FILE", NULL);
+    set_text("QUORUMFS_DIR", NO_COPY);
 }
 
 /* Returns the length of `name` if `bytes` begins with `name`, and 0 otherwise. */
@@ -270,9 +256,11 @@ void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const
 
 void state_done(struct state *state)
 {
-    state_unexport(state);
+    if (state->file.len != 0) {
+        (void)unlink((const char *)state->file.data);
+    }
     buffer_done(&state->file);
     buffer_done(&state->data);
     checkout_done(&state->copy);
-    *state = (struct state){0};
+    *state = (struct state){.workdir = state->workdir, .install_name = state->install_name};
 }

@@ -5,9 +5,13 @@
  */
 #pragma once
 
-#include "fs/ctl/watch/checkout.h"
+#include "fs/ctl/local/checkout.h"
 
+/* An empty state has its first two fields set, and the rest zeroed. */
 struct state {
+    struct workdir *workdir;
+    /* With --install, the last name of its place, or else NULL. All data is then in the copy, also that of a single file. */
+    const char *install_name;
     uint64_t zxid;   /* the state includes all log entries up to this zxid; 0 until it is read */
     bool is_earlier; /* state_read was asked for this zxid */
     Wire__Attr attr;
@@ -22,28 +26,31 @@ struct state {
     int local_errno; /* why state_copy or state_export could not write a local file, or 0 */
 };
 
-/* Reads the node at ctl->path as it was after the log entry `zxid`, or as it is now if zxid is 0. The caller must zero
- * *out first, and must call state_done on it even after an error. Fails with the errors of node_read. */
+/* Reads the node at ctl->path as it was after the log entry `zxid`, or as it is now if zxid is 0. *out must be
+ * empty. The caller must call state_done on it even after an error. Fails with the errors of node_read. */
 enum err state_read(struct ctl *ctl, uint64_t zxid, struct state *out);
 
 /* Adds a copy of the subtree to the state, if the node is a directory. If `is_past` is set, all that the history records
  * is read from it at state->zxid. Anything else is copied as it is now, which succeeds only if it does not change during
  * the copy. Fails with the errors of checkout_make. */
-enum err state_copy(struct ctl *ctl, struct state *state, bool is_past);
+enum err state_copy(struct ctl *ctl, struct state *state, bool is_past, bool has_new_times);
 
-/* True if the state is complete enough for the commands, and its private copy is unchanged. */
-bool state_is_intact(const struct state *state);
+/* Returns the settings for a copy of this state. */
+struct checkout state_checkout(const struct state *state);
+
+/* True if the host could not write the copy, for a reason that does not lie in the names of the directory. */
+bool state_has_trouble(const struct state *state);
 
 /* Writes the private file and sets the environment variables. `path` is for QUORUMFS_PATH. On failure, prints an
  * error and returns false. */
 bool state_export(const struct ctl *ctl, const char *path, struct state *state);
 
-/* Removes the private file that state_export has written. */
-void state_unexport(struct state *state);
+/* Makes the environment name no private file or copy. */
+void state_unset_variables(void);
 
 /* Appends a command's output to `out`. Each name of a private file in the output is replaced by the watched path. */
 void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const uint8_t *output,
                          size_t len, struct buffer *out);
 
-/* Removes all private files and zeroes the struct. */
+/* Removes all private files and empties the state. */
 void state_done(struct state *state);

@@ -17,21 +17,9 @@
 #include "common/node/word.h"
 #include "fs/client/watch_text.h"
 
-#define DEBOUNCE_MS_DEFAULT 100u
-#define DEBOUNCE_MS_MAX     3600000u
-#define OPTION_MS_MAX       86400000u /* for --splay, --command-timeout and --retry */
-#define TURN_POLL_MS        100u /* how often a link that may have been switched is looked at again */
-#define WRITE_BYTES         4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
-#define WRITE_POLL_MS       50    /* how often the connection is serviced while stdout blocks */
-
-enum {
-    BACK = 1, /* ids of the options that have no short form */
-    SPLAY,
-    NAME,
-    NO_COPY,
-    COMMAND_TIMEOUT,
-    RETRY,
-};
+#define TURN_POLL_MS  100u  /* how often a link that may have been switched is looked at again */
+#define WRITE_BYTES   4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
+#define WRITE_POLL_MS 50    /* how often the connection is serviced while stdout blocks */
 
 /* ---- the loop ---- */
 
@@ -162,139 +150,58 @@ static enum ctl_exit print_run(struct watching *watching)
 
 /* ---- the command ---- */
 
-/* Waits until a replica has reported the zxid at which the stream begins. */
-static void wait_for_start(struct watching *watching)
+static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *options)
 {
-    uint64_t until_ms = uv_now(&watching->ctl->loop) + watching->ctl->timeout_ms;
-
-    while (!watching->started && !watching_is_over(watching)) {
-        if (uv_now(&watching->ctl->loop) >= until_ms) {
-            watching->err = ERR_TIMEOUT;
-            return;
-        }
-        ctl_wait(watching->ctl, until_ms);
-    }
-}
-
-/* Starts all streams. A printing watch needs no target, so it outlasts a link that leads nowhere. */
-static void start(struct watching *watching, uint64_t since_zxid)
-{
-    struct ctl *ctl = watching->ctl;
-
-    watching->err = watching_begin(watching, since_zxid);
-    wait_for_start(watching);
-    if (watching_is_over(watching)) {
-        return;
-    }
-    enum err err = watching_follow(watching, client_watch_zxid(watching->watch));
-    if (err != ERR_OK && err == ctl->link_err && !watching->reloads) {
-        (void)ctl_fail(ctl, (const char *)watching->name.data, err);
-    } else if (err != ERR_OK && !ctl->interrupted) {
-        watching->err = err;
-    }
-}
-
-static enum ctl_exit watch_path(struct watching *watching, uint64_t since_zxid,
-                                const struct reload_options *reload)
-{
-    struct ctl *ctl = watching->ctl;
+    struct watching watching = {.ctl = ctl,
+                                .reloads = options->reloads,
+                                /* The undo service must see the changes that pins hold back. */
+                                .host =
+                                    options->reloads && !options->may_undo ? options->host : NULL,
+                                .changes = options->reloads ? reload_changes : print_changes,
+                                .gap = options->reloads ? reload_gap : print_gap,
+                                .once = ctl->given['o']};
     enum ctl_exit code = CTL_OK;
 
-    watching->reloads = reload->exec != NULL;
-    watching->changes = watching->reloads ? reload_changes : print_changes;
-    watching->gap = watching->reloads ? reload_gap : print_gap;
     ctl_catch_signal(ctl, SIGTERM);
     ctl_catch_signal(ctl, SIGINT);
-    start(watching, since_zxid);
-    if (!watching_is_over(watching)) {
-        code = watching->reloads ? reload_run(watching, reload) : print_run(watching);
+    if (options->reloads) {
+        code = reload_run(&watching, options);
+    } else {
+        watching_start(&watching, options->since_zxid);
+        code = print_run(&watching);
     }
-    if (watching->err != ERR_OK) {
-        code = ctl_fail(ctl, (const char *)ctl->path.data, watching->err);
+    if (watching.err != ERR_OK) {
+        code = ctl_fail(ctl, (const char *)ctl->path.data, watching.err);
     }
-    watching_end(watching);
+    watching_end(&watching);
     return code;
 }
 
-/* True if the character is allowed in a host name. Commas are forbidden because they separate the patterns of `rollout
- * only`. Blanks are forbidden because they separate table columns. */
-static bool is_host_letter(char letter)
+/* Asks the ensemble nothing, because a watch may have to go back first. */
+static bool connect_for(struct ctl *ctl, const char *path)
 {
-    return (unsigned char)letter > ' ' && letter != ',' && letter != '\x7f';
-}
-
-/* Gets the host name for reports. This is the value of --name, or by default the system's host name. Invalid characters
- * in the system's name become '_'. Returns false if --name is invalid. */
-static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MAX + 1])
-{
-    const char *name = ctl->value[NAME];
-
-    if (name != NULL) {
-        (void)snprintf(host, HOST_NAME_BYTES_MAX + 1, "%s", name);
-    } else if (gethostname(host, HOST_NAME_BYTES_MAX + 1) != 0 || host[0] == '\0') {
-        (void)snprintf(host, HOST_NAME_BYTES_MAX + 1, "localhost");
-    }
-    for (char *letter = host; *letter != '\0'; letter++) {
-        if (!is_host_letter(*letter)) {
-            *letter = '_';
-        }
-    }
-    return name == NULL || (name[0] != '\0' && strcmp(name, host) == 0);
-}
-
-static enum ctl_exit take_reload_options(const struct ctl *ctl, struct reload_options *out)
-{
-    *out = (struct reload_options){.exec = ctl->value['e'],
-                                   .check = ctl->value['c'],
-                                   .debounce_ms = DEBOUNCE_MS_DEFAULT,
-                                   .copies = ctl->given['r'] && !ctl->given[NO_COPY],
-                                   .may_undo = ctl->given[NO_COPY],
-                                   .goes_back = ctl->given[BACK]};
-    if (!ctl_duration(ctl, ctl->value['d'], 1, 0, DEBOUNCE_MS_MAX, &out->debounce_ms) ||
-        !ctl_duration(ctl, ctl->value[SPLAY], SECOND_MS, 0, OPTION_MS_MAX, &out->splay_ms) ||
-        !ctl_duration(ctl, ctl->value[COMMAND_TIMEOUT], SECOND_MS, 1, OPTION_MS_MAX,
-                      &out->timeout_ms) ||
-        !ctl_duration(ctl, ctl->value[RETRY], SECOND_MS, 0, OPTION_MS_MAX, &out->retry_ms)) {
-        return CTL_USAGE;
-    }
-    if (!take_host(ctl, out->host)) {
-        return ctl_usage(ctl,
-                         "--name takes 1 to %u bytes without blanks, commas or control characters",
-                         HOST_NAME_BYTES_MAX);
-    }
-    if (out->exec == NULL && (out->check != NULL || ctl->given['d'])) {
-        return ctl_usage(ctl, "--check and --debounce require --exec");
-    }
-    if (out->exec == NULL &&
-        (out->goes_back || ctl->given[SPLAY] || ctl->given[NAME] || ctl->given[NO_COPY])) {
-        return ctl_usage(ctl, "--back, --splay, --name and --no-copy require --exec");
-    }
-    if (out->exec == NULL && (ctl->given[COMMAND_TIMEOUT] || ctl->given[RETRY])) {
-        return ctl_usage(ctl, "--command-timeout and --retry require --exec");
-    }
-    return CTL_OK;
+    return (ctl->mount == NULL || ctl->is_ensemble_chosen || ctl_use_mount(ctl, ctl->mount)) &&
+           ctl_end(ctl, path, ctl_path(ctl, path, &ctl->path)) == CTL_OK &&
+           ctl_connect(ctl, /* session */ false);
 }
 
 static enum ctl_exit run(struct ctl *ctl)
 {
-    struct watching watching = {.ctl = ctl, .once = ctl->given['o']};
-    struct reload_options reload;
-    uint64_t since_zxid = 0;
+    struct watch_options options;
+    enum ctl_exit code = CTL_USAGE;
 
-    if (!ctl_number(ctl, 's', 0, UINT64_MAX - 1, &since_zxid, "a zxid") ||
-        take_reload_options(ctl, &reload) != CTL_OK) {
-        return CTL_USAGE;
+    if (watch_options_take(ctl, &options)) {
+        code = connect_for(ctl, options.path) ? watch_path(ctl, &options) : ctl_failed(ctl);
     }
-    ctl->host = ctl->value[NAME];
-    return ctl_open(ctl, ctl->argv[0], /* session */ false)
-               ? watch_path(&watching, since_zxid, &reload)
-               : ctl_failed(ctl);
+    ctl_close(ctl); /* The client may point into the options. */
+    watch_options_done(&options);
+    return code;
 }
 
 const struct command command_watch = {
     .name = "watch",
     .arguments = "PATH",
-    .summary = "print changes, or run a command after each",
+    .summary = "print changes, or install them and reload a service",
     .help = "Print a line for each change of the node and of its children, in the order of\n"
             "the log, until a signal (INT, TERM):\n"
             "  ZXID EVENT PATH VERSION [NEW-PATH]\n"
@@ -310,10 +217,21 @@ const struct command command_watch = {
             "  -e, --exec CMD         instead of printing, run CMD with /bin/sh at the start\n"
             "                         (not with --once) and after each change; it never runs\n"
             "                         twice at the same time\n"
+            "      --install DIR      instead of printing, put the files into DIR; implies -r\n"
+            "                         and --back. If PATH is a file, name a file\n"
+            "      --delete           also remove the files in DIR that were never installed\n"
+            "      --service UNIT     reload this systemd unit, or start it if it has failed;\n"
+            "                         --exec replaces the reload\n"
+            "      --health CMD       CMD must pass after each change, within --retry or 10 s\n"
+            "      --health-interval TIME\n"
+            "                         repeat CMD and look for edits this often (default 5s)\n"
+            "      --state DIR        keep the way back in DIR instead of TMPDIR\n"
+            "      --file FILE        read PATH and long options from lines such as\n"
+            "                         'path = /config/app' and 'install = /etc/app'\n"
             "  -d, --debounce MS      wait until nothing has changed for this many\n"
             "                         milliseconds, or for a TIME with a unit (default 100);\n"
             "                         if changes keep coming, wait at most ten times as long\n"
-            "  -c, --check CMD        run CMD before --exec; if it does not exit with 0, this\n"
+            "  -c, --check CMD        run CMD first; if it does not exit with 0, this\n"
             "                         version of the data is skipped\n"
             "      --back             if the command fails, run it again with the last state\n"
             "                         that worked\n"
@@ -333,21 +251,27 @@ const struct command command_watch = {
             "copy, it names a path that cannot exist. With --once --exec the exit status is\n"
             "that of the command.\n"
             "\n"
-            "If PATH has a history, --exec reports each result to 'quorumctl rollout', obeys\n"
-            "'rollout only', and does not run for a state that the host already runs.\n",
+            "If PATH has a history, the watch reports its results to 'quorumctl rollout',\n"
+            "obeys stages and pins, and skips a state that the host already runs.\n",
     .options = {{'r', "recursive", false},
                 {'s', "since", true},
                 {'o', "once", false},
                 {'e', "exec", true},
                 {'d', "debounce", true},
                 {'c', "check", true},
-                {BACK, "back", false},
-                {SPLAY, "splay", true},
-                {NAME, "name", true},
-                {NO_COPY, "no-copy", false},
-                {COMMAND_TIMEOUT, "command-timeout", true},
-                {RETRY, "retry", true}},
-    .arguments_min = 1,
+                {WATCH_BACK, "back", false},
+                {WATCH_SPLAY, "splay", true},
+                {WATCH_NAME, "name", true},
+                {WATCH_NO_COPY, "no-copy", false},
+                {WATCH_COMMAND_TIMEOUT, "command-timeout", true},
+                {WATCH_RETRY, "retry", true},
+                {WATCH_FILE, "file", true},
+                {WATCH_INSTALL, "install", true},
+                {WATCH_DELETE, "delete", false},
+                {WATCH_SERVICE, "service", true},
+                {WATCH_HEALTH, "health", true},
+                {WATCH_HEALTH_INTERVAL, "health-interval", true},
+                {WATCH_STATE, "state", true}},
     .arguments_max = 1,
     .run = run,
 };

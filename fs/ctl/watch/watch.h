@@ -5,13 +5,14 @@
 #pragma once
 
 #include "fs/client/watch.h"
-#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/watch/watch_options.h"
 
 /* The state of one run of `quorumctl watch`. */
 struct watching {
     struct ctl *ctl;    /* ctl->path is the watched path, without links */
     struct buffer name; /* the watched path as the user gave it; a C string */
-    bool reloads;       /* --exec */
+    bool reloads;       /* see watch_options */
+    const char *host;   /* see client_watch_options */
     /* The callbacks for the changes and gaps of all streams. Their argument is this struct. */
     void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
     void (*gap)(void *arg, uint64_t from, uint64_t to);
@@ -21,8 +22,8 @@ struct watching {
     struct buffer turns; /* see resolve_options.out_turns */
     struct client_watch *turn_watches[CTL_LINKS_MAX + 1];
     size_t turn_count;
-    uint64_t
-        turned_zxid; /* the first change since watching_follow that might lead the path elsewhere, or 0 */
+    /* the first change since watching_follow that might lead the path elsewhere, or 0 */
+    uint64_t turned_zxid;
 
     bool once;
     bool started; /* a replica has reported the zxid at which the stream begins */
@@ -42,8 +43,9 @@ bool watching_is_over(const struct watching *watching);
 
 /* ---- watch_streams.c ---- */
 
-/* Starts the stream of ctl->path: after `since_zxid` with --since, or else now. Set the fields up to `gap` first. */
-enum err watching_begin(struct watching *watching, uint64_t since_zxid);
+/* Resolves the path, and starts its streams: after `since_zxid` with --since, or else now. Set the fields up to `gap`
+ * first. A failure sets watching->err. */
+void watching_start(struct watching *watching, uint64_t since_zxid);
 
 /* Resolves the path into ctl->path, and moves the streams there. New streams begin after `since_zxid`, which the client
  * must have seen. Fails with the errors of resolve_path. A link that it refuses is still watched. */
@@ -74,18 +76,5 @@ void watching_pause(struct watching *watching, uint64_t pause_ms);
 
 /* ---- reload.c ---- */
 
-struct reload_options {
-    const char *exec;
-    const char *check; /* NULL: none */
-    uint64_t debounce_ms;
-    uint64_t splay_ms;
-    uint64_t timeout_ms; /* --command-timeout; 0: none */
-    uint64_t retry_ms;   /* --retry; 0: none */
-    bool copies;         /* the commands get a copy of a directory */
-    bool may_undo;       /* --no-copy: the command might be the undo service (reload_undoer.h) */
-    bool goes_back;      /* --back */
-    char host[HOST_NAME_BYTES_MAX + 1];
-};
-
-/* Runs until the watch is over, or for one round with --once. */
-enum ctl_exit reload_run(struct watching *watching, const struct reload_options *options);
+/* Starts the watch, and runs until the watch is over, or for one round with --once. */
+enum ctl_exit reload_run(struct watching *watching, const struct watch_options *options);

@@ -90,6 +90,7 @@ static struct client_watch_options options_for(struct watching *watching, const 
     return (struct client_watch_options){.path = path,
                                          .path_len = strlen(path),
                                          .rollouts = watching->reloads,
+                                         .host = watching->host,
                                          .has_since = true,
                                          .since_zxid = since_zxid,
                                          .changes = on_turn_changes,
@@ -154,13 +155,50 @@ static bool is_equal(const struct buffer *a, const struct buffer *b)
     return ctl_is_equal(wire_bytes(a->data, a->len), wire_bytes(b->data, b->len));
 }
 
-enum err watching_begin(struct watching *watching, uint64_t since_zxid)
+static enum err begin(struct watching *watching, uint64_t since_zxid)
 {
     struct ctl *ctl = watching->ctl;
-    enum err err =
-        resolve_path(ctl, &(struct resolve_options){.follow = FOLLOW_NONE}, &watching->name);
+    enum err err = resolve_now(ctl, FOLLOW_PARENTS, /* changes */ false, &ctl->path);
 
+    if (err == ERR_OK) {
+        err = resolve_path(ctl, &(struct resolve_options){.follow = FOLLOW_NONE}, &watching->name);
+    }
+    if (ctl->interrupted) {
+        return ERR_OK;
+    }
     return err == ERR_OK ? watch_target(watching, since_zxid) : err;
+}
+
+/* Waits until a replica has reported the zxid at which the stream begins. */
+static void wait_for_start(struct watching *watching)
+{
+    uint64_t until_ms = uv_now(&watching->ctl->loop) + watching->ctl->timeout_ms;
+
+    while (!watching->started && !watching_is_over(watching)) {
+        if (uv_now(&watching->ctl->loop) >= until_ms) {
+            watching->err = ERR_TIMEOUT;
+            return;
+        }
+        ctl_wait(watching->ctl, until_ms);
+    }
+}
+
+/* A printing watch needs no target, so it outlasts a link that leads nowhere. */
+void watching_start(struct watching *watching, uint64_t since_zxid)
+{
+    struct ctl *ctl = watching->ctl;
+
+    watching->err = begin(watching, since_zxid);
+    wait_for_start(watching);
+    if (watching_is_over(watching)) {
+        return;
+    }
+    enum err err = watching_follow(watching, client_watch_zxid(watching->watch));
+    if (err != ERR_OK && err == ctl->link_err && !watching->reloads) {
+        (void)ctl_fail(ctl, (const char *)watching->name.data, err);
+    } else if (err != ERR_OK && !ctl->interrupted) {
+        watching->err = err;
+    }
 }
 
 enum err watching_follow(struct watching *watching, uint64_t since_zxid)

@@ -12,22 +12,28 @@
  */
 #pragma once
 
-#include "fs/ctl/core/ctl.h"
+#include "fs/ctl/local/fetch.h"
 
-/* The caller can set the first three fields, and must zero the rest. */
+/* The caller sets the fields up to is_pinned, and zeroes the rest. */
 struct checkout {
-    size_t nodes_max;   /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
-    uint64_t bytes_max; /* limit on the total data size; 0 means no limit */
+    struct workdir *workdir;
+    const char *file_name; /* the name of the copy if the node is no directory */
+    bool has_new_times;    /* the files get the present time instead of that of their nodes */
+    bool saves_space;      /* keep no data for the next copy */
+    size_t nodes_max;      /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
+    uint64_t bytes_max;    /* limit on the total data size; 0 means no limit */
     /* The copy must not be newer than the given zxid, even if a subdirectory's own history has dropped that state. */
     bool is_pinned;
-    struct buffer folder; /* private folder (mode 0700) in $TMPDIR or /tmp; empty if none exists */
+    struct buffer folder; /* private folder (mode 0700); empty if none exists */
     struct buffer path;   /* path of the copy, inside `folder`; a C string */
     Wire__Attr attr;      /* attributes of the node that was copied */
-    uint64_t stamp;       /* a hash of the inode numbers, versions and times of all nodes */
-    int local_errno;      /* the cause of ERR_IO */
-    size_t nodes;         /* number of nodes so far */
-    uint64_t bytes;       /* their data */
-    bool has_lost_acl;    /* an ACL could not be stored; a warning was printed on stderr */
+    bool is_file;         /* that node is no directory */
+    struct fetch fetch;
+    uint64_t stamp;    /* a hash of the inode numbers, versions and times of all nodes */
+    int local_errno;   /* the cause of ERR_IO */
+    size_t nodes;      /* number of nodes so far */
+    uint64_t bytes;    /* their data */
+    bool has_lost_acl; /* an ACL could not be stored; a warning was printed on stderr */
 };
 
 /* Copies the node at `path`, a C string, as it was after the log entry `zxid`. If zxid is 0, copies the current state.
@@ -42,6 +48,9 @@ struct checkout {
  * or with an error of subtree_read. */
 enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
                        struct checkout *out);
+
+/* Only creates `folder` and sets `path`, for a caller that has the content. Fails with ERR_IO or ERR_MEMORY. */
+enum err checkout_make_folder(const struct ctl *ctl, struct checkout *checkout);
 
 /* Removes the folder with all its content, including files added later, and zeroes the struct. */
 void checkout_done(struct checkout *checkout);

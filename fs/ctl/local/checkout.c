@@ -5,11 +5,10 @@
  * Invariant: nothing is written outside the folder. Each name is created exclusively, and its parent is a directory
  * that this copy has created.
  */
-#include "fs/ctl/watch/checkout.h"
+#include "fs/ctl/local/checkout.h"
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -22,8 +21,7 @@
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/rights.h"
 
-#define NS_PER_S  1000000000
-#define OPEN_DIRS 16 /* descriptors for nftw */
+#define NS_PER_S 1000000000
 
 static enum err local_error(const struct ctl *ctl, const struct buffer *path,
                             struct checkout *checkout)
@@ -62,7 +60,8 @@ static bool set_metadata(const char *path, const struct subtree_node *node, bool
     rights_init(&rights, node);
     rights_chmod(&rights, (rights.mode & (is_data ? DEFFILEMODE : ACCESSPERMS)) |
                               (is_dir ? S_IRWXU : S_IRUSR));
-    return utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) == 0 &&
+    return (checkout->has_new_times ||
+            utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) == 0) &&
            rights_write_local(path, &rights, &node->default_acl, &checkout->has_lost_acl);
 }
 
@@ -102,14 +101,15 @@ static enum err write_nodes(struct subtree *subtree, const char *top, struct che
 {
     struct buffer local = {0};
     struct buffer data = {0};
-    enum err err = ERR_OK;
+    enum err err = fetch_missing(&checkout->fetch, subtree);
 
     for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
         const struct subtree_node *node = &subtree->nodes[i];
         if (i != 0 && !subtree_is_dir(&subtree->nodes[node->parent])) {
             err = ERR_NOT_DIR;
         } else if (is_copied(node)) {
-            err = subtree_data(subtree, node, &data);
+            (void)uv_run(&subtree->ctl->loop, UV_RUN_NOWAIT); /* keeps the session alive */
+            err = fetch_data(&checkout->fetch, subtree, node, &data);
             err = err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
             if (err == ERR_OK) {
                 err = subtree_join(top, node->path, &local);
@@ -143,10 +143,10 @@ static enum err write_metadata(const struct subtree *subtree, const char *top,
     return err;
 }
 
-static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
+enum err checkout_make_folder(const struct ctl *ctl, struct checkout *checkout)
 {
-    enum err err =
-        buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX", ctl_temporary_folder("/tmp"));
+    enum err err = buffer_printf(&checkout->folder, "%s/quorumctl-XXXXXX",
+                                 workdir_temporary(checkout->workdir));
 
     if (err == ERR_OK && mkdtemp((char *)checkout->folder.data) == NULL) {
         err = local_error(ctl, &checkout->folder, checkout);
@@ -160,7 +160,9 @@ static enum err make_folder(const struct ctl *ctl, struct checkout *checkout)
         errno != ENODATA && errno != ENOTSUP) {
         return local_error(ctl, &checkout->folder, checkout);
     }
-    return buffer_printf(&checkout->path, "%s/copy", (const char *)checkout->folder.data);
+    return buffer_printf(&checkout->path, "%s/%s", (const char *)checkout->folder.data,
+                         checkout->is_file && checkout->file_name != NULL ? checkout->file_name
+                                                                          : "copy");
 }
 
 static size_t room_of(const struct checkout *checkout)
@@ -212,9 +214,17 @@ static enum err verify(const struct subtree *copied)
 
 /* ---- nodes that the history leaves out ---- */
 
+/* How many names a directory has. */
+struct names {
+    size_t past;
+    size_t now;
+    bool may_differ;
+};
+
 /* A directory of the past that is being completed. */
 struct gap {
     const struct subtree *past;
+    struct names *names; /* for each node of `past` */
     const struct subtree_node *dir;
     const char *local_top;  /* where the top of `past` was written */
     struct buffer dir_path; /* the directory's present path; empty until it is needed */
@@ -306,19 +316,47 @@ static enum err complete_child(struct gap *gap, const Wire__Entry *entry, struct
     return err == ERR_OK && is_left_out ? copy_left_out(gap, attr, checkout) : err;
 }
 
-/* Compares a directory of the past, which shows `children` names, with the same directory now. */
-static enum err complete_dir(struct gap *gap, size_t children, struct checkout *checkout)
+/* Notes whether a directory of the past might lack names that it has now. */
+static enum err take_present(void *arg, size_t index, enum err err, const Wire__Answer *answer)
 {
-    struct ctl *ctl = gap->past->ctl;
-    struct list list = {0};
-    Wire__Attr now;
-    enum err err = node_stat(ctl, AT_INO(gap->dir->attr.ino), &now);
+    struct gap *gap = arg;
+    struct names *names = &gap->names[index];
 
-    if (err != ERR_OK || (now.pzxid <= gap->past->zxid && now.children == children)) {
+    if (err != ERR_OK) {
         return err == ERR_STALE ? ERR_OK : err;
     }
-    err = now.children <= children + room_of(checkout) ? list_read(ctl, AT_INO(now.ino), &list)
-                                                       : ERR_TOO_BIG;
+    if (answer->attr == NULL) {
+        return ERR_MALFORMED;
+    }
+    names->now = answer->attr->children;
+    names->may_differ = answer->attr->pzxid > gap->past->zxid || names->now != names->past;
+    return ERR_OK;
+}
+
+static enum err count_names(struct gap *gap)
+{
+    const struct subtree *past = gap->past;
+    struct pipeline pipeline = {.ctl = past->ctl, .take = take_present, .arg = gap};
+
+    for (size_t i = 1; i < past->count; i++) {
+        gap->names[past->nodes[i].parent].past++;
+    }
+    for (size_t i = 0; i < past->count; i++) {
+        if (subtree_is_dir(&past->nodes[i])) {
+            pipeline_add(&pipeline, REQUEST_LOOKUP(AT_INO(past->nodes[i].attr.ino)), i, 0);
+        }
+    }
+    return pipeline_wait(&pipeline);
+}
+
+/* Compares a directory of the past with the same directory now. */
+static enum err complete_dir(struct gap *gap, const struct names *names, struct checkout *checkout)
+{
+    struct list list = {0};
+    enum err err = names->now <= names->past + room_of(checkout)
+                       ? list_read(gap->past->ctl, AT_INO(gap->dir->attr.ino), &list)
+                       : ERR_TOO_BIG;
+
     for (size_t i = 0; err == ERR_OK && i < list.count; i++) {
         err = complete_child(gap, list.entries[i], checkout);
     }
@@ -328,22 +366,18 @@ static enum err complete_dir(struct gap *gap, size_t children, struct checkout *
 
 static enum err complete(const struct subtree *past, const char *local, struct checkout *checkout)
 {
-    struct gap gap = {.past = past, .local_top = local};
-    size_t *children = calloc(past->count, sizeof *children);
-    enum err err = children != NULL ? ERR_OK : ERR_MEMORY;
+    struct gap gap = {
+        .past = past, .local_top = local, .names = calloc(past->count, sizeof *gap.names)};
+    enum err err = gap.names != NULL ? count_names(&gap) : ERR_MEMORY;
 
-    /* Children come after their directory, so they are counted when the loop reaches it. */
     for (size_t i = past->count; err == ERR_OK && i-- > 0;) {
         gap.dir = &past->nodes[i];
         buffer_clear(&gap.dir_path);
-        if (i != 0) {
-            children[gap.dir->parent]++;
-        }
-        if (subtree_is_dir(gap.dir)) {
-            err = complete_dir(&gap, children[i], checkout);
+        if (gap.names[i].may_differ) {
+            err = complete_dir(&gap, &gap.names[i], checkout);
         }
     }
-    free(children);
+    free(gap.names);
     buffer_done(&gap.dir_path);
     buffer_done(&gap.below);
     buffer_done(&gap.path);
@@ -378,33 +412,31 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
 
     if (err == ERR_OK) {
         out->attr = subtree.nodes[0].attr;
-        err = is_copied(&subtree.nodes[0]) ? make_folder(ctl, out) : ERR_INVALID;
+        out->is_file = !subtree_is_dir(&subtree.nodes[0]);
+        err = is_copied(&subtree.nodes[0]) ? checkout_make_folder(ctl, out) : ERR_INVALID;
+    }
+    if (err == ERR_OK && !out->saves_space) {
+        fetch_begin(&out->fetch, out->workdir);
     }
     if (err == ERR_OK) {
         err = write_part(&subtree, (const char *)out->path.data, out);
+        fetch_end(&out->fetch,
+                  /* removes_all */ out->local_errno == ENOSPC || out->local_errno == EDQUOT);
     }
     if (err == ERR_OK && out->has_lost_acl) {
         (void)fprintf(stderr,
                       "quorumctl: %s: %s: cannot store ACLs there, so some files of the copy have "
-                      "narrower modes; set TMPDIR to a filesystem with ACLs\n",
+                      "narrower modes; set --state or TMPDIR to a filesystem with ACLs\n",
                       ctl->command->name, ESCAPED(out->folder));
     }
     subtree_done(&subtree);
     return err;
 }
 
-static int remove_one(const char *path, const struct stat *status, int type, struct FTW *place)
-{
-    (void)status, (void)type, (void)place;
-    (void)remove(path);
-    return 0;
-}
-
 void checkout_done(struct checkout *checkout)
 {
     if (checkout->folder.len != 0) {
-        (void)nftw((const char *)checkout->folder.data, remove_one, OPEN_DIRS,
-                   FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+        files_remove_all((const char *)checkout->folder.data);
     }
     buffer_done(&checkout->folder);
     buffer_done(&checkout->path);

@@ -1,0 +1,441 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Works on local files through descriptors, because another user may own a directory and swap its names. See files.h.
+ */
+#include "fs/ctl/local/files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <xxhash.h>
+
+#include "common/base/disk.h"
+#include "common/base/limits.h"
+#include "common/node/posix_acl.h"
+
+#define BLOCK_BYTES (64u * KIB)
+#define OPEN_DIR    (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+
+static const char *const acl_names[] = {POSIX_ACL_ACCESS, POSIX_ACL_DEFAULT};
+
+/* A file that is being read. */
+struct source {
+    struct stat status;
+    int fd;                /* -1 unless it is a regular file or a directory */
+    char target[PATH_MAX]; /* of a symbolic link */
+};
+
+static bool close_with(int fd, bool result)
+{
+    (void)disk_close(fd, 0);
+    return result;
+}
+
+/* ---- paths ---- */
+
+bool files_format(char out[static PATH_MAX], const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    int len = vsnprintf(out, PATH_MAX, format, arguments);
+    va_end(arguments);
+    if (len >= PATH_MAX) {
+        out[0] = '\0';
+        errno = ENAMETOOLONG;
+    }
+    return len < PATH_MAX;
+}
+
+int files_open_root(const char *folder)
+{
+    return open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+bool files_make_root(const char *folder, mode_t mode)
+{
+    char part[PATH_MAX];
+
+    for (size_t len = 0; folder[len] != '\0';) {
+        len += strcspn(folder + len, "/");
+        len += strspn(folder + len, "/");
+        if (!files_format(part, "%.*s", (int)len, folder)) {
+            return false;
+        }
+        bool is_new = mkdir(part, folder[len] == '\0' ? mode : 0755) == 0;
+        if (is_new ? disk_sync_parent(part) != 0 : errno != EEXIST) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int files_open_deepest(int root, const char *path, size_t *len)
+{
+    char name[PATH_MAX];
+    int dir = openat(root, ".", OPEN_DIR);
+    size_t at = 0;
+
+    while (dir >= 0 && at < *len) {
+        size_t name_len = strcspn(path + at + 1, "/");
+        int next = files_format(name, "%.*s", (int)name_len, path + at + 1)
+                       ? openat(dir, name, OPEN_DIR)
+                       : -1;
+        if (next < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) {
+            break;
+        }
+        dir = disk_close(dir, next);
+        at += 1 + name_len;
+    }
+    *len = at;
+    return dir;
+}
+
+int files_open_dir(int root, const char *path, size_t len)
+{
+    size_t found = len;
+    int dir = files_open_deepest(root, path, &found);
+
+    if (dir >= 0 && found != len) {
+        errno = ENOENT;
+        return disk_close(dir, -1);
+    }
+    return dir;
+}
+
+size_t files_parent_len(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return slash != NULL ? (size_t)(slash - path) : 0;
+}
+
+const char *files_name(const char *path)
+{
+    return path[0] != '\0' ? path + files_parent_len(path) + 1 : ".";
+}
+
+/* ---- one file ---- */
+
+static bool source_open(int root, const char *path, struct source *out)
+{
+    const char *name = files_name(path);
+    int dir = files_open_dir(root, path, files_parent_len(path));
+
+    *out = (struct source){.fd = -1};
+    if (dir < 0 || fstatat(dir, name, &out->status, AT_SYMLINK_NOFOLLOW) != 0) {
+        return close_with(dir, false);
+    }
+    if (S_ISLNK(out->status.st_mode)) {
+        return close_with(dir, readlinkat(dir, name, out->target, sizeof out->target - 1) >= 0);
+    }
+    if (!S_ISREG(out->status.st_mode) && !S_ISDIR(out->status.st_mode)) {
+        return close_with(dir, true);
+    }
+    out->fd = disk_close(dir, openat(dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+    return (out->fd >= 0 && fstat(out->fd, &out->status) == 0) || close_with(out->fd, false);
+}
+
+static size_t count_acls(const struct source *source)
+{
+    return S_ISDIR(source->status.st_mode) ? 2 : source->fd >= 0;
+}
+
+static bool means_no_acl(int error)
+{
+    return error == ENODATA || error == ENOTSUP;
+}
+
+bool files_fingerprint(int root, const char *path, struct fingerprint *out)
+{
+    struct source source;
+    uint8_t bytes[BLOCK_BYTES];
+    ssize_t len = 0;
+
+    *out = (struct fingerprint){0};
+    if (!source_open(root, path, &source)) {
+        return errno == ENOENT;
+    }
+    mode_t mode = source.status.st_mode;
+    /* A directory keeps its set-ID and sticky bits, so they make no difference. */
+    const uint64_t fields[] = {S_ISDIR(mode) ? mode & ACCESSPERMS : mode, source.status.st_uid,
+                               source.status.st_gid};
+    uint64_t hash = XXH3_64bits_withSeed(source.target, strlen(source.target),
+                                         XXH3_64bits(fields, sizeof fields));
+    for (size_t i = 0; i < count_acls(&source); i++) {
+        ssize_t acl_len = fgetxattr(source.fd, acl_names[i], bytes, POSIX_ACL_BYTES_MAX);
+        hash = XXH3_64bits_withSeed(bytes, acl_len > 0 ? (size_t)acl_len : 0, hash);
+    }
+    while (S_ISREG(mode) && (len = read(source.fd, bytes, sizeof bytes)) > 0) {
+        hash = XXH3_64bits_withSeed(bytes, (size_t)len, hash);
+    }
+    *out = (struct fingerprint){.type = mode & S_IFMT, .hash = hash};
+    return close_with(source.fd, len == 0);
+}
+
+/* Only root may give a file away, and only to ids that its user namespace knows. */
+static bool is_tolerable(int chown_result)
+{
+    return chown_result == 0 || errno == EPERM || errno == EINVAL;
+}
+
+static bool copy_acl(int from, int to, const char *name)
+{
+    uint8_t acl[POSIX_ACL_BYTES_MAX];
+    ssize_t len = fgetxattr(from, name, acl, sizeof acl);
+
+    if (len >= 0) {
+        return fsetxattr(to, name, acl, (size_t)len, 0) == 0;
+    }
+    return means_no_acl(errno) && (fremovexattr(to, name) == 0 || means_no_acl(errno));
+}
+
+/* The owner comes late, because root without CAP_FOWNER can change only its own files. */
+static bool copy_rights(const struct source *source, int to)
+{
+    const struct stat *wanted = &source->status;
+    mode_t mode = wanted->st_mode & ALLPERMS;
+    struct stat now;
+
+    if (!is_tolerable(fchown(to, (uid_t)-1, wanted->st_gid)) || fstat(to, &now) != 0) {
+        return false;
+    }
+    for (size_t i = 0; i < count_acls(source); i++) {
+        if (!copy_acl(source->fd, to, acl_names[i])) {
+            return false;
+        }
+    }
+    if (now.st_gid != wanted->st_gid) {
+        mode_t shared = mode & mode >> 3 & S_IRWXO;
+        mode = (mode & S_IRWXU) | shared << 3 | shared;
+    }
+    if (fchmod(to, (mode & ACCESSPERMS) | (now.st_mode & (S_ISGID | S_ISVTX))) != 0) {
+        return false;
+    }
+    if (fchown(to, wanted->st_uid, (gid_t)-1) != 0) {
+        return is_tolerable(-1);
+    }
+    return mode <= ACCESSPERMS || fchmod(to, mode) == 0;
+}
+
+static bool copy_data(int from, int to)
+{
+    uint8_t bytes[BLOCK_BYTES];
+    ssize_t len = 0;
+
+    do {
+        len = read(from, bytes, sizeof bytes);
+    } while (len > 0 && disk_write_all(to, bytes, (size_t)len) == 0);
+    return len == 0;
+}
+
+static bool clone_source(const struct source *source, int to, const char *name, bool syncs)
+{
+    const struct stat *status = &source->status;
+    bool is_dir = S_ISDIR(status->st_mode);
+
+    if (source->fd < 0) {
+        int result = S_ISLNK(status->st_mode) ? symlinkat(source->target, to, name)
+                                              : mknodat(to, name, status->st_mode, status->st_rdev);
+        return result == 0 && is_tolerable(fchownat(to, name, status->st_uid, status->st_gid,
+                                                    AT_SYMLINK_NOFOLLOW));
+    }
+    if (is_dir && mkdirat(to, name, S_IRWXU) != 0 && errno != EEXIST) {
+        return false;
+    }
+    int fd = openat(to, name, is_dir ? OPEN_DIR : O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    return close_with(fd, fd >= 0 && (is_dir || copy_data(source->fd, fd)) &&
+                              copy_rights(source, fd) && (!syncs || fsync(fd) == 0));
+}
+
+bool files_clone(int root, const char *path, int to, const char *name, bool syncs)
+{
+    struct source source;
+
+    return source_open(root, path, &source) &&
+           close_with(source.fd, clone_source(&source, to, name, syncs));
+}
+
+/* Creates and opens the parent of `path` below a private folder. */
+static int make_parent(const char *folder, const char *path, bool syncs)
+{
+    char name[PATH_MAX];
+    size_t len = files_parent_len(path);
+    size_t at = len;
+
+    if (mkdir(folder, S_IRWXU) == 0 ? syncs && disk_sync_parent(folder) != 0 : errno != EEXIST) {
+        return -1;
+    }
+    int root = files_open_root(folder);
+    int dir = root >= 0 ? disk_close(root, files_open_deepest(root, path, &at)) : -1;
+    for (; dir >= 0 && at < len; at += 1 + strlen(name)) {
+        (void)files_format(name, "%.*s", (int)strcspn(path + at + 1, "/"), path + at + 1);
+        (void)unlinkat(dir, name, 0);
+        bool is_made = mkdirat(dir, name, S_IRWXU) == 0 && (!syncs || fsync(dir) == 0);
+        dir = disk_close(dir, is_made ? openat(dir, name, OPEN_DIR) : -1);
+    }
+    return dir;
+}
+
+bool files_copy(int root, const char *path, const char *folder, bool syncs)
+{
+    struct source source;
+    char whole[PATH_MAX];
+
+    if (!files_format(whole, "%s%s", folder, path) || !source_open(root, path, &source)) {
+        return false;
+    }
+    int dir = make_parent(folder, path, syncs);
+    if (dir >= 0 && unlink(whole) != 0 && errno == EISDIR && !S_ISDIR(source.status.st_mode)) {
+        files_remove_all(whole);
+    }
+    bool is_done = dir >= 0 && clone_source(&source, dir, files_name(path), syncs) &&
+                   (!syncs || fsync(dir) == 0);
+    return close_with(source.fd, close_with(dir, is_done));
+}
+
+/* ---- folders ---- */
+
+static int by_name(const FTSENT **a, const FTSENT **b)
+{
+    return strcmp((*a)->fts_name, (*b)->fts_name);
+}
+
+bool files_walk(const char *folder, const char *path,
+                enum walk_step (*visit)(void *arg, const char *path, const struct stat *status),
+                void *arg)
+{
+    char top[PATH_MAX];
+    char *tops[] = {top, NULL};
+    size_t root_len = strlen(folder) + strlen("/.");
+    FTS *walk = files_format(top, "%s/.%s", folder, path)
+                    ? fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR, by_name)
+                    : NULL;
+    enum walk_step step = WALK_ON;
+
+    if (walk == NULL) {
+        return false;
+    }
+    for (FTSENT *entry = NULL; step != WALK_FAIL && (entry = fts_read(walk)) != NULL;) {
+        if (entry->fts_info == FTS_NS || entry->fts_info == FTS_DNR || entry->fts_info == FTS_ERR) {
+            errno = entry->fts_errno;
+            step = errno == ENOENT && entry->fts_level != 0 ? WALK_ON : WALK_FAIL;
+        } else if (entry->fts_info != FTS_DP) {
+            step = visit(arg, entry->fts_path + root_len, entry->fts_statp);
+            (void)fts_set(walk, entry, step == WALK_SKIP ? FTS_SKIP : FTS_NOINSTR);
+        }
+    }
+    int error = errno; /* fts_read clears it at the end */
+    (void)fts_close(walk);
+    errno = error;
+    return step != WALK_FAIL && error == 0;
+}
+
+struct whole {
+    int root;
+    const char *to;
+    uint64_t hash;
+};
+
+static enum walk_step copy_one(void *arg, const char *path, const struct stat *status)
+{
+    const struct whole *whole = arg;
+    (void)status;
+
+    return files_copy(whole->root, path, whole->to, /* syncs */ false) ? WALK_ON : WALK_FAIL;
+}
+
+bool files_copy_all(const char *from, const char *to)
+{
+    struct whole whole = {.root = files_open_root(from), .to = to};
+
+    return close_with(whole.root, whole.root >= 0 && files_walk(from, "", copy_one, &whole));
+}
+
+static enum walk_step hash_one(void *arg, const char *path, const struct stat *status)
+{
+    struct whole *whole = arg;
+    struct fingerprint print;
+    (void)status;
+
+    if (!files_fingerprint(whole->root, path, &print)) {
+        return WALK_FAIL;
+    }
+    whole->hash = XXH3_64bits_withSeed(&print, sizeof print, whole->hash);
+    whole->hash = XXH3_64bits_withSeed(path, strlen(path), whole->hash);
+    return WALK_ON;
+}
+
+uint64_t files_hash_all(const char *folder)
+{
+    struct whole whole = {.root = files_open_root(folder)};
+    bool is_read = whole.root >= 0 && files_walk(folder, "", hash_one, &whole);
+
+    return close_with(whole.root, is_read) ? whole.hash | 1u : 0;
+}
+
+void files_remove_all(const char *name)
+{
+    int error = errno;
+    char *tops[] = {(char *)(uintptr_t)name, NULL};
+    FTS *walk = fts_open(tops, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
+
+    if (walk != NULL) {
+        for (const FTSENT *entry = NULL; (entry = fts_read(walk)) != NULL;) {
+            if (entry->fts_info != FTS_D) {
+                (void)remove(entry->fts_path);
+            }
+        }
+        (void)fts_close(walk);
+    }
+    errno = error;
+}
+
+/* ---- whole files ---- */
+
+bool files_read_whole(const char *name, struct buffer *out)
+{
+    int fd = open(name, O_RDONLY | O_CLOEXEC);
+    ssize_t len = fd >= 0 ? 1 : -1;
+
+    while (len > 0) {
+        uint8_t *room = buffer_reserve(out, BLOCK_BYTES);
+        len = room != NULL ? read(fd, room, BLOCK_BYTES) : -1;
+        out->len += len > 0 ? (size_t)len : 0;
+    }
+    return close_with(fd, len == 0);
+}
+
+bool files_write_checked(const char *name, const void *bytes, size_t len)
+{
+    uint8_t sum[sizeof(uint64_t)];
+    int fd = open(name, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+
+    put_be64(sum, XXH3_64bits(bytes, len));
+    return close_with(fd, fd >= 0 && disk_write_all(fd, bytes, len) == 0 &&
+                              disk_write_all(fd, sum, sizeof sum) == 0);
+}
+
+bool files_read_checked(const char *name, struct buffer *out)
+{
+    size_t from = out->len;
+
+    if (!files_read_whole(name, out)) {
+        return false;
+    }
+    if (out->len >= from + sizeof(uint64_t)) {
+        out->len -= sizeof(uint64_t);
+        if (get_be64(out->data + out->len) == XXH3_64bits(out->data + from, out->len - from)) {
+            return true;
+        }
+    }
+    (void)unlink(name);
+    errno = EBADMSG;
+    return false;
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Compares, copies and removes local files.
+ *
+ * A `root` is an open folder. A `path` below it has a slash before each name, and is "" for the root itself. No symbolic
+ * link in such a path is followed. The functions block. On failure they return false or -1, and set errno.
+ */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <sys/stat.h>
+
+#include "common/base/buffer.h"
+
+/* Equal for two files with the same type, data, mode, owner, group and ACLs. All zeros for a missing file. */
+struct fingerprint {
+    uint64_t type; /* the S_IFMT bits */
+    uint64_t hash;
+};
+
+enum walk_step {
+    WALK_ON,
+    WALK_SKIP, /* leave out the content of this directory */
+    WALK_FAIL, /* errno is set */
+};
+
+bool files_format(char out[static PATH_MAX], const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+int files_open_root(const char *folder);
+
+/* Creates the folder unless it exists. Missing ancestors get the mode 0755. */
+bool files_make_root(const char *folder, mode_t mode);
+
+/* Opens the deepest directory that exists among the first *len bytes of the path, and sets *len to its length. */
+int files_open_deepest(int root, const char *path, size_t *len);
+
+/* Opens the directory whose path is the first `len` bytes. Anything else in its place gives ENOENT. */
+int files_open_dir(int root, const char *path, size_t len);
+
+/* These two split a path. The root is its own parent, and has the name "." there. */
+size_t files_parent_len(const char *path);
+const char *files_name(const char *path);
+
+bool files_fingerprint(int root, const char *path, struct fingerprint *out);
+
+/* Creates `name` in the directory `to` as a copy with a new time. A directory gets no content, and may exist already.
+ * The caller must sync `to`. */
+bool files_clone(int root, const char *path, int to, const char *name, bool syncs);
+
+/* Clones a file to the same path below a private folder. Creates the directories, and removes what is in the way. */
+bool files_copy(int root, const char *path, const char *folder, bool syncs);
+
+/* Visits `path` below the folder and all its content, each directory before its content, in the order of the names. */
+bool files_walk(const char *folder, const char *path,
+                enum walk_step (*visit)(void *arg, const char *path, const struct stat *status),
+                void *arg);
+
+/* Copies all that is in the folder `from` into the private folder `to`, with new times. */
+bool files_copy_all(const char *from, const char *to);
+
+/* Returns a hash of all names and fingerprints in the folder, or 0. */
+uint64_t files_hash_all(const char *folder);
+
+/* Removes a private file or folder, as far as possible. Preserves errno. */
+void files_remove_all(const char *name);
+
+/* Appends the content of a file. */
+bool files_read_whole(const char *name, struct buffer *out);
+
+/* Writes a private file that is not synced, with a checksum. files_read_checked appends its bytes, and removes a damaged
+ * file. */
+bool files_write_checked(const char *name, const void *bytes, size_t len);
+bool files_read_checked(const char *name, struct buffer *out);

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Shows a check the future content at the place of an installation, in a mount namespace of its own.
+ *
+ * The private copy is mounted over the place, so the files that the check renders appear there at once. The host's own
+ * files belong to the future content too. The copy borrows them for the time of the check.
+ */
+#pragma once
+
+#include "fs/ctl/local/install.h"
+
+/* The caller sets the first two fields and zeroes the rest. */
+struct preview {
+    struct install *install;
+    const char *copy;         /* the private folder or file */
+    struct manifest borrowed; /* what was added to the copy */
+    struct manifest
+        mounted; /* the part of it that is too large, and has only a mount point there */
+    bool has_made_place;
+};
+
+/* True if this process may make a mount namespace. */
+bool preview_is_possible(void);
+
+/* These three take a struct preview. On failure they return false and set errno. The child process calls preview_enter.
+ * Call preview_end in any case; it leaves the borrowed files that the check has written. */
+bool preview_begin(void *arg);
+bool preview_enter(void *arg);
+bool preview_end(void *arg);

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The private folder of a watch. That is the folder of --state, or else a temporary one that ends with the watch.
+ */
+#pragma once
+
+#include "fs/ctl/local/files.h"
+
+struct workdir {
+    bool is_lasting;
+    int fd;                   /* holds the lock; -1 while there is no folder */
+    char path[PATH_MAX];      /* absolute */
+    char temporary[PATH_MAX]; /* where the copies for commands go */
+};
+
+/* `state` may be NULL. On failure, returns false and sets errno: EWOULDBLOCK if another watch uses the folder, EPERM if
+ * another user could write there. Call workdir_close in any case. */
+bool workdir_open(struct workdir *workdir, const char *state);
+
+/* Sets `out` to the path of a name in the folder. Creates the folder if it is missing, as after a cleanup of /tmp. On
+ * failure, returns false and sets errno. */
+bool workdir_path(struct workdir *workdir, const char *name, char out[static PATH_MAX]);
+
+/* Returns workdir->temporary, after an attempt to create it if it belongs to --state. */
+const char *workdir_temporary(struct workdir *workdir);
+
+void workdir_close(struct workdir *workdir);

@@ -1,0 +1,266 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See watch_options.h. The keys of a watch file are the long options in the command's table, and `other_keys`.
+ */
+#include "fs/ctl/watch/watch_options.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/ctl/local/files.h"
+
+#define DEBOUNCE_MS_DEFAULT 100u
+#define DEBOUNCE_MS_MAX     3600000u
+#define HEALTH_MS_DEFAULT   5000u
+#define HEALTH_MS_MIN       100u
+#define OPTION_MS_MAX       86400000u              /* for all other times */
+#define STATE_VARIABLE      "QUORUMFS_WATCH_STATE" /* the unit's default for --state */
+
+enum {
+    KEY_PATH = WATCH_STATE + 1,
+    KEY_SERVER,
+    KEY_MOUNT,
+    KEY_KEY,
+    KEY_TIMEOUT,
+};
+
+static const struct ctl_option other_keys[] = {
+    {KEY_PATH, "path", true}, {KEY_SERVER, "server", true},   {KEY_MOUNT, "mount", true},
+    {KEY_KEY, "key", true},   {KEY_TIMEOUT, "timeout", true}, {0},
+};
+
+static const char *const command_keys[] = {"check", "exec", "health", NULL};
+
+#define REFUSE(...) ((void)ctl_usage(__VA_ARGS__), false)
+
+/* ---- values ---- */
+
+/* True if the character is allowed in a host name. Commas are forbidden because they separate the patterns of `rollout
+ * only`. Blanks are forbidden because they separate table columns. */
+static bool is_host_letter(char letter)
+{
+    return (unsigned char)letter > ' ' && letter != ',' && letter != '\x7f';
+}
+
+/* Gets the host name for reports. This is the value of --name, or by default the system's host name. Invalid characters
+ * in the system's name become '_'. Returns false if --name is invalid. */
+static bool take_host(const struct ctl *ctl, char host[static HOST_NAME_BYTES_MAX + 1])
+{
+    const char *name = ctl->value[WATCH_NAME];
+
+    if (name != NULL) {
+        (void)snprintf(host, HOST_NAME_BYTES_MAX + 1, "%s", name);
+    } else if (gethostname(host, HOST_NAME_BYTES_MAX + 1) != 0 || host[0] == '\0') {
+        (void)snprintf(host, HOST_NAME_BYTES_MAX + 1, "localhost");
+    }
+    for (char *letter = host; *letter != '\0'; letter++) {
+        if (!is_host_letter(*letter)) {
+            *letter = '_';
+        }
+    }
+    return name == NULL || (name[0] != '\0' && strcmp(name, host) == 0);
+}
+
+/* Makes the path of --install absolute. */
+static bool take_place(const char *given, char out[static PATH_MAX])
+{
+    char cwd[PATH_MAX] = "";
+    size_t len = strlen(given);
+
+    while (len > 0 && given[len - 1] == '/') {
+        len--;
+    }
+    bool is_absolute = given[0] == '/';
+    return len != 0 && (is_absolute || getcwd(cwd, sizeof cwd) != NULL) &&
+           files_format(out, "%s%s%.*s", cwd, is_absolute ? "" : "/", (int)len, given);
+}
+
+/* Checks each value by itself. */
+static bool take_values(const struct ctl *ctl, struct watch_options *out)
+{
+    const char *const *value = ctl->value;
+    const char *service = value[WATCH_SERVICE];
+
+    if (!take_host(ctl, out->host)) {
+        return REFUSE(ctl,
+                      "--name takes 1 to %u bytes without blanks, commas or control characters",
+                      HOST_NAME_BYTES_MAX);
+    }
+    if (value[WATCH_INSTALL] != NULL && !take_place(value[WATCH_INSTALL], out->place)) {
+        return REFUSE(ctl, "--install takes a folder or a file, such as /etc/nginx");
+    }
+    if (service != NULL && (service[0] == '\0' || strpbrk(service, " \t,*?[") != NULL)) {
+        return REFUSE(ctl, "--service takes the name of one systemd unit");
+    }
+    return ctl_number(ctl, 's', 0, UINT64_MAX - 1, &out->since_zxid, "a zxid") &&
+           ctl_duration(ctl, value['d'], 1, 0, DEBOUNCE_MS_MAX, &out->debounce_ms) &&
+           ctl_duration(ctl, value[WATCH_SPLAY], SECOND_MS, 0, OPTION_MS_MAX, &out->splay_ms) &&
+           ctl_duration(ctl, value[WATCH_COMMAND_TIMEOUT], SECOND_MS, 1, OPTION_MS_MAX,
+                        &out->timeout_ms) &&
+           ctl_duration(ctl, value[WATCH_RETRY], SECOND_MS, 0, OPTION_MS_MAX, &out->retry_ms) &&
+           ctl_duration(ctl, value[WATCH_HEALTH_INTERVAL], SECOND_MS, HEALTH_MS_MIN, OPTION_MS_MAX,
+                        &out->health_interval_ms);
+}
+
+/* Returns why the options do not fit together, or NULL. */
+static const char *find_conflict(const struct ctl *ctl, const struct watch_options *options)
+{
+    const bool *given = ctl->given;
+
+    if (options->path == NULL) {
+        return given[WATCH_FILE] ? "the file ends without a line such as 'path = /config/app'"
+                                 : "PATH needed";
+    }
+    if (given[WATCH_DELETE] && !given[WATCH_INSTALL]) {
+        return "--delete requires --install";
+    }
+    if (given[WATCH_NO_COPY] && given[WATCH_INSTALL]) {
+        return "--install needs the copy that --no-copy leaves out";
+    }
+    if (options->reloads) {
+        return NULL;
+    }
+    if (given[WATCH_FILE]) {
+        return "the file ends with nothing to do: add 'install', 'service' or 'exec'";
+    }
+    if (given['c'] || given['d']) {
+        return "--check and --debounce require --exec, --install or --service";
+    }
+    if (given[WATCH_BACK] || given[WATCH_SPLAY] || given[WATCH_NAME] || given[WATCH_NO_COPY]) {
+        return "--back, --splay, --name and --no-copy require --exec, --install or --service";
+    }
+    if (given[WATCH_HEALTH] || given[WATCH_HEALTH_INTERVAL] || given[WATCH_STATE] ||
+        given[WATCH_COMMAND_TIMEOUT] || given[WATCH_RETRY]) {
+        return "--health, --health-interval, --state, --command-timeout and --retry require "
+               "--exec, --install or --service";
+    }
+    return NULL;
+}
+
+static bool combine(struct ctl *ctl, struct watch_options *out)
+{
+    bool installs = ctl->given[WATCH_INSTALL];
+
+    ctl->given['r'] = ctl->given['r'] || installs;
+    ctl->host = ctl->value[WATCH_NAME];
+    out->path = ctl->argc != 0 ? ctl->argv[0] : ctl->value[KEY_PATH];
+    out->exec = ctl->value['e'];
+    out->check = ctl->value['c'];
+    out->health = ctl->value[WATCH_HEALTH];
+    out->service = ctl->value[WATCH_SERVICE];
+    out->state = ctl->given[WATCH_STATE] ? ctl->value[WATCH_STATE] : getenv(STATE_VARIABLE);
+    out->install = installs ? out->place : NULL;
+    out->reloads = installs || out->exec != NULL || out->service != NULL;
+    out->deletes = ctl->given[WATCH_DELETE];
+    out->may_undo = ctl->given[WATCH_NO_COPY];
+    out->copies = ctl->given['r'] && !out->may_undo;
+    out->goes_back = ctl->given[WATCH_BACK] || installs;
+    out->is_daemon = ctl->given[WATCH_FILE] || out->state != NULL;
+    (void)unsetenv(STATE_VARIABLE); /* A command may start another watch. */
+
+    const char *conflict = find_conflict(ctl, out);
+    return conflict == NULL || REFUSE(ctl, "%s", conflict);
+}
+
+/* ---- the file ---- */
+
+static const struct ctl_option *find_in(const struct ctl_option *options, const char *key)
+{
+    for (; options->letter != 0; options++) {
+        if (options->letter != WATCH_FILE && strcasecmp(options->long_name, key) == 0) {
+            return options;
+        }
+    }
+    return NULL;
+}
+
+static bool take_connection(struct ctl *ctl, int key, const char *value)
+{
+    if (key == KEY_SERVER || key == KEY_MOUNT) {
+        if (ctl->given[KEY_SERVER] && ctl->given[KEY_MOUNT]) {
+            return REFUSE(ctl, "give either 'server' or 'mount'");
+        }
+        if (ctl->is_ensemble_chosen) {
+            return true;
+        }
+        ctl->mount = key == KEY_MOUNT ? value : NULL;
+        return key == KEY_MOUNT || ctl_take_servers(ctl, value);
+    }
+    if (key == KEY_KEY && !ctl->key_given) {
+        ctl->key_file = value;
+        ctl->key_given = true;
+    }
+    return key != KEY_TIMEOUT || ctl->timeout_given || ctl_take_timeout(ctl, value);
+}
+
+/* `seen` is indexed like ctl->given. */
+static bool take_line(struct ctl *ctl, const struct ini_line *line, bool *seen)
+{
+    if (line->section != NULL) {
+        return REFUSE(ctl, "a watch file has no sections");
+    }
+    const struct ctl_option *option = find_in(ctl->command->options, line->key);
+    if (option == NULL && (option = find_in(other_keys, line->key)) == NULL) {
+        return REFUSE(ctl, "unknown key '%s'", line->key);
+    }
+    int id = (unsigned char)option->letter;
+    bool is_true = strcasecmp(line->value, "true") == 0;
+    if (seen[id]) {
+        return REFUSE(ctl, "'%s' is given twice", line->key);
+    }
+    seen[id] = true;
+    if (line->value[0] == '\0') {
+        return REFUSE(ctl, "'%s' has no value", line->key);
+    }
+    if (!option->has_value && !is_true && strcasecmp(line->value, "false") != 0) {
+        return REFUSE(ctl, "'%s' must be true or false", line->key);
+    }
+    /* A relative path would depend on where the watch was started. */
+    if ((id == KEY_PATH || id == WATCH_INSTALL || id == WATCH_STATE) && line->value[0] != '/') {
+        return REFUSE(ctl, "'%s' must begin with /", line->key);
+    }
+    if (!ctl->given[id]) {
+        ctl->given[id] = option->has_value || is_true;
+        ctl->value[id] = line->value;
+    }
+    return take_connection(ctl, id, line->value);
+}
+
+static bool take_file(struct ctl *ctl, struct watch_options *out)
+{
+    struct ini *file = &out->file;
+    struct ini_line line;
+    struct buffer error = {0};
+    bool seen[sizeof ctl->given] = {false};
+    enum err err = ini_read(ctl->value[WATCH_FILE], /* is_secret */ false, file, &error);
+    bool is_valid = err == ERR_OK;
+
+    file->verbatim_keys = command_keys;
+    ctl->options_file = ctl->value[WATCH_FILE];
+    ctl->options_line = &file->line;
+    while (is_valid && ini_next(file, &line, &error)) {
+        is_valid = take_line(ctl, &line, seen) && take_values(ctl, out);
+    }
+    if (err != ERR_OK || error.len != 0) {
+        is_valid = REFUSE(ctl, "%s", error.len != 0 ? (const char *)error.data : err_text(err));
+    }
+    buffer_done(&error);
+    return is_valid;
+}
+
+bool watch_options_take(struct ctl *ctl, struct watch_options *out)
+{
+    *out = (struct watch_options){.debounce_ms = DEBOUNCE_MS_DEFAULT,
+                                  .health_interval_ms = HEALTH_MS_DEFAULT};
+    bool is_valid = take_values(ctl, out) && (!ctl->given[WATCH_FILE] || take_file(ctl, out)) &&
+                    combine(ctl, out);
+
+    ctl->options_file = NULL;
+    return is_valid;
+}
+
+void watch_options_done(struct watch_options *options)
+{
+    ini_done(&options->file);
+}
