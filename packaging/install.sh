@@ -19,6 +19,7 @@ files()
     echo "$BUILD/bin/quorumd sbin/quorumd"
     echo "$BUILD/bin/quorumfs bin/quorumfs"
     echo "$BUILD/bin/quorumctl bin/quorumctl"
+    echo "packaging/watches/quorumfs-reload bin/quorumfs-reload"
     for page in packaging/man/*; do
         echo "$page share/man/man${page##*.}/${page##*/}"
     done
@@ -34,8 +35,8 @@ files()
     for file in licences/*; do # only the static programs contain libraries
         [ ! -e "$file" ] || echo "$file share/doc/quorumfs/$file"
     done
-    for file in packaging/monitoring/*; do
-        echo "$file share/quorumfs/monitoring/${file##*/}"
+    for file in packaging/monitoring/* packaging/watches/*.conf; do
+        echo "$file share/quorumfs/${file#packaging/}"
     done
     if [ "$whole_machine" = yes ]; then
         for unit in packaging/systemd/*; do

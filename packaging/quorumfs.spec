@@ -83,6 +83,9 @@ systemd-sysusers quorumfs-server.conf
 %doc docs/CHANGELOG.md
 %{_bindir}/quorumctl
 %{_bindir}/quorumfs
+%{_bindir}/quorumfs-reload
+%dir %{_datadir}/quorumfs
+%{_datadir}/quorumfs/watches
 %{_sbindir}/mount.*quorumfs
 %{_unitdir}/quorumfs@.service
 %dir %{_localstatedir}/lib/quorumfs-mirror
@@ -92,6 +95,7 @@ systemd-sysusers quorumfs-server.conf
 %{_unitdir}/quorumfs-watch@.service
 %{_prefix}/lib/systemd/system-generators/quorumfs-generator
 %{_mandir}/man1/quorumctl.1*
+%{_mandir}/man1/quorumfs-reload.1*
 %{_mandir}/man8/quorumfs.8*
 %{_datadir}/bash-completion/completions/quorumctl.bash
 %{_datadir}/bash-completion/completions/quorumfs.bash
@@ -108,5 +112,6 @@ systemd-sysusers quorumfs-server.conf
 %{_unitdir}/quorumfs-snapshot.*
 %{_sysusersdir}/quorumfs-server.conf
 %{_mandir}/man8/quorumd.8*
-%{_datadir}/%{name}
+%dir %{_datadir}/%{name}
+%{_datadir}/%{name}/monitoring
 %{_datadir}/bash-completion/completions/quorumd.bash
