@@ -3,7 +3,7 @@
 # shellcheck disable=SC2016 # commands for other shells
 #
 # Runs the commands of docs/using/deploying.md with Debian's nginx and its configuration. Each host has its own name,
-# network, /etc/nginx and /run. A function stands in for systemd, which tests/cluster/boot.bats runs the unit with.
+# network, /etc/nginx and /run. tests/cluster/services.bats has hosts with systemd.
 
 load ../lib/mounts
 own_replicas
@@ -34,14 +34,12 @@ start_host()
     wait_for 10 test -s "$T/web$1/run/nginx.pid"
 }
 
-# start_watch N: does what quorumfs-watch@.service does with the file $T/watch.
+# start_watch N: runs the file $T/watch.
 start_watch()
 {
-    local settings
-    mapfile -t settings <"$T/watch"
     [ -z "${WATCHES[$1]:-}" ] || end_process "${WATCHES[$1]}"
-    in_background nsenter -t "${HOSTS[$1]}" --mount --net --uts env TMPDIR="$T" "${settings[@]}" sh -c \
-        'exec quorumctl --mount "$MOUNTPOINT" watch -r $OPTIONS --check "$CHECK" --exec "$EXEC" "$WATCH"' >>"$T/web$1.log" 2>&1
+    in_background nsenter -t "${HOSTS[$1]}" --mount --net --uts quorumctl --mount "$A" watch --file "$T/watch" \
+        --state "$T/web$1/state" --exec 'nginx -s reload' >>"$T/web$1.log" 2>&1
     WATCHES[$1]=$!
 }
 
@@ -57,7 +55,7 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
 # bats test_tags=large
 @test "the page takes a git checkout to nginx on five hosts" {
     [ "$EUID" -eq 0 ] || skip "needs root"
-    HOSTS=() WATCHES=() PATH=$T/bin:$QUORUMFS_BIN:$PATH
+    HOSTS=() WATCHES=() PATH=$QUORUMFS_BIN:$PATH
     start_ensemble 1
     mount_tree a 1
     wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log"
@@ -66,10 +64,7 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
     [[ $(readlink nginx/sites-enabled/default) == /etc/nginx/* ]]
     follow 'The first time' 2
 
-    mkdir bin
-    PAGE=recipes block 'Reloads that report back' 2 | install /dev/stdin bin/reload-workers
-    block 'On each host' 1 >watch
-    prints 'systemctl enable --now quorumfs-watch@nginx' block 'On each host' 2
+    PAGE=watches block 'Four steps' 2 | grep -E '^(path|install|check) ' >watch
     for i in 1 2 3 4 5; do
         start_host "$i"
         start_watch "$i"
@@ -94,12 +89,4 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
     prints 'done' jq -r .result deploy.json
     [[ $(ctl 1 log /config/nginx) == *'note: '*' third version' ]]
     all_answer v3
-
-    follow 'Values that differ by host' 1
-    follow 'Each deploy' 1
-    block 'Values that differ by host' 2 >>watch
-    for i in 1 2 3 4 5; do
-        start_watch "$i"
-    done
-    all_answer webN -o /dev/null -w '%header{x-served-by}'
 }

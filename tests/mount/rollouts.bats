@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 #
-# Tests the recipes of docs/using/recipes.md in which hosts report the result of a rollout. The commands and scripts are
-# read from that page, and for nginx from deploying.md. Each host has a folder $T/webN for its /etc, /run and /var.
+# Tests the recipes in which hosts report the result of a rollout, as the manual has them. nginx is set up with the
+# commands of release 0.3.0. Each host has a folder $T/webN for its /etc, /run and /var.
 
 load ../lib/mounts
 load ../lib/netns
 load ../lib/recipes
 own_replicas
 
+RELEASED=$BATS_TEST_DIRNAME/../cluster/watch-0.3.0
 : "${REQUEST_RATE:=30}" # requests per second to each nginx
 
 setup()
@@ -20,8 +21,9 @@ setup()
     start_ensemble 1
     mount_tree a 1
     wait_for 10 grep -q 'event=feature_level_raised' "$T/1/log" # Histories need the raised level.
-    follow 'Reloads that report back' 1
-    recipe 'Reloads that report back' 2 | script reload-workers
+    mkdir "$A/config"
+    ctl 1 history --keep 30d /config
+    script reload-workers <"$RELEASED/reload-workers"
 }
 
 teardown()
@@ -42,14 +44,18 @@ start_watch()
     WATCHERS[$1]=$!
 }
 
-# watch_as N SECTION: runs, as host N, the watch command from that section of the recipes.
-watch_as() { start_watch "$1" "$(ROOT=$T/web$1 recipe "$2" 1)"; }
+# watch_as N SECTION: runs, as host N, the watch file from that section of watches.md.
+watch_as()
+{
+    ROOT=$T/web$1 PAGE=watches recipe "$2" 1 >"$T/watch$1.conf"
+    start_watch "$1" "quorumctl --mount $A watch --file $T/watch$1.conf"
+}
 
-# watch_nginx N: does on host N what quorumfs-watch@.service does with the file of docs/using/deploying.md.
+# watch_nginx N: does on host N what quorumfs-watch@.service does with the released file.
 watch_nginx()
 {
     local settings
-    mapfile -t settings < <(ROOT=$T/web$1 PAGE=deploying recipe 'On each host' 1)
+    mapfile -t settings < <(sed "/^#/d; s|/mnt/q|$A|; s, /\(etc\|run\|var\)/, $T/web$1/\1/,g" "$RELEASED/nginx")
     start_watch "$1" "env ${settings[*]@Q} sh -c \
         'exec quorumctl --mount \"\$MOUNTPOINT\" watch -r \$OPTIONS --check \"\$CHECK\" --exec \"\$EXEC\" \"\$WATCH\"'"
 }
@@ -225,33 +231,6 @@ SCRIPT
 
 # ---- the other programs ----
 
-haproxy_config()
-{
-    printf 'defaults\n mode http\n timeout client 5s\nfrontend web\n bind 127.0.0.1:%d\n' "$PORT"
-    printf ' %s return status 200 content-type text/plain string %s\n' "${2:-http-request}" "$1"
-}
-
-# bats test_tags=large
-@test "HAProxy loads a good configuration, and the host tells why it refuses a bad one" {
-    local config=$T/web1/etc/haproxy/haproxy.cfg
-    PORT=$(free_ports 1)
-    mkdir -p "$T/web1/"{etc/haproxy,run}
-    haproxy_config v1 >"$config"
-    in_background haproxy -W -f "$config" -p "$T/web1/run/haproxy.pid" >"$T/haproxy.log" 2>&1
-    wait_for 10 answers v1
-    haproxy_config v2 >"$A/config/haproxy.cfg"
-    watch_as 1 HAProxy
-    hosts_have 1 /config
-    wait_for 10 answers v2
-    haproxy_config v3 htpp-request >"$A/config/haproxy.cfg"
-    run -3 ctl 1 rollout wait -w 30 /config
-    [[ $output == *"[/config/haproxy.cfg:6]"*htpp-request* ]]
-    haproxy_config v2 | cmp - "$config"
-    haproxy_config v4 >"$A/config/haproxy.cfg"
-    hosts_have 1 /config
-    wait_for 10 answers v4
-}
-
 # bats test_tags=large
 @test "dnsmasq runs again with its previous options if the new ones stop its start" {
     PORT=$(free_ports 1)
@@ -265,7 +244,7 @@ exec dnsmasq --conf-file="\$ROOT/etc/dnsmasq.d/options.conf" --pid-file="\$ROOT/
     --listen-address=127.0.0.1 --bind-interfaces --no-resolv --no-hosts --log-facility="\$ROOT/dnsmasq.log"
 SCRIPT
     echo 'address=/db.example/192.0.2.7' >"$A/config/dnsmasq.conf"
-    watch_as 1 'dnsmasq options'
+    watch_as 1 'A service that needs a restart'
     hosts_have 1 /config
     resolves db.example 192.0.2.7
     printf 'address=/db.example/192.0.2.8\ninterface=missing0\n' >"$A/config/dnsmasq.conf"

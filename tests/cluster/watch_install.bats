@@ -1,0 +1,216 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016 # commands for other shells
+#
+# A watch that installs files and reports health. services.bats has the tests with systemd.
+
+load ../lib/deploy
+
+# start LINE...: starts a watch whose file has these further lines. The words of $PROGRAM replace quorumctl.
+start()
+{
+    cd "$T" || return 1
+    printf '%s\n' "server = unix:$T/1/sock" 'path = /config/app' "install = $T/etc" "state = $T/state" 'name = web1' \
+        'debounce = 0' 'health-interval = 100ms' "$@" >watch.conf
+    # shellcheck disable=SC2086 # several words
+    in_background ${PROGRAM:-quorumctl} watch --file watch.conf >>web1.log 2>&1
+    WATCH=$!
+}
+
+reports() { wait_for 20 gives ".hosts[-1] | $1" q --json rollout status --long /config/app; }
+settle() { start "$@" && reports '.state == "applied"'; }
+in_place() { prints "$1" cat "$T/etc/${2:-conf}"; }
+
+rejects()
+{
+    printf '%s\n' "${@:2}" >"$T/bad.conf"
+    fails 2 "*bad.conf:$1*" q watch --file "$T/bad.conf"
+}
+
+@test "an error in a watch file names its line" {
+    rejects "2: unknown key 'exce'" 'path = /a' 'exce = true'
+    rejects '2: *nothing to do' 'path = /a' 'check = true'
+    rejects '2: *no value' 'path = /a' 'exec ='
+    rejects '2: *twice' 'exec = a' 'exec = b'
+    rejects '1: *soon' 'retry = soon' 'exec = b'
+    rejects '1: *true or false' 'delete = perhaps'
+    rejects '1: *path = ' 'exec = true'
+}
+
+@test "a command takes the rest of its line, also with CRLF" {
+    settle 'exec = printf %s "a ;b #c" \\ >said; : \' $'check = echo >checked\r'
+    prints "a ;b #c\\" cat said
+    [ -e checked ]
+}
+
+@test "install touches only changed files, removes only its own, and follows no link" {
+    mkdir "$T"/{etc,elsewhere,new/sub}
+    echo mine | tee "$T"/etc/{conf,own}
+    ln -s ../elsewhere "$T/etc/sub"
+    echo secret | install -m 600 /dev/stdin "$T/new/sub/key"
+    touch "$T/new/dropped"
+    q put -r "$T/new" /config/app
+    settle
+    prints '' ls elsewhere
+    prints 600 stat -c %a etc/sub/key
+    prints mine cat state/watch/replaced/conf
+    before=$(stat -c '%i %z' etc/sub/key)
+    end_process "$WATCH"
+    settle
+    rm new/dropped
+    deploy v2
+    in_place v2
+    prints "$before" stat -c '%i %z' etc/sub/key
+    prints 'conf, own, sub' ls -Am etc
+    end_process "$WATCH"
+    start 'delete = true'
+    wait_for 10 prints 'conf, sub' ls -Am etc
+    prints mine cat state/watch/replaced/own
+}
+
+@test "the check sees the future folder, with the host's own files" {
+    needs_root
+    touch "$T/new/dropped"
+    settle 'check = echo $(ls etc) $(cat etc/conf) >seen; ! grep bad etc/conf'
+    deploy v2
+    touch etc/own
+    rm new/dropped
+    run -3 deploy bad
+    prints 'conf own bad' cat seen
+    in_place v2
+}
+
+@test "going back needs no ensemble, and restores rendered files with new times" {
+    settle 'check = cp "$QUORUMFS_DIR/conf" "$QUORUMFS_DIR/rendered"' \
+        'exec = while [ -e web1.slow ]; do sleep 0.05; done; ! grep bad etc/conf'
+    touch web1.slow
+    q set /config/app/conf bad
+    wait_for 10 in_place bad rendered
+    touch mark
+    end_process "${PIDS[1]}"
+    rm web1.slow
+    wait_for 10 in_place v1 rendered
+    [ etc/rendered -nt mark ]
+}
+
+@test "a refused first state gives the host its own files back" {
+    mkdir "$T/etc"
+    echo mine | tee "$T"/etc/{conf,own}
+    start 'delete = true' 'health = grep mine etc/conf' 'retry = 1'
+    reports '.state == "refused"'
+    in_place mine
+    in_place mine own
+}
+
+@test "a watch that is killed between two renames takes the change back without the ensemble" {
+    echo v1 >"$T/new/second"
+    q put -r "$T/new" /config/app
+    settle
+    end_process "$WATCH"
+    echo v2 | tee new/{conf,second}
+    q put -r new /config/app
+    PROGRAM="env UV_THREADPOOL_SIZE=1 strace -f -o trace -P $T/etc -e inject=/renameat:signal=KILL:when=2 quorumctl" start
+    wait_for 20 grep 'killed by SIGKILL' trace
+    in_place v2
+    in_place v1 second
+    end_process "${PIDS[1]}"
+    start
+    wait_for 10 in_place v1
+    wait_for 10 prints 'conf, second' ls -Am etc
+}
+
+@test "the way back and the new file are synced before the rename, and the folder before the commit" {
+    mkdir "$T/etc"
+    echo mine >"$T/etc/conf"
+    PROGRAM='strace -D -f -y -o trace -e /sync|rename quorumctl' settle
+    prints '*sync(*/undo/conf>*rename*pending*sync(*/watch>*sync(*/etc/.*/0>*rename*"conf"*sync(*/etc>*"installed"*' cat trace
+}
+
+@test "a full disk changes no file, and the change arrives when there is room" {
+    needs_root
+    mkdir "$T/etc"
+    echo 'mount -t tmpfs -o size=256k tmpfs etc && exec quorumctl "$@"' >"$T/small"
+    PROGRAM='unshare --mount sh small' settle
+    etc=/proc/$WATCH/root$T/etc
+    head -c 200k /dev/zero | tee "$etc/filler" >new/large
+    echo v2 >new/conf
+    q put -r new /config/app
+    reports '.reason | test("No space")'
+    prints v1 cat "$etc/conf"
+    rm "$etc/filler"
+    reports '.state == "applied"'
+    diff -r new "$etc"
+}
+
+@test "two failed probes make a host unhealthy, and only a change of health costs a log entry" {
+    settle 'health = echo >>probes; ! rm once && test ! -e sick'
+    before=$(q --json set /config/app/conf v2 >/dev/null && q rollout wait /config/app >/dev/null && q sync)
+    rm probes
+    touch once
+    wait_for 10 awk 'END { exit NR < 5 }' probes
+    prints "$before" q sync
+    touch sick
+    reports '.health == "unhealthy"'
+    in_place v2
+    rm sick
+    reports '.health == "well"'
+}
+
+@test "an edit is reported, and stays until SIGHUP" {
+    settle
+    echo edited >etc/conf
+    reports .edited
+    in_place edited
+    kill -HUP "$WATCH"
+    reports '.edited | not'
+    in_place v1
+}
+
+@test "a command that changes its copy does not spoil the kept downloads" {
+    echo same >"$T/new/other"
+    settle 'check = echo more >>"$QUORUMFS_DIR/other"'
+    deploy v2
+    deploy v3
+    in_place $'same\nmore' other
+}
+
+@test "a host outside a stage sends no report and downloads nothing" {
+    settle
+    host web2
+    q rollout wait -w 20 -n 2 /config/app
+    before=$(q --json session ls | jq '.[] | select(.host == "web1") | .changes')
+    stall web2 v2 --canary web2
+    gives ".[] | select(.host == \"web1\") | .changes == $before" q --json session ls
+    run -1 grep -rx v2 state etc
+    rm web2.slow
+    ends_with 0 v2 '*2 hosts run*'
+}
+
+@test "with the system calls of RHEL 7, a watch installs, ends a hanging command and goes back" {
+    program=${QUORUMFS_STATIC:-}/quorumctl
+    [ -x "$program" ] || program=$QUORUMFS_BIN/quorumctl
+    PROGRAM="$QUORUMFS_TESTS/mount/older_kernel rhel7 $program" settle 'command-timeout = 2' 'check = true' \
+        'exec = if grep bad etc/conf; then flock held tail -f /dev/null; fi'
+    deploy v2
+    fails 3 '*--command-timeout*' deploy bad
+    in_place v2
+    flock -n held true
+}
+
+# bats test_tags=large
+@test "install refuses a directory above the limits of a copy" {
+    fill_tree 65600 --folder /config/app/many
+    start
+    reports '.output | test("more than 65537 nodes")'
+    [ ! -e etc ]
+}
+
+@test "one changed line costs at most 30 round trips, and no unchanged data" {
+    for shape in '1000 400 1000' '2 1 3000000'; do
+        # shellcheck disable=SC2086 # three arguments
+        read -r trips bytes < <(python3 "$BATS_TEST_DIRNAME/../bench/watch_cost.py" "$T/1/sock" $shape)
+        echo "$shape: $trips round trips, $bytes bytes"
+        [ "$trips" -le 30 ]
+        [ "$bytes" -le 300000 ]
+    done
+}
