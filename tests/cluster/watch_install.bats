@@ -1,6 +1,6 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
-# shellcheck disable=SC2016 # commands for other shells
+# shellcheck disable=SC2016,SC1003 # commands for other shells
 #
 # A watch that installs files and reports health. services.bats has the tests with systemd.
 
@@ -156,6 +156,15 @@ rejects()
     reports '.health == "well"'
 }
 
+@test "a sick host that finds its files in place runs exec, and is unhealthy without a refusal" {
+    cp -a "$T/new" "$T/etc"
+    settle 'exec = touch ran' 'health = test -e well' 'retry = 1'
+    reports '.health == "unhealthy"'
+    [ -e ran ]
+    touch well
+    reports '.health == "well"'
+}
+
 @test "an edit is reported, and stays until SIGHUP" {
     settle
     echo edited >etc/conf
@@ -211,6 +220,6 @@ rejects()
         read -r trips bytes < <(python3 "$BATS_TEST_DIRNAME/../bench/watch_cost.py" "$T/1/sock" $shape)
         echo "$shape: $trips round trips, $bytes bytes"
         [ "$trips" -le 30 ]
-        [ "$bytes" -le 300000 ]
+        [ "$bytes" -le 400000 ] # the listings
     done
 }

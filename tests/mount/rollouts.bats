@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016 # commands for other shells
 #
 # Tests the recipes in which hosts report the result of a rollout, as the manual has them. nginx is set up with the
 # commands of release 0.3.0. Each host has a folder $T/webN for its /etc, /run and /var.

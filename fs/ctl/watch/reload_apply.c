@@ -400,6 +400,9 @@ static enum round reload_and_prove(struct rounds *rounds, const struct state *st
 {
     const struct watch_options *options = rounds->options;
     const char *what = options->exec != NULL ? "the command" : "the reload";
+    /* Bad health at a start is not the fault of files that were in place before. */
+    bool needs_proof = options->install == NULL || rounds->install.changes != 0 ||
+                       rounds->has_adopted || rounds->owes_reload;
 
     rounds->owes_reload = true;
     rounds->needs_new_times = true;
@@ -413,7 +416,9 @@ static enum round reload_and_prove(struct rounds *rounds, const struct state *st
                        rounds->status);
         return ROUND_WAITS;
     }
-    if (rounds->status == 0) {
+    if (rounds->status == 0 && !needs_proof) {
+        health_probe(&rounds->health, /* is_urgent */ true);
+    } else if (rounds->status == 0) {
         what = "the probe of the service";
         rounds->status =
             prove(rounds, options->retry_ms != 0 ? options->retry_ms : HEALTH_PROOF_MS);
