@@ -93,6 +93,21 @@ rejects()
     [ etc/rendered -nt mark ]
 }
 
+@test "files, directories and links take each other's places, and back" {
+    settle 'check = true' 'exec = ! grep bad etc/conf'
+    mkdir -p new/a/deep
+    touch new/a/deep/file new/b
+    ln -s a new/c
+    deploy v2
+    mv new former
+    mkdir -p new/{b,c}
+    touch new/a new/{b,c}/file
+    run -3 deploy bad
+    diff -r --no-dereference former etc
+    deploy v3
+    diff -r --no-dereference new etc
+}
+
 @test "a refused first state gives the host its own files back" {
     mkdir "$T/etc"
     echo mine | tee "$T"/etc/{conf,own}
@@ -117,6 +132,16 @@ rejects()
     start
     wait_for 10 in_place v1
     wait_for 10 prints 'conf, second' ls -Am etc
+}
+
+@test "after a crash, the former files return although the mount is missing" {
+    settle 'exec = ! grep bad etc/conf || kill -KILL $PPID'
+    q set /config/app/conf bad
+    wait "$WATCH" || true
+    in_place bad
+    sed -i "s|^server.*|mount = $T/missing|" watch.conf
+    run -1 quorumctl watch --file watch.conf
+    in_place v1
 }
 
 @test "the way back and the new file are synced before the rename, and the folder before the commit" {

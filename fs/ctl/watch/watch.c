@@ -16,6 +16,7 @@
 
 #include "common/node/word.h"
 #include "fs/client/watch_text.h"
+#include "fs/ctl/local/install.h"
 
 #define TURN_POLL_MS  100u  /* how often a link that may have been switched is looked at again */
 #define WRITE_BYTES   4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
@@ -185,13 +186,33 @@ static bool connect_for(struct ctl *ctl, const char *path)
            ctl_connect(ctl, /* session */ false);
 }
 
+/* A missing mount or key must not leave the files of a crash in place. The next start does the reload. */
+static enum ctl_exit fail_to_connect(struct ctl *ctl, const struct watch_options *options)
+{
+    struct workdir workdir;
+    struct install install = {.workdir = &workdir, .place = options->install};
+
+    if (options->install == NULL) {
+        return ctl_failed(ctl);
+    }
+    if (workdir_open(&workdir, options->state) && install_open(&install, options->path) &&
+        !install_undo(&install)) {
+        (void)ctl_fail_because(ctl, install.failed, ERR_IO, "cannot go back: %s",
+                               strerror(install.error));
+    }
+    install_close(&install);
+    workdir_close(&workdir);
+    return ctl_failed(ctl);
+}
+
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct watch_options options;
     enum ctl_exit code = CTL_USAGE;
 
     if (watch_options_take(ctl, &options)) {
-        code = connect_for(ctl, options.path) ? watch_path(ctl, &options) : ctl_failed(ctl);
+        code = connect_for(ctl, options.path) ? watch_path(ctl, &options)
+                                              : fail_to_connect(ctl, &options);
     }
     ctl_close(ctl); /* The client may point into the options. */
     watch_options_done(&options);
