@@ -77,12 +77,14 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
 }
 
 # examples_hold PAGE COUNT: runs the lines in the page's blocks of shell that use the demo, at least COUNT, and compares
-# the output of each with its comment.
+# the output of each with its comment. A here-document up to END belongs to its line.
 examples_hold()
 {
     local i steps comment printed
-    mapfile -t steps < <(awk '/^```/ { if (block ~ /run\/(a|b|bin)/ && block !~ /^make/) printf "%s", block; block = ""; is_shell = /sh$/; next }
-        is_shell { block = block $0 "\n" }' "$BATS_TEST_DIRNAME/../../$1" | sed "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/")
+    mapfile -t -d $'\f' steps < <(awk '/^```/ { if (block ~ /run\/(a|b|bin)/ && block !~ /^make/) printf "%s", block; block = ""; is_shell = /sh$/; next }
+        /END$/ { in_document = /<</ }
+        is_shell { block = block $0 (in_document ? "\n" : "\f") }' "$BATS_TEST_DIRNAME/../../$1" |
+        sed "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/g")
     [ "${#steps[@]}" -ge "$2" ]
     run -0 up
     mkdir "$T/examples"
