@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The mirror of a mount (the option mirror=, docs/using/hosts.md, "The mirror"). It keeps a copy of the whole subtree
+ * The mirror of a mount (the option mirror=, docs/using/mirrors.md). It keeps a copy of the whole subtree
  * current, shows that copy as mount->copy, and saves it. All functions accept a mount without a mirror.
  */
 #pragma once
