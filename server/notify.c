@@ -11,6 +11,7 @@
 #include "server/clients/leases.h"
 #include "server/clients/recent_changes.h"
 #include "server/ensemble/agreement.h"
+#include "server/ensemble/scrubs.h"
 #include "server/native/native.h"
 #include "server/replica.h"
 #include "server/replica_internal.h"
@@ -76,6 +77,7 @@ void notify_end(struct replica *replica, uint64_t index)
     replica->loop->notifier.index = 0;
     replica->applied_index = index;
     agreement_applied(replica);
+    scrubs_applied(replica);
 }
 
 size_t notify_continue(struct replica *replica)

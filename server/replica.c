@@ -38,6 +38,7 @@
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/reports.h"
 #include "server/ensemble/retention.h"
+#include "server/ensemble/scrubs.h"
 #include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
 #include "server/native/feed.h"
@@ -230,6 +231,10 @@ static size_t apply_from_log(struct replica *replica, uint64_t last)
     size_t count = 0;
     enum err err = replica->env.log_read(replica->env.context, replica->applied_index + 1,
                                          LOG_READ_BYTES, LOG_READ_COUNT, entries, &count);
+    if (err == ERR_CORRUPT) {
+        replica->rebuild.has_bad_entry = true;
+        return 0;
+    }
     if (err != ERR_OK) {
         replica->env.fail(replica->env.context, err, "reading committed entries from the log");
         return 0;
@@ -354,6 +359,7 @@ static void fetch(struct replica *replica, const struct raft_fetch *wanted)
     }
     if (err != ERR_OK) {
         count = 0; /* A count of 0 tells the core that the entries are not available. */
+        replica->rebuild.has_bad_entry |= err == ERR_CORRUPT;
         log_warn("replica", "fetch_failed", "peer=%" PRIu64 " index=%" PRIu64 " err=%s",
                  wanted->peer, wanted->index, err_name(err));
     }
@@ -530,7 +536,7 @@ static void pause_serving(struct replica *replica)
  * the leader and applies all entries up to that index. */
 static void follow_serving(struct replica *replica)
 {
-    if (PLANT(BEHIND_SERVES, false, lag_is_behind(replica))) {
+    if (PLANT(BEHIND_SERVES, false, lag_is_behind(replica)) || rebuild_stands_aside(replica)) {
         pause_serving(replica);
         return;
     }
@@ -630,6 +636,7 @@ static uint64_t run_steps(struct replica *replica)
         apply_committed(replica);
         lag_turn(replica);
         reaper_turn(replica);
+        scrubs_turn(replica);
         if (!replica_is_notifying(replica)) {
             follow_cut_off(replica);
             follow_serving(replica);
@@ -671,7 +678,7 @@ static uint64_t run_steps(struct replica *replica)
     return more ? replica->now_ms : least(deadline, raft_effects(replica->raft)->deadline_ms);
 }
 
-/* The turn of a replica that has dropped its store. It knows only the founders, and learns of the members when they
+/* The turn of a replica without a store. It knows only the founders, and learns of the members when they
  * connect. */
 static void await_snapshot(struct replica *replica)
 {

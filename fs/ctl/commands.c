@@ -37,6 +37,7 @@ extern const struct command command_set;
 extern const struct command command_setup;
 extern const struct command command_slow;
 extern const struct command command_snapshot;
+extern const struct command command_verify;
 extern const struct command command_stat;
 extern const struct command command_status;
 extern const struct command command_sync;
@@ -51,7 +52,7 @@ const struct command *const ctl_commands[] = {
     &command_watch, &command_deploy, &command_rollout, &command_lock, &command_locks, &command_run,
     &command_elect,
 
-    &command_history, &command_log, &command_diff, &command_restore, &command_snapshot,
+    &command_history, &command_log, &command_diff, &command_restore, &command_snapshot, &command_verify,
 
     &command_status, &command_members, &command_hosts, &command_session, &command_top, &command_slow,
 

@@ -108,6 +108,18 @@ struct save_state {
     char path[SAVE_PATH_BYTES];
 };
 
+/* The first fields of Scrub in wire.proto. */
+struct scrub {
+    Wire__ScrubState state;
+    uint64_t index;
+    uint64_t rows;
+    uint64_t hash;
+};
+
+#define WIRE_SCRUB(from)                                                                  \
+    WIRE(Scrub, scrub, .state = (from).state, .index = (from).index, .rows = (from).rows, \
+         .hash = (from).hash)
+
 #define PEER_HAS_OTHER_KEY "it has a different key" /* a result of peer_trouble */
 
 /* The callbacks of the environment. No callback calls into the replica. */
@@ -160,6 +172,10 @@ struct replica_env {
     /* Like reopen_store, but the store is deleted. Each start then sets options.lacks_store, until a snapshot has
      * arrived. */
     void (*drop_store)(void *context);
+    /* Begin to verify the present rows, which are those of entry `index`, and return the newest such scrub. Both may be
+     * NULL. */
+    void (*scrub_begin)(void *context, uint64_t index);
+    struct scrub (*scrub_get)(void *context);
     /* Returns the validity of the certificates for ZooKeeper clients. May be NULL. */
     struct validity (*certificates)(void *context);
     /* Called when the ensemble has formed. The environment must take three steps in order. First it durably appends log
@@ -243,8 +259,10 @@ struct replica_options {
     uint32_t reap_ms;
     bool lacks_peer_port; /* no other replica can connect to this one */
     bool join;            /* wait to join an ensemble; do not create one */
-    bool lacks_store;     /* the store was dropped: do not call replica_start */
-    bool hides_tree;      /* the HTTP port shows no names and no data of nodes */
+    bool lacks_store; /* the tree is empty until a snapshot arrives: do not call replica_start */
+    bool
+        is_damaged; /* with lacks_store: the store was not dropped, but is too damaged to be used */
+    bool hides_tree; /* the HTTP port shows no names and no data of nodes */
     /* The advertised host:port for clients; "": no TCP. */
     char clients_at[ADDRESS_BYTES_MAX + 1];
     struct zk_options zookeeper;

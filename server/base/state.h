@@ -35,6 +35,7 @@ struct leadership {
     } newest, timed;
     uint64_t yield_due_ms;   /* earliest time for a handover to a higher priority */
     uint64_t check_due_ms;   /* time of the next search for a voter with a higher priority */
+    uint64_t damage_due_ms;  /* earliest time of the next handover for a damaged store */
     uint64_t checked_index;  /* the commit index at the last search */
     uint64_t leave_ms;       /* the process ends at this time at the latest; 0: it is not leaving */
     uint64_t leave_again_ms; /* time of the next handover while it lingers; 0: it does not linger */
@@ -70,6 +71,14 @@ struct rebuild {
         stuck_ms; /* since when a lack of space keeps this replica from applying; 0: it does not */
     uint64_t source;     /* the peer that is asked for a snapshot; 0: none */
     uint64_t ask_due_ms; /* no peer is asked before this time */
+    bool has_bad_entry;  /* a read of the log has met damage; replica.c sets this */
+};
+
+/* server/ensemble/scrubs.c; reports.c reads wanted_index */
+struct scrubs {
+    uint64_t wanted_index;   /* a client wants a scrub at this entry or a later one */
+    uint64_t proposed_index; /* of this leader's newest ScrubOp */
+    struct scrub reported;
 };
 
 /* server/ensemble/reconfig.c */
@@ -159,6 +168,7 @@ struct replica {
     struct rebuild rebuild;
     struct reconfig reconfig;
     struct reports *reports;
+    struct scrubs scrubs;
     struct space space;
     struct upkeep upkeep;
 

@@ -10,7 +10,7 @@
 
 /* greater than the highest field number in Op (wire.proto) */
 #define STATS_OPERATIONS 32u
-#define STATS_READS      32u              /* greater than the highest field number of a read */
+#define STATS_READS      33u              /* greater than the highest field number of a read */
 #define STATS_SLOW       16u              /* slow changes that are remembered */
 #define STATS_SLOW_US    UINT64_C(100000) /* a change that takes this long is slow */
 #define STATS_LARGE      8u               /* large directories that are remembered */

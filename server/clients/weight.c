@@ -9,6 +9,7 @@
 
 #include "server/base/state.h"
 #include "server/ensemble/space.h"
+#include "server/tree/nodes/guarded.h"
 #include "server/tree/nodes/history.h"
 #include "server/tree/tree_space.h"
 
@@ -26,7 +27,7 @@ static uint64_t size_at(struct replica *replica, const Wire__Address *address)
                                     .ino = address->ino,
                                     .name = address->name.data,
                                     .name_len = address->name.len};
-    enum err err = tree_lookup(replica->tree, &at, &trusted, &attr, /* parent */ NULL);
+    enum err err = tree_try_lookup(replica->tree, &at, &trusted, &attr, /* parent */ NULL);
     return err == ERR_OK ? attr.data_bytes : 0;
 }
 

@@ -16,7 +16,9 @@
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/lag.h"
 #include "server/ensemble/members.h"
+#include "server/ensemble/rebuild.h"
 #include "server/ensemble/reports.h"
+#include "server/ensemble/scrubs.h"
 #include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
 
@@ -148,6 +150,8 @@ static void check_member(const struct replica *replica, const struct raft_member
         out->certificates = peer->certificates;
     }
     out->has[RISK_CERTIFICATE] = validity_needs_attention(&out->certificates, now_s(replica));
+    out->has[RISK_DAMAGED] = rebuild_is_damaged(replica, member->id);
+    out->has[RISK_DIFFERS] = scrubs_differ(replica, member->id);
 }
 
 static void check_members(const struct replica *replica, struct health *health)
@@ -214,6 +218,18 @@ static void say_risk(const struct replica *replica, const struct health_member *
             text_of_ms((uint64_t)imaxabs(member->clock_ahead_ms)).text,
             member->clock_ahead_ms > 0 ? "ahead" : "behind");
         break;
+    case RISK_DAMAGED:
+        SAY(text,
+            "the data of member %" PRIu64
+            " is damaged: check its disk; it repairs itself if an intact member runs "
+            "and its disk has room for a second copy; otherwise restore a backup",
+            member->id);
+        break;
+    case RISK_DIFFERS:
+        SAY(text,
+            "the data of member %" PRIu64 " differs from that of others: see 'quorumctl verify'",
+            member->id);
+        break;
     case RISK_CERTIFICATE:
         SAY(text, "a certificate in %s of member %" PRIu64 " %s",
             validity_key(&member->certificates, now_s(replica)), member->id,
@@ -253,9 +269,9 @@ static void list_reasons(const struct replica *replica, struct health *health)
             SAY(last->text, ": one more failure stops all changes");
         }
     }
-    (void)add_reasons(replica, RISK_DISK, health);
-    (void)add_reasons(replica, RISK_CLOCK, health);
-    (void)add_reasons(replica, RISK_CERTIFICATE, health);
+    for (enum health_risk risk = RISK_DISK; risk < HEALTH_RISKS; risk++) {
+        (void)add_reasons(replica, risk, health);
+    }
 }
 
 /* ---- why changes are refused ---- */
@@ -428,6 +444,8 @@ static void say_refusal(const struct replica *replica, struct health *health)
     if (members_has_left(replica)) {
         SAY(text, "this replica was removed from the ensemble: stop it; it can join again with an "
                   "empty data folder and a new id");
+    } else if (replica->options.is_damaged || rebuild_stands_aside(replica)) {
+        SAY(text, "this replica is damaged, and waits for a snapshot from another member");
     } else if (replica->options.lacks_store) {
         SAY(text, "this replica has dropped its tree for lack of disk space, and waits for a "
                   "snapshot from another member");
@@ -514,7 +532,9 @@ const char *health_risk_name(enum health_risk risk)
                                                     [RISK_BEHIND] = "behind",
                                                     [RISK_DISK] = "disk",
                                                     [RISK_CLOCK] = "clock",
-                                                    [RISK_CERTIFICATE] = "certificate"};
+                                                    [RISK_CERTIFICATE] = "certificate",
+                                                    [RISK_DAMAGED] = "damaged",
+                                                    [RISK_DIFFERS] = "differs"};
 
     return names[risk];
 }

@@ -24,8 +24,10 @@ enum health_risk {
     RISK_DISK,
     RISK_CLOCK,
     RISK_CERTIFICATE,
+    RISK_DAMAGED,
+    RISK_DIFFERS, /* a scrub has found good checksums, but other rows */
 };
-#define HEALTH_RISKS 5u
+#define HEALTH_RISKS 7u
 
 struct health_member {
     uint64_t id;

@@ -15,13 +15,15 @@
 #include "common/base/plant.h"
 #include "server/ensemble/lag.h"
 #include "server/ensemble/members.h"
+#include "server/ensemble/rebuild.h"
 #include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
 
 #define SLOW_MS \
     500u /* a disk is slow if a write, or its delay behind the majority, takes this long */
-#define SLOW_AGAIN_MS 10000u /* minimum interval between a replica's handovers for a slow disk */
-#define SLOW_KEPT_MS  60000u /* a disk counts as slow for this long afterwards */
+#define SLOW_AGAIN_MS   10000u /* minimum interval between a replica's handovers for a slow disk */
+#define DAMAGE_AGAIN_MS 3000u  /* the same for a damaged store */
+#define SLOW_KEPT_MS    60000u /* a disk counts as slow for this long afterwards */
 /* The delay must also be this many times the time that the majority needed. Equal disks reach half of that, because an
  * entry may wait for other syncs on one disk and for none on the others. */
 #define SLOWER_TIMES 4u
@@ -91,6 +93,24 @@ static void hand_over_if_slow(struct replica *replica, const struct raft_status 
     }
 }
 
+/* ---- a damaged leader ---- */
+
+static void hand_over_if_damaged(struct replica *replica)
+{
+    struct leadership *own = &replica->leadership;
+
+    if (PLANT(DAMAGED_LEADS, true, !rebuild_is_damaged(replica, replica->identity.id)) ||
+        replica->now_ms < own->damage_due_ms) {
+        return;
+    }
+    uint64_t successor = handover_successor(replica, members_now(replica), /* has_space */ true);
+    if (successor != 0 && !rebuild_is_damaged(replica, successor)) {
+        own->damage_due_ms = replica->now_ms + DAMAGE_AGAIN_MS;
+        log_warn("replica", "damaged_hands_over", "to=%" PRIu64, successor);
+        replica_signal(replica, (struct raft_event){.type = RAFT_EV_TRANSFER, .peer = successor});
+    }
+}
+
 /* ---- priorities ---- */
 
 /* Returns the healthy voter with the highest priority above the leader's. Returns 0 if there is none, or if its
@@ -111,7 +131,7 @@ static uint64_t find_preferred(const struct replica *replica, const struct raft_
             continue;
         }
         fast_voters++;
-        if (peer->priority > priority && !upkeep_is_low(replica, peer->id)) {
+        if (peer->priority > priority && !peer->is_damaged && !upkeep_is_low(replica, peer->id)) {
             priority = peer->priority;
             id = peer->id;
         }
@@ -220,6 +240,7 @@ void leadership_turn(struct replica *replica)
         own->yield_due_ms =
             replica->now_ms + PLANT(PRIORITY_AT_ONCE, 0, time_in_office_ms(replica));
     }
+    hand_over_if_damaged(replica);
     hand_over_if_slow(replica, &raft);
     yield_to_priority(replica, &raft);
 }

@@ -85,6 +85,9 @@ struct peer {
     bool is_behind;         /* it serves no clients, because it has not caught up */
     bool is_slow;           /* its disk was slow within the last minute */
     bool leads;
+    bool is_damaged;
+    struct scrub scrub;
+    uint64_t wanted_scrub_index;
     uint32_t priority;
     uint32_t publish_addresses; /* an enum zk_publish */
     struct goal goal;

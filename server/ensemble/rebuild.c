@@ -2,7 +2,7 @@
  *
  * A store that has met a full disk is blocked. The replica reopens it when there is space, and replays the log. If the
  * replica stays stuck, it asks for a snapshot, which skips the entries that do not fit. If a snapshot fits only in place
- * of the store, the store is dropped first.
+ * of the store, the store is dropped first. A damaged replica asks for a snapshot too.
  *
  * Invariants:
  *   1. Dropping the store keeps the log and the vote. A replica without a store takes no part in consensus, so to the
@@ -11,6 +11,7 @@
  *      with the newest store never drops it.
  *   3. The store is dropped only if a majority of the voters, without this replica, has applied more. So a majority
  *      keeps all that is dropped, and can go on without this replica.
+ *   4. A damaged store is never dropped, because the snapshot may be damaged too.
  */
 #include "server/ensemble/rebuild.h"
 
@@ -31,6 +32,55 @@
     5000u /* the pause after an offer that did not fit; each offer costs the sender a flush */
 #define MARGIN_PART 16u /* a snapshot must leave this part of the headroom free */
 
+/* A replica that has given up its damaged store tries it again after this time, if no peer can help. */
+#define RETRY_MS 60000u
+
+/* Returns the free space that a snapshot of this size needs on a disk of this size. */
+static uint64_t space_needed(uint64_t snapshot_bytes, uint64_t disk_bytes)
+{
+    uint64_t margin = disk_headroom(disk_bytes) / MARGIN_PART;
+
+    return snapshot_bytes <= UINT64_MAX - margin ? snapshot_bytes + margin : UINT64_MAX;
+}
+
+/* ---- damage ---- */
+
+bool rebuild_is_damaged(const struct replica *replica, uint64_t id)
+{
+    if (id == replica->identity.id) {
+        return replica->options.is_damaged || replica->space.use.is_damaged;
+    }
+    const struct peer *peer = peers_find(replica->peers, id);
+    return peer != NULL && peer->is_damaged;
+}
+
+static bool is_damaged(const struct replica *replica)
+{
+    return rebuild_is_damaged(replica, replica->identity.id);
+}
+
+static bool has_intact_majority(const struct replica *replica)
+{
+    const struct raft_members *members = members_now(replica);
+    size_t intact = 0;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const struct peer *peer = peers_find(replica->peers, members->member[i].id);
+        intact += peer != NULL && members->member[i].voter && upkeep_has_report(replica, peer) &&
+                  peer->applied_index != 0 && !peer->is_damaged && !peer->is_behind;
+    }
+    return intact > raft_members_voters(members) / 2;
+}
+
+bool rebuild_stands_aside(const struct replica *replica)
+{
+    const struct disk_use *use = &replica->space.use;
+
+    return PLANT(DAMAGED_SERVES, false, is_damaged(replica)) &&
+           space_needed(use->store, use->total) <= use->free &&
+           PLANT(DAMAGED_ALWAYS_ASIDE, true, has_intact_majority(replica));
+}
+
 /* ---- reopening ---- */
 
 /* Removed rows count as space: they may be the ones that did not fit, and the replay does not write those. */
@@ -50,7 +100,8 @@ static bool may_reopen(struct replica *replica)
 static bool can_give(const struct replica *replica, const struct peer *peer)
 {
     return peer != NULL && peer->feature_level >= FEATURE_REBUILDS && !peer_contradicts(peer) &&
-           upkeep_has_report(replica, peer) && peer->applied_index > replica->applied_index;
+           upkeep_has_report(replica, peer) && !peer->is_damaged &&
+           peer->applied_index > (is_damaged(replica) ? 0 : replica->applied_index);
 }
 
 /* Prefers the leader, because it knows when the entries after the snapshot have arrived too. Returns 0 if no peer can
@@ -76,7 +127,7 @@ static bool wants_snapshot(struct replica *replica)
 {
     struct rebuild *rebuild = &replica->rebuild;
 
-    if (replica->options.lacks_store) {
+    if (replica->options.lacks_store || PLANT(REPAIR_NEVER, false, is_damaged(replica))) {
         /* Wait for the reports of all peers, so that the leader is among them. */
         return replica->now_ms - replica->started_ms >= replica->options.election_max_ms;
     }
@@ -105,8 +156,11 @@ static void pause_asking(struct replica *replica)
 void rebuild_turn(struct replica *replica)
 {
     const struct rebuild *rebuild = &replica->rebuild;
+    bool retries = replica->options.is_damaged && choose_source(replica) == 0 &&
+                   replica->now_ms - replica->started_ms >= RETRY_MS;
 
-    if (may_reopen(replica)) {
+    /* A reopening makes the applied entries durable in the store, and the log then leaves out the damaged ones. */
+    if (may_reopen(replica) || retries || PLANT(BAD_ENTRY_IGNORED, false, rebuild->has_bad_entry)) {
         replica->env.reopen_store(replica->env.context);
     }
     if (!wants_snapshot(replica) || replica->now_ms < rebuild->ask_due_ms) {
@@ -127,7 +181,7 @@ static bool is_majority_ahead(const struct replica *replica)
     for (size_t i = 0; i < members->count; i++) {
         const struct peer *peer = peers_find(replica->peers, members->member[i].id);
         if (peer == NULL || !members->member[i].voter || !members_is_member(replica, peer) ||
-            peer_contradicts(peer) || !upkeep_has_report(replica, peer)) {
+            peer_contradicts(peer) || peer->is_damaged || !upkeep_has_report(replica, peer)) {
             continue;
         }
         ahead += peer->applied_index != replica->applied_index
@@ -139,16 +193,9 @@ static bool is_majority_ahead(const struct replica *replica)
 
 static bool may_drop(const struct replica *replica, uint64_t index)
 {
-    return !replica->options.lacks_store && index > replica->applied_index &&
-           choose_source(replica) != 0 && PLANT(DROP_ALONE, true, is_majority_ahead(replica));
-}
-
-/* Returns the free space that a snapshot of this size needs on a disk of this size. */
-static uint64_t space_needed(uint64_t snapshot_bytes, uint64_t disk_bytes)
-{
-    uint64_t margin = disk_headroom(disk_bytes) / MARGIN_PART;
-
-    return snapshot_bytes <= UINT64_MAX - margin ? snapshot_bytes + margin : UINT64_MAX;
+    return !replica->options.lacks_store && PLANT(DAMAGED_DROPPED, true, !is_damaged(replica)) &&
+           index > replica->applied_index && choose_source(replica) != 0 &&
+           PLANT(DROP_ALONE, true, is_majority_ahead(replica));
 }
 
 bool rebuild_take_offer(struct replica *replica, uint64_t index, uint64_t bytes)

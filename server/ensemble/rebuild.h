@@ -1,10 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Brings the store back after a full disk (docs/internals/consensus.md, "After a full disk"). Loop thread only.
+ * Brings the store back after a full disk (docs/internals/consensus.md, "After a full disk") or damage
+ * (docs/internals/consensus.md, "Bad bits"). Loop thread only.
  */
 #pragma once
 
 #include "server/base/state.h"
+
+/* True if this replica, or the peer `id`, has met damage in its store. */
+bool rebuild_is_damaged(const struct replica *replica, uint64_t id);
+
+/* True if this replica is damaged, and should send its clients away until it is repaired. */
+bool rebuild_stands_aside(const struct replica *replica);
 
 /* Has the store reopened, or asks a peer for a snapshot, if that is due. Also runs while there is no store. */
 void rebuild_turn(struct replica *replica);

@@ -15,8 +15,10 @@
 #include "server/ensemble/agreed_time.h"
 #include "server/ensemble/leadership.h"
 #include "server/ensemble/pasts.h"
+#include "server/ensemble/rebuild.h"
 #include "server/ensemble/reconfig.h"
 #include "server/ensemble/retention.h"
+#include "server/ensemble/scrubs.h"
 #include "server/ensemble/upkeep.h"
 
 #define ROUND_MS 1000u
@@ -159,6 +161,10 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     report.own_disk = replica->space.report.is_own_disk;
     report.wants_pause = replica->space.report.wants_pause;
     report.is_short = replica->space.report.is_short;
+    const struct scrub scrub = scrubs_of(replica, replica->identity.id);
+    report.scrub = WIRE_SCRUB(scrub);
+    report.wanted_scrub_index = replica->scrubs.wanted_index;
+    report.is_damaged = rebuild_is_damaged(replica, replica->identity.id);
     report.snapshot_from = replica->rebuild.source;
     if (replica->role == RAFT_LEADER) {
         report.refuses = upkeep_refuses_growth(replica);
@@ -228,6 +234,13 @@ static void take_progress(const struct replica *replica, const Wire__Report *rep
     }
 }
 
+/* `wire` is NULL in a report of an older release. */
+static struct scrub scrub_of(const Wire__Scrub *wire)
+{
+    return wire != NULL ? (struct scrub){wire->state, wire->index, wire->rows, wire->hash}
+                        : (struct scrub){.index = 0};
+}
+
 enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report)
 {
     if (report->n_progress > MEMBERS_MAX) {
@@ -246,6 +259,9 @@ enum err reports_take(const struct replica *replica, struct peer *from, const Wi
     from->is_behind = report->is_behind;
     from->is_slow = report->is_slow;
     from->leads = report->n_progress != 0;
+    from->is_damaged = report->is_damaged;
+    from->scrub = scrub_of(report->scrub);
+    from->wanted_scrub_index = report->wanted_scrub_index;
     from->priority = report->priority;
     from->publish_addresses = report->publish_addresses;
     pasts_take_report(replica, from, report);

@@ -137,13 +137,17 @@ void upkeep_turn(struct replica *replica)
 
 /* ---- handing leadership over ---- */
 
-/* True if `a` is the better successor. A fast replica comes first, then the higher priority, then the longer log. */
+/* True if `a` is the better successor. An intact and fast replica comes first, then the higher priority, then the longer
+ * log. */
 static bool is_better(const struct replica *replica, const struct raft_peer_status *a,
                       const struct raft_peer_status *b)
 {
     const struct peer *one = peers_find(replica->peers, a->id);
     const struct peer *other = peers_find(replica->peers, b->id);
 
+    if (one->is_damaged != other->is_damaged) {
+        return other->is_damaged;
+    }
     if (one->is_behind != other->is_behind) {
         return other->is_behind;
     }

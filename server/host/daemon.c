@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replica process. It implements struct replica_env, and gives the replica one turn in each iteration of the
- * event loop.
+ * The replica process. It gives the replica one turn in each iteration of the event loop.
  *
  * Invariants:
  *   1. Before the loop blocks, three things happen in this order: received frames whose processing was put off are
@@ -12,7 +11,6 @@
 #include "server/host/daemon.h"
 
 #include <inttypes.h>
-#include <openssl/rand.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/param.h>
@@ -23,18 +21,10 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/host/systemd.h"
-#include "server/host/data.h"
-#include "server/host/health_log.h"
+#include "server/host/daemon_internal.h"
 #include "server/host/host.h"
-#include "server/host/hosts_file.h"
 #include "server/host/login.h"
 #include "server/host/memory.h"
-#include "server/host/ports.h"
-#include "server/host/snapshots.h"
-#include "server/http/http.h"
-#include "server/net/client_conn.h"
-#include "server/net/peer_conn.h"
-#include "server/replica.h"
 
 #define READY_ALONE_MS 5000u /* time without a leader after which the start counts as complete */
 #define SWEEP_MS       1000u
@@ -43,196 +33,17 @@
 #define REOPEN_MS_MAX  16000u
 #define REOPEN_CALM_MS 60000u
 
-enum restart { /* why the replica starts anew within this process */
-    RESTART_NONE,
-    RESTART_INSTALL, /* a snapshot was received */
-    RESTART_REOPEN,  /* the store is blocked */
-    RESTART_DROP,    /* the store must make room for a snapshot */
-};
-
-struct daemon {
-    const char *path; /* path of the configuration; NULL: none */
-    struct config *config;
-    struct data data;
-    struct handshake_self self;
-    int lock_fd;
-    uv_loop_t loop;
-    uv_prepare_t prepare;
-    uv_idle_t idle; /* active while another turn is due at once */
-    uv_timer_t timer;
-    uv_async_t woken; /* signaled by the log thread and the store thread */
-    uv_signal_t on_term;
-    uv_signal_t on_int;
-    uv_signal_t on_hup;
-    struct stream_hub hub;
-    struct tls_certificates *certificates; /* NULL: none */
-    struct log_thread *log_thread;
-    struct replica *replica;
-    struct client_conns *clients;
-    struct peer_conns *peers;
-    struct raft_members dialed; /* the members to connect to; stored here until `peers` exists */
-    struct ports ports;
-    struct http *http;
-    struct snapshots *snapshots;
-    struct health_log health_log;
-    struct hosts_file hosts_file;
-    bool must_start; /* consensus starts in the next turn */
-    bool is_ready;   /* systemd was told that the start is complete */
-    uint64_t sweep_ms;
-    size_t free_heap_bytes; /* for memory_give_back */
-    uint64_t watchdog_ms;   /* interval of systemd watchdog notifications; 0: none */
-    uint64_t watchdog_due_ms;
-    bool is_stopping;
-    bool is_hurried; /* a second signal has come */
-    enum restart restart;
-    bool has_restarted;
-    uint64_t started_ms;
-    uint64_t reopen_pause_ms; /* the store is not reopened this soon after the start */
-};
-
-/* ---- struct replica_env ---- */
-
-static void env_send_raft(void *context, const struct raft_message *message)
-{
-    peer_conns_send_raft(((struct daemon *)context)->peers, message);
-}
-
-static void env_send(void *context, uint64_t replica, const Wire__PeerMessage *message)
-{
-    peer_conns_send(((struct daemon *)context)->peers, replica, message);
-}
-
-static void env_flush(void *context)
-{
-    peer_conns_flush(((struct daemon *)context)->peers);
-}
-
-static bool env_is_connected(void *context, uint64_t replica)
-{
-    return peer_conns_is_connected(((struct daemon *)context)->peers, replica);
-}
-
-static const char *env_trouble(void *context, uint64_t replica)
-{
-    return peer_conns_trouble(((struct daemon *)context)->peers, replica);
-}
-
-static bool env_has_room(void *context, uint64_t replica)
-{
-    return peer_conns_unsent_bytes(((struct daemon *)context)->peers, replica) <
-           FORWARD_UNSENT_BYTES_MAX;
-}
-
-static void env_client_send(void *context, struct client_conn *conn, const Wire__ToClient *message)
-{
-    (void)context;
-    client_conn_send(conn, message);
-}
-
-static void env_client_send_bytes(void *context, struct client_conn *conn, const void *bytes,
-                                  size_t len)
-{
-    (void)context;
-    client_conn_send_bytes(conn, bytes, len);
-}
-
-static bool env_client_has_room(void *context, struct client_conn *conn, bool for_large)
-{
-    (void)context;
-    return client_conn_has_room(conn, for_large);
-}
-
-static void env_client_close(void *context, struct client_conn *conn, const char *reason)
-{
-    (void)context;
-    client_conn_end(conn, reason);
-}
-
-static void env_client_resume(void *context, struct client_conn *conn)
-{
-    (void)context;
-    client_conn_resume(conn);
-}
-
-static enum err env_log_submit(void *context, const struct log_save *save)
-{
-    return log_thread_submit(((struct daemon *)context)->log_thread, save);
-}
-
-static enum err env_log_read(void *context, uint64_t index, size_t bytes_max, size_t count_max,
-                             struct raft_entry **out, size_t *out_count)
-{
-    return log_read(((struct daemon *)context)->data.log, index, bytes_max, count_max, out,
-                    out_count);
-}
-
-static enum err env_log_term(void *context, uint64_t index, uint64_t *out_term)
-{
-    return log_term(((struct daemon *)context)->data.log, index, out_term);
-}
-
-static uint64_t env_log_index_of_bytes(void *context, uint64_t bytes)
-{
-    return log_index_of_bytes(((struct daemon *)context)->data.log, bytes);
-}
-
-static void env_log_compact(void *context, uint64_t index)
-{
-    struct daemon *daemon = context;
-
-    log_thread_compact(daemon->log_thread, snapshots_compactable(daemon->snapshots, index));
-}
-
-static void env_members(void *context, const struct raft_members *members)
-{
-    struct daemon *daemon = context;
-
-    if (daemon->peers != NULL) {
-        peer_conns_set_members(daemon->peers, members);
-    } else {
-        daemon->dialed = *members; /* open_replica creates `peers` later */
-    }
-}
-
-static void env_snapshot_wanted(void *context, uint64_t replica)
-{
-    snapshots_wanted(((struct daemon *)context)->snapshots, replica);
-}
-
-static enum err env_save(void *context, const Wire__Save *wanted, struct save_state *out)
-{
-    return snapshots_save(((struct daemon *)context)->snapshots, wanted, out);
-}
-
-static bool env_store_is_full(void *context)
-{
-    return store_is_full(((struct daemon *)context)->data.store);
-}
-
-static void env_store_poll(void *context, uint64_t now_ms, uint64_t log_bytes)
-{
-    store_poll(((struct daemon *)context)->data.store, now_ms, log_bytes);
-}
-
-static void env_disk_use(void *context, struct disk_use *out)
-{
-    store_disk_use(((struct daemon *)context)->data.store, out);
-}
-
-static bool env_reclaim(void *context, const struct reclaim_request *request)
-{
-    return store_reclaim(((struct daemon *)context)->data.store, request);
-}
+/* ---- restarts ---- */
 
 /* Clients look for another replica during an election, and must not choose this one. */
-static void leave(struct daemon *daemon)
+void daemon_leave(struct daemon *daemon)
 {
     ports_close_kind(&daemon->ports, PORT_CLIENTS);
     replica_leave(daemon->replica);
 }
 
 /* Ends the loop soon. The first reason counts. */
-static void restart(struct daemon *daemon, enum restart why)
+void daemon_restart(struct daemon *daemon, enum restart why)
 {
     static const char *const reasons[] = {
         [RESTART_INSTALL] = "installing a snapshot",
@@ -247,82 +58,9 @@ static void restart(struct daemon *daemon, enum restart why)
     }
 }
 
-static void env_reopen_store(void *context)
-{
-    struct daemon *daemon = context;
-
-    if (daemon->restart == RESTART_NONE &&
-        clock_monotonic_ms() >= daemon->started_ms + daemon->reopen_pause_ms) {
-        restart(daemon, RESTART_REOPEN);
-        leave(daemon);
-    }
-}
-
 static void snapshot_complete(void *arg)
 {
-    restart(arg, RESTART_INSTALL);
-}
-
-static void env_drop_store(void *context)
-{
-    restart(context, RESTART_DROP);
-}
-
-/* Exits at once after a fatal error. Any further message from this replica might be wrong. */
-_Noreturn static void env_fail(void *context, enum err err, const char *what)
-{
-    (void)context;
-    log_error("daemon", "failed", "what=\"%s\" err=%s action=exit", what, err_name(err));
-    _exit(1);
-}
-
-static void env_diverged(void *context, uint64_t index)
-{
-    struct buffer error = {0};
-
-    if (identity_note_diverged(((struct daemon *)context)->config->data, index, &error) != ERR_OK) {
-        log_error(
-            "daemon", "diverged_not_noted",
-            "reason=\"%s\" action=\"empty the data folder before you start this replica again\"",
-            explanation(&error, ERR_MEMORY));
-    }
-    buffer_done(&error);
-}
-
-static void env_host(void *context, struct replica_host *out)
-{
-    host_describe(((struct daemon *)context)->config, out);
-}
-
-static struct validity env_certificates(void *context)
-{
-    return tls_certificates_validity(((struct daemon *)context)->certificates);
-}
-
-static void env_random(void *context, void *to, size_t count)
-{
-    if (RAND_bytes(to, (int)count) != 1) {
-        env_fail(context, ERR_IO, "random bytes");
-    }
-}
-
-static uint64_t env_clock_us(void *context)
-{
-    (void)context;
-    return uv_hrtime() / 1000;
-}
-
-static void env_formed(void *context, const struct replica_identity *identity)
-{
-    struct daemon *daemon = context;
-    struct buffer error = {0};
-    enum err err = data_form(&daemon->data, identity, &error);
-
-    if (err != ERR_OK) {
-        env_fail(context, err, error.data != NULL ? (const char *)error.data : "forming");
-    }
-    daemon->must_start = true;
-    uv_async_send(&daemon->woken);
+    daemon_restart(arg, RESTART_INSTALL);
 }
 
 /* ---- turns ---- */
@@ -359,7 +97,7 @@ static void start_consensus(struct daemon *daemon)
         err = replica_start(daemon->replica, &daemon->data.log_state, clock_monotonic_ms());
     }
     if (err != ERR_OK) {
-        env_fail(daemon, err, "starting consensus");
+        daemon_fail(daemon, err, "starting consensus");
     }
     snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1);
 }
@@ -478,7 +216,7 @@ static void on_signal(uv_signal_t *signal, int number)
     }
     daemon->is_stopping = true;
     replica_time(daemon->replica, clock_monotonic_ms());
-    leave(daemon);
+    daemon_leave(daemon);
     replica_drain(daemon->replica);
 }
 
@@ -515,7 +253,7 @@ static uint64_t random_u64(void)
 {
     uint64_t value = 0;
 
-    env_random(NULL, &value, sizeof(value));
+    daemon_random(NULL, &value, sizeof(value));
     return value != 0 ? value : 1;
 }
 
@@ -541,43 +279,7 @@ static enum err open_peers(struct daemon *daemon)
 static enum err open_replica(struct daemon *daemon)
 {
     const struct config *config = daemon->config;
-    const struct replica_env env = {
-        .context = daemon,
-        .peer_send_raft = env_send_raft,
-        .peer_send = env_send,
-        .peer_flush = env_flush,
-        .peer_is_connected = env_is_connected,
-        .peer_trouble = env_trouble,
-        .peer_has_room = env_has_room,
-        .client_send = env_client_send,
-        .client_send_bytes = env_client_send_bytes,
-        .client_has_room = env_client_has_room,
-        .client_close = env_client_close,
-        .client_resume = env_client_resume,
-        .log_submit = env_log_submit,
-        .log_read = env_log_read,
-        .log_term = env_log_term,
-        .log_index_of_bytes = env_log_index_of_bytes,
-        .log_compact = env_log_compact,
-        .members = env_members,
-        .snapshot_wanted = env_snapshot_wanted,
-        .save = env_save,
-        .store_is_full = env_store_is_full,
-        .store_poll = env_store_poll,
-        .disk_use = env_disk_use,
-        .reclaim = env_reclaim,
-        .reopen_store = env_reopen_store,
-        .drop_store = env_drop_store,
-        .certificates = env_certificates,
-        .formed = env_formed,
-        .host = env_host,
-        .random = env_random,
-        .clock_us = env_clock_us,
-        .login_step = login_is_wanted(config) ? login_step : NULL,
-        .login_free = login_free,
-        .diverged = env_diverged,
-        .fail = env_fail,
-    };
+    const struct replica_env env = daemon_env(daemon);
     struct replica_options options = {
         .identity = daemon->data.identity,
         .configured = config->members,
@@ -589,6 +291,7 @@ static enum err open_replica(struct daemon *daemon)
         .lacks_peer_port = config->peer_listen.host[0] == '\0',
         .join = config->join,
         .lacks_store = daemon->data.lacks_store,
+        .is_damaged = daemon->data.is_damaged,
         .hides_tree = !config->http_tree,
         .feature_level = config->feature_level,
         .file_bytes_max = config->file_bytes_max,

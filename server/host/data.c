@@ -10,13 +10,16 @@
 
 #include <inttypes.h>
 #include <poll.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
 #include "common/base/logging.h"
 #include "common/host/systemd.h"
 #include "server/base/newest_members.h"
+#include "server/checkpoints/inspect.h"
 #include "server/host/memory.h"
+#include "server/host/reexec.h"
 #include "server/store/snapshot.h"
 #include "server/tree/tree.h"
 
@@ -77,7 +80,51 @@ enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct
                    data->folder, applied, data->log_state.first_index, data->log_state.last_index);
 }
 
+enum err data_explain_no_tree(const struct data *data, struct buffer *error)
+{
+    if (!store_is_damaged(data->store)) {
+        return ERR_MEMORY;
+    }
+    return EXPLAIN(
+        error, ERR_CORRUPT,
+        "%s/store is damaged; if no other replica has the data, restore a backup with --restore",
+        data->folder);
+}
+
 /* ---- opening ---- */
+
+static enum err read_applied(void *arg, struct tree *tree, const struct kv *kv)
+{
+    struct log_salvage *salvage = arg;
+
+    (void)kv;
+    salvage->index = tree_applied_index(tree);
+    salvage->term = tree_applied_term(tree);
+    return ERR_OK;
+}
+
+/* Opens a damaged log. `error` has the description of the damage, and keeps it if that fails. */
+static enum err salvage_log(const struct config *config, struct log_options options, bool has_peers,
+                            struct log **out, struct log_state *state, struct buffer *error)
+{
+    struct log_salvage salvage = {.has_peers = has_peers};
+
+    if (data_has(config->data, "store")) {
+        /* A store that cannot be read holds no entry. */
+        (void)inspect_store(data_path(config->data, "store").text, read_applied, &salvage);
+    }
+    options.salvage = &salvage;
+    if (log_open(&options, out, state, /* error */ NULL) != ERR_OK) {
+        return ERR_CORRUPT;
+    }
+    const char *text = explanation(error, ERR_CORRUPT);
+    log_warn("daemon", "log_damaged",
+             "reason=\"%.*s\" first_index=%" PRIu64
+             " action=\"goes on without the damaged entries; check the disk\"",
+             (int)strcspn(text, ";"), text, state->first_index);
+    buffer_clear(error);
+    return ERR_OK;
+}
 
 enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
                        struct log_state *state, struct buffer *error)
@@ -92,6 +139,9 @@ enum err data_open_log(const struct config *config, unsigned flags, struct log *
 
     read_only = data_read_only_io();
     enum err err = log_open(&options, out, state, error);
+    if (err == ERR_CORRUPT && !options.give_up_damaged) {
+        return salvage_log(config, options, (flags & DATA_LOG_HAS_PEERS) != 0, out, state, error);
+    }
     /* The message about a damaged log has its own advice, and a full disk needs only space. */
     if (err != ERR_OK && err != ERR_CORRUPT && err != ERR_NO_SPACE && err != ERR_MEMORY) {
         (void)buffer_printf(
@@ -110,6 +160,61 @@ enum err data_open_store(const char *folder, struct store_options options, struc
     options.folder = path.text;
     options.log_folder = log.text;
     return store_open(&options, out, error);
+}
+
+static bool has_peers(const struct data *data, const struct config *config)
+{
+    return data->identity.formed && config->peer_listen.host[0] != '\0';
+}
+
+_Noreturn static void give_up_store(void)
+{
+    log_error("daemon", "begins_anew", "reason=\"a row that is needed is damaged\"");
+    reexec();
+}
+
+/* Fails with ERR_CORRUPT if the store lacks the rows for a start, or ends before the log begins. */
+static enum err check_store(const struct data *data, struct buffer *error)
+{
+    const struct kv rows = store_kv(data->store);
+    struct tree *tree = tree_new(&rows);
+
+    if (tree == NULL) {
+        return data_explain_no_tree(data, error);
+    }
+    uint64_t applied = tree_applied_index(tree);
+    tree_free(tree);
+    bool has_gap = data->log_state.first_index > applied + 1 && !data->lacks_store;
+    return has_gap ? data_explain_mismatch(data, applied, error) : ERR_OK;
+}
+
+/* A store that cannot be used stays as it is, until a peer's snapshot replaces it. An empty one stands in meanwhile. */
+static enum err open_usable_store(struct data *data, const struct config *config,
+                                  struct store_options options, struct buffer *error)
+{
+    const struct data_path empty = data_path(data->folder, "store.empty");
+    bool was_given_up = reexec_take_mark() && !data->installing;
+
+    options.give_up = has_peers(data, config) ? give_up_store : NULL;
+    enum err err =
+        was_given_up ? ERR_CORRUPT : data_open_store(data->folder, options, &data->store, error);
+    if (err == ERR_OK) {
+        err = check_store(data, error);
+    }
+    if (err != ERR_CORRUPT || !has_peers(data, config)) {
+        return err;
+    }
+    log_error("daemon", "store_unusable",
+              "reason=\"%s\" action=\"waits for a snapshot from an intact member; if there is "
+              "none, restore a backup\"",
+              explanation(error, err));
+    buffer_clear(error);
+    (void)store_close(data->store);
+    data->installing = false;
+    data->lacks_store = true;
+    data->is_damaged = true;
+    options.folder = empty.text;
+    return store_open(&options, &data->store, error);
 }
 
 enum err data_open(struct data *data, const struct config *config, uint64_t incarnation,
@@ -132,7 +237,8 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     }
     if (err == ERR_OK) {
         data->lacks_store = snapshot_is_awaited(data->folder);
-        err = data_open_log(config, /* flags */ 0, &data->log, &data->log_state, error);
+        err = data_open_log(config, has_peers(data, config) ? DATA_LOG_HAS_PEERS : 0, &data->log,
+                            &data->log_state, error);
     }
     if (err != ERR_OK) {
         return err;
@@ -144,7 +250,7 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     }
     err = data_check_log(data, error);
     if (err == ERR_OK) {
-        err = data_open_store(data->folder, options, &data->store, error);
+        err = open_usable_store(data, config, options, error);
     }
     if (err != ERR_OK) {
         return err;
@@ -197,7 +303,9 @@ enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct b
     uint64_t term_in_log = 0;
 
     if (!data->installing) {
-        return ERR_OK;
+        bool holds_lost_end =
+            data->log_state.last_index < index && index <= data->log_state.lost_index;
+        return holds_lost_end ? restart_log(data, index, term) : ERR_OK;
     }
     enum err err = log_term(data->log, index, &term_in_log);
     if (err == ERR_NO_NODE || (err == ERR_OK && term_in_log != term)) {

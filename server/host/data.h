@@ -20,7 +20,8 @@ struct data {
     struct log_state log_state;
     struct store *store;
     bool installing;  /* a snapshot was installed: the log must be adjusted to it */
-    bool lacks_store; /* the store was dropped: `store` is empty until a snapshot replaces it */
+    bool lacks_store; /* `store` is empty until a snapshot replaces it */
+    bool is_damaged;  /* with lacks_store: the real store was not dropped, but cannot be used */
 };
 
 /* Opens everything, and installs a pending snapshot. The caller holds the folder's lock. A new folder gets an identity
@@ -31,7 +32,8 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
 /* Repeats a data_open that has failed with ERR_NO_SPACE, until it has another result. */
 enum err data_await_space(struct data *data, const struct config *config, uint64_t incarnation,
                           void (*wake)(void *arg), void *arg, struct buffer *error);
-/* Adjusts the log to an installed snapshot. `index` and `term` are those of the tree's last applied entry. */
+/* Adjusts the log to an installed snapshot, or to a store that holds its lost end. `index` and `term` are those of the
+ * tree's last applied entry. */
 enum err data_fit_log(struct data *data, uint64_t index, uint64_t term, struct buffer *error);
 /* Records that the ensemble has formed: writes its first entry to the log, then the identity. */
 enum err data_form(struct data *data, const struct replica_identity *identity,
@@ -45,11 +47,12 @@ void data_drop_store(const struct data *data);
 enum data_log_flag {
     DATA_LOG_READ_ONLY = 1,       /* recover in memory, and change no file */
     DATA_LOG_GIVE_UP_DAMAGED = 2, /* accept a damaged log (see struct log_options) */
+    DATA_LOG_HAS_PEERS = 4,       /* see struct log_salvage */
 };
 
 /* The file operations for DATA_LOG_READ_ONLY. */
 struct log_io data_read_only_io(void);
-/* Opens DATA/log, as log_open does. `flags` is a set of enum data_log_flag. */
+/* Opens DATA/log, as log_open does, and salvages it if it is damaged. `flags` is a set of enum data_log_flag. */
 enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
                        struct log_state *state, struct buffer *error);
 /* Opens DATA/store with store_open. Sets options.folder itself. */
@@ -66,6 +69,8 @@ enum err data_check_log(const struct data *data, struct buffer *error);
 enum err data_check_vote(const struct data *data, struct buffer *error);
 /* Returns ERR_CORRUPT, and explains that the log does not match a tree with this applied index. */
 enum err data_explain_mismatch(const struct data *data, uint64_t applied, struct buffer *error);
+/* Returns and explains the reason why tree_new has failed for the open store. */
+enum err data_explain_no_tree(const struct data *data, struct buffer *error);
 
 /* For work without an event loop: waits while the store is full. Returns false if the disk is full. */
 bool data_await_store(struct store *store);

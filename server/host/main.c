@@ -17,6 +17,7 @@
 #include "server/host/owner.h"
 #include "server/host/preflight.h"
 #include "server/host/recover.h"
+#include "server/host/reexec.h"
 #include "server/host/restore.h"
 
 #define EXIT_USAGE 2
@@ -228,6 +229,7 @@ int main(int argc, char **argv)
     struct buffer error = {0};
     int status = 0;
 
+    reexec_init(argv);
     if (!parse_arguments(argc, argv, &arguments, &status)) {
         return status;
     }

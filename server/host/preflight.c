@@ -174,7 +174,7 @@ static enum err try_store(const struct config *config, struct data *data, struct
     }
     const struct kv rows = store_kv(data->store);
     struct tree *tree = tree_new(&rows);
-    err = tree != NULL ? check_tree(config, data, tree, error) : ERR_MEMORY;
+    err = tree != NULL ? check_tree(config, data, tree, error) : data_explain_no_tree(data, error);
     tree_free(tree);
     if (err != ERR_OK) {
         return err;

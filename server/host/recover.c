@@ -111,7 +111,7 @@ static enum err open_tree(struct survivor *survivor, struct buffer *error)
     }
     const struct kv kv = store_kv(data->store);
     survivor->tree = tree_new(&kv);
-    return survivor->tree != NULL ? ERR_OK : ERR_MEMORY;
+    return survivor->tree != NULL ? ERR_OK : data_explain_no_tree(data, error);
 }
 
 /* True if the log may end before the tree: it was damaged, or a recovery was interrupted. */
@@ -120,8 +120,8 @@ static bool is_log_superseded(const struct survivor *survivor)
     const struct log_state *state = &survivor->data.log_state;
     uint64_t applied = tree_applied_index(survivor->tree);
 
-    return state->last_index < applied &&
-           (state->gave_up || tree_origin(survivor->tree).index == applied);
+    return state->last_index < applied && (state->gave_up || state->lost_index >= applied ||
+                                           tree_origin(survivor->tree).index == applied);
 }
 
 /* Refuses a log that does not match the tree. A normal start does the same. Even an ensemble of one could not run on

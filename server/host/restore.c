@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
-#include "server/host/backup.h"
+#include "server/checkpoints/backup.h"
 #include "server/host/data.h"
 #include "server/host/recover.h"
 #include "server/tree/tree.h"

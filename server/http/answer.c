@@ -9,6 +9,7 @@
 #include "common/base/text.h"
 #include "common/host/prometheus.h"
 #include "server/base/state.h"
+#include "server/tree/nodes/guarded.h"
 
 enum err answer_json(struct answer *answer, json_t *json)
 {
@@ -61,7 +62,7 @@ json_t *json_of_path(struct replica *replica, uint64_t ino)
 
     if (!replica->options.hides_tree && tree_path(replica->tree, ino, &path) == ERR_OK) {
         struct tree_address at = {.path = path.data, .path_len = path.len};
-        if (tree_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL) == ERR_OK) {
+        if (tree_try_lookup(replica->tree, &at, &who, &attr, /* parent */ NULL) == ERR_OK) {
             json = json_of_name(path.data, path.len);
         }
     }

@@ -12,6 +12,7 @@
 #include "server/http/answer.h"
 #include "server/http/public_log.h"
 #include "server/http/sizes.h"
+#include "server/tree/nodes/guarded.h"
 
 #define CHILDREN_SHOWN 500u /* per reply; after= fetches the next ones */
 #define DATA_SHOWN     65536u
@@ -95,8 +96,8 @@ static void put_children(struct tree *tree, const struct tree_address *at, uint6
                               .json = json_array()};
     struct node_attr same_attr;
     bool is_end = false;
-    bool is_readable =
-        tree_children(tree, at, &who, after, add_child, &listing, &same_attr, &is_end) == ERR_OK;
+    bool is_readable = tree_try_children(tree, at, &who, after, add_child, &listing, &same_attr,
+                                         &is_end) == ERR_OK;
     struct size_sum sum = {.bytes = attr->data_bytes, .is_partial = listing.count < attr->children};
 
     sizes_add_up(&listing.sizes, tree);
@@ -139,7 +140,7 @@ static enum err put_data(struct tree *tree, const struct tree_address *at, json_
     const struct tree_identity who = anonymous();
     struct buffer data = {0};
     struct node_attr attr;
-    enum err err = tree_read(tree, at, &who, 0, DATA_SHOWN, &attr, &data);
+    enum err err = tree_try_read(tree, at, &who, 0, DATA_SHOWN, &attr, &data);
 
     if (err == ERR_OK) {
         size_t len = data.len < attr.data_bytes ? whole_characters(data.data, data.len) : data.len;
@@ -234,7 +235,7 @@ static enum err answer_node(const struct question *question, struct answer *answ
     }
     if (err == ERR_OK) {
         const struct tree_address at = {.path = path.data, .path_len = path.len};
-        err = tree_lookup(tree, &at, &who, &attr, /* parent */ NULL);
+        err = tree_try_lookup(tree, &at, &who, &attr, /* parent */ NULL);
     }
     err = err == ERR_OK
               ? answer_json(answer, node_json(tree, &path, &attr,

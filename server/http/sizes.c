@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "server/http/answer.h"
+#include "server/tree/nodes/guarded.h"
 
 #define WORK_MAX       5000u /* a node costs 1, which is one or two microseconds */
 #define WORK_DIRECTORY 8u
@@ -79,7 +80,7 @@ void sizes_add_up(struct sizes *sizes, struct tree *tree)
         struct node_attr attr;
         bool is_end = false;
         if (share == 0 ||
-            tree_children(tree, &dir, &who, 0, add_child, &walk, &attr, &is_end) != ERR_OK ||
+            tree_try_children(tree, &dir, &who, 0, add_child, &walk, &attr, &is_end) != ERR_OK ||
             !is_end) {
             item.sum->is_partial = true;
         }

@@ -48,12 +48,22 @@ struct log_io {
 /* The implementation with the system calls of Linux. */
 extern const struct log_io log_io_system;
 
+/* What can stand in for damaged entries. The log then counts them and all earlier ones as compacted. Its files keep them. */
+struct log_salvage {
+    uint64_t index; /* the last entry that the store holds durably */
+    uint64_t term;
+    /* Other replicas have the later entries too. The log may then begin after index + 1, so that the store needs a
+     * snapshot. A damaged last group is reported in log_state.lost_index. */
+    bool has_peers;
+};
+
 struct log_options {
     const char *folder;      /* exists; owned by this process (the caller holds the lock) */
     const struct log_io *io; /* outlives the log */
     size_t segment_bytes;    /* 0 means LOG_SEGMENT_BYTES */
     /* drop damaged entries and all later ones instead of failing with ERR_CORRUPT */
     bool give_up_damaged;
+    const struct log_salvage *salvage; /* may be NULL; not together with give_up_damaged */
 };
 
 /* Space counts as low when fewer bytes than this are free. The next segment would then not fit. On a small file system,
@@ -92,8 +102,9 @@ struct log;
 /* Opens or creates the log, and recovers it. A torn last group is dropped. The last segment is copied to a new file and
  * synced, because after an earlier failed sync its content may exist only in the page cache.
  *
- * Fails with ERR_CORRUPT if a group was damaged after it was durable, or if entries are missing; the replica must then
- * not vote. Can also fail with ERR_IO or ERR_MEMORY. On a full disk, the function releases the reserve and tries to
+ * Fails with ERR_CORRUPT if a group was damaged after it was durable, or if entries are missing, and options->salvage
+ * does not cover that. The replica must then not vote.
+ * Can also fail with ERR_IO or ERR_MEMORY. On a full disk, the function releases the reserve and tries to
  * rewrite the files in place. Fails with ERR_NO_SPACE only if both measures fail. On failure, `error` (if not NULL)
  * gets one sentence with the file, offset and values.
  *

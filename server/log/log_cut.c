@@ -31,7 +31,9 @@ static enum err remove_segment(struct log *log, size_t at)
     log->segment_count--;
     memmove(&log->segments[at], &log->segments[at + 1],
             (log->segment_count - at) * sizeof(*log->segments));
-    log->before = log->segments[0].before;
+    if (log->segments[0].before.index > log->before.index) { /* A salvaged log begins later. */
+        log->before = log->segments[0].before;
+    }
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
     log_window_close(&log->window);
     CHECK(pthread_mutex_unlock(&log->read_lock) == 0);

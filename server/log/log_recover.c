@@ -11,12 +11,16 @@
  *
  * Only the last group can be torn: at most one group is ever unsynced, and a new segment is created only after all
  * earlier groups are synced. log_torn.c distinguishes a torn group from one that was damaged later.
+ *
+ * With log_options.salvage, the scan steps over damage, and the log begins anew at the next intact group or header. Each
+ * start repeats that, until a compaction has removed the segment.
  */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/plant.h"
 #include "server/log/log_internal.h"
 
 #define COPY_BYTES (256u * KIB)
@@ -29,6 +33,8 @@ struct recovery {
     bool gives_up; /* drop damaged entries instead of failing */
     uint64_t torn_bytes;
     bool gave_up; /* the log now ends before the damage */
+    const struct log_salvage *salvage;
+    bool is_in_gap; /* damage was skipped, and nothing intact has followed yet */
 };
 
 /* Describes the damage in the current segment in one sentence. */
@@ -135,6 +141,40 @@ static enum err take_truncation(struct recovery *recovery, const struct log_grou
                        group->first_index - 1);
     }
     *last = before.at;
+    if (last->index < recovery->log->before.index) {
+        recovery->log->before = *last; /* The truncation reaches into a gap. */
+    }
+    return ERR_OK;
+}
+
+/* Makes the log begin at the first intact group after a gap. Raft needs the term of the entry before the log. If that
+ * entry is lost, the group's first one takes its place. */
+static enum err end_gap(struct recovery *recovery, const struct log_group *group,
+                        const uint8_t *bytes)
+{
+    const struct log_salvage *salvage = recovery->salvage;
+    struct log *log = recovery->log;
+    struct log_segment *tail = log_tail(log);
+    struct log_entry_view first;
+    size_t position = 0;
+
+    if (group->first_index < tail->first_index ||
+        !log_entry_next(bytes, group, &position, &first)) {
+        return corrupt(recovery, tail->end, "a malformed group", group->first_index,
+                       tail->first_index);
+    }
+    recovery->is_in_gap = false;
+    tail->chain = group->chain;
+    tail->mark_count = 0;
+    log->before = first.at;
+    if (group->kind == LOG_GROUP_TRUNCATION) {
+        log->last = (struct log_position){.index = group->first_index};
+        return ERR_OK;
+    }
+    log->last = (struct log_position){.index = group->first_index - 1};
+    if (salvage->index == log->last.index && salvage->term <= first.at.term) {
+        log->before = (struct log_position){.index = salvage->index, .term = salvage->term};
+    }
     return ERR_OK;
 }
 
@@ -143,6 +183,9 @@ static enum err take_group(struct recovery *recovery, const struct log_group *gr
 {
     struct log_segment *tail = log_tail(recovery->log);
 
+    if (recovery->is_in_gap && end_gap(recovery, group, bytes) != ERR_OK) {
+        return ERR_CORRUPT;
+    }
     if (group->chain != tail->chain) {
         return corrupt(recovery, tail->end, "a group of entries with the wrong chain value",
                        group->chain, tail->chain);
@@ -152,11 +195,24 @@ static enum err take_group(struct recovery *recovery, const struct log_group *gr
     return err == ERR_OK ? log_segment_add(tail, group) : err;
 }
 
-/* Classifies the rest of the file when no intact group begins at tail->end: end of log, torn group or damage. */
-static enum err check_rest(struct recovery *recovery)
+/* True if `rest` is one group whose last entry the file `end` names. The replica then knows what it has lost. */
+static bool may_drop_last_group(const struct recovery *recovery, const struct log_rest *rest)
+{
+    const struct log_salvage *salvage = recovery->salvage;
+    const struct log *log = recovery->log;
+    struct log_group group;
+
+    (void)log_group_peek(rest->first, 0, UINT64_MAX, &group); /* Only its size counts. */
+    return salvage != NULL && group.bytes == rest->bytes && log->end.index > log->last.index &&
+           (salvage->has_peers || salvage->index >= log->end.index);
+}
+
+/* Classifies the rest of the file when no intact group begins at tail->end: end of log, torn group or damage. Sets
+ * *out_goes_on if it has moved tail->end over the damage, to an intact group. */
+static enum err check_rest(struct recovery *recovery, bool *out_goes_on)
 {
     struct log_window *window = &recovery->log->window;
-    const struct log_segment *tail = log_tail(recovery->log);
+    struct log_segment *tail = log_tail(recovery->log);
     struct log_rest rest = {.bytes = 0};
     uint64_t end = tail->end;
 
@@ -178,14 +234,24 @@ static enum err check_rest(struct recovery *recovery)
         if (err != ERR_OK) {
             return err;
         }
+        if (is_whole && recovery->salvage != NULL) {
+            recovery->is_in_gap = true;
+            tail->end = at;
+            *out_goes_on = true;
+            return ERR_OK;
+        }
         if (is_whole) {
             return damaged(recovery, "a damaged group followed by an intact one", at);
         }
     }
+    if (!recovery->is_last && recovery->salvage != NULL) {
+        return ERR_OK; /* The next header shows whether entries are missing. */
+    }
     if (rest.bytes > 0 && !recovery->is_last) {
         return damaged(recovery, "a damaged group before the last segment", end + rest.bytes);
     }
-    if (rest.bytes > 0 && !log_rest_is_torn(&rest, end, tail->chain)) {
+    if (rest.bytes > 0 && !log_rest_is_torn(&rest, end, tail->chain) &&
+        !may_drop_last_group(recovery, &rest)) {
         return damaged(recovery, "a damaged last group", end + rest.bytes);
     }
     recovery->torn_bytes = rest.bytes;
@@ -194,7 +260,7 @@ static enum err check_rest(struct recovery *recovery)
 
 /* ---- segments ---- */
 
-/* Opens a segment in log->window and reads its header. */
+/* Opens a segment in log->window and reads its header. A salvaged header has the checksum 0. */
 static enum err open_segment(struct recovery *recovery, uint64_t first_index,
                              struct log_header *out)
 {
@@ -216,7 +282,8 @@ static enum err open_segment(struct recovery *recovery, uint64_t first_index,
         return err;
     }
     /* A bad header cannot be a torn write, because a segment gets its name only after its header is durable. */
-    if (!log_header_decode(bytes, out)) {
+    *out = (struct log_header){.before.index = first_index - 1};
+    if (!log_header_decode(bytes, out) && recovery->salvage == NULL) {
         return corrupt(recovery, 0, "a bad segment header", get_be64(bytes + 16), first_index);
     }
     if (out->before.index + 1 != first_index) {
@@ -231,8 +298,11 @@ static enum err take_header(struct recovery *recovery, const struct log_header *
 {
     struct log *log = recovery->log;
     const struct log_position *before = &header->before;
+    bool follows =
+        before->index == log->last.index && before->term == log->last.term && !recovery->is_in_gap;
 
-    if (log->segment_count == 0) {
+    recovery->is_in_gap = recovery->salvage != NULL && header->checksum == 0;
+    if (log->segment_count == 0 || (recovery->salvage != NULL && !follows)) {
         log->before = *before;
         log->last = *before;
     } else if (before->index != log->last.index) {
@@ -265,12 +335,11 @@ static enum err recover_segment(struct recovery *recovery, uint64_t first_index)
         err = group_at(recovery, log_tail(log)->end, &group, &bytes, &is_whole);
         if (err == ERR_OK && is_whole) {
             err = take_group(recovery, &group, bytes);
+        } else if (err == ERR_OK) {
+            err = check_rest(recovery, &is_whole);
         }
     }
-    if (err != ERR_OK) {
-        return err;
-    }
-    return check_rest(recovery);
+    return err;
 }
 
 /* Writes the intact part of the tail to tail_file. */
@@ -348,6 +417,7 @@ static enum err renew_tail(struct recovery *recovery)
 struct listed {
     uint64_t first_index;
     uint32_t generation;
+    bool has_bad_header; /* its generation is unknown */
 };
 
 struct listing {
@@ -391,11 +461,12 @@ static enum err drop_old_generations(struct recovery *recovery, struct listed *s
         struct log_header header = {.generation = 0};
         err = open_segment(recovery, segments[i].first_index, &header);
         segments[i].generation = header.generation;
+        segments[i].has_bad_header = header.checksum == 0;
         log->generation = MAX(log->generation, header.generation);
     }
     log_window_close(&log->window);
     for (size_t i = 0; i < *count && err == ERR_OK; i++) {
-        if (segments[i].generation == log->generation) {
+        if (segments[i].generation == log->generation || segments[i].has_bad_header) {
             segments[kept++] = segments[i];
         } else {
             err = remove_listed(log, &segments[i]);
@@ -404,6 +475,14 @@ static enum err drop_old_generations(struct recovery *recovery, struct listed *s
     *count = kept;
     qsort(segments, kept, sizeof(*segments), compare);
     return err;
+}
+
+static bool is_covered(const struct recovery *recovery)
+{
+    const struct log_salvage *salvage = recovery->salvage;
+
+    return PLANT(OLD_ENTRY_STOPS, false, !recovery->is_in_gap) &&
+           (salvage->has_peers || recovery->log->before.index <= salvage->index);
 }
 
 static enum err recover_segments(struct recovery *recovery, struct listed *segments, size_t count)
@@ -418,13 +497,20 @@ static enum err recover_segments(struct recovery *recovery, struct listed *segme
             err = remove_listed(recovery->log, &segments[--count]);
         }
     }
+    if (err == ERR_OK && recovery->salvage != NULL && !is_covered(recovery)) {
+        return corrupt(recovery, 0, "damage that the store does not cover",
+                       recovery->log->before.index, recovery->salvage->index);
+    }
     return err == ERR_OK ? renew_tail(recovery) : err;
 }
 
 enum err log_recover(struct log *log, const struct log_options *options, struct log_state *state,
                      struct buffer *error)
 {
-    struct recovery recovery = {.log = log, .error = error, .gives_up = options->give_up_damaged};
+    struct recovery recovery = {.log = log,
+                                .error = error,
+                                .gives_up = options->give_up_damaged,
+                                .salvage = options->salvage};
     struct listing listing = {0};
     enum err err = log_disk_list(&log->disk, note_segment, &listing);
     size_t count = listing.segments.len / sizeof(struct listed);

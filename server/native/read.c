@@ -15,6 +15,7 @@
 #include "server/native/removed_nodes.h"
 #include "server/native/subtrees.h"
 #include "server/tree/nodes/cached.h"
+#include "server/tree/nodes/guarded.h"
 
 /* The cost of a read for a mirror is counted in rows (subtrees.h). A KiB of data counts as one row. */
 #define ANSWER_ROWS 10u  /* the cost of any answer */
@@ -76,7 +77,7 @@ bool read_small_data(struct tree *tree, const struct node_attr *attr, uint64_t f
 
     /* A later part of the same transaction can have changed the data again, without a new mzxid. */
     bool is_read = rest.bytes <= SMALL_DATA_BYTES_MAX && tree_is_cached(tree, &at, &rest) &&
-                   tree_read(tree, &at, &trusted, from, rest.bytes, &now, out) == ERR_OK &&
+                   tree_try_read(tree, &at, &trusted, from, rest.bytes, &now, out) == ERR_OK &&
                    now.mzxid == attr->mzxid && now.version == attr->version &&
                    now.data_bytes == attr->data_bytes;
     out->len = is_read ? out->len : len;
@@ -95,8 +96,8 @@ static enum err check_named_caller(const struct read *read, bool reads_data)
     const struct tree_identity who = identity_of(read->request->identity);
     struct buffer none = {0};
     struct node_attr attr;
-    enum err err = reads_data ? tree_read(read->tree, &read->at, &who, 0, 0, &attr, &none)
-                              : tree_lookup(read->tree, &read->at, &who, &attr, NULL);
+    enum err err = reads_data ? tree_try_read(read->tree, &read->at, &who, 0, 0, &attr, &none)
+                              : tree_try_lookup(read->tree, &read->at, &who, &attr, NULL);
     buffer_done(&none);
     return err;
 }
@@ -107,7 +108,7 @@ static enum err read_lookup(struct read *read)
     struct node_attr parent = {.ino = UINT64_MAX};
     struct buffer data = {0};
     Wire__Attr wire_parent;
-    enum err err = tree_lookup(read->tree, &read->at, &read->who, &attr, &parent);
+    enum err err = tree_try_lookup(read->tree, &read->at, &read->who, &attr, &parent);
 
     if (err == ERR_OK) {
         err = check_named_caller(read, /* reads_data */ false);
@@ -117,12 +118,12 @@ static enum err read_lookup(struct read *read)
     }
     if (err == ERR_OK && attr.kind == NODE_SYMLINK) {
         struct tree_identity trusted = {.trusted = true};
-        err = tree_read(read->tree, &read->at, &trusted, 0, PATH_BYTES_MAX, &attr, &data);
+        err = tree_try_read(read->tree, &read->at, &trusted, 0, PATH_BYTES_MAX, &attr, &data);
     } else if (err == ERR_OK && attr.data_bytes > 0 && read->answer.grant != 0 &&
                native_of(read->client)->gets_data) {
         (void)read_small_data(read->tree, &attr, 0, attr.data_bytes, &data);
     }
-    read->answer.data = wire_bytes(data.data, data.len);
+    read->answer.data = wire_bytes(data.data, err == ERR_OK ? data.len : 0);
     if ((err == ERR_OK || err == ERR_NO_NODE) && parent.ino != UINT64_MAX) {
         read->answer.parent_attr =
             answer_node(read->replica, read->client, &read->answer, &parent, &wire_parent);
@@ -246,11 +247,11 @@ static enum err read_data(struct read *read)
      * open(2), and a later chmod must not affect the open file. */
     bool is_opened =
         !read->who.trusted && native_of(read->client)->promises && read->at.path_len == 0;
-    if (is_opened && tree_lookup(read->tree, &read->at, &read->who, &attr, NULL) == ERR_OK) {
+    if (is_opened && tree_try_lookup(read->tree, &read->at, &read->who, &attr, NULL) == ERR_OK) {
         read->who.trusted = attr.uid == read->who.uid;
     }
-    enum err err = tree_read(read->tree, &read->at, &read->who, wanted->offset,
-                             data_bytes_max(wanted), &attr, &data);
+    enum err err = tree_try_read(read->tree, &read->at, &read->who, wanted->offset,
+                                 data_bytes_max(wanted), &attr, &data);
     if (err == ERR_OK) {
         err = check_named_caller(read, /* reads_data */ true);
     } else if (err == ERR_STALE) {
@@ -302,7 +303,8 @@ static enum err read_statfs(struct read *read)
     struct disk_use use;
     struct node_attr attr;
     struct buffer path = {0};
-    enum err err = has_node ? tree_lookup(read->tree, &read->at, &read->who, &attr, NULL) : ERR_OK;
+    enum err err =
+        has_node ? tree_try_lookup(read->tree, &read->at, &read->who, &attr, NULL) : ERR_OK;
 
     if (has_node && err == ERR_OK) {
         read_set_quota(read, attr.ino);
@@ -346,7 +348,7 @@ static enum err read_mirror(struct read *read)
 {
     struct node_attr attr;
     enum err err = read->request->for_mirror
-                       ? tree_lookup(read->tree, &read->at, &read->who, &attr, NULL)
+                       ? tree_try_lookup(read->tree, &read->at, &read->who, &attr, NULL)
                        : ERR_INVALID;
 
     if (err == ERR_OK) {
@@ -389,7 +391,7 @@ static enum err check_data(const struct read *read)
     const struct node_attr *removed = find_removed(read);
     struct node_attr attr;
     bool is_known = removed != NULL && is_in_scope(read, removed) &&
-                    tree_lookup(read->tree, &at, &trusted, &attr, NULL) == ERR_STALE;
+                    tree_try_lookup(read->tree, &at, &trusted, &attr, NULL) == ERR_STALE;
 
     return is_known && read->at.zxid == 0 ? ERR_OK : err;
 }
@@ -465,6 +467,7 @@ static const struct read_kind {
     [WIRE__REQUEST__BODY_MIRROR] = {read_mirror, check_nodes, false},
     [WIRE__REQUEST__BODY_KEYS] = {read_keys, check_admin, false},
     [WIRE__REQUEST__BODY_HOSTS] = {read_hosts, check_admin, false},
+    [WIRE__REQUEST__BODY_SCRUB] = {read_scrubs, check_admin, false},
     [WIRE__REQUEST__BODY_SLOW] = {read_slow, check_admin, false},
     [WIRE__REQUEST__BODY_MEMBERS_CHANGE] = {admin_change_members, check_admin, false},
     [WIRE__REQUEST__BODY_SESSION_KILL] = {admin_kill_session, check_admin, false},
@@ -564,7 +567,7 @@ bool answer_is_large(struct replica *replica, const Wire__Request *request)
         return false;
     }
     if ((is_data && request->data->mzxid != 0) ||
-        tree_lookup(replica->tree, &at, &trusted, &attr, NULL) != ERR_OK) {
+        tree_try_lookup(replica->tree, &at, &trusted, &attr, NULL) != ERR_OK) {
         return is_data && at.path_len == 0; /* The data of replaced and removed files is kept. */
     }
     return is_data ? attr.data_bytes > request->data->offset + SEND_PIECE_BYTES
@@ -581,7 +584,7 @@ bool answer_is_due(struct replica *replica, struct client *client, const Wire__R
 
     if (check_mirror(&read) != ERR_OK ||
         tree_scope_check(replica->tree, client->origin.key, &read.at) != ERR_OK ||
-        tree_lookup(replica->tree, &read.at, &trusted, &attr, NULL) != ERR_OK) {
+        tree_try_lookup(replica->tree, &read.at, &trusted, &attr, NULL) != ERR_OK) {
         return true; /* The answer is an error. */
     }
     uint64_t rows = is_listing      ? MIN(attr.children, PAGE_ROWS)

@@ -68,6 +68,7 @@ enum err read_status(struct read *read);
 enum err read_members(struct read *read);
 enum err read_sessions(struct read *read);
 enum err read_hosts(struct read *read);
+enum err read_scrubs(struct read *read);
 /* Requests a membership change. The answer follows when the change has begun or is refused. */
 enum err admin_change_members(struct read *read);
 /* Starts, polls or finishes the saving of a snapshot. */

@@ -9,6 +9,7 @@
 #include "server/clients/writer.h"
 #include "server/native/read.h"
 #include "server/native/subtrees.h"
+#include "server/tree/nodes/guarded.h"
 #include "server/tree/nodes/history.h"
 
 #define CHILDREN_BYTES_DEFAULT (64u * KIB)
@@ -80,7 +81,8 @@ enum err read_xattrs(struct read *read)
     /* Use the ZooKeeper clients' setting of free_of_modes for this read. The reason is that the answer includes the ACL
      * that ZooKeeper clients see, and that ACL depends on the setting. */
     read->who.free_of_modes = read->replica->is_free_of_modes;
-    enum err err = tree_xattrs(read->tree, &read->at, &read->who, xattr_add, &list, &attr, &holder);
+    enum err err =
+        tree_try_xattrs(read->tree, &read->at, &read->who, xattr_add, &list, &attr, &holder);
     err = err == ERR_OK ? list.err : err;
     if (err == ERR_OK) {
         err = tree_acl(read->tree, &read->at, &read->who, &attr, &acl, &is_of_mode);
@@ -206,8 +208,8 @@ enum err read_children(struct read *read)
     struct node_attr attr;
     bool end = false;
     enum err err =
-        tree_children(read->tree, &read->at, &read->who, read->answer.past ? UINT64_MAX : cookie,
-                      child_add, &list, &attr, &end);
+        tree_try_children(read->tree, &read->at, &read->who,
+                          read->answer.past ? UINT64_MAX : cookie, child_add, &list, &attr, &end);
 
     if (err == ERR_OK && read->answer.past) {
         end = tree_past_children(read->tree, &attr, &cookie, child_add, &list);
@@ -345,8 +347,9 @@ enum err read_locks(struct read *read)
     struct lock_page *page = calloc(1, sizeof *page);
     struct buffer data = {0};
     struct node_attr attr;
-    enum err err = page != NULL ? tree_read(read->tree, &read->at, &read->who, 0, 0, &attr, &data)
-                                : ERR_MEMORY;
+    enum err err = page != NULL
+                       ? tree_try_read(read->tree, &read->at, &read->who, 0, 0, &attr, &data)
+                       : ERR_MEMORY;
 
     if (err == ERR_OK) {
         read_set_node(read, &attr);

@@ -11,6 +11,7 @@
 #include "common/base/limits.h"
 #include "common/base/table.h"
 #include "server/tree/nodes/cached.h"
+#include "server/tree/nodes/guarded.h"
 
 struct key {
     uint64_t ino;
@@ -67,7 +68,8 @@ static bool read_version(struct tree *tree, struct version *version)
     struct node_attr now;
 
     return tree_is_cached(tree, &at, &(struct tree_extra_rows){.bytes = attr->data_bytes}) &&
-           tree_read(tree, &at, &trusted, 0, attr->data_bytes, &now, &version->data) == ERR_OK &&
+           tree_try_read(tree, &at, &trusted, 0, attr->data_bytes, &now, &version->data) ==
+               ERR_OK &&
            now.mzxid == attr->mzxid && now.version == attr->version &&
            now.data_bytes == attr->data_bytes;
 }

@@ -15,6 +15,7 @@
 #include "server/ensemble/health.h"
 #include "server/ensemble/members.h"
 #include "server/ensemble/reconfig.h"
+#include "server/ensemble/scrubs.h"
 #include "server/ensemble/space.h"
 #include "server/native/read.h"
 
@@ -174,6 +175,31 @@ enum err admin_save(struct read *read)
     read->answer.saved =
         WIRE(Saved, saved, .ready = state.is_ready, .bytes = state.bytes,
              .path = wire_text(state.path), .streams = state.streams, .data = state.data);
+    return read_send(read, ERR_OK);
+}
+
+/* ---- scrubs ---- */
+
+enum err read_scrubs(struct read *read)
+{
+    struct health health;
+    Wire__Scrub rows[MEMBERS_MAX];
+    Wire__Scrub *pointers[MEMBERS_MAX];
+
+    scrubs_ask(read->replica, read->request->scrub->after);
+    health_evaluate(read->replica, &health);
+    for (size_t i = 0; i < health.member_count; i++) {
+        const struct health_member *member = &health.member[i];
+        const struct scrub scrub = scrubs_of(read->replica, member->id);
+        rows[i] = *WIRE_SCRUB(scrub);
+        rows[i].member = member->id;
+        rows[i].is_unreachable = member->has[RISK_UNREACHABLE];
+        rows[i].is_damaged = member->has[RISK_DAMAGED];
+        rows[i].differs = member->has[RISK_DIFFERS];
+        pointers[i] = &rows[i];
+    }
+    read->answer.n_scrubs = health.member_count;
+    read->answer.scrubs = pointers;
     return read_send(read, ERR_OK);
 }
 

@@ -17,6 +17,7 @@
 #include "common/base/table.h"
 #include "common/wire/digest.h"
 #include "server/native/native.h"
+#include "server/tree/nodes/guarded.h"
 
 #define TURN_ROWS 3000 /* rows that are read for mirrors in one turn: about 3 ms */
 
@@ -142,8 +143,8 @@ static enum err scan_dir(struct subtrees *subtrees, struct tree *tree, struct mi
     size_t stack_len = stack->len;
     struct node_attr attr;
     bool end = false;
-    enum err err = tree_children(tree, &(struct tree_address){.ino = dir->ino}, &trusted, 0,
-                                 add_child, &scan, &attr, &end);
+    enum err err = tree_try_children(tree, &(struct tree_address){.ino = dir->ino}, &trusted, 0,
+                                     add_child, &scan, &attr, &end);
 
     if (err != ERR_OK) {
         return err;

@@ -82,13 +82,14 @@ static void reset(struct snapshot_receiver *receiver)
     receiver->from = 0;
 }
 
-/* Tells the sender that the transfer is over. `installed` is true if this replica has, or will have, the snapshot's
+/* Tells the sender that the transfer is over. `result` is ERR_OK if this replica has, or will have, the snapshot's
  * content. */
 static void send_end(struct snapshot_receiver *receiver, uint64_t to, uint64_t snapshot,
-                     bool installed)
+                     enum err result)
 {
     Wire__SnapshotEnd *end =
-        WIRE(SnapshotEnd, snapshot_end, .snapshot = snapshot, .installed = installed);
+        WIRE(SnapshotEnd, snapshot_end, .snapshot = snapshot, .installed = result == ERR_OK,
+             .is_damaged = result == ERR_CORRUPT);
 
     peer_conns_send(receiver->peers, to, WIRE_TO_PEER(SNAPSHOT_END, .snapshot_end = end));
 }
@@ -134,17 +135,22 @@ static void give_up(struct snapshot_receiver *receiver, const char *why, enum er
 {
     log_warn("snapshot", "not_taken", "peer=%" PRIu64 " index=%" PRIu64 " reason=\"%s\" err=%s",
              receiver->from, receiver->snapshot.index, why, err_name(err));
-    send_end(receiver, receiver->from, receiver->snapshot.id, false /* installed */);
+    send_end(receiver, receiver->from, receiver->snapshot.id, err);
     discard(receiver);
 }
 
-/* ---- syncing the files ---- */
+/* ---- verifying and syncing the files ---- */
 
 static void sync_all(uv_work_t *work)
 {
     struct snapshot_receiver *receiver = work->data;
+    char folder[PATH_BYTES];
 
-    receiver->work_err = snapshot_receive_end(receiver->data, &receiver->snapshot);
+    (void)snprintf(folder, sizeof(folder), "%.600s/incoming", receiver->data);
+    receiver->work_err = receiver->env.verify(folder, receiver->snapshot.index);
+    if (receiver->work_err == ERR_OK) {
+        receiver->work_err = snapshot_receive_end(receiver->data, &receiver->snapshot);
+    }
 }
 
 static void on_synced(uv_work_t *work, int status)
@@ -155,11 +161,11 @@ static void on_synced(uv_work_t *work, int status)
     if (receiver->stopped) {
         reset(receiver);
     } else if (status != 0 || receiver->work_err != ERR_OK) {
-        give_up(receiver, "syncing", receiver->work_err);
+        give_up(receiver, "verifying and syncing", status != 0 ? ERR_CANCELED : receiver->work_err);
     } else {
         log_info("snapshot", "taken", "peer=%" PRIu64 " index=%" PRIu64 " files=%zu",
                  receiver->from, receiver->snapshot.index, receiver->snapshot.file_count);
-        send_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
+        send_end(receiver, receiver->from, receiver->snapshot.id, ERR_OK);
         receiver->is_complete = true;
         close_conn(receiver);
         receiver->env.complete(receiver->env.context);
@@ -289,7 +295,7 @@ void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied
     if (applied >= receiver->snapshot.index) {
         log_info("snapshot", "not_needed", "peer=%" PRIu64 " index=%" PRIu64 " applied=%" PRIu64,
                  receiver->from, receiver->snapshot.index, applied);
-        send_end(receiver, receiver->from, receiver->snapshot.id, true /* installed */);
+        send_end(receiver, receiver->from, receiver->snapshot.id, ERR_OK);
         discard(receiver);
     } else if (now_ms > receiver->heard_ms + SENDER_SILENT_MS) {
         give_up(receiver, "no answer", ERR_TIMEOUT);
@@ -340,7 +346,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
         return ERR_OK;
     }
     if (!receiver->env.fits(receiver->env.context, snapshot.index, snapshot_bytes(&snapshot))) {
-        send_end(receiver, from, snapshot.id, false /* installed */);
+        send_end(receiver, from, snapshot.id, ERR_NO_SPACE);
         snapshot_done(&snapshot);
         return ERR_OK;
     }
@@ -373,7 +379,7 @@ enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t fr
         return ERR_OK;
     }
     if (offer->index <= applied) {
-        send_end(receiver, from, offer->snapshot, true /* installed */);
+        send_end(receiver, from, offer->snapshot, ERR_OK);
         return ERR_OK;
     }
     return is_newer ? begin(receiver, from, offer) : ERR_OK;

@@ -2,7 +2,7 @@
  *
  * Fetches a snapshot of the tree after another replica (the "sender") has offered it. The files go to DATA/incoming.
  * After a lost connection, the transfer resumes. An offer with a higher index restarts the transfer. When all files are
- * synced, the daemon restarts the replica. The replica then installs the files (server/store/snapshot.h).
+ * verified and synced, the daemon restarts the replica. The replica then installs the files (server/store/snapshot.h).
  *
  * Event loop thread only; files are written on libuv's pool.
  */
@@ -23,6 +23,8 @@ struct snapshot_receiver_env {
     void *context;
     /* True if the disk has room for an offered snapshot. Otherwise the offer is declined. */
     bool (*fits)(void *context, uint64_t index, uint64_t bytes);
+    /* Reads all of the received store in `folder`, on another thread. Fails with ERR_CORRUPT if it is damaged. */
+    enum err (*verify)(const char *folder, uint64_t index);
     /* Called once, when a snapshot is ready to install. */
     void (*complete)(void *context);
 };

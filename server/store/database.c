@@ -33,7 +33,7 @@
 #define PAGE_ROWS 400u
 
 struct database_cursor {
-    rocksdb_t *db;
+    struct database *database;
     rocksdb_readoptions_t *options;
     rocksdb_iterator_t *iterator;
     size_t rows;                 /* rows passed so far */
@@ -71,14 +71,32 @@ uint64_t database_property(const struct database *database, const char *name)
     return number;
 }
 
+static _Thread_local uint64_t failed_reads;
+
+uint64_t database_failed_reads(void)
+{
+    return failed_reads;
+}
+
+/* Takes and frees RocksDB's error text after a read, which may be NULL. */
+static void take_error(struct database *database, char *error)
+{
+    if (error == NULL) {
+        return;
+    }
+    if (!database_error_is_damage(error)) {
+        store_die("read_failed", error);
+    }
+    failed_reads++;
+    database_note_damage(database, error);
+    rocksdb_free(error);
+}
+
 /* Copies the value, if there is one, and frees the slice. */
-static bool take_slice(rocksdb_pinnableslice_t *slice, char *error, struct buffer *out)
+static bool take_slice(rocksdb_pinnableslice_t *slice, struct buffer *out)
 {
     size_t len = 0;
 
-    if (error != NULL) {
-        store_die("read_failed", error);
-    }
     if (slice == NULL) {
         return false;
     }
@@ -91,18 +109,19 @@ static bool take_slice(rocksdb_pinnableslice_t *slice, char *error, struct buffe
     return true;
 }
 
-static bool get(const struct database *database, const rocksdb_readoptions_t *options,
-                const void *key, size_t key_len, struct buffer *out)
+static bool get(struct database *database, const rocksdb_readoptions_t *options, const void *key,
+                size_t key_len, struct buffer *out)
 {
     char *error = NULL;
     /* A pinned read copies the bytes only once, from the block cache into the caller's buffer. */
     rocksdb_pinnableslice_t *slice =
         rocksdb_get_pinned(database->db, options, key, key_len, &error);
 
-    return take_slice(slice, error, out);
+    take_error(database, error);
+    return take_slice(slice, out);
 }
 
-bool database_get_cached(const struct database *database, const void *key, size_t key_len,
+bool database_get_cached(struct database *database, const void *key, size_t key_len,
                          struct buffer *out, bool *out_found)
 {
     char *error = NULL;
@@ -115,17 +134,17 @@ bool database_get_cached(const struct database *database, const void *key, size_
         rocksdb_free(error);
         return false;
     }
-    *out_found = take_slice(slice, error, out);
+    take_error(database, error);
+    *out_found = take_slice(slice, out);
     return true;
 }
 
-bool database_get(const struct database *database, const void *key, size_t key_len,
-                  struct buffer *out)
+bool database_get(struct database *database, const void *key, size_t key_len, struct buffer *out)
 {
     return get(database, database->read_options, key, key_len, out);
 }
 
-bool database_get_persisted(const struct database *database, const void *key, size_t key_len,
+bool database_get_persisted(struct database *database, const void *key, size_t key_len,
                             struct buffer *out)
 {
     return get(database, database->persisted_options, key, key_len, out);
@@ -149,7 +168,7 @@ static size_t bound_of_prefix(const void *prefix, size_t prefix_len, char *bound
     return prefix_len;
 }
 
-struct database_cursor *database_cursor_open(const struct database *database, const void *from,
+struct database_cursor *database_cursor_open(struct database *database, const void *from,
                                              size_t from_len, const void *last, size_t last_len)
 {
     struct database_cursor *cursor = malloc(sizeof(*cursor));
@@ -157,7 +176,7 @@ struct database_cursor *database_cursor_open(const struct database *database, co
     if (cursor == NULL) {
         store_die("read_failed", err_text(ERR_MEMORY));
     }
-    cursor->db = database->db;
+    cursor->database = database;
     cursor->rows = 0;
     cursor->options = rocksdb_readoptions_create();
     /* Turn off RocksDB's handling of range deletions, which we never use. Before RocksDB 8.7, that code loses a read
@@ -186,9 +205,7 @@ bool database_cursor_get(const struct database_cursor *cursor, struct omap_entry
 
     if (!rocksdb_iter_valid(cursor->iterator)) {
         rocksdb_iter_get_error(cursor->iterator, &error);
-        if (error != NULL) {
-            store_die("read_failed", error);
-        }
+        take_error(cursor->database, error);
         return false;
     }
     *out_row = (struct omap_entry){.deleted = false};
@@ -208,7 +225,7 @@ static void switch_to_long_scan(struct database_cursor *cursor)
 
     rocksdb_readoptions_set_readahead_size(cursor->options, LONG_SCAN_READ_BYTES);
     rocksdb_readoptions_set_fill_cache(cursor->options, 0);
-    cursor->iterator = rocksdb_create_iterator(cursor->db, cursor->options);
+    cursor->iterator = rocksdb_create_iterator(cursor->database->db, cursor->options);
     rocksdb_iter_seek(cursor->iterator, key, key_len);
     rocksdb_iter_destroy(before);
 }
@@ -232,7 +249,7 @@ uint64_t database_skipped_rows(void)
     return count;
 }
 
-bool database_read_page(const struct database *database, const void *from, size_t from_len,
+bool database_read_page(struct database *database, const void *from, size_t from_len,
                         size_t prefix_len, bool only_checks)
 {
     char *error = NULL;

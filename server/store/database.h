@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The store's interface to RocksDB: point reads, scans, writes and checkpoints. A failed read, write or flush
- * ends the process, because a replica that cannot trust its disk must stop. Nothing is lost by that, since the log has
- * all changes that the store lacks. A full disk does not end the process: the store must then be reopened.
+ * The store's interface to RocksDB: point reads, scans, writes and checkpoints. A read that meets damage finds
+ * nothing, and counts in database_failed_reads. After a full disk, or a compaction that met damage, the store must be
+ * reopened. Any other failure ends the process. Nothing is lost by that, since the log has all changes that the store lacks.
  *
  * A row is "cached" if it can be read without waiting for the disk, else "cold".
  */
@@ -29,29 +29,29 @@ enum err database_open(const struct store_options *options, struct database **ou
 void database_close(struct database *database);
 
 /* Appends the value to *out. Returns false if there is no such key. Any thread may call this. */
-bool database_get(const struct database *database, const void *key, size_t key_len,
-                  struct buffer *out);
+bool database_get(struct database *database, const void *key, size_t key_len, struct buffer *out);
 
 /* Like database_get, but never waits for the disk. Returns false if the read would block. Otherwise returns true, and
  * *out_found tells whether the key exists. */
-bool database_get_cached(const struct database *database, const void *key, size_t key_len,
+bool database_get_cached(struct database *database, const void *key, size_t key_len,
                          struct buffer *out, bool *out_found);
 
 /* Loads one page of a directory listing into memory. The page starts at the key `from`, and has only keys that begin
  * with the first prefix_len bytes of `from`. With only_checks, nothing is loaded, and the result tells whether the page
  * is already in memory. Any thread may call this. */
-bool database_read_page(const struct database *database, const void *from, size_t from_len,
+bool database_read_page(struct database *database, const void *from, size_t from_len,
                         size_t prefix_len, bool only_checks);
 
 /* Like database_get, but reads the durable state as of the last flush. Any thread may call this. */
-bool database_get_persisted(const struct database *database, const void *key, size_t key_len,
+bool database_get_persisted(struct database *database, const void *key, size_t key_len,
                             struct buffer *out);
 
 /* Writes the whole map, which must have a row, with tombstones as deletes. A crash keeps all of it or nothing. The rows
  * need not be durable before a flush, because the WAL is off. Any thread may call this, one at a time. After either of
  * these errors, no row has changed:
  *   ERR_BUSY      RocksDB is behind with its flushes or compactions.
- *   ERR_NO_SPACE  The disk is full, or a quota is used up. Reads still work, but write nothing more. */
+ *   ERR_NO_SPACE  The disk is full, a quota is used up, or a compaction has met damage.
+ *                 Reads still work, but write nothing more. */
 enum err database_write(struct database *database, const struct row_map *map);
 
 /* True if a flush or a compaction has met a full disk, so that RocksDB refuses writes. Call from the thread that
@@ -97,7 +97,7 @@ void database_stop_compacting(struct database *database);
 
 /* Opens a cursor. It starts at the key `from`, and ends after the last key that has the prefix `last`. `from` must stay
  * valid until the cursor is closed. */
-struct database_cursor *database_cursor_open(const struct database *database, const void *from,
+struct database_cursor *database_cursor_open(struct database *database, const void *from,
                                              size_t from_len, const void *last, size_t last_len);
 void database_cursor_close(struct database_cursor *cursor);
 
@@ -108,6 +108,14 @@ void database_cursor_next(struct database_cursor *cursor);
 
 /* Returns how many tombstones the cursors of this thread have stepped over. Only differences have a meaning. */
 uint64_t database_skipped_rows(void);
+
+/* Returns how many reads and cursors of this thread have met damage. Only differences have a meaning. */
+uint64_t database_failed_reads(void);
+
+/* These implement the functions of store.h. Any thread may call them. */
+bool database_is_damaged(const struct database *database);
+void database_note_damage(struct database *database, const char *text);
+void database_forget_damage(struct database *database);
 
 /* Logs an error line and ends the process with status 1. */
 _Noreturn void store_die(const char *event, const char *error);

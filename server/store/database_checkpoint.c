@@ -91,7 +91,7 @@ static int link_table(void *arg, int folder_fd, const char *name)
 }
 
 /* Creates the checkpoint's files. File deletions must be disabled. */
-static int fill(const struct database *database, const char *folder)
+static int fill(struct database *database, const char *folder)
 {
     int from = open(database->folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
@@ -100,6 +100,9 @@ static int fill(const struct database *database, const char *folder)
     }
     int to = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int result = to < 0 ? -1 : copy_manifest(from, to);
+    if (result != 0 && errno == ENOENT) {
+        database_note_damage(database, "CURRENT names no MANIFEST");
+    }
     if (result == 0) {
         result = disk_for_each(database->folder, link_table, &to);
     }

@@ -19,7 +19,15 @@ struct database {
     rocksdb_writebatch_t *batch;              /* owned; empty between two writes */
     uint64_t flush_bytes;
     _Atomic uint64_t written_bytes;
+    bool is_read_only;
+    atomic_bool is_damaged;
 };
+
+/* True if RocksDB's error text after a read or an open means that its files are damaged. */
+bool database_error_is_damage(const char *text);
+
+/* Sets is_damaged if an earlier run has noted damage. */
+void database_load_damage(struct database *database);
 
 /* Maps a RocksDB error text to ERR_NO_SPACE or ERR_IO. RocksDB's C API has no error codes. */
 enum err database_error(const char *text);

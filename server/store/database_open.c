@@ -274,8 +274,7 @@ static enum err explain(const char *folder, const char *text, struct buffer *err
     }
     (void)buffer_printf(error, "cannot open the data folder %s: %s", folder, text);
     enum err err = database_error(text);
-    return err == ERR_IO && strncmp(text, "Corruption", strlen("Corruption")) == 0 ? ERR_CORRUPT
-                                                                                   : err;
+    return err == ERR_IO && database_error_is_damage(text) ? ERR_CORRUPT : err;
 }
 
 /* Allocates `bytes` for the file, or as much as is free. Returns false if the disk is full. Other failures are ignored,
@@ -348,6 +347,10 @@ enum err database_open(const struct store_options *options, struct database **ou
     }
     database->options = make_options(options);
     fit_flushes_to_disk(database);
+    database->is_read_only = options->read_only;
+    database_load_damage(database);
+    /* A compaction that meets damage ends all writing. */
+    rocksdb_options_set_disable_auto_compactions(database->options, database_is_damaged(database));
     database->read_options = rocksdb_readoptions_create();
     database->persisted_options = rocksdb_readoptions_create();
     rocksdb_readoptions_set_read_tier(database->persisted_options, READ_TIER_PERSISTED);

@@ -21,8 +21,8 @@
 #define STOP_TEXT "Writes have been stopped"
 
 /* Converts and frees RocksDB's error text after a write. Returns ERR_NO_SPACE for a full disk and ERR_BUSY for a write
- * stall. Any other error ends the process. */
-static enum err classify_error(const char *event, char *error)
+ * stall. Damage blocks the store as a full disk does. Any other error ends the process. */
+static enum err classify_error(struct database *database, const char *event, char *error)
 {
     if (error == NULL) {
         return ERR_OK;
@@ -30,7 +30,10 @@ static enum err classify_error(const char *event, char *error)
     bool is_stalled = strstr(error, STALL_TEXT) != NULL || strstr(error, STOP_TEXT) != NULL;
     enum err err = is_stalled ? ERR_BUSY : database_error(error);
 
-    if (err == ERR_IO) {
+    if (strstr(error, "Corruption") != NULL) {
+        database_note_damage(database, error);
+        err = ERR_NO_SPACE;
+    } else if (err == ERR_IO) {
         store_die(event, error);
     }
     rocksdb_free(error);
@@ -65,7 +68,7 @@ static enum err write_batch(struct database *database)
 
     rocksdb_write(database->db, database->write_options, database->batch, &error);
     renew_batch(database);
-    return classify_error("write_failed", error);
+    return classify_error(database, "write_failed", error);
 }
 
 enum err database_write(struct database *database, const struct row_map *map)
@@ -125,7 +128,7 @@ enum err database_flush(struct database *database, bool wait)
     rocksdb_flushoptions_set_wait(options, wait);
     rocksdb_flush(database->db, options, &error);
     rocksdb_flushoptions_destroy(options);
-    enum err err = classify_error("flush_failed", error);
+    enum err err = classify_error(database, "flush_failed", error);
     /* Check that the flush really happened, because RocksDB can falsely report success (facebook/rocksdb#8046). The bug
      * occurs if the disk is full while RocksDB is still recovering from an earlier failure. */
     return err == ERR_OK && wait && has_unflushed(database) ? ERR_NO_SPACE : err;

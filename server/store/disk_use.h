@@ -26,6 +26,8 @@ struct disk_use {
     bool is_blocked;
     uint64_t needed;
 
+    bool is_damaged; /* as store_is_damaged */
+
     bool is_writing; /* a flush or a compaction is running */
     bool is_reclaiming;
     uint64_t skipped_rows; /* the tombstones that have slowed down scans since the newest reclaim */

@@ -36,7 +36,7 @@ struct request {
 };
 
 struct fetch {
-    const struct database *database;
+    struct database *database;
     void (*wake)(void *arg);
     void *wake_arg;
     pthread_t threads[THREADS];
@@ -96,7 +96,7 @@ static void *run(void *arg)
     return NULL;
 }
 
-struct fetch *fetch_new(const struct database *database, void (*wake)(void *arg), void *wake_arg)
+struct fetch *fetch_new(struct database *database, void (*wake)(void *arg), void *wake_arg)
 {
     struct fetch *fetch = malloc(sizeof(*fetch));
 

@@ -217,6 +217,9 @@ enum err snapshot_install(const char *data, bool *out_installing, struct buffer 
     enum err err = disk_err(disk_remove_folder(path_of(data, "checkpoint").text));
 
     if (err == ERR_OK) {
+        err = disk_err(disk_remove_folder(path_of(data, "store.empty").text));
+    }
+    if (err == ERR_OK) {
         err = disk_err(empty_dropped(data));
     }
     *out_installing = err == ERR_OK && exists(path_of(data, "incoming.complete").text);

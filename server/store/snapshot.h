@@ -8,6 +8,7 @@
  *     DATA/incoming.complete   exists once all these files are complete and synced
  *     DATA/store.old/          the store before an install
  *     DATA/store.dropped/      a store that had to make room for a snapshot; emptied at start, and kept as a mark
+ *     DATA/store.empty/        stands in for a store that is too damaged to be used; removed at start
  *
  * A snapshot is installed only at start, so one code path handles every interruption:
  *     1. incoming.complete is durable             (until then the old store stays in use)

@@ -58,6 +58,8 @@ struct store {
     struct buffer cached_row;    /* scratch buffer */
     bool has_cold_rows;          /* a cold row was seen recently */
     uint64_t cold_ms;            /* when the last cold row was seen */
+    bool has_failed;             /* for kv.has_failed */
+    void (*give_up)(void);
     bool read_only;
     uint64_t flush_bytes;       /* the growth after which the store is flushed */
     uint64_t flushed_log_bytes; /* log_bytes when the last flush was asked for */
@@ -103,10 +105,12 @@ static bool row_get_below(struct store *store, const void *key, size_t key_len, 
         copy_out(out, value, value_len);
         return true;
     }
+    uint64_t failed_before = database_failed_reads();
     if (!database_get_cached(store->database, key, key_len, out, &is_found)) {
         note_cold_row(store);
         is_found = database_get(store->database, key, key_len, out);
     }
+    store->has_failed = store->has_failed || database_failed_reads() != failed_before;
     if (is_found) {
         row_cache_put(&store->cache, key, key_len, out->data, out->len);
     }
@@ -190,7 +194,7 @@ static bool is_only_active(struct store *store, const void *key, size_t key_len)
     }
     buffer_clear(&store->cached_row);
     return database_get_cached(store->database, key, key_len, &store->cached_row, &is_found) &&
-           !is_found;
+           !is_found && !store_is_damaged(store);
 }
 
 /* Locks and queues make and remove rows all the time. Their tombstones cover nothing, and would slow down each scan. */
@@ -251,7 +255,12 @@ static void scan_range(struct store *store, const void *from, size_t from_len, c
         database_cursor_open(store->database, from, from_len, last, last_len);
     for (;;) {
         const struct omap_entry *upper = overlay_cursor_get(&overlay);
+        uint64_t failed_before = database_failed_reads();
         const struct omap_entry *lower = database_cursor_get(cursor, &stored) ? &stored : NULL;
+        if (database_failed_reads() != failed_before) {
+            store->has_failed = true;
+            break;
+        }
         int order = overlay_compare(upper, lower);
         const struct omap_entry *row = order <= 0 ? upper : lower;
 
@@ -294,10 +303,23 @@ static bool row_get_durable(void *context, const void *key, size_t key_len, stru
     return store_get_persisted(context, key, key_len, out);
 }
 
+static void row_give_up(void *context)
+{
+    const struct store *store = context;
+
+    if (store->give_up != NULL) {
+        store->give_up();
+    }
+    store_die("read_failed",
+              "a row that is needed is damaged; restore a backup with 'quorumd --restore'");
+}
+
 struct kv store_kv(struct store *store)
 {
     return (struct kv){
         .context = store,
+        .has_failed = &store->has_failed,
+        .give_up = row_give_up,
         .get = row_get,
         .get_durable = row_get_durable,
         .has_cold_rows = store->fetch != NULL ? &store->has_cold_rows : NULL,
@@ -308,6 +330,21 @@ struct kv store_kv(struct store *store)
         .scan = row_scan,
         .scan_to = row_scan_to,
     };
+}
+
+bool store_is_damaged(const struct store *store)
+{
+    return database_is_damaged(store->database);
+}
+
+void store_note_damage(struct store *store, const char *text)
+{
+    database_note_damage(store->database, text);
+}
+
+void store_forget_damage(struct store *store)
+{
+    database_forget_damage(store->database);
 }
 
 /* ---- Freezing ---- */
@@ -502,6 +539,7 @@ void store_disk_use(const struct store *store, struct disk_use *out)
 {
     *out = meter_get(store->meter);
     out->unflushed += overlay_bytes(&store->overlay);
+    out->is_damaged = store_is_damaged(store);
     out->skipped_rows = store->skipped_rows;
     reclaim_report(store->reclaim, out);
     out->is_writing = out->is_writing || store_is_writing(store);
@@ -511,7 +549,7 @@ void store_disk_use(const struct store *store, struct disk_use *out)
 bool store_reclaim(struct store *store, const struct reclaim_request *request)
 {
     advance(store);
-    if (store_is_writing(store)) {
+    if (store_is_writing(store) || store_is_damaged(store)) {
         return false;
     }
     store->reclaim_waits = true;
@@ -576,6 +614,7 @@ enum err store_open(const struct store_options *options, struct store **out, str
         (void)buffer_printf(error, "cannot open the store: %s", err_text(err));
     } else {
         store->read_only = options->read_only;
+        store->give_up = options->give_up;
         store->wake = options->wake;
         store->wake_arg = options->wake_arg;
         /* Block all signals while the threads are created. They inherit the mask, so only the main thread receives

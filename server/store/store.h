@@ -32,6 +32,7 @@ struct store_options {
     size_t write_buffer_bytes; /* 0: 32 MiB */
     void (*wake)(void *arg);   /* called on any thread when store_poll has work */
     void *wake_arg;
+    void (*give_up)(void); /* for kv.give_up; if it is NULL, the process ends with status 1 */
 };
 
 /* Opens or creates the database and starts the store thread. The time this takes does not depend on the size of the
@@ -43,9 +44,15 @@ enum err store_open(const struct store_options *options, struct store **out, str
  * `store` may be NULL. */
 enum err store_close(struct store *store);
 
-/* Returns the key-value interface through which the tree accesses its rows. It is valid while the store is open. A
- * failed RocksDB read logs an error and ends the process with status 1. */
+/* Returns the key-value interface through which the tree accesses its rows. It is valid while the store is open. */
 struct kv store_kv(struct store *store);
+
+/* True once a read or a compaction has met damage, also after a restart. A damaged store reclaims no garbage. A read-only
+ * store knows only what it has met itself. */
+bool store_is_damaged(const struct store *store);
+/* For the readers of a checkpoint, which shares its files with the store: it was damaged, or all of it was intact. */
+void store_note_damage(struct store *store, const char *text);
+void store_forget_damage(struct store *store);
 
 /* Does the periodic work of the store. Call between two log entries, never while one is being applied.
  *   - Frees a frozen overlay that has been written.

@@ -118,7 +118,9 @@ static void block(struct store_thread *thread, const struct row_map *map)
         return;
     }
     thread->is_blocked = true;
-    log_warn("store", "disk_full", "action=\"is reopened when there is space\"");
+    if (!database_is_damaged(thread->database)) {
+        log_warn("store", "disk_full", "action=\"is reopened when there is space\"");
+    }
     meter_note_blocked(thread->meter, map != NULL ? row_map_bytes(map) : 0);
 }
 

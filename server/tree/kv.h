@@ -3,8 +3,7 @@
  * The storage interface of the tree: an ordered map of byte strings, as a struct of functions. The store's overlay
  * implements it; the simulator and the tests use a map in memory.
  *
- * Single-threaded. The tree cannot continue after a failed read, so the implementation then logs and ends the process,
- * or fails the test.
+ * Single-threaded.
  */
 #pragma once
 
@@ -17,6 +16,11 @@
 
 struct kv {
     void *context;
+    /* Points to a flag that a read sets if it meets damage. `get` has then found nothing, and a scan has ended early.
+     * The reader clears the flag. NULL if reads never fail. */
+    bool *has_failed;
+    /* The tree calls this if it cannot do without a damaged row. Does not return. */
+    void (*give_up)(void *context);
     /* Replaces the content of *out with the value. Returns false and empties *out if there is no such key. */
     bool (*get)(void *context, const void *key, size_t key_len, struct buffer *out);
     /* Like `get`, but reads the state that would survive a crash now. */

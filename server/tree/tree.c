@@ -8,8 +8,10 @@
 
 #include "server/tree/locks/lock.h"
 #include "server/tree/nodes/data.h"
+#include "server/tree/nodes/guarded.h"
 #include "server/tree/nodes/session_row.h"
 #include "server/tree/ops/multi.h"
+#include "server/tree/ops/operation.h"
 #include "server/tree/ops/zookeeper_internal.h"
 #include "server/tree/rollout/watched.h"
 #include "server/tree/rows/absent.h"
@@ -77,6 +79,23 @@ static void state_load(struct tree *tree)
     tree_state_store(tree);
 }
 
+static enum err load(void *arg)
+{
+    struct tree *tree = arg;
+
+    state_load(tree);
+    quotas_load(tree);
+    histories_load(tree);
+    watched_load(tree);
+    tree->has_vacated = row_has_prefix(tree, (struct row_key){.len = 1, .bytes = {VACATED_ROW}});
+    sessions_load(tree);
+    locks_load(tree);
+    zxid_bases_load(tree);
+    removed_drop_all(tree);
+    scrub_mark_load(tree);
+    return ERR_OK;
+}
+
 struct tree *tree_new(const struct kv *kv)
 {
     struct tree *tree = calloc(1, sizeof(*tree));
@@ -91,15 +110,10 @@ struct tree *tree_new(const struct kv *kv)
     tree->absent = absent;
     place_init(&tree->scratch.at);
     place_init(&tree->scratch.to);
-    state_load(tree);
-    quotas_load(tree);
-    histories_load(tree);
-    watched_load(tree);
-    tree->has_vacated = row_has_prefix(tree, (struct row_key){.len = 1, .bytes = {VACATED_ROW}});
-    sessions_load(tree);
-    locks_load(tree);
-    zxid_bases_load(tree);
-    removed_drop_all(tree);
+    if (tree_try(tree, load, tree) != ERR_OK) {
+        tree_free(tree);
+        return NULL;
+    }
     return tree;
 }
 

@@ -35,8 +35,8 @@ struct tree_entry {
 
 struct tree;
 
-/* Creates a tree over the rows in `kv`, or returns NULL if out of memory. *kv is copied, and its context must outlive
- * the tree. An empty kv gets the root directory (ino 0, mode 0755, uid 0). */
+/* Creates a tree over the rows in `kv`, or returns NULL if out of memory or a needed row is damaged. *kv is copied,
+ * and its context must outlive the tree. An empty kv gets the root directory (ino 0, mode 0755, uid 0). */
 struct tree *tree_new(const struct kv *kv);
 
 void tree_free(struct tree *tree);

@@ -17,6 +17,7 @@
 #include "server/tree/nodes/history_rows.h"
 #include "server/tree/nodes/link.h"
 #include "server/tree/nodes/place.h"
+#include "server/tree/ops/scrub_mark.h"
 #include "server/tree/removal_hook.h"
 #include "server/tree/tree_memory.h"
 #include "server/tree/tree_space.h"
@@ -46,6 +47,7 @@ struct ending_cursor {
 
 struct tree {
     struct kv kv;
+    struct guard *guard;                   /* the innermost (rows/guard.h), or NULL */
     struct absent *absent;                 /* owned */
     struct tree_removal_hook removal_hook; /* all fields are NULL if no hook is set */
     uint64_t index;
@@ -72,6 +74,7 @@ struct tree {
     struct lock_front locks_waiting;
     struct zxid_base zxid_bases[ZXID_BASES_MAX]; /* copy of the 'M' 'z' row, ascending */
     size_t zxid_base_count;
+    struct scrub_mark scrub_mark; /* copy of the 'M' 'v' row */
 
     struct tree_scratch scratch;
     struct tree_output output;

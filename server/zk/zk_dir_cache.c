@@ -13,6 +13,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "server/tree/nodes/guarded.h"
 #include "server/zk/zk_internal.h"
 
 static struct zk_cached_dir *find(const struct zk_dir_cache *dir_cache, uint64_t ino)
@@ -102,9 +103,11 @@ static bool load_page(struct replica *replica, struct zk_cached_dir *cached, siz
 {
     struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
     struct page page = {.cached = cached, .left = names};
-    bool is_end = tree_child_names(replica->tree, cached->ino, cached->cookie, load_name, &page);
+    bool is_end = false;
+    enum err err =
+        tree_try_child_names(replica->tree, cached->ino, cached->cookie, load_name, &page, &is_end);
 
-    if (page.err != ERR_OK || (!is_end && is_too_long(cached))) {
+    if (err != ERR_OK || page.err != ERR_OK || (!is_end && is_too_long(cached))) {
         drop(dir_cache, cached);
         return false;
     }

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "server/tree/nodes/guarded.h"
 #include "server/zk/zk_list.h"
 
 #define HEADER_BYTES      20u /* length prefix and ReplyHeader */
@@ -54,15 +55,15 @@ static enum err gather_data(struct replica *replica, struct zk_listing *listing,
     struct jute_out out = {.buffer = packet};
     size_t data_at = at + LENGTH_BYTES;
     struct node_attr node;
-    enum err err = tree_lookup(replica->tree, &address, &who, &node, /* parent */ NULL);
+    enum err err = tree_try_lookup(replica->tree, &address, &who, &node, /* parent */ NULL);
 
     if (err == ERR_OK && (listing->attempts == 0 || node.ino != listing->node.ino ||
                           node.azxid != listing->node.azxid)) {
         err = begin_data(listing, &node, at);
     }
     if (err == ERR_OK) {
-        err = tree_read(replica->tree, &address, &who, packet->len - data_at, DATA_BYTES_PAGE,
-                        &node, packet);
+        err = tree_try_read(replica->tree, &address, &who, packet->len - data_at, DATA_BYTES_PAGE,
+                            &node, packet);
     }
     if (err == ERR_OK && packet->len - data_at == node.data_bytes) {
         put_be32(packet->data + at, (uint32_t)node.data_bytes);

@@ -12,6 +12,7 @@
  * Invariant: when writing ends, exactly the names of that moment have been written.
  */
 #include "common/base/check.h"
+#include "server/tree/nodes/guarded.h"
 #include "server/zk/zk_internal.h"
 
 #define LENGTH_BYTES 4u /* length prefix of each name */
@@ -66,7 +67,7 @@ enum err zk_names_read(struct zk_names *names, struct tree *tree, size_t *left, 
     struct page page = {.names = names, .left = *left};
     struct node_attr attr = {.children = 0};
     enum err err =
-        tree_children(tree, &at, &zk_trusted, names->cookie, read_name, &page, &attr, out_end);
+        tree_try_children(tree, &at, &zk_trusted, names->cookie, read_name, &page, &attr, out_end);
 
     *left = page.left;
     if (err == ERR_NOT_DIR || (err == ERR_STALE && names->is_writing)) {

@@ -7,6 +7,7 @@
  */
 #include <string.h>
 
+#include "server/tree/nodes/guarded.h"
 #include "server/zk/zk_list.h"
 
 /* A read in progress. */
@@ -43,7 +44,7 @@ enum err zk_look_up(struct replica *replica, const struct client *client,
     struct tree_address at = zk_address_of(path);
 
     return path->is_null ? ERR_MALFORMED
-                         : tree_lookup(replica->tree, &at, &who, out, /* parent */ NULL);
+                         : tree_try_lookup(replica->tree, &at, &who, out, /* parent */ NULL);
 }
 
 enum err zk_find_dir(struct replica *replica, const struct client *client,
@@ -53,9 +54,10 @@ enum err zk_find_dir(struct replica *replica, const struct client *client,
     struct tree_address at = zk_address_of(path);
     bool is_end = false;
 
-    return path->is_null ? ERR_MALFORMED
-                         : tree_children(replica->tree, &at, &who, /* after all names */ UINT64_MAX,
-                                         NULL, NULL, out, &is_end);
+    return path->is_null
+               ? ERR_MALFORMED
+               : tree_try_children(replica->tree, &at, &who, /* after all names */ UINT64_MAX, NULL,
+                                   NULL, out, &is_end);
 }
 
 enum err zk_check_acl(struct replica *replica, const struct client *client,
@@ -96,7 +98,7 @@ enum err zk_put_data(struct replica *replica, struct client *client, const struc
 
     jute_put_null(out); /* replaced by the length once it is known */
     if (err == ERR_OK && out->err == ERR_OK) {
-        err = tree_read(replica->tree, &at, &who, 0, FILE_BYTES_LIMIT, &attr, buffer);
+        err = tree_try_read(replica->tree, &at, &who, 0, FILE_BYTES_LIMIT, &attr, buffer);
     }
     if (err == ERR_OK && out->err == ERR_OK) {
         if (!attr.null_data) {
@@ -160,12 +162,14 @@ static enum err read_children(struct reading *reading, const struct jute_bytes *
     if (cached != NULL && zk_cached_dir_is_complete(cached)) {
         put_packed(&reading->out, &cached->packed);
     } else if (dir.children != 0) {
-        (void)tree_child_names(reading->replica->tree, dir.ino, 0, put_child, &reading->out);
+        bool is_end = false;
+        err = tree_try_child_names(reading->replica->tree, dir.ino, 0, put_child, &reading->out,
+                                   &is_end);
     }
     if (reading->type == ZK_GET_CHILDREN2) {
         zk_put_stat(reading->replica->tree, &reading->out, &dir);
     }
-    return ERR_OK;
+    return err;
 }
 
 /* Answers exists, getData or getChildren, and sets the watch that the request asks for. */
@@ -453,7 +457,7 @@ static struct node_attr node_of(const struct replica *replica, const uint8_t *bo
     struct jute_bytes path = zk_path_unescaped(jute_bytes(&in), &memory);
     struct tree_address at = zk_address_of(&path);
     struct node_attr attr;
-    enum err err = tree_lookup(replica->tree, &at, &zk_trusted, &attr, /* parent */ NULL);
+    enum err err = tree_try_lookup(replica->tree, &at, &zk_trusted, &attr, /* parent */ NULL);
 
     buffer_done(&memory);
     return err == ERR_OK ? attr : (struct node_attr){.ino = 0};

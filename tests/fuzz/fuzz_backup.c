@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "server/host/backup.h"
+#include "server/checkpoints/backup.h"
 #include "server/tree/tree.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -558,6 +558,7 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_CANCEL:
         return cancel(model, index, command);
     case WIRE__OP__BODY_EXPIRE:
+    case WIRE__OP__BODY_SCRUB:
     case WIRE__OP__BODY_CONFIG:
         return ERR_OK; /* These operations touch no node that simulated clients read. */
     case WIRE__OP__BODY_SETATTR:

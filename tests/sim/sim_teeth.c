@@ -131,6 +131,17 @@ static const struct tooth teeth[PLANT_COUNT] = {
     [PLANT_REBUILD_NEVER] = {"rebuild-never", "a stuck follower asks for no snapshot"},
     [PLANT_DROP_ALONE] = {"drop-alone", "a store is dropped that a majority needs"},
     [PLANT_PIECE_OVERTAKEN] = {"piece-overtaken", "the pieces of a chunk are joined in any order"},
+    [PLANT_DAMAGE_IS_ABSENCE] = {"damage-is-absence", "a damaged row reads as a missing one"},
+    [PLANT_SCRUB_NEVER] = {"scrub-never", "no daily scrub runs"},
+    [PLANT_SNAPSHOT_UNVERIFIED] = {"snapshot-unverified", "a damaged snapshot is installed"},
+    [PLANT_REPAIR_NEVER] = {"repair-never", "a damaged replica asks for no snapshot"},
+    [PLANT_DAMAGED_LEADS] = {"damaged-leads", "a damaged leader stays in office"},
+    [PLANT_DAMAGED_SERVES] = {"damaged-serves", "a damaged replica keeps its clients"},
+    [PLANT_DAMAGED_ALWAYS_ASIDE] = {"damaged-always-aside",
+                                    "a damaged replica sends its clients away without a good peer"},
+    [PLANT_DAMAGED_DROPPED] = {"damaged-dropped", "a damaged store is dropped for lack of room"},
+    [PLANT_OLD_ENTRY_STOPS] = {"old-entry-stops", "a damaged old entry stops a start"},
+    [PLANT_BAD_ENTRY_IGNORED] = {"bad-entry-ignored", "a leader keeps reading a damaged entry"},
 };
 
 /* ---- one seed ---- */

@@ -17,7 +17,7 @@
 #include "common/base/limits.h"
 #include "common/base/omap.h"
 #include "fs/ctl/core/ctl.h"
-#include "server/host/backup.h"
+#include "server/checkpoints/backup.h"
 
 #define ROW_HEAD_BYTES 8u
 #define BLOCK_BYTES    (32u * KIB)

@@ -9,6 +9,7 @@
 #include "server/tree/nodes/cached.h"
 
 #include "common/node/path.h"
+#include "server/tree/rows/guard.h"
 #include "server/tree/tree_internal.h"
 
 #define NONE UINT64_MAX
@@ -118,6 +119,20 @@ static bool extra_rows_are_cached(struct tree *tree, const struct node_attr *att
     return is_cached;
 }
 
+static bool all_rows_are_cached(struct tree *tree, const struct tree_address *at,
+                                const struct tree_extra_rows *rest)
+{
+    return (at->path_len != 0 ? path_is_cached(tree, at) : ino_is_cached(tree, at)) &&
+           (tree->scratch.walker.attr.ino == NONE ||
+            extra_rows_are_cached(tree, &tree->scratch.walker.attr, rest));
+}
+
+static enum err try_all_rows(struct tree *tree, const struct tree_address *at,
+                             const struct tree_extra_rows *rest)
+{
+    RETURN_GUARDED(tree, all_rows_are_cached(tree, at, rest) ? ERR_OK : ERR_BUSY);
+}
+
 bool tree_is_cached(struct tree *tree, const struct tree_address *at,
                     const struct tree_extra_rows *rest)
 {
@@ -129,7 +144,5 @@ bool tree_is_cached(struct tree *tree, const struct tree_address *at,
          path_name_check(at->name, at->name_len, NAME_BYTES_MAX) != ERR_OK)) {
         return true;
     }
-    return (is_path ? path_is_cached(tree, at) : ino_is_cached(tree, at)) &&
-           (tree->scratch.walker.attr.ino == NONE ||
-            extra_rows_are_cached(tree, &tree->scratch.walker.attr, rest));
+    return try_all_rows(tree, at, rest) != ERR_BUSY; /* The read itself reports damage. */
 }

@@ -136,6 +136,8 @@ static const struct operation operations[] = {
      .apply = tree_stamp, .is_in_history = true},
     {"key", &wire__key_op__descriptor, IN_SESSION, MANAGES, .is_valid = key_is_valid,
      .apply = tree_key_change, .grows = always},
+    {"scrub", &wire__scrub_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
+     .apply = tree_scrub_mark_set},
     {"config", &wire__config_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
      .is_valid = config_is_valid, .apply = tree_config_set},
 };

@@ -92,6 +92,11 @@ operation_check session_open_is_valid, session_attach_is_valid, zxid_is_valid, c
 operation_apply tree_session_open, tree_session_attach, tree_session_close, tree_zxid_raise,
     tree_config_set, tree_level_raise, tree_key_change;
 
+/* ---- ops/scrub_mark.c ---- */
+
+operation_apply tree_scrub_mark_set;
+void scrub_mark_load(struct tree *tree);
+
 /* ---- nodes/scope.c ---- */
 
 /* Checks that the key allows this use of the nodes that `message` addresses. Key 0 means no key. Fails with

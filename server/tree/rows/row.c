@@ -15,6 +15,7 @@
 
 #include "common/wire/digest.h"
 #include "server/tree/rows/absent.h"
+#include "server/tree/rows/guard.h"
 #include "server/tree/tree_internal.h"
 
 /* Marks a removal in the digest, so that it differs from writing an empty value. */
@@ -180,7 +181,9 @@ bool row_get(struct tree *tree, struct row_key key, struct buffer *out)
         tree->draft != NULL ? omap_get(tree->draft, row.bytes, row.len) : NULL;
 
     if (entry == NULL) {
-        return tree->kv.get(tree->kv.context, row.bytes, row.len, out);
+        bool is_found = tree->kv.get(tree->kv.context, row.bytes, row.len, out);
+        guard_check(tree);
+        return is_found;
     }
     buffer_clear(out);
     append(out, entry->value, entry->value_len);
@@ -325,6 +328,7 @@ void row_make_local(struct tree *tree, struct row_key key)
 
 /* State of a scan that merges the draft into the rows of the kv. */
 struct merge {
+    struct tree *tree;
     const struct omap *draft;
     const struct omap_entry *next; /* next row of the draft with the prefix, or NULL */
     const uint8_t *from;
@@ -356,6 +360,18 @@ static void merge_draft(struct merge *merge, const uint8_t *key, size_t key_len)
     }
 }
 
+static enum err emit(struct merge *merge, const struct row *row)
+{
+    merge->is_stopped = merge->is_stopped || !merge->each(merge->arg, row);
+    return ERR_OK;
+}
+
+/* each() may read other rows. A jump out of it must not skip the kv's scan, which owns an iterator. */
+static enum err emit_guarded(struct merge *merge, const struct row *row)
+{
+    RETURN_GUARDED(merge->tree, emit(merge, row));
+}
+
 static bool merge_row(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                       size_t len)
 {
@@ -367,14 +383,18 @@ static bool merge_row(void *arg, const uint8_t *key, size_t key_len, const uint8
         omap_compare(merge->next->key, merge->next->key_len, key, key_len) == 0) {
         return true; /* skip this row; the draft's version of it is emitted next */
     }
-    merge->is_stopped = merge->is_stopped || !merge->each(merge->arg, &row);
+    if (emit_guarded(merge, &row) != ERR_OK) {
+        *merge->tree->kv.has_failed = true;
+        return false;
+    }
     return !merge->is_stopped;
 }
 
 bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn *each, void *arg)
 {
     const struct node_name first = full_key(tree, &from);
-    struct merge merge = {.draft = tree->draft,
+    struct merge merge = {.tree = tree,
+                          .draft = tree->draft,
                           .from = first.bytes,
                           .prefix_len = prefix_len,
                           .each = each,
@@ -385,6 +405,7 @@ bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn 
     }
     tree->scans++;
     tree->kv.scan(tree->kv.context, first.bytes, first.len, prefix_len, merge_row, &merge);
+    guard_check(tree);
     merge_draft(&merge, NULL, 0);
     return !merge.is_stopped;
 }
@@ -392,13 +413,14 @@ bool row_scan(struct tree *tree, struct row_key from, size_t prefix_len, row_fn 
 void row_scan_to(struct tree *tree, struct row_key from, struct row_key last, size_t prefix_len,
                  row_fn *each, void *arg)
 {
-    struct merge merge = {.each = each, .arg = arg};
+    struct merge merge = {.tree = tree, .each = each, .arg = arg};
 
     CHECK(from.name.len == 0 && from.len == last.len);
     if (tree->draft != NULL || tree->kv.scan_to == NULL) {
         row_scan(tree, from, prefix_len, each, arg);
     } else {
         tree->kv.scan_to(tree->kv.context, from.bytes, last.bytes, from.len, merge_row, &merge);
+        guard_check(tree);
     }
 }
 

@@ -54,6 +54,7 @@
  *     'M' 'c'                              be64(entry) of the newest ConfigOp, and its members
  *     'M' 'n'                              the newest ConfigOp.with_addresses
  *     'M' 'o'                              be64(index) of struct tree_origin, and its lineage if that is known
+ *     'M' 'v'                              be64(index) be64(time) of the newest ScrubOp
  *     'M' 'a'                              be64(age of the ensemble in ms) (update/reap.c)
  *     'M' 'd'                              be64(directory) be64(cookie): children before the cookie are
  *                                          removed (ops/subtree.c)

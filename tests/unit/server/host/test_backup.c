@@ -5,7 +5,7 @@
  *
  * link: -Wl,--wrap=sync_file_range
  */
-#include "server/host/backup.h"
+#include "server/checkpoints/backup.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -9,7 +9,7 @@
 #include "server/store/fetch.h"
 #include "tests/lib/asserts.h"
 
-bool __wrap_database_get(const struct database *database, const void *key, size_t key_len,
+bool __wrap_database_get(struct database *database, const void *key, size_t key_len,
                          struct buffer *out);
 
 static sem_t begun; /* posted when a read begins */
@@ -17,7 +17,7 @@ static sem_t may_end;
 static sem_t woken;
 static char last; /* the row whose read has begun last */
 
-bool __wrap_database_get(UNUSED const struct database *database, const void *key, size_t key_len,
+bool __wrap_database_get(UNUSED struct database *database, const void *key, size_t key_len,
                          UNUSED struct buffer *out)
 {
     assert_int_equal(key_len, 1);

@@ -11,7 +11,7 @@
  * If the client stops polling, a different client is allowed to take over. The save then starts again for the new
  * client, as soon as the running checkpoint or write has ended.
  */
-#include "server/host/saver.h"
+#include "server/checkpoints/saver.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -26,7 +26,7 @@
 #include "common/base/disk.h"
 #include "common/base/limits.h"
 #include "common/base/logging.h"
-#include "server/host/backup.h"
+#include "server/checkpoints/backup.h"
 #include "server/store/snapshot.h"
 
 #define ABANDONED_MS 30000u /* a client that has not polled for this long is gone */
@@ -176,6 +176,9 @@ static void on_written(uv_work_t *work, int status)
     struct saver *saver = work->data;
 
     (void)status;
+    if (saver->err == ERR_CORRUPT) {
+        store_note_damage(saver->store, "a backup could not read all rows");
+    }
     if (saver->must_restart) {
         restart(saver);
         return;

@@ -33,12 +33,15 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica);
 enum err snapshots_save(struct snapshots *snapshots, const Wire__Save *wanted,
                         struct save_state *out);
 
+void snapshots_scrub(struct snapshots *snapshots, uint64_t index);
+struct scrub snapshots_newest_scrub(const struct snapshots *snapshots);
+
 /* Returns the index up to which the log can be compacted, at most `index`. While a snapshot is being received, the
  * log must keep the entries after that snapshot. */
-uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index);
+uint64_t snapshots_compactable(struct snapshots *snapshots, uint64_t index);
 
 /* Call when consensus has started, or cannot start for lack of a store. Offers are accepted from
- * then on. `compacted_index` is the last entry before the log; a snapshot must be newer. */
+ * then on. `compacted_index` is the last entry before the log; a snapshot must include it. */
 void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index);
 
 /* Once per turn of the loop. */

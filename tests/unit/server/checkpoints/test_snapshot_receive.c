@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of receiving a snapshot (server/host/snapshots), with real files and no connections. Installing a snapshot
+ * Tests of receiving a snapshot (server/checkpoints/snapshots), with real files and no connections. Installing a snapshot
  * must never discard entries that the replica has acknowledged during the transfer.
+ *
+ * link: -Wl,--wrap=inspect_all_rows
  */
-#include "server/host/snapshots.h"
+#include "server/checkpoints/inspect.h"
+#include "server/checkpoints/snapshots.h"
 #include "server/store/snapshot.h"
 #include "tests/lib/store_fixture.h"
 #include "tests/lib/temp_folder.h"
@@ -82,6 +85,13 @@ const uint8_t *replica_ensemble(UNUSED const struct replica *replica)
 
 void replica_snapshot_received(UNUSED struct replica *replica)
 {
+}
+
+/* The offered files are no store. tests/cluster/bad_bits.bats verifies real ones. */
+enum err __wrap_inspect_all_rows(const char *folder, struct inspection *inspection);
+enum err __wrap_inspect_all_rows(UNUSED const char *folder, struct inspection *inspection)
+{
+    return inspection->index == INDEX ? ERR_OK : ERR_CORRUPT;
 }
 
 /* ---- the receiving replica ---- */

@@ -9,7 +9,7 @@
 
 #include "common/base/limits.h"
 #include "common/base/version.h"
-#include "server/host/backup.h"
+#include "server/checkpoints/backup.h"
 #include "server/tree/tree.h"
 
 #define LINE_BYTES     256u

@@ -7,13 +7,16 @@
  * Invariant: while a snapshot is being received, the log keeps all entries after the snapshot's index. This replica may
  * have acknowledged them, and continues from there.
  */
-#include "server/host/snapshots.h"
+#include "server/checkpoints/snapshots.h"
 
 #include <openssl/rand.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/limits.h"
-#include "server/host/saver.h"
+#include "server/checkpoints/inspect.h"
+#include "server/checkpoints/saver.h"
+#include "server/checkpoints/scrubber.h"
 #include "server/net/snapshot_receive.h"
 #include "server/net/snapshot_send.h"
 
@@ -28,6 +31,7 @@ struct snapshots {
     struct snapshot_sender *sender;
     struct snapshot_receiver *receiver;
     struct saver *saver;
+    struct scrubber *scrubber;
     bool started;
     uint64_t compacted_index;
 };
@@ -40,7 +44,8 @@ static enum err checkpoint(void *context, const char *folder, uint64_t *out_inde
     struct snapshots *snapshots = context;
 
     *out_index = replica_applied(snapshots->replica, out_term);
-    return store_checkpoint_start(snapshots->store, folder);
+    return store_is_damaged(snapshots->store) ? ERR_CORRUPT
+                                              : store_checkpoint_start(snapshots->store, folder);
 }
 
 static void ended(void *context, uint64_t replica, uint64_t index)
@@ -64,9 +69,14 @@ static bool fits(void *context, uint64_t index, uint64_t bytes)
 {
     struct snapshots *snapshots = context;
 
-    /* Without a store, the applied index does not keep out a snapshot that would leave a gap before the log. */
-    return index > snapshots->compacted_index &&
+    /* Without an intact store, the applied index does not keep out a snapshot that would leave a gap before the log. */
+    return index >= snapshots->compacted_index &&
            replica_snapshot_offered(snapshots->replica, index, bytes);
+}
+
+static enum err verify(const char *folder, uint64_t index)
+{
+    return inspect_all_rows(folder, &(struct inspection){.index = index});
 }
 
 static void on_complete(void *context)
@@ -79,21 +89,33 @@ static void on_complete(void *context)
 
 /* ---- struct bulk_events ---- */
 
+/* Returns the index up to which snapshots are needless. A damaged store is worse than an older one. */
+static uint64_t intact_index(const struct snapshots *snapshots)
+{
+    uint64_t term = 0;
+
+    return store_is_damaged(snapshots->store) ? 0 : replica_applied(snapshots->replica, &term);
+}
+
 static enum err on_offer(void *arg, uint64_t from, const Wire__SnapshotOffer *offer)
 {
     struct snapshots *snapshots = arg;
-    uint64_t term = 0;
 
     if (!snapshots->started) {
         return ERR_OK; /* The snapshot will be offered again. */
     }
-    return snapshot_receiver_offer(snapshots->receiver, from, offer,
-                                   replica_applied(snapshots->replica, &term));
+    return snapshot_receiver_offer(snapshots->receiver, from, offer, intact_index(snapshots));
 }
 
 static enum err on_end(void *arg, uint64_t from, const Wire__SnapshotEnd *end)
 {
-    return snapshot_sender_end(((struct snapshots *)arg)->sender, from, end);
+    struct snapshots *snapshots = arg;
+    uint64_t term = 0;
+
+    if (end->is_damaged) { /* The bad disk can be either one. */
+        snapshots_scrub(snapshots, replica_applied(snapshots->replica, &term));
+    }
+    return snapshot_sender_end(snapshots->sender, from, end);
 }
 
 static void on_opened(void *arg, struct peer_conn *conn)
@@ -157,14 +179,16 @@ enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct rep
         .random = random_id,
     };
     const struct snapshot_receiver_env receiver_env = {
-        .context = snapshots, .fits = fits, .complete = on_complete};
+        .context = snapshots, .fits = fits, .verify = verify, .complete = on_complete};
 
     snapshots->replica = replica;
     snapshots->store = store;
     snapshots->sender = snapshot_sender_new(loop, peers, snapshots->data, BYTES_PER_S, &env);
     snapshots->receiver = snapshot_receiver_new(loop, peers, snapshots->data, &receiver_env);
     snapshots->saver = saver_new(loop, store, snapshots->data, replica_ensemble(replica));
-    return snapshots->sender != NULL && snapshots->receiver != NULL && snapshots->saver != NULL
+    snapshots->scrubber = scrubber_new(loop, store, snapshots->data);
+    return snapshots->scrubber != NULL && snapshots->sender != NULL &&
+                   snapshots->receiver != NULL && snapshots->saver != NULL
                ? ERR_OK
                : ERR_MEMORY;
 }
@@ -180,11 +204,23 @@ void snapshots_wanted(struct snapshots *snapshots, uint64_t replica)
     snapshot_sender_wanted(snapshots->sender, replica);
 }
 
-uint64_t snapshots_compactable(const struct snapshots *snapshots, uint64_t index)
+void snapshots_scrub(struct snapshots *snapshots, uint64_t index)
+{
+    scrubber_begin(snapshots->scrubber, index);
+}
+
+struct scrub snapshots_newest_scrub(const struct snapshots *snapshots)
+{
+    return scrubber_get(snapshots->scrubber);
+}
+
+uint64_t snapshots_compactable(struct snapshots *snapshots, uint64_t index)
 {
     uint64_t last = snapshot_receiver_index(snapshots->receiver);
+    uint64_t first = last < index ? last + 1 : index;
 
-    return last < index ? last + 1 : index;
+    snapshots->compacted_index = MAX(snapshots->compacted_index + 1, first) - 1;
+    return first;
 }
 
 void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index)
@@ -195,15 +231,15 @@ void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index)
 
 void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms)
 {
-    uint64_t term = 0;
     enum err err = ERR_OK;
 
     if (store_checkpoint_poll(snapshots->store, &err) &&
-        !saver_checkpointed(snapshots->saver, err)) {
+        !saver_checkpointed(snapshots->saver, err) &&
+        !scrubber_checkpointed(snapshots->scrubber, err)) {
         snapshot_sender_checkpointed(snapshots->sender, err);
     }
     snapshot_sender_turn(snapshots->sender, now_ms);
-    snapshot_receiver_turn(snapshots->receiver, replica_applied(snapshots->replica, &term), now_ms);
+    snapshot_receiver_turn(snapshots->receiver, intact_index(snapshots), now_ms);
     saver_turn(snapshots->saver, now_ms);
 }
 
@@ -211,6 +247,7 @@ void snapshots_stop(struct snapshots *snapshots)
 {
     snapshot_sender_stop(snapshots->sender);
     snapshot_receiver_stop(snapshots->receiver);
+    scrubber_stop(snapshots->scrubber);
     saver_stop(snapshots->saver);
 }
 
@@ -219,6 +256,7 @@ void snapshots_free(struct snapshots *snapshots)
     if (snapshots != NULL) {
         snapshot_sender_free(snapshots->sender);
         snapshot_receiver_free(snapshots->receiver);
+        scrubber_free(snapshots->scrubber);
         saver_free(snapshots->saver);
         free(snapshots);
     }

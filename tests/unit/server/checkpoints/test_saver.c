@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of server/host/saver.h with a real store. A client leaves during its save, and later clients ask for theirs.
+ * Tests of server/checkpoints/saver.h with a real store. A client leaves during its save, and later clients ask for theirs.
  */
-#include "server/host/saver.h"
+#include "server/checkpoints/saver.h"
 
 #include <signal.h>
 #include <unistd.h>

@@ -2,7 +2,7 @@
  *
  * Writes a backup (backup.h). Runs outside the event loop thread.
  */
-#include "server/host/backup.h"
+#include "server/checkpoints/backup.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,8 +15,8 @@
 #include "common/base/disk.h"
 #include "common/base/limits.h"
 #include "common/base/version.h"
+#include "server/checkpoints/inspect.h"
 #include "server/log/log.h"
-#include "server/store/store.h"
 
 /* <fcntl.h> defines unused macros with these names. */
 #undef LOCK_READ
@@ -102,15 +102,9 @@ static bool write_row(void *arg, const uint8_t *key, size_t key_len, const uint8
     return writing->err == ERR_OK;
 }
 
-static void write_head(struct writing *writing, const struct kv *kv)
+static void write_head(struct writing *writing, struct tree *tree)
 {
-    struct tree *tree = tree_new(kv);
     struct buffer head = {0};
-
-    if (tree == NULL) {
-        writing->err = ERR_MEMORY;
-        return;
-    }
     const struct lineage lineage = tree_origin(tree).lineage;
     const uint8_t *id = lineage.is_known ? lineage.id : writing->work->ensemble;
     writing->err = buffer_printf(
@@ -123,30 +117,23 @@ static void write_head(struct writing *writing, const struct kv *kv)
         writing->work->with_keys ? 1 : 0, get_be64(id), get_be64(id + 8));
     write_bytes(writing, head.data, head.len);
     buffer_done(&head);
-    tree_free(tree);
 }
 
-static enum err write_rows(struct writing *writing)
+static enum err write_rows(void *arg, struct tree *tree, const struct kv *kv)
 {
-    struct store_options options = {.folder = writing->work->store, .read_only = true};
-    struct store *store = NULL;
-    struct buffer error = {0};
-    enum err err = store_open(&options, &store, &error);
+    struct writing *writing = arg;
+    uint8_t end[ROW_HEAD_BYTES + 8] = {0};
 
-    if (err == ERR_OK) {
-        struct kv kv = store_kv(store);
-        write_head(writing, &kv);
-        if (writing->err == ERR_OK) {
-            kv.scan(kv.context, "", 0, 0, write_row, writing);
-        }
-        uint8_t end[ROW_HEAD_BYTES + 8] = {0};
-        put_be64(end + ROW_HEAD_BYTES, writing->count);
-        write_bytes(writing, end, sizeof(end));
-        err = writing->err;
+    write_head(writing, tree);
+    if (writing->err == ERR_OK) {
+        kv->scan(kv->context, "", 0, 0, write_row, writing);
     }
-    (void)store_close(store);
-    buffer_done(&error);
-    return err;
+    if (*kv->has_failed) {
+        return ERR_CORRUPT; /* With its end, the stream would pass for a whole backup. */
+    }
+    put_be64(end + ROW_HEAD_BYTES, writing->count);
+    write_bytes(writing, end, sizeof(end));
+    return writing->err;
 }
 
 enum err backup_write(const struct backup_work *work)
@@ -161,7 +148,7 @@ enum err backup_write(const struct backup_work *work)
         return ERR_MEMORY;
     }
     (void)gzbuffer(writing.file, GZIP_BYTES);
-    enum err err = write_rows(&writing);
+    enum err err = inspect_store(work->store, write_rows, &writing);
     if (gzclose(writing.file) != Z_OK && err == ERR_OK) {
         err = err_from_errno(errno);
     }

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A scrub reads a checkpoint instead of the open store. So it sees one state while the replica goes on, bypasses
+ * RocksDB's caches, and verifies the MANIFEST too.
+ */
+#include "server/checkpoints/scrubber.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/disk.h"
+#include "common/base/logging.h"
+#include "server/checkpoints/inspect.h"
+
+struct scrubber {
+    uv_loop_t *loop;
+    struct store *store;
+    char folder[SAVE_PATH_BYTES];
+    Wire__ScrubState state;
+    bool awaits_checkpoint;
+    bool was_damaged; /* at the start of this scrub */
+    struct inspection inspection;
+    uv_work_t work;
+    enum err err;
+};
+
+struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *data)
+{
+    struct scrubber *scrubber = malloc(sizeof *scrubber);
+
+    if (scrubber != NULL) {
+        *scrubber = (struct scrubber){.loop = loop,
+                                      .store = store,
+
+                                      .work.data = scrubber};
+        (void)snprintf(scrubber->folder, sizeof scrubber->folder, "%s/scrubbing", data);
+        (void)disk_remove_folder(scrubber->folder);
+    }
+    return scrubber;
+}
+
+static void end(struct scrubber *scrubber, enum err err)
+{
+    log_info("store", "scrubbed", "index=%" PRIu64 " rows=%" PRIu64 " err=%s",
+             scrubber->inspection.index, atomic_load(&scrubber->inspection.rows), err_name(err));
+    scrubber->state =
+        err == ERR_OK ? WIRE__SCRUB_STATE__SCRUB_INTACT : WIRE__SCRUB_STATE__SCRUB_FAILED;
+    if (err == ERR_CORRUPT) {
+        store_note_damage(scrubber->store, "a scrub could not read all rows");
+    } else if (err == ERR_OK && scrubber->was_damaged) {
+        store_forget_damage(scrubber->store);
+    }
+}
+
+void scrubber_begin(struct scrubber *scrubber, uint64_t index)
+{
+    if (scrubber->state == WIRE__SCRUB_STATE__SCRUB_RUNNING) {
+        return;
+    }
+    scrubber->state = WIRE__SCRUB_STATE__SCRUB_RUNNING;
+    scrubber->inspection = (struct inspection){.index = index, .is_gentle = true};
+    scrubber->was_damaged = store_is_damaged(scrubber->store);
+    enum err err = store_checkpoint_start(scrubber->store, scrubber->folder);
+    scrubber->awaits_checkpoint = err == ERR_OK;
+    if (err != ERR_OK) {
+        end(scrubber, err);
+    }
+}
+
+static void inspect(uv_work_t *work)
+{
+    struct scrubber *scrubber = work->data;
+
+    scrubber->err = inspect_all_rows(scrubber->folder, &scrubber->inspection);
+    (void)disk_remove_folder(scrubber->folder);
+}
+
+static void on_inspected(uv_work_t *work, int status)
+{
+    struct scrubber *scrubber = work->data;
+
+    (void)status;
+    end(scrubber, scrubber->err);
+}
+
+bool scrubber_checkpointed(struct scrubber *scrubber, enum err err)
+{
+    if (!scrubber->awaits_checkpoint) {
+        return false;
+    }
+    scrubber->awaits_checkpoint = false;
+    if (err == ERR_OK) {
+        CHECK(uv_queue_work(scrubber->loop, &scrubber->work, inspect, on_inspected) == 0);
+    } else {
+        end(scrubber, err);
+    }
+    return true;
+}
+
+struct scrub scrubber_get(const struct scrubber *scrubber)
+{
+    bool has_hash = scrubber->state == WIRE__SCRUB_STATE__SCRUB_INTACT;
+
+    return (struct scrub){.state = scrubber->state,
+                          .index = scrubber->inspection.index,
+                          .rows = scrubber->inspection.rows,
+                          .hash = has_hash ? scrubber->inspection.hash : 0};
+}
+
+void scrubber_stop(struct scrubber *scrubber)
+{
+    scrubber->inspection.stop = true;
+}
+
+void scrubber_free(struct scrubber *scrubber)
+{
+    free(scrubber);
+}

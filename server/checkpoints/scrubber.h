@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Does the reading of a scrub: makes a checkpoint of the store, and inspects it on libuv's pool. Event loop thread only.
+ */
+#pragma once
+
+#include <uv.h>
+
+#include "server/base/env.h"
+#include "server/store/store.h"
+
+struct scrubber;
+
+/* `data` is the data folder. Returns NULL if out of memory. */
+struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *data);
+
+/* Begins a scrub, unless one is running. The store's applied index must be `index`. Its end tells the store whether it
+ * is damaged. */
+void scrubber_begin(struct scrubber *scrubber, uint64_t index);
+
+/* Reports that a checkpoint has ended with `err`. Returns false if the scrubber did not start this checkpoint. */
+bool scrubber_checkpointed(struct scrubber *scrubber, enum err err);
+
+/* Returns the newest scrub. */
+struct scrub scrubber_get(const struct scrubber *scrubber);
+
+/* Asks the thread to stop. The loop must keep running until it has. */
+void scrubber_stop(struct scrubber *scrubber);
+void scrubber_free(struct scrubber *scrubber);
