@@ -4,8 +4,8 @@
 #   upgrade.sh [COMMIT]
 #
 # Builds an earlier commit outside the repository, starts an ensemble with it, and upgrades that ensemble while clients
-# write (tests/upgrade/rolling.bats). Then the new program takes over mounts of the old one. COMMIT defaults to the last
-# release. Set OLD_BIN to use an existing old build.
+# write (tests/upgrade/rolling.bats). Then an old watch takes part in deploys, and the new program takes over mounts of
+# the old one. COMMIT defaults to the last release. Set OLD_BIN to use an existing old build.
 set -eu
 
 cd "$(dirname "$0")/.."
@@ -14,10 +14,12 @@ if [ -z "${OLD_BIN:-}" ]; then
     trap 'rm -rf "$old"' EXIT
     git archive -o "$old/source.tar" "${1:-948698df}"
     tar -C "$old" -xf "$old/source.tar"
+    "$old/packaging/deps.sh" build
     make -s -C "$old" -j"$(nproc)"
     OLD_BIN=$old/build/release/bin
 fi
 make -s -j"$(nproc)" all build/release/tests/cluster/free_ports build/release/tests/cluster/write_load
 export OLD_BIN QUORUMFS_BIN="$PWD/build/release/bin" QUORUMFS_TESTS="$PWD/build/release/tests"
 tests/bats.bash tests/upgrade/rolling.bats
+tests/bats.bash -f 'overlapping deploys' tests/cluster/deploy.bats
 OTHER_QUORUMFS=$OLD_BIN/quorumfs tests/bats.bash tests/mount/recover.bats

@@ -49,6 +49,24 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
         "127.0.0.1:${CLIENT_PORTS[1]}" "127.0.0.1:${CLIENT_PORTS[2]}" 3>&- 8>&-
 }
 
+@test "the page shows a deploy's stage, an unhealthy host whose name changes direction, and a dead deploy" {
+    give_http_ports 1
+    start_ensemble 3
+    wait_for 20 has_level 1 16
+    ctl 1 create --dir /config
+    ctl 1 history --keep 1d /config
+    ctl 1 create /config/nginx v1
+    for i in {1..7}; do
+        start_ctl $((i % 3 + 1)) watch --name "web$i" --exec true /config/nginx
+    done
+    start_ctl 1 watch --name $'db\xe2\x80\xae1' --exec true --health "test ! -e '$T/sick'" --health-interval 200ms /config/nginx
+    ctl 1 rollout wait -w 60 -n 8 /config/nginx
+    echo v2 >"$T/nginx"
+    chmod 644 "$T/nginx"
+    start_ctl 1 deploy --canary web1,web2 --stages 50% --bake 10m "$T/nginx" /config/nginx
+    timeout 400 python3 -B tests/cluster/page_deploy.py "http://${HTTP[1]}/" "$T" $! 3>&- 8>&-
+}
+
 @test "the page gets no writer, earlier version or size that is not public" {
     give_http_ports 1
     start_ensemble 1

@@ -17,11 +17,6 @@ HTML = os.environ['HTML']
 PHONE, DESK = 360, 1280
 
 
-def text(selector, pattern):
-    """Waits until the element's text matches."""
-    return page.wait(f'document.querySelector({json.dumps(selector)}).innerText', lambda value: re.search(pattern, value))
-
-
 def rows(selector, is_right):
     """Waits until is_right() accepts the table, as a list of {title: text}."""
     return page.wait(f'''[...document.querySelectorAll({json.dumps(selector + ' tr:not(:first-child)')})].map((row) =>
@@ -51,7 +46,7 @@ def look(name):
 def check_ensemble():
     down = rows('#members', lambda members: members and 'unreachable since' in members[2]['state'])[2]
     assert (down['role'], down['lag']) == ('', ''), down
-    text('#state', 'at risk')
+    page.text('#state', 'at risk')
     labels = page.value("[...document.querySelectorAll('#time .scale')].map((label) => label.textContent)")
     assert len(set(labels)) == 3 and labels[0] == '0', labels
 
@@ -63,9 +58,9 @@ def check_hosts():
     assert (web['host'], web['key'], web['mounts'], web['watches']) == ('web1', 'web1', '1', '1'), web
     assert re.match(r'\d+\.\d+\.\d+', web['version']), web
     assert 'spare' in [key['key'] for key in rows('#unused-keys', bool)]
-    text('#host-notes', 'Member 3 is unreachable')
-    text('#missing', '/config, away: db1')
-    text('#refusals', re.escape(HTML + ' refused /config'))
+    page.text('#host-notes', 'Member 3 is unreachable')
+    page.text('#missing', '/config, away: db1')
+    page.text('#refusals', re.escape(HTML + ' refused /config'))
 
 
 def check_tree():
@@ -75,27 +70,27 @@ def check_tree():
     assert (top['data']['size'], top['data']['nodes']) == ('3.0 KiB', '3'), top
     assert top['team']['quota'] == '50 % of 2.0 KiB', top
     assert top['private']['size'] == 'unknown', top
-    text('#node', r'size\s≥')
+    page.text('#node', r'size\s≥')
     click('#children', 'config')
     rows('#children', lambda children: HTML in [child['name'] for child in children])
     click('#children', HTML)
-    text('#data', re.escape(HTML))
-    text('#difference', 'gave the file its name')
+    page.text('#data', re.escape(HTML))
+    page.text('#difference', 'gave the file its name')
     assert page.value("document.querySelectorAll('img').length") == 0
     click('#histories', '/config/app.conf')
-    text('#node', r'(?s)owner\s0:0.*mode\s0644.*version\s\d.*last writer\ssed on web1, user 0')
+    page.text('#node', r'(?s)owner\s0:0.*mode\s0644.*version\s\d.*last writer\ssed on web1, user 0')
     changed = page.value("[...document.querySelectorAll('#difference :is(.added, .removed)')].map((line) => line.textContent)")
     assert changed == ['- option 4\n', f'+ {HTML}\n', '- option 18\n'], changed
-    assert 'option 11' not in text('#difference', 'option 5')
+    assert 'option 11' not in page.text('#difference', 'option 5')
 
 
 def check_many_hosts():
     count = int(COUNT) + 3
-    text('#host-counts', f'^{count - 1:,} connected, 1 away')
+    page.text('#host-counts', f'^{count - 1:,} connected, 1 away')
     assert rows('#hosts', lambda hosts: len(hosts) == 10)[0]['host'] == 'db1'
-    text('#rollouts', f'(?s)/config/main.*{int(COUNT):,}')
+    page.text('#rollouts', f'(?s)/config/main.*{int(COUNT):,}')
     click('#way', '/')
-    text('#children', 'team')
+    page.text('#children', 'team')
     look(f'{count}-hosts')
     click('#hosts', f'Show {count - 10:,} more')
     rows('#hosts', lambda hosts: len({(host['host'], host['key']) for host in hosts}) == len(hosts) == count)

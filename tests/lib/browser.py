@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import re
 import subprocess
 import time
 
@@ -71,11 +72,15 @@ class Browser:
             time.sleep(0.1)  # poll
         return value
 
+    def text(self, selector, pattern):
+        """Waits until the element's text matches."""
+        return self.wait(f'document.querySelector({json.dumps(selector)}).innerText', lambda value: re.search(pattern, value))
+
     def resize(self, width, height=900):
         self.call('Emulation.setDeviceMetricsOverride', width=width, height=height, deviceScaleFactor=1, mobile=False)
 
-    def screenshot(self, path, width):
+    def screenshot(self, path, width, height=None):
         self.resize(width)
-        self.resize(width, self.value('document.documentElement.scrollHeight'))
+        self.resize(width, height or self.value('document.documentElement.scrollHeight'))
         with open(path, 'wb') as file:
             file.write(base64.b64decode(self.call('Page.captureScreenshot')['data']))

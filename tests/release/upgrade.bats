@@ -2,7 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The packages of this build replace those of the last release, by the steps of CHANGELOG.md; a stage of `make soak`.
-# Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror. All of them keep writing.
+# Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
+# keep writing.
 #
 # OLD_DEBS and NEW_DEBS name folders with existing packages.
 
@@ -73,6 +74,24 @@ SCRIPT
     all_have_mounted
 }
 
+# The watch has a file in the form of the last release.
+start_watch()
+{
+    at 1 sh -ec 'mkdir -p /mnt/q/config/app /root/app; quorumctl history --keep 1d /config'
+    at 4 sh -e <<'SCRIPT'
+mkdir -p /etc/quorumfs/watches
+printf '%s\n' MOUNTPOINT=/mnt/q WATCH=/config/app 'EXEC=cp -aT "$QUORUMFS_DIR" /root/app' >/etc/quorumfs/watches/app
+systemctl enable --now quorumfs-watch@app
+SCRIPT
+}
+
+a_deploy_arrives()
+{
+    wait_for 120 at 1 quorumctl rollout status --hosts 1 /config/app
+    at 1 sh -ec 'date +%s%N >/root/app/conf; quorumctl deploy -w 60 /root/app /config/app'
+    prints "$(at 1 cat /root/app/conf)" at 4 cat /root/app/conf
+}
+
 all_have_mounted()
 {
     local i
@@ -114,6 +133,7 @@ all_go_on()
     for i in "${MACHINES[@]}"; do
         wait_for 120 has_rounds "$i" $(($(rounds "$i") + 10))
     done
+    a_deploy_arrives
 }
 
 end_writer()
@@ -160,6 +180,7 @@ has_everything()
 @test "new packages replace those of the last release while all hosts write, and nothing fails or is lost" {
     local i
     start_site
+    start_watch
     head -c 5000000 /dev/urandom >"$T/large"
     at 1 sh -ec 'cat >/mnt/q/large; echo 0 >/mnt/q/counter; touch /mnt/q/lock' <"$T/large"
     for i in "${MACHINES[@]}"; do
@@ -181,6 +202,8 @@ has_everything()
     for i in 1 2 3; do
         wait_for 60 has_newest_level "$i"
     done
+    all_go_on
+    at 4 systemctl restart quorumfs-watch@app
     all_go_on
 
     for i in "${MACHINES[@]}"; do

@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: Apache-2.0
+"""page_deploy.py URL FOLDER PID: checks in Chromium what the status page shows of the deploy PID of page.bats.
+
+If SHOTS names a folder, the README's picture is saved there.
+"""
+import os
+import signal
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), '..', 'lib'))
+from browser import Browser
+
+URL, FOLDER, DEPLOY = sys.argv[1:]
+
+with Browser(f'{FOLDER}/chromium') as page:
+    page.call('Page.navigate', url=URL)
+    page.text('#deploys', r'Deploying /config/nginx . stage 1 of 3, baking, .* left\s+2 applied, 6 held back')
+    page.text('#state', 'works')
+    if 'SHOTS' in os.environ:
+        page.screenshot(f'{os.environ["SHOTS"]}/status-page.png', 1000, height=560)
+    open(f'{FOLDER}/sick', 'w').close()
+    page.text('#refusals', 'db.*1 is unhealthy with /config/nginx')
+    assert '\u202e' not in page.text('body', 'unhealthy')
+    os.kill(int(DEPLOY), signal.SIGKILL)
+    page.text('#deploys', 'A deploy of /config/nginx has died')
+    assert not page.problems, page.problems
