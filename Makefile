@@ -97,7 +97,7 @@ soak-faults: ## inject random faults into real replicas (SECONDS=300, SEED=n)
 
 soak-promises: export PROMISE_SECONDS := $(or $(SECONDS),1800)
 soak-promises: ## check the README's promises on real mounts (SECONDS=1800, SEED=n)
-	$(call run_tests,all $(BUILD)/tests/cluster/free_ports,promises)
+	$(call run_tests,all $(BUILD)/tests/cluster/free_ports $(BUILD)/tests/mount/older_kernel,promises)
 
 coverage: ## run the tests, and show the lines of the programs that none reaches
 	@packaging/deps.sh soak

@@ -21,6 +21,7 @@ old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers locks" 
 linux-5.10   tests/kernel/debian11.sh
 static       make static && OTHER_QUORUMD=$PWD/build/static/bin/quorumd make mixed-tests
 faults       make soak-faults
+bits         BITS=200 ONLY=bad_bits make cluster-tests
 promises     make soak-promises
 sanitizers   make SAN=address,undefined mount-tests && make SAN=address,undefined soak-promises SECONDS=300
 upgrade      tests/upgrade.sh

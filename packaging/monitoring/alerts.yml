@@ -68,6 +68,20 @@ groups:
         annotations:
           summary: The clock of member {{ $labels.member }} is more than 10 s off
           description: Files keep correct times while a majority of the clocks agrees. Run a time service.
+      - alert: QuorumfsDataDamaged
+        # A repair can end before anybody looks, but the disk remains suspect.
+        expr: max by (job, namespace, ensemble, member) (max_over_time(quorumfs_member_risk{reason="damaged"}[1h])) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Member {{ $labels.member }} has had damaged data within the last hour
+          description: Check its disk. `quorumctl status` shows whether it has repaired itself.
+      - alert: QuorumfsDataDiffers
+        expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="differs"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The data of member {{ $labels.member }} differs from that of others
+          description: Nothing repairs this by itself. `quorumctl verify` names the remedy.
       - alert: QuorumfsCertificateExpires
         expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="certificate"}) == 1
         for: 1m

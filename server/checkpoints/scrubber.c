@@ -31,10 +31,7 @@ struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *
     struct scrubber *scrubber = malloc(sizeof *scrubber);
 
     if (scrubber != NULL) {
-        *scrubber = (struct scrubber){.loop = loop,
-                                      .store = store,
-
-                                      .work.data = scrubber};
+        *scrubber = (struct scrubber){.loop = loop, .store = store, .work.data = scrubber};
         (void)snprintf(scrubber->folder, sizeof scrubber->folder, "%s/scrubbing", data);
         (void)disk_remove_folder(scrubber->folder);
     }

@@ -118,7 +118,7 @@ void log_close(struct log *log);
  * The caller is then allowed to repeat the call. No other write is allowed before that retry, except log_compact. After
  * any other error the caller must end the process and never retry (docs/internals/consensus.md, "The log on disk"). */
 
-/* Makes {term, vote} durable with one fdatasync, and in three slots, so that two bad sectors cannot destroy it. */
+/* Makes {term, vote} durable with one fdatasync, and in three slots, so that two bad slots cannot destroy it. */
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote);
 
 /* Durably records that the log has lost the entry with this index and term. Call when another replica reports the loss.

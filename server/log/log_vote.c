@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The {term, vote} record: a file of four slots of one sector each. A save writes three of them, with one fdatasync.
+ * The {term, vote} record: a file of four slots of 512 bytes each. A save writes three of them, with one fdatasync.
  *
  *     | every record | even records | odd records | every record |
  *     slot: magic number, counter, term, vote, zeros, checksum (struct log_slot)
  *
  * Invariants:
  *   1. The intact slot with the highest counter is the record.
- *   2. A vote is sent only after three slots have it, so two bad sectors never lose it. Damage to both ends of the file
- *      that includes its middle leaves no intact slot, and so is detected. A crash that ruins all sectors of a save
- *      leaves the previous record (docs/internals/consensus.md, "Terms and votes").
+ *   2. A vote is sent only after three slots have it, so two bad slots never lose it. The slots share one block of
+ *      4 KiB, which a disk can lose as a whole; that is detected. A crash that ruins all slots of a save leaves the
+ *      previous record (docs/internals/consensus.md, "Terms and votes").
  *   3. At start the record is rewritten before it is trusted, because an earlier failed sync may have left it in the
  *      page cache only.
  *   4. If no slot is intact, the file is left untouched until there is a new vote. Repairing it would hide the loss

@@ -59,8 +59,7 @@
 /* enough for a MANIFEST that lists a few thousand table files */
 #define RESERVE_BYTES      (2u * MIB)
 #define RESERVE_STEP_BYTES (64u * KIB)
-/* Minimum free space for opening RocksDB. RocksDB aborts the process if it cannot write the first lines of its info
- * log. */
+/* minimum free space for opening RocksDB */
 #define NEEDED_BYTES (128u * KIB)
 
 static void set_table_options(rocksdb_options_t *options, size_t cache_bytes)
@@ -163,9 +162,7 @@ static void set_file_options(rocksdb_options_t *options, const char *folder)
     /* By default, RocksDB visits the table files twice when it opens. Skip both steps (the other one in
      * with_text_options), so that the start time does not depend on the number of files. */
     rocksdb_options_set_skip_stats_update_on_db_open(options, 1);
-    /* Make RocksDB write only the header of its info log. Otherwise a full disk could abort the process: after a failed
-     * write to that log, the next write fails an assertion. Debian builds RocksDB with assertions. We lose nothing,
-     * because errors appear in our own log. */
+    /* RocksDB writes only the header of its info log (see no_wait.c). Errors appear in our own log. */
     rocksdb_options_set_info_log_level(options, INFO_LOG_LEVEL_FATAL);
     rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES_MAX);
     rocksdb_options_set_keep_log_file_num(options, INFO_LOG_FILES_MAX);

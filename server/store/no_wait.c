@@ -5,7 +5,8 @@
  * rows in the kernel's page cache. So this file makes pread() fail instead of waiting for the disk.
  *
  * RocksDB's C API has no hook for file I/O. So open() and pread() below interpose those of the C library for the whole
- * process. They change nothing outside of the non-blocking mode. The Makefile links this file only into quorumd.
+ * process. Outside of the non-blocking mode they change only where RocksDB's info log goes. The Makefile links this file
+ * only into quorumd.
  */
 /* With _FORTIFY_SOURCE, these are inline functions, so this file could not define them. */
 #undef _FORTIFY_SOURCE
@@ -15,6 +16,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
+#include <string.h>
+#include <sys/mman.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -33,6 +36,15 @@ bool no_wait_end(void)
     return has_failed;
 }
 
+/* RocksDB fails an assertion if a write to its info log follows a failed one. The log has only a header, which nobody
+ * reads, so it goes to memory, where a filling disk cannot reach it. */
+static bool is_info_log(const char *file, int oflag)
+{
+    const char *name = strrchr(file, '/');
+
+    return (oflag & O_TRUNC) != 0 && name != NULL && strcmp(name, "/LOG") == 0;
+}
+
 /* Opening always may block. RocksDB would also get EAGAIN for the Bloom filter of the new table, and then keep using the
  * table without its filter. */
 int open(const char *file, int oflag, ...)
@@ -44,6 +56,10 @@ int open(const char *file, int oflag, ...)
         has_failed = true;
         errno = EAGAIN;
         return -1;
+    }
+    int memory = is_info_log(file, oflag) ? memfd_create("LOG", MFD_CLOEXEC) : -1;
+    if (memory >= 0) {
+        return memory;
     }
     if ((oflag & O_CREAT) != 0 || (oflag & O_TMPFILE) == O_TMPFILE) {
         va_start(arguments, oflag);

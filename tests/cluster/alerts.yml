@@ -188,6 +188,18 @@ tests:
       - expr: count by (instance) (ALERTS{alertname="QuorumfsMountDead",alertstate="firing"})
         eval_time: 70m
         exp_samples: [{labels: '{instance="dead"}', value: 1}, {labels: '{instance="hangs"}', value: 1}]
+  - name: damage is reported also after its repair, and a difference while it lasts
+    interval: 1m
+    input_series:
+      - {series: 'quorumfs_member_risk{instance="a",member="1",reason="damaged"}', values: '0 1 0x10'}
+      - {series: 'quorumfs_member_risk{instance="a",member="2",reason="differs"}', values: '1x10'}
+      - {series: 'quorumfs_member_risk{instance="a",member="3",reason="damaged"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (alertname, member) (ALERTS{alertname=~"QuorumfsData.*",alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="QuorumfsDataDamaged",member="1"}', value: 1}
+          - {labels: '{alertname="QuorumfsDataDiffers",member="2"}', value: 1}
   - name: a certificate warns before it expires, and is critical afterwards
     interval: 1m
     input_series:

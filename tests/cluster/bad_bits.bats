@@ -47,7 +47,7 @@ is_repaired()
     not has_logged "$1" event=store_dropped
 }
 
-@test "verify passes only if all members are there, also if their kept rows differ" {
+@test "verify passes only if all members are there; the rows that one keeps for its readers do not count" {
     start_ensemble 3
     store_files
     ctl 1 rm /large
@@ -57,6 +57,19 @@ is_repaired()
     fails 1 '*NOT_ADMIN*' remote verify
     stop_replica 3
     fails 1 '*member 3 cannot be reached*' ctl 1 verify
+}
+
+@test "other rows with good checksums are reported, and nothing is repaired" {
+    start_ensemble 3
+    store_files
+    stop_replica 3
+    "$QUORUMFS_TESTS/cluster/diverge" "$T/3/data/store"
+    revive 3
+    wait_for 20 gives '.health.state == "works"' ctl 1 --json status
+    fails 1 '*member 3 has good checksums but other rows*' ctl 1 verify
+    health_has 1 differs 3
+    not health_has 1 differs 1
+    not has_logged 3 event=snapshot_
 }
 
 @test "a scrub finds a bad bit of the leader, which hands over and repairs itself" {
@@ -83,7 +96,7 @@ is_repaired()
     [ "$(grep -c event=snapshot_installed "$T/3/log")" -eq 1 ]
 }
 
-@test "a single replica fails the damaged reads, serves the rest, and remembers until the damage is gone" {
+@test "a single replica fails the damaged reads, serves the rest, and remembers the damage" {
     start_ensemble 1
     store_files
     stop_replica 1

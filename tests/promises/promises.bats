@@ -14,7 +14,8 @@ load ../lib/ensemble
 setup() { ensemble_setup; }
 teardown() { ensemble_teardown; }
 
-@test "programs get the promises of the README while links, replicas and mounts fail" {
+play()
+{
     write_configs 3
     chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
@@ -23,4 +24,18 @@ teardown() { ensemble_teardown; }
     T=$T python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
         { cat "$T/result"; false; }
     sed 's/^/# /' "$T/result" >&3
+}
+
+@test "programs get the promises of the README while links, replicas and mounts fail" {
+    play
+}
+
+# bats test_tags=large
+@test "they hold with the system calls of RHEL 8" {
+    KERNEL=rhel8 PROMISE_SECONDS=20 play
+}
+
+# bats test_tags=large
+@test "they hold with the system calls of Linux 5.4" {
+    KERNEL=5.4 PROMISE_SECONDS=20 play
 }

@@ -12,6 +12,7 @@ import time
 from link import Link
 
 T, BIN = os.environ['T'], os.environ['QUORUMFS_BIN']
+ON_KERNEL = [f'{os.environ["QUORUMFS_TESTS"]}/mount/older_kernel', os.environ['KERNEL']] if 'KERNEL' in os.environ else []
 PATIENCE = 30 * int(os.environ.get('SLOWNESS', 1))  # seconds
 NOBODY = 65534
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -115,7 +116,7 @@ class Host:
         die_with_parent()
 
     def mount(self):
-        self.holder = start_daemon(f'{self.root}.log', *self.under, f'{BIN}/quorumfs', '-f', '-o', self.options,
+        self.holder = start_daemon(f'{self.root}.log', *self.under, *ON_KERNEL, f'{BIN}/quorumfs', '-f', '-o', self.options,
                                    self.servers, self.root)
         wait_until(lambda: os.path.ismount(self.root), f'{self.name} is mounted')
 
@@ -177,7 +178,8 @@ class World:
         self.near = self.host('near', 1, PATIENT)
         mirror = f',mirror={T}/far-copy,mirror_private' if os.environ.get('MIRROR') else ''
         self.far = self.host('far', 2, PATIENT + mirror, is_remote=True)
-        self.host('container', 3, PATIENT, is_remote=True, under=['unshare', '--pid', '--fork', '--kill-child'])
+        # On an old kernel, a mount needs a /proc of its own pid namespace.
+        self.host('container', 3, PATIENT, is_remote=True, under=[] if ON_KERNEL else ['unshare', '--pid', '--fork', '--kill-child'])
         self.host('user', 1, PATIENT, is_remote=True, under=['setpriv', '--bounding-set', '-sys_ptrace'], uid=NOBODY)
 
     def host(self, name, first, options, is_remote=False, **limits):

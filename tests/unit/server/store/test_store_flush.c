@@ -79,7 +79,7 @@ static struct database *open_database(void)
 }
 
 /* Returns the version that all rows have; 0 if there are no rows. */
-static uint8_t version_in(const struct database *database)
+static uint8_t version_in(struct database *database)
 {
     struct buffer values = {0};
 
