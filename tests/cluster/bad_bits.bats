@@ -113,7 +113,7 @@ is_repaired()
     prints new ctl 1 get /other
 }
 
-@test "a damaged name is never taken for a missing one, and a single replica stops at an entry that needs it" {
+@test "a damaged name is never taken for a missing one" {
     start_ensemble 1
     store_files
     stop_replica 1
@@ -122,7 +122,17 @@ is_repaired()
     fails 1 '*CORRUPT*' ctl 1 stat /dir/small
     fails 1 '*CORRUPT*' ctl 1 ls /dir
     prints intact ctl 1 get /other
-    not ctl 1 --timeout 1 set /dir/small x
+    fails 1 '*CORRUPT*' ctl 1 create /dir/small x
+    ctl 1 set /other new
+}
+
+@test "a single replica stops at an entry that needs a damaged row" {
+    start_ensemble 1
+    store_files
+    ctl 1 set /dir/small new
+    kill_replica 1
+    spoil_small 1
+    start_replica 1
     exits_with 1 1
     has_logged 1 'restore a backup'
 }
