@@ -137,6 +137,10 @@ both_lack()
     undo_damage
     segment=$(find "$data/log" -name '*.log')
     printf x | dd of="$segment" bs=1 seek=600 conv=notrunc status=none
+    before=$(files)
+    check 2>&1 | grep event=log_damaged # The store holds that entry.
+    diff <(echo "$before") <(files)
+    rm -r "$data/store"
     both_refuse "the log is damaged"
 }
 

@@ -66,7 +66,7 @@ lose()
     read -r booting joining _ < <(in_stage 2 --stages 1)
     end_process "${WATCHES[$joining]}"
     bake v2 --stages 1
-    status_has 'stage 1 of 2.* left'
+    status_has 'Stage 1 of 2.* left'
     end_process "${WATCHES[$booting]}"
     serve "$booting"
     serve "$joining"

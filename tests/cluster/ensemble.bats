@@ -96,18 +96,15 @@ load ../lib/history
     holds /a after 1
 }
 
-@test "a replica with a damaged log does not start, and the others continue" {
+@test "a replica that has lost its log does not start, and the others continue" {
     SETTINGS=$SMALL_SEGMENTS start_ensemble 3
     create_texts 1 6
     ctl 3 sync
     stop_replica 3
-    log=$(echo "$T"/3/data/log/*.log)
-    flip_bit "$log"
-    refuses 1 "*$log*" daemon 3
+    rm "$T"/3/data/log/*.log
+    refuses 1 "*$T/3/data*" daemon 3
     ctl 1 set /n1 other
     prints other ctl 1 get /n1
-    rm "$log"
-    refuses 1 '*' daemon 3
 }
 
 @test "a leader that is asked to stop transfers the leadership, so the next write is answered at once" {

@@ -197,7 +197,7 @@ copy_whole()
         matches "$stderr" "*$log*"
     done
     # --recover-alone drops the damaged part and keeps all earlier entries.
-    daemon 1 --recover-alone --yes
+    daemon 1 --recover-alone --yes | grep "The log was damaged"
     revive 1
     prints $'n1\nn2*' ctl 1 ls /
     ctl 1 create /after
@@ -208,7 +208,7 @@ copy_whole()
     create_texts 1 3
     stop_replica 1
     flip_bit "$(ls "$T"/1/data/log/*.log)" $((2 * 512 + 40))
-    daemon 1 --recover-alone --yes | grep "The log was damaged"
+    daemon 1 --recover-alone --yes 2>&1 | grep event=log_damaged
     revive 1
     [ "$(ctl 1 get /n3)" = "text 3" ]
     ctl 1 create /after

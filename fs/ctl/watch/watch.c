@@ -242,7 +242,7 @@ const struct command command_watch = {
             "                         and --back. If PATH is a file, name a file\n"
             "      --delete           also remove the files in DIR that were never installed\n"
             "      --service UNIT     reload this systemd unit, or start it if it has failed;\n"
-            "                         --exec replaces the reload\n"
+            "                         with --exec, that command reloads it\n"
             "      --health CMD       CMD must pass after each change, within --retry or 10 s\n"
             "      --health-interval TIME\n"
             "                         repeat CMD and look for edits this often (default 5s)\n"

@@ -164,9 +164,15 @@ static void apply_up_to(uint64_t index)
     (void)uv_run(&loop, UV_RUN_DEFAULT);
 }
 
+TEST_F(a_snapshot_that_would_leave_a_gap_before_the_log_is_declined)
+{
+    assert_int_equal(snapshots_compactable(snapshots, INDEX + 2), INDEX + 2);
+    offer("LOG");
+    assert_string_equal(reported, "failed");
+}
+
 TEST_F(the_log_after_a_snapshot_stays_until_the_snapshot_is_installed)
 {
-    assert_int_equal(snapshots_compactable(snapshots, 100), 100);
     offer("LOG");
     assert_int_equal(snapshots_compactable(snapshots, 100), INDEX + 1);
     assert_int_equal(snapshots_compactable(snapshots, INDEX), INDEX);

@@ -263,9 +263,9 @@ static void expect_refusal_without_change(off_t damaged_offset)
 
 TEST_F(a_damaged_log_stays_if_the_recovery_is_refused)
 {
-    expect_refusal_without_change(IN_HEADER);
     expect_refusal_without_change(IN_GROUP(1)); /* no entry would be left */
     assert_int_equal(truncate(formatted("%s/store/CURRENT", config.data), 1), 0);
+    expect_refusal_without_change(IN_HEADER);
     expect_refusal_without_change(IN_GROUP(2));
 }
 

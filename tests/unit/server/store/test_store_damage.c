@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A table file that cannot be read ends the process, so that no scan continues without its rows.
+ * A table file that cannot be read fails a scan, which must not continue without its rows.
  */
 #include <fcntl.h>
 #include <glob.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "server/store/database_internal.h"
@@ -48,29 +47,20 @@ static void write_tables(void)
     database_close(database);
 }
 
-static void scan(void)
+/* Returns the number of failed reads. */
+static uint64_t scan(void)
 {
-    struct database_cursor *cursor = database_cursor_open(open_database(), NULL, 0, NULL, 0);
+    uint64_t before = database_failed_reads();
+    struct database *database = open_database();
+    struct database_cursor *cursor = database_cursor_open(database, NULL, 0, NULL, 0);
     struct omap_entry row;
 
     while (database_cursor_get(cursor, &row)) {
         database_cursor_next(cursor);
     }
-}
-
-/* Runs `work` in a child process and returns its exit status. `work` must open the database itself, because RocksDB's
- * threads do not survive a fork. */
-static int status_of(void (*work)(void))
-{
-    int status = 0;
-    pid_t child = fork();
-
-    if (child == 0) {
-        work();
-        _exit(0);
-    }
-    assert_int_equal(waitpid(child, &status, 0), child);
-    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+    database_cursor_close(cursor);
+    database_close(database);
+    return database_failed_reads() - before;
 }
 
 TEST(a_scan_does_not_skip_a_table_whose_first_block_is_bad)
@@ -78,14 +68,14 @@ TEST(a_scan_does_not_skip_a_table_whose_first_block_is_bad)
     glob_t tables;
 
     temp_folder_make();
-    assert_int_equal(status_of(write_tables), 0);
-    assert_int_equal(status_of(scan), 0);
+    write_tables();
+    assert_int_equal(scan(), 0);
     assert_int_equal(glob(temp_path("*.sst"), 0, NULL, &tables), 0);
     assert_int_equal(tables.gl_pathc, FILES + 1);
     int fd = open(tables.gl_pathv[1], O_WRONLY | O_CLOEXEC);
     assert_int_equal(pwrite(fd, "bad", 3, 12), 3);
     assert_int_equal(close(fd), 0);
-    assert_int_equal(status_of(scan), 1);
+    assert_int_equal(scan(), 1);
     globfree(&tables);
     test_folder_remove(temp_folder);
 }
