@@ -90,6 +90,12 @@ serves_all()
     prints '*deploy text 1*deploy text 2*' ctl 1 log --all /past
 }
 
+@test "a data folder of feature level 16 is served with its lifetimes and its scrub" {
+    serves_all 16
+    prints job getfattr --absolute-names --only-values -n user.znode.lifetime "$T/a/jobs"
+    ctl 1 verify
+}
+
 @test "a check outside of a transaction is answered, as by earlier releases" {
     start_ensemble 1
     timeout 60 "$PYTHON" - "${CLIENT_PORTS[1]}" <<'PYTHON'

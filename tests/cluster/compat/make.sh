@@ -18,7 +18,8 @@ bytes() { python3 -c "print(''.join(f'{n:04999}\n' for n in range($1 // 5000)), 
 make_files()
 (
     cd "$T/a"
-    mkdir -p etc/app linked 'name with space' acl quota
+    mkdir -p etc/app linked 'name with space' acl quota jobs
+    setfattr -n user.znode.lifetime -v job jobs
     echo v1 >etc/app/conf
     chown 1000:100 etc/app/conf
     chmod 640 etc/app/conf
@@ -90,10 +91,11 @@ mount_tree a 1
 make_files
 make_nodes >/dev/null
 deploy v1 >/dev/null
+ctl 1 verify >/dev/null
 stop_replica 1
 start_replicas
 
-in_background "$QUORUMFS_BIN/quorumctl" --server "$(servers)" watch --name web1 -r --exec true /past/service
+in_background "$QUORUMFS_BIN/quorumctl" --server "$(servers)" watch --name web1 -r --exec true --health true /past/service
 wait_for 20 ctl 1 rollout status --hosts 1 /past/service
 deploy v2 >/dev/null
 ctl 1 rollout only 'web1,db?' /past >/dev/null
