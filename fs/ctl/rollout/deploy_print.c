@@ -214,6 +214,9 @@ static void print_exception(const struct deploy *deploy, const struct fleet_host
     }
     if (host->standing >= STANDING_REFUSED && !host->was_well) {
         (void)puts("    (this host was not well before the deploy either)");
+        if (host->standing == STANDING_REFUSED) {
+            (void)puts("    (once it is repaired, reload its watch, so that it tries again)");
+        }
     }
 }
 

@@ -315,9 +315,11 @@ static void reload_former(struct rounds *rounds, const struct state *former)
         rounds->running_content =
             options->install != NULL ? rounds->installed_content : former->content;
     }
-    if (status != 0) {
+    if (rounds->owes_reload) {
         rounds_log(rounds, "going back to the last working state has failed too, with status %d",
                    status);
+    } else if (status != 0) {
+        rounds_log(rounds, "the former state is back, but the service is still unhealthy");
     }
     if (rounds->install.is_open && !(rounds->owes_reload && watching_is_over(rounds->watching))) {
         (void)rounds_install(rounds, install_abort);
