@@ -17,6 +17,7 @@
  *     sim_scene.c                           slow disks and links, with checks of progress
  *     sim_scene_sessions.c, sim_zk_client.c scenes with ZooKeeper sessions
  *     sim_scene_space.c                     scenes of small and full disks
+ *     sim_scene_bits.c, sim_bits.c          scenes of bad bits; bad rows and scrubs
  *     sim_restore.c                         restores of all data folders from older copies
  *     sim_damage.c                          a disk that returns other bytes than were written
  */
@@ -64,6 +65,7 @@ struct sim_rates {
     uint64_t change_every_us; /* changes of the members */
     uint64_t log_keep_bytes;
     size_t segment_bytes;
+    size_t tail_bytes;      /* entries kept in memory, on disks without a size; 0: the default */
     uint32_t leave_ppm;     /* per tick: a client changes its replica */
     uint32_t abandon_ppm;   /* per tick: a client forgets its session */
     uint32_t close_ppm;     /* per tick: a client closes its session */
@@ -197,6 +199,11 @@ uint64_t sim_scene_played_us(const struct sim *sim);
 extern const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS]; /* sim_scene_sessions.c */
 #define SIM_SPACE_SCRIPTS 8u
 extern const struct sim_script sim_space_scripts[SIM_SPACE_SCRIPTS]; /* sim_scene_space.c */
+/* These scenes have their own range of seeds, which plays them in turn. */
+#define SIM_BITS_SEED    UINT64_C(1000000)
+#define SIM_BITS_SEEDS   100000u
+#define SIM_BITS_SCRIPTS 7u
+extern const struct sim_script sim_bits_scripts[SIM_BITS_SCRIPTS]; /* sim_scene_bits.c */
 
 /* ---- older copies (sim_restore.c) ---- */
 

@@ -108,7 +108,7 @@ static void show_applied(struct sim_node *node)
     struct raft_entry *entries[512];
     uint64_t applied = node->replica->applied_index;
     uint64_t index = node->applied_seen == 0 ? 1 : node->applied_seen + 1;
-    uint64_t first = log_index_of_bytes(node->log, UINT64_MAX);
+    uint64_t first = MAX(log_index_of_bytes(node->log, UINT64_MAX), node->log_state.first_index);
     if (index < first && node->applied_seen == 0) {
         /* Earlier entries came with a snapshot, or were given to the model before a restart. */
         index = first;

@@ -161,6 +161,8 @@ static void node_replica_new(struct sim_node *node)
         .reclaim = sim_space_reclaim,
         .reopen_store = sim_space_reopen,
         .drop_store = sim_space_drop,
+        .scrub_begin = sim_bits_scrub_begin,
+        .scrub_get = sim_bits_scrub_get,
         .formed = node_formed,
         .random = node_random,
         .diverged = node_diverged,
@@ -173,7 +175,8 @@ static void node_replica_new(struct sim_node *node)
         .election_min_ms = 300,
         .election_max_ms = 600,
         .log_keep_bytes = sim->rates.log_keep_bytes,
-        .tail_bytes_max = sim->rates.disk_bytes != 0 ? sim->rates.log_keep_bytes + 1 : 0,
+        .tail_bytes_max =
+            sim->rates.disk_bytes != 0 ? sim->rates.log_keep_bytes + 1 : sim->rates.tail_bytes,
         .feature_level = FEATURE_LEVEL_MAX,
         .lacks_store = node->space.lacks_store,
         .reap_ms = 1000,
@@ -318,6 +321,7 @@ void sim_node_start(struct sim_node *node)
     node->full_until_us = 0;
     node->soon_at_us = 0;
     node->led = false;
+    node->scrub = (struct scrub){.index = 0};
     sim_space_start(node);
     node_replica_new(node);
     sim_save_fit(node);
@@ -387,6 +391,7 @@ void sim_node_wipe(struct sim_node *node)
         node->credit_incarnation = node->identity.incarnation;
     }
     node->is_damaged = false;
+    node->has_bad_entry = false;
     node->is_survivor = false;
     node->has_diverged = false;
     node->durable = (struct sim_durable){0};

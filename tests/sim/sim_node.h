@@ -71,6 +71,14 @@ struct sim_space {
     } run;
 };
 
+/* The damage in a store (sim_bits.c). It survives a crash. */
+struct sim_bits {
+    bool has_bad_row;
+    uint8_t key[9];
+    bool is_found;   /* by a read or a scrub */
+    bool has_failed; /* see struct kv */
+};
+
 struct sim_node {
     struct sim *sim;
     uint64_t id;
@@ -111,6 +119,9 @@ struct sim_node {
     bool installing;
     struct sim_durable incoming; /* while installing: the entries that the snapshot covers */
     struct sim_space space;
+    struct sim_bits bits;
+    struct scrub scrub; /* the newest since the start */
+    bool has_bad_entry; /* a bit has flipped in the log, in an entry that the store holds */
     uint64_t full_until_us;
     uint64_t sync_us_max;
     uint64_t slow_sync_us; /* if not 0, each sync takes this much longer until the faults end */
@@ -194,6 +205,8 @@ void sim_save_crash(struct sim_node *node);
 void sim_sectors_check_vote(struct sim_node *node);
 /* Corrupts one sector of a random file with zeros, random bytes or one flipped bit. */
 void sim_sectors_spoil_one(struct sim_node *node);
+/* Flips a bit in the oldest segment of the log. The node may be up. */
+void sim_sectors_spoil_oldest(struct sim_node *node);
 /* The last written sectors of the log become zeros, or are cut off. */
 void sim_sectors_lose_end(struct sim_node *node);
 /* Checks, on a copy of the disk, that the log detects a flipped bit in its last group of entries, in any state that a
@@ -211,6 +224,16 @@ void sim_store_flush(struct sim_node *node);
 uint64_t sim_store_tear(struct sim_node *node, struct omap *rows);
 void sim_store_crash(struct sim_node *node);
 void sim_store_wipe(struct sim_node *node);
+
+/* ---- bad bits in the store of a node (sim_bits.c) ---- */
+
+/* Damages the first row of the data of `ino`. */
+void sim_bits_spoil(struct sim_node *node, uint64_t ino);
+/* True if the row is bad. The store then knows of its damage. */
+bool sim_bits_read_fails(struct sim_node *node, const void *key, size_t key_len);
+/* The callbacks of struct replica_env. A scrub takes no time. */
+void sim_bits_scrub_begin(void *context, uint64_t index);
+struct scrub sim_bits_scrub_get(void *context);
 
 /* ---- space on the disk of a node (sim_space.c) ---- */
 

@@ -14,6 +14,8 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "server/tree/tree.h"
+#include "tests/lib/kv_memory.h"
 #include "tests/sim/sim.h"
 
 #define TEAR_CALLS 8u
@@ -424,6 +426,20 @@ void sim_save_fit(struct sim_node *node)
     }
 }
 
+/* Opens a damaged log with the help of the store, as the daemon does. */
+static enum err salvage_log(struct sim_node *node, struct log_options options)
+{
+    const struct kv kv = kv_memory(node->rows);
+    struct tree *tree = tree_new(&kv);
+    CHECK(tree != NULL);
+    const struct log_salvage salvage = {.index = tree_applied_index(tree),
+                                        .term = tree_applied_term(tree),
+                                        .has_peers = node->sim->node_count > 1};
+    tree_free(tree);
+    options.salvage = &salvage;
+    return log_open(&options, &node->log, &node->log_state, /* error */ NULL);
+}
+
 bool sim_save_open(struct sim_node *node)
 {
     struct sim *sim = node->sim;
@@ -433,6 +449,9 @@ bool sim_save_open(struct sim_node *node)
     struct log_options options = {
         .folder = SIM_LOG_FOLDER, .io = &node->io, .segment_bytes = sim->rates.segment_bytes};
     enum err err = log_open(&options, &node->log, &node->log_state, &error);
+    if (err == ERR_CORRUPT && node->has_bad_entry) {
+        err = salvage_log(node, options);
+    }
     if (err == ERR_CORRUPT && node->is_damaged) {
         buffer_done(&error);
         return false;

@@ -412,7 +412,10 @@ static const struct sim_script *script_at(size_t at)
 
 uint64_t sim_scene_seed(size_t at)
 {
-    return at < SCRIPTS ? (at + 1) * SCENE_EVERY : 0;
+    if (at < SCRIPTS) {
+        return (at + 1) * SCENE_EVERY;
+    }
+    return at - SCRIPTS < SIM_BITS_SCRIPTS ? SIM_BITS_SEED + at - SCRIPTS : 0;
 }
 
 static void check_client(struct sim *sim, struct sim_client *client)
@@ -459,10 +462,13 @@ static void begin(struct sim *sim, void *arg)
 
 bool sim_scene_draw(struct sim *sim)
 {
-    if (sim->seed % SCENE_EVERY != 0) {
+    if (sim->seed >= SIM_BITS_SEED && sim->seed < SIM_BITS_SEED + SIM_BITS_SEEDS) {
+        sim->scene.script = &sim_bits_scripts[(sim->seed - SIM_BITS_SEED) % SIM_BITS_SCRIPTS];
+    } else if (sim->seed % SCENE_EVERY == 0) {
+        sim->scene.script = script_at(sim->seed / SCENE_EVERY % SCRIPTS);
+    } else {
         return false;
     }
-    sim->scene.script = script_at(sim->seed / SCENE_EVERY % SCRIPTS);
     sim->faults_until_us = BEGIN_US + sim->scene.script->duration_us;
     sim->founders = sim_chance(sim, 700000) ? 3 : 5;
     sim->node_count = sim->founders;

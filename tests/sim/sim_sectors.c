@@ -36,6 +36,16 @@ static void note_newest(void *arg, const char *name)
     }
 }
 
+static void note_oldest(void *arg, const char *name)
+{
+    struct choice *choice = arg;
+    char path[PATH_BYTES];
+    (void)snprintf(path, sizeof path, "%s/%s", SIM_LOG_FOLDER, name);
+    if (is_segment(name) && (choice->seen++ == 0 || strcmp(path, choice->path) < 0)) {
+        memcpy(choice->path, path, sizeof path);
+    }
+}
+
 /* Picks one of the visited files, each with the same probability. */
 static void note_any(void *arg, const char *name)
 {
@@ -101,6 +111,17 @@ void sim_sectors_spoil_one(struct sim_node *node)
     for (unsigned i = 0; i < flip_count; i++) {
         flip_in(sim, node->disk, file.path, sector);
     }
+}
+
+void sim_sectors_spoil_oldest(struct sim_node *node)
+{
+    struct sim *sim = node->sim;
+    struct choice file = choose(sim, node->disk, note_oldest);
+    uint64_t sector = sim_random(sim, written_sectors(node->disk, file.path));
+    sim_trace(sim, "node %" PRIu64 ": a bit flips in sector %" PRIu64 " of %s", node->id, sector,
+              file.path);
+    flip_in(sim, node->disk, file.path, sector);
+    node->has_bad_entry = true;
 }
 
 void sim_sectors_lose_end(struct sim_node *node)

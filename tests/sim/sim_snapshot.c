@@ -23,6 +23,7 @@ struct giving {
     uint64_t index;
     uint64_t bytes; /* 0: the checkpoint has failed */
     struct omap *rows;
+    struct sim_bits bits;
     struct sim_durable log; /* hashes of the entries that the snapshot covers */
 };
 
@@ -44,6 +45,7 @@ static void install(struct giving *giving)
     to->flushed = giving->rows;
     giving->rows = NULL;
     sim_store_crash(to);
+    to->bits = giving->bits;
     to->space.lacks_store = false;
     to->space.snapshots++;
     sim_space_replaced(to);
@@ -60,10 +62,11 @@ static bool is_wanted(const struct giving *giving)
     const struct sim_node *from = giving->from;
     const struct sim_node *to = giving->to;
     uint64_t term = 0;
+    uint64_t intact = to->up && !to->bits.is_found ? replica_applied(to->replica, &term) : 0;
     return !to->sim->ended && giving->bytes != 0 && from->up && from->life == giving->from_life &&
            to->up && to->life == giving->to_life &&
            (to->replica->raft != NULL || to->space.lacks_store) &&
-           MAX(replica_applied(to->replica, &term), to->log_state.first_index - 1) < giving->index;
+           MAX(intact, to->log_state.first_index - 1) < giving->index;
 }
 
 static void end(struct giving *giving, bool is_given)
@@ -85,6 +88,11 @@ static void give(struct sim *sim, void *arg)
         return;
     }
     bool is_given = is_wanted(giving) && (sim->scene.script != NULL || !sim_chance(sim, 100000));
+    if (is_given && giving->bits.has_bad_row && sim->plant != PLANT_SNAPSHOT_UNVERIFIED) {
+        /* The receiver refuses the snapshot, and the sender checks its own store. */
+        sim_bits_scrub_begin(giving->from, giving->from->replica->applied_index);
+        is_given = false;
+    }
     if (is_given) {
         install(giving);
     }
@@ -131,7 +139,8 @@ void sim_snapshot_wanted(void *context, uint64_t to)
                               .to_life = sim->node[to - 1].life,
                               .index = replica_applied(from->replica, &term)};
     sim_store_copy(&giving->rows, from->rows);
-    giving->bytes = sim_space_checkpoint(from);
+    giving->bits = from->bits;
+    giving->bytes = from->bits.is_found ? 0 : sim_space_checkpoint(from);
     giving->index -= sim_store_tear(from, giving->rows);
     giving->log = sim_durable_copy(&from->durable, giving->index);
     sim_at(sim, sim->now_us + 1000 + sim_random(sim, TAKE_US_MAX / 2), offer, giving);

@@ -76,7 +76,7 @@ void sim_space_use(void *context, struct disk_use *out)
     uint64_t store = node->space.files_bytes + ballast_of(node);
 
     if (total_of(node) == 0) {
-        *out = (struct disk_use){.total = 0};
+        *out = (struct disk_use){.is_damaged = node->bits.is_found};
         return;
     }
     *out = (struct disk_use){
@@ -88,6 +88,7 @@ void sim_space_use(void *context, struct disk_use *out)
         .log = log_bytes(node->log),
         .is_blocked = run->needed != 0,
         .needed = run->needed,
+        .is_damaged = node->bits.is_found,
         .is_writing = run->flushing != NULL,
         .is_reclaiming = run->is_reclaiming,
         .found_live = run->found_live,

@@ -11,7 +11,11 @@
 
 static bool get(void *context, const void *key, size_t key_len, struct buffer *out)
 {
-    const struct sim_node *node = context;
+    struct sim_node *node = context;
+    if (sim_bits_read_fails(node, key, key_len)) {
+        buffer_clear(out);
+        return false;
+    }
     return node->kv.get(node->kv.context, key, key_len, out);
 }
 
@@ -103,13 +107,35 @@ static void take(void *context, struct omap *rows)
     node->kv.take(node->kv.context, rows);
 }
 
+struct visit {
+    struct sim_node *node;
+    bool (*each)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                 size_t value_len);
+    void *arg;
+};
+
+static bool visit_row(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
+                      size_t value_len)
+{
+    const struct visit *visit = arg;
+    return !sim_bits_read_fails(visit->node, key, key_len) &&
+           visit->each(visit->arg, key, key_len, value, value_len);
+}
+
 static void scan(void *context, const void *from, size_t from_len, size_t prefix_len,
                  bool (*each)(void *arg, const uint8_t *key, size_t key_len, const uint8_t *value,
                               size_t value_len),
                  void *arg)
 {
+    struct sim_node *node = context;
+    struct visit visit = {.node = node, .each = each, .arg = arg};
+    node->kv.scan(node->kv.context, from, from_len, prefix_len, visit_row, &visit);
+}
+
+static void give_up(void *context)
+{
     const struct sim_node *node = context;
-    node->kv.scan(node->kv.context, from, from_len, prefix_len, each, arg);
+    sim_failed(node->sim, "a replica stops at a bad row that no entry needs", node->id, 0);
 }
 
 /* Reports some rows as not cached, so that their reads finish later. */
@@ -127,6 +153,8 @@ struct kv sim_store_kv(struct sim_node *node)
     static const bool has_cold_rows = true;
     node->kv = kv_memory(node->rows);
     return (struct kv){.context = node,
+                       .has_failed = &node->bits.has_failed,
+                       .give_up = give_up,
                        .get = get,
                        .get_durable = get_durable,
                        .has_cold_rows = &has_cold_rows,
@@ -174,6 +202,7 @@ void sim_store_wipe(struct sim_node *node)
     omap_free(node->flushed);
     node->flushed = omap_new();
     CHECK(node->flushed != NULL);
+    node->bits = (struct sim_bits){.has_bad_row = false};
     node->space.lacks_store = false;
     sim_space_replaced(node);
     sim_store_copy(&node->rows, node->flushed);

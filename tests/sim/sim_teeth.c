@@ -220,6 +220,9 @@ static bool hunt(enum plant plant, uint64_t seeds, uint64_t first, char line[sta
     char why[TEXT_BYTES];
     char other[TEXT_BYTES];
     const struct tooth *tooth = &teeth[plant];
+    if (plant >= PLANT_DAMAGE_IS_ABSENCE && plant <= PLANT_BAD_ENTRY_IGNORED) {
+        first = SIM_BITS_SEED + first % SIM_BITS_SEEDS; /* Only these seeds have bad bits. */
+    }
     for (uint64_t i = 0; i < seeds; i++) {
         if (fails(plant, first + i, why) && !fails(PLANT_NONE, first + i, other)) {
             (void)snprintf(line, TEXT_BYTES,
