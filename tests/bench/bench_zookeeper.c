@@ -99,7 +99,7 @@ static struct {
     size_t open;
     size_t opening;
     size_t asked; /* requests of the load so far */
-    bool loads; /* each answer triggers the next request */
+    bool loads;   /* each answer triggers the next request */
     bool measures;
     uint64_t done;
     uint64_t events;

@@ -57,7 +57,7 @@ setup()
     # A build from a clone has the commit in its version, and later builds sort higher.
     [ ! -e .git ] || [[ $version == *+20[0-9]*.*.$(git -c safe.directory='*' log -1 --format=%h --abbrev=8) ]]
     [ ! -e .git ] || dpkg --compare-versions "$version" gt "${version%%+*}+20261223.094912.f6e418b0"
-    [ "$(dpkg-parsechangelog -S Version)" = "${version%%+*}" ]
+    [ "$(dpkg-parsechangelog -l packaging/debian/changelog -S Version)" = "${version%%+*}" ]
     grep -x "Version: *${version%%+*}" packaging/quorumfs.spec
 }
 
