@@ -92,7 +92,7 @@ echo "log entries: $((baking - first)) for a stage of 5 %, $(($(ctl 1 --json syn
 turns_begin
 for ((i = 0; i < 10; i++)); do
     curl -sf -o /dev/null -o /dev/null -o /dev/null "http://${HTTP[1]}/"{status,metrics,histories}
-    ctl 1 rollout status --long /config >/dev/null
+    ctl 1 rollout status --long /config >/dev/null || [ $? -eq 3 ] # Some hosts are sick.
     sleep 0.3
 done
 echo "the longest turn while the status page, the metrics and all reports are read: $(longest_turn) ms"
