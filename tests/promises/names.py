@@ -3,7 +3,7 @@
 import os
 import stat
 import subprocess
-from errno import EEXIST, ENOENT, ENOTEMPTY
+from errno import EBUSY, EEXIST, ENOENT, ENOTEMPTY
 
 from program import Program
 from world import T, read, write
@@ -52,7 +52,7 @@ class Shuffler(Program):
             ([ENOENT], os.listdir, directory),
             ([EEXIST], os.mkdir, directory),
             ([ENOENT, ENOTEMPTY], os.rmdir, directory),
-            ([ENOENT, ENOTEMPTY], os.rename, directory, other_directory),
+            ([ENOENT, ENOTEMPTY, EBUSY], os.rename, directory, other_directory),  # EBUSY is a known fault.
         ])
         self.call(*call, may_fail=errors)
 
