@@ -167,6 +167,44 @@ static bool has_peers(const struct data *data, const struct config *config)
     return data->identity.formed && config->peer_listen.host[0] != '\0';
 }
 
+static enum err read_members(void *arg, struct tree *tree, const struct kv *kv)
+{
+    struct buffer bytes = {0};
+    uint64_t index = 0;
+    enum err err = tree_members_get(tree, &index, &bytes)
+                       ? raft_members_decode(bytes.data, bytes.len, arg)
+                       : ERR_OK;
+
+    (void)kv;
+    buffer_done(&bytes);
+    return err;
+}
+
+/* Goes by the members in the store, or by the founders if the store names none. */
+static bool is_only_voter(const struct data *data)
+{
+    struct raft_members members = data->identity.founders;
+
+    if (data_has(data->folder, "store")) {
+        (void)inspect_store(data_path(data->folder, "store").text, read_members, &members);
+    }
+    const struct raft_member *own = raft_members_find(&members, data->identity.id);
+    return own != NULL && own->voter && raft_members_voters(&members) == 1;
+}
+
+/* Gives up damaged entries that the store lacks only if another voter has acknowledged them too. */
+static enum err open_usable_log(struct data *data, const struct config *config,
+                                struct buffer *error)
+{
+    enum err err = data_open_log(config, /* flags */ 0, &data->log, &data->log_state, error);
+
+    if (err != ERR_CORRUPT || !has_peers(data, config) || is_only_voter(data)) {
+        return err;
+    }
+    buffer_clear(error);
+    return data_open_log(config, DATA_LOG_HAS_PEERS, &data->log, &data->log_state, error);
+}
+
 _Noreturn static void give_up_store(void)
 {
     log_error("daemon", "begins_anew", "reason=\"a row that is needed is damaged\"");
@@ -237,8 +275,7 @@ enum err data_open(struct data *data, const struct config *config, uint64_t inca
     }
     if (err == ERR_OK) {
         data->lacks_store = snapshot_is_awaited(data->folder);
-        err = data_open_log(config, has_peers(data, config) ? DATA_LOG_HAS_PEERS : 0, &data->log,
-                            &data->log_state, error);
+        err = open_usable_log(data, config, error);
     }
     if (err != ERR_OK) {
         return err;
@@ -277,13 +314,14 @@ enum err data_await_space(struct data *data, const struct config *config, uint64
 /* Resets the log so that it starts after a snapshot. This loses no committed entry, because each old entry either is
  * contained in the snapshot or conflicts with it.
  *
- * The exception is a log that starts after the snapshot's last entry. Such a log holds acknowledged entries that the
+ * The exception is a log that starts with a gap after the snapshot. Such a log holds acknowledged entries that the
  * snapshot lacks. snapshots_compactable should prevent that case. If it occurs anyway, the function fails with
  * ERR_CORRUPT. */
 static enum err restart_log(struct data *data, uint64_t index, uint64_t term)
 {
     struct log_state *state = &data->log_state;
-    enum err err = index >= state->first_index ? log_reset(data->log, index, term) : ERR_CORRUPT;
+    enum err err =
+        index + 1 >= state->first_index ? log_reset(data->log, index, term) : ERR_CORRUPT;
 
     if (err == ERR_OK) {
         state->first_index = index + 1;

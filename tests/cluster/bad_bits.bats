@@ -197,6 +197,16 @@ is_repaired()
     has_logged 1 event=log_damaged
 }
 
+@test "the only voter gives up no entry that its store lacks, also if it listens for peers" {
+    write_configs 1
+    configure 1 peer_listen "127.0.0.1:${PEER_PORTS[1]}"
+    start_replicas
+    ctl 1 create /other only-in-log
+    kill_replica 1
+    spoil only-in-log "$T"/1/data/log/*.log
+    refuses 1 '*the log is damaged*' daemon 1
+}
+
 @test "a replica with a bad bit in an entry that its store lacks takes a snapshot" {
     start_ensemble 3
     store_files
