@@ -63,6 +63,9 @@ PYTHON
 }
 
 @test "a remote change costs requests only for the changed file, and only once" {
+    # The injection of the event makes requests of its own, at any time.
+    umount "$B"
+    OPTIONS="-o inotify=off" mount_tree b
     ls -l "$B/d" >/dev/null
     python <<'PYTHON'
 cost("content('d/f1')")
