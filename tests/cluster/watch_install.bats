@@ -231,7 +231,7 @@ rejects()
     flock -n held true
 }
 
-# bats test_tags=large
+# bats test_tags=large,timed
 @test "install refuses a directory above the limits of a copy" {
     fill_tree 65600 --folder /config/app/many
     start
