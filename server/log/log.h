@@ -48,7 +48,7 @@ struct log_io {
 /* The implementation with the system calls of Linux. */
 extern const struct log_io log_io_system;
 
-/* What can stand in for damaged entries. The log then counts them and all earlier ones as compacted. Its files keep them. */
+/* The substitutes for damaged entries. The log then counts them and all earlier ones as compacted. Its files keep them. */
 struct log_salvage {
     uint64_t index; /* the last entry that the store holds durably */
     uint64_t term;

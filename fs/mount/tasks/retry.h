@@ -36,7 +36,7 @@ enum attempt {
     ATTEMPT_LOOKED_UP, /* a second try after a lookup */
 };
 
-/* What the requests and lookups of a system call show of it. Both tries of one call look the same. */
+/* A system call as its requests and lookups show it. Both tries of one call look the same. */
 struct call_shape {
     uintptr_t kind; /* tells the kinds of requests apart; 0 if unknown */
     uint64_t name;  /* the hash of the last name that was looked up, or 0 */
