@@ -4,9 +4,9 @@
  */
 #pragma once
 
-#define QUORUMFS_RELEASE "0.3.0"
+#define QUORUMFS_RELEASE "0.4.0"
 
-/* The release number. A build in a git clone appends the time and the commit: 0.3.0+20261226.094912.a87d8e4b. */
+/* The release number. A build in a git clone appends the time and the commit: 0.4.0+20261226.094912.a87d8e4b. */
 extern const char version_text[];
 
 /* Prints the answer to --version. A static program adds a line for each library that it contains. */
