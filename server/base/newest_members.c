@@ -18,9 +18,8 @@ static enum err take(struct newest_members *newest, uint64_t index, const void *
     return raft_members_decode(data, len, &newest->members);
 }
 
-/* Searches the entries that the tree has not applied. */
-static enum err find_in_log(uint64_t next, uint64_t last_index, log_read_fn *read, void *context,
-                            struct newest_members *out)
+enum err newest_members_find_in_log(uint64_t next, uint64_t last_index, log_read_fn *read,
+                                    void *context, struct newest_members *out)
 {
     enum err err = ERR_OK;
 
@@ -54,7 +53,7 @@ enum err newest_members_find(struct tree *tree, const struct raft_members *found
     if (err != ERR_OK) {
         return err;
     }
-    return find_in_log(tree_applied_index(tree) + 1, last_index, read, context, out);
+    return newest_members_find_in_log(tree_applied_index(tree) + 1, last_index, read, context, out);
 }
 
 bool newest_members_is_alone(const struct newest_members *newest, const struct log_state *state,

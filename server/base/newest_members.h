@@ -20,6 +20,10 @@ struct newest_members {
 typedef enum err log_read_fn(void *context, uint64_t index, size_t bytes_max, size_t count_max,
                              struct raft_entry **out, size_t *out_count);
 
+/* Updates *out with each member list in the entries from `next` to `last_index`. Fails like newest_members_find. */
+enum err newest_members_find_in_log(uint64_t next, uint64_t last_index, log_read_fn *read,
+                                    void *context, struct newest_members *out);
+
 /* Finds the newest member list. First searches the unapplied log entries up to `last_index`, and takes the last list
  * there. If these entries hold no list, takes the list in the tree. If the tree has none either, takes `founders`.
  * Fails with ERR_MALFORMED or with an error of `read`. */

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
@@ -103,9 +104,7 @@ static enum err read_applied(void *arg, struct tree *tree, const struct kv *kv)
     return ERR_OK;
 }
 
-/* Opens a damaged log. `error` has the description of the damage, and keeps it if that fails. */
-static enum err salvage_log(const struct config *config, struct log_options options, bool has_peers,
-                            struct log **out, struct log_state *state, struct buffer *error)
+static struct log_salvage find_salvage(const struct config *config, bool has_peers)
 {
     struct log_salvage salvage = {.has_peers = has_peers};
 
@@ -113,6 +112,42 @@ static enum err salvage_log(const struct config *config, struct log_options opti
         /* A store that cannot be read holds no entry. */
         (void)inspect_store(data_path(config->data, "store").text, read_applied, &salvage);
     }
+    return salvage;
+}
+
+/* The result points to `folder`. */
+static struct log_options options_for(const struct config *config, const struct data_path *folder,
+                                      unsigned flags)
+{
+    static struct log_io read_only; /* outlives the log */
+
+    read_only = data_read_only_io();
+    return (struct log_options){
+        .folder = folder->text,
+        .io = (flags & DATA_LOG_READ_ONLY) != 0 ? &read_only : &log_io_system,
+        .segment_bytes = config_segment_bytes(config),
+        .give_up_damaged = (flags & DATA_LOG_GIVE_UP_DAMAGED) != 0,
+    };
+}
+
+/* Opens the log as this salvage would leave it, but changes no file. Returns NULL on failure. */
+static struct log *preview_log(const struct config *config, unsigned flags,
+                               const struct log_salvage *salvage, struct log_state *out_state)
+{
+    const struct data_path folder = data_path(config->data, "log");
+    struct log_options options = options_for(config, &folder, flags | DATA_LOG_READ_ONLY);
+    struct log *log = NULL;
+
+    options.salvage = salvage;
+    return log_open(&options, &log, out_state, /* error */ NULL) == ERR_OK ? log : NULL;
+}
+
+/* Opens a damaged log. `error` has the description of the damage, and keeps it if that fails. */
+static enum err salvage_log(const struct config *config, struct log_options options, bool has_peers,
+                            struct log **out, struct log_state *state, struct buffer *error)
+{
+    const struct log_salvage salvage = find_salvage(config, has_peers);
+
     options.salvage = &salvage;
     if (log_open(&options, out, state, /* error */ NULL) != ERR_OK) {
         return ERR_CORRUPT;
@@ -129,16 +164,10 @@ static enum err salvage_log(const struct config *config, struct log_options opti
 enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
                        struct log_state *state, struct buffer *error)
 {
-    static struct log_io read_only; /* outlives the log */
     const struct data_path folder = data_path(config->data, "log");
-    const struct log_options options = {.folder = folder.text,
-                                        .io = (flags & DATA_LOG_READ_ONLY) != 0 ? &read_only
-                                                                                : &log_io_system,
-                                        .segment_bytes = config_segment_bytes(config),
-                                        .give_up_damaged = (flags & DATA_LOG_GIVE_UP_DAMAGED) != 0};
-
-    read_only = data_read_only_io();
+    const struct log_options options = options_for(config, &folder, flags);
     enum err err = log_open(&options, out, state, error);
+
     if (err == ERR_CORRUPT && !options.give_up_damaged) {
         return salvage_log(config, options, (flags & DATA_LOG_HAS_PEERS) != 0, out, state, error);
     }
@@ -180,16 +209,24 @@ static enum err read_members(void *arg, struct tree *tree, const struct kv *kv)
     return err;
 }
 
-/* Goes by the members in the store, or by the founders if the store names none. */
-static bool is_only_voter(const struct data *data)
+/* Goes by the newest members in the intact end of a damaged log, else in the store, else by the founders. */
+static bool has_other_voters(const struct data *data, const struct config *config)
 {
-    struct raft_members members = data->identity.founders;
+    const struct log_salvage salvage = find_salvage(config, /* has_peers */ true);
+    struct newest_members newest = {.members = data->identity.founders};
+    struct log_state state;
+    struct log *log = preview_log(config, /* flags */ 0, &salvage, &state);
 
-    if (data_has(data->folder, "store")) {
-        (void)inspect_store(data_path(data->folder, "store").text, read_members, &members);
+    if (log == NULL) {
+        return false;
     }
-    const struct raft_member *own = raft_members_find(&members, data->identity.id);
-    return own != NULL && own->voter && raft_members_voters(&members) == 1;
+    if (data_has(data->folder, "store")) {
+        (void)inspect_store(data_path(data->folder, "store").text, read_members, &newest.members);
+    }
+    enum err err = newest_members_find_in_log(MAX(salvage.index + 1, state.first_index),
+                                              state.last_index, read_log, log, &newest);
+    log_close(log);
+    return err == ERR_OK && !newest_members_is_only_voter(&newest.members, &data->identity);
 }
 
 /* Gives up damaged entries that the store lacks only if another voter has acknowledged them too. */
@@ -198,7 +235,7 @@ static enum err open_usable_log(struct data *data, const struct config *config,
 {
     enum err err = data_open_log(config, /* flags */ 0, &data->log, &data->log_state, error);
 
-    if (err != ERR_CORRUPT || !has_peers(data, config) || is_only_voter(data)) {
+    if (err != ERR_CORRUPT || !has_peers(data, config) || !has_other_voters(data, config)) {
         return err;
     }
     buffer_clear(error);

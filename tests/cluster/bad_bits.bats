@@ -19,6 +19,24 @@ spoil()
     done <<<"$places"
 }
 
+# spoil_entry I [INDEX]: flips a bit in the group of this entry, or in the last group. The log has one segment.
+spoil_entry()
+{
+    local files=("$T/$1"/data/log/*.log) offset
+    offset=$(python3 -IS - "${files[0]}" "${2:-inf}" <<'PYTHON'
+import struct, sys
+data = open(sys.argv[1], 'rb').read()
+start = 512
+while size := struct.unpack_from('>I', data, start + 16)[0]:
+    if struct.unpack_from('>Q', data, start + 24)[0] <= float(sys.argv[2]):
+        found = start
+    start += size
+print(found + 60)
+PYTHON
+    )
+    flip_bit "${files[0]}" "$offset"
+}
+
 # Makes /large, whose data is in a blob file, and /dir/small among many siblings. A scrub flushes all stores.
 store_files()
 {
@@ -217,6 +235,19 @@ is_repaired()
     start_replica 2
     is_repaired 2
     prints only-in-log ctl 2 get /other
+}
+
+@test "the only voter keeps a damaged last group, also if its store still names another voter" {
+    start_ensemble 2
+    ctl 1 verify
+    wait_for 20 leads 1
+    ctl 1 members remove 2
+    ctl 1 create /other only-in-log
+    kill_replica 1
+    spoil_entry 1
+    before=$(cksum "$T"/1/data/log/*.log)
+    refuses 1 '*a damaged last group*' daemon 1
+    prints "$before" cksum "$T"/1/data/log/*.log
 }
 
 @test "a bad bit in the leader's old log does not stop a rebuild" {
