@@ -180,6 +180,22 @@ enum err data_open_log(const struct config *config, unsigned flags, struct log *
     return err;
 }
 
+void data_extend_log(struct data *data, const struct config *config)
+{
+    const struct log_salvage salvage = find_salvage(config, /* has_peers */ false);
+    struct log_state state;
+    struct log *log = preview_log(config, DATA_LOG_GIVE_UP_DAMAGED, &salvage, &state);
+    uint64_t term = 0;
+
+    if (log == NULL || log_term(log, salvage.index, &term) != ERR_OK || term != salvage.term) {
+        log_close(log);
+        return;
+    }
+    log_close(data->log);
+    data->log = log;
+    data->log_state = state;
+}
+
 enum err data_open_store(const char *folder, struct store_options options, struct store **out,
                          struct buffer *error)
 {

@@ -55,6 +55,9 @@ struct log_io data_read_only_io(void);
 /* Opens DATA/log, as log_open does, and salvages it if it is damaged. `flags` is a set of enum data_log_flag. */
 enum err data_open_log(const struct config *config, unsigned flags, struct log **out,
                        struct log_state *state, struct buffer *error);
+/* For a read-only log that was given up at its first damage: extends it up to the first damage that the store does not
+ * cover. Leaves the log as it is if the result would not match the store. */
+void data_extend_log(struct data *data, const struct config *config);
 /* Opens DATA/store with store_open. Sets options.folder itself. */
 enum err data_open_store(const char *folder, struct store_options options, struct store **out,
                          struct buffer *error);

@@ -97,8 +97,12 @@ static enum err open_log(struct survivor *survivor, bool yes, struct buffer *err
     }
     buffer_clear(error);
     survivor->is_damaged = true;
-    return data_open_log(survivor->config, DATA_LOG_READ_ONLY | DATA_LOG_GIVE_UP_DAMAGED,
-                         &data->log, &data->log_state, error);
+    err = data_open_log(survivor->config, DATA_LOG_READ_ONLY | DATA_LOG_GIVE_UP_DAMAGED, &data->log,
+                        &data->log_state, error);
+    if (err == ERR_OK) {
+        data_extend_log(data, survivor->config);
+    }
+    return err;
 }
 
 static enum err open_tree(struct survivor *survivor, struct buffer *error)

@@ -63,7 +63,7 @@ struct log_options {
     size_t segment_bytes;    /* 0 means LOG_SEGMENT_BYTES */
     /* drop damaged entries and all later ones instead of failing with ERR_CORRUPT */
     bool give_up_damaged;
-    const struct log_salvage *salvage; /* may be NULL; not together with give_up_damaged */
+    const struct log_salvage *salvage; /* may be NULL; damage that it covers is not given up */
 };
 
 /* Space counts as low when fewer bytes than this are free. The next segment would then not fit. On a small file system,

@@ -30,7 +30,8 @@ struct recovery {
     struct buffer *error;
     uint64_t size; /* size of the current file */
     bool is_last;
-    bool gives_up; /* drop damaged entries instead of failing */
+    uint64_t next_index; /* first index of the next segment, unless is_last */
+    bool gives_up;       /* drop damaged entries instead of failing */
     uint64_t torn_bytes;
     bool gave_up; /* the log now ends before the damage */
     const struct log_salvage *salvage;
@@ -207,6 +208,13 @@ static bool may_drop_last_group(const struct recovery *recovery, const struct lo
            (salvage->has_peers || salvage->index >= log->end.index);
 }
 
+/* True if the scan may step over damage, to the entry `next_index`. Unless it gives up, is_covered decides later. */
+static bool may_skip_to(const struct recovery *recovery, uint64_t next_index)
+{
+    return recovery->salvage != NULL &&
+           (!recovery->gives_up || next_index <= recovery->salvage->index + 1);
+}
+
 /* Classifies the rest of the file when no intact group begins at tail->end: end of log, torn group or damage. Sets
  * *out_goes_on if it has moved tail->end over the damage, to an intact group. */
 static enum err check_rest(struct recovery *recovery, bool *out_goes_on)
@@ -234,7 +242,7 @@ static enum err check_rest(struct recovery *recovery, bool *out_goes_on)
         if (err != ERR_OK) {
             return err;
         }
-        if (is_whole && recovery->salvage != NULL) {
+        if (is_whole && may_skip_to(recovery, group.first_index)) {
             recovery->is_in_gap = true;
             tail->end = at;
             *out_goes_on = true;
@@ -244,7 +252,7 @@ static enum err check_rest(struct recovery *recovery, bool *out_goes_on)
             return damaged(recovery, "a damaged group followed by an intact one", at);
         }
     }
-    if (!recovery->is_last && recovery->salvage != NULL) {
+    if (!recovery->is_last && may_skip_to(recovery, recovery->next_index)) {
         return ERR_OK; /* The next header shows whether entries are missing. */
     }
     if (rest.bytes > 0 && !recovery->is_last) {
@@ -491,6 +499,7 @@ static enum err recover_segments(struct recovery *recovery, struct listed *segme
 
     for (size_t i = 0; i < count && err == ERR_OK; i++) {
         recovery->is_last = i + 1 == count;
+        recovery->next_index = recovery->is_last ? 0 : segments[i + 1].first_index;
         err = recover_segment(recovery, segments[i].first_index);
         /* Remove the segments that follow the damage. Start with the newest, so that a crash leaves no hole. */
         while (err == ERR_OK && recovery->gave_up && count > i + 1) {

@@ -250,6 +250,20 @@ is_repaired()
     prints "$before" cksum "$T"/1/data/log/*.log
 }
 
+@test "--recover-alone keeps the entries between damage that the store covers and damage that it does not" {
+    start_ensemble 1
+    store_files
+    ctl 1 set /other kept
+    ctl 1 set /other only-in-log
+    ctl 1 set /other too-late
+    kill_replica 1
+    spoil small-text "$T"/1/data/log/*.log
+    spoil only-in-log "$T"/1/data/log/*.log
+    prints '*The log was damaged*' daemon 1 --recover-alone --yes
+    revive 1
+    prints kept ctl 1 get /other
+}
+
 @test "a bad bit in the leader's old log does not stop a rebuild" {
     start_ensemble 3
     store_files
