@@ -264,6 +264,19 @@ is_repaired()
     prints kept ctl 1 get /other
 }
 
+@test "a damaged replica refuses a recursive removal, and goes on" {
+    start_ensemble 1
+    store_files
+    stop_replica 1
+    spoil_small 1
+    revive 1
+    fails 1 '*CORRUPT*' ctl 1 ls /dir
+    wait_for 20 health_has 1 damaged 1
+    fails 1 '*CORRUPT*' ctl 1 rm -r /dir
+    restart_replica 1
+    ctl 1 set /other new
+}
+
 @test "a bad bit in the leader's old log does not stop a rebuild" {
     start_ensemble 3
     store_files
