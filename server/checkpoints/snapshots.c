@@ -34,6 +34,7 @@ struct snapshots {
     struct scrubber *scrubber;
     bool started;
     uint64_t compacted_index;
+    uint64_t intact_term; /* see snapshots_start */
 };
 
 /* ---- struct snapshot_sender_env ---- */
@@ -65,12 +66,14 @@ static uint64_t random_id(void *context)
 
 /* ---- struct snapshot_receiver_env ---- */
 
-static bool fits(void *context, uint64_t index, uint64_t bytes)
+static bool fits(void *context, uint64_t index, uint64_t term, uint64_t bytes)
 {
     struct snapshots *snapshots = context;
+    bool closes_gap = snapshots->intact_term != 0 && index + 1 == snapshots->compacted_index &&
+                      term <= snapshots->intact_term;
 
     /* Without an intact store, the applied index does not keep out a snapshot that would leave a gap before the log. */
-    return index >= snapshots->compacted_index &&
+    return (index >= snapshots->compacted_index || closes_gap) &&
            replica_snapshot_offered(snapshots->replica, index, bytes);
 }
 
@@ -223,8 +226,9 @@ uint64_t snapshots_compactable(struct snapshots *snapshots, uint64_t index)
     return first;
 }
 
-void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index)
+void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index, uint64_t intact_term)
 {
+    snapshots->intact_term = intact_term;
     snapshots->compacted_index = compacted_index;
     snapshots->started = true;
 }

@@ -41,8 +41,11 @@ struct scrub snapshots_newest_scrub(const struct snapshots *snapshots);
 uint64_t snapshots_compactable(struct snapshots *snapshots, uint64_t index);
 
 /* Call when consensus has started, or cannot start for lack of a store. Offers are accepted from
- * then on. `compacted_index` is the last entry before the log; a snapshot must include it. */
-void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index);
+ * then on. `compacted_index` is the last entry before the log; a snapshot must include it.
+ *
+ * If that entry is the first intact one after damage, `intact_term` can be its term; otherwise it is 0. A snapshot of at
+ * most that term may end just before the entry. The log must then not be compacted. */
+void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index, uint64_t intact_term);
 
 /* Once per turn of the loop. */
 void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms);

@@ -99,7 +99,7 @@ static void start_consensus(struct daemon *daemon)
     if (err != ERR_OK) {
         daemon_fail(daemon, err, "starting consensus");
     }
-    snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1);
+    snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1, /* intact_term */ 0);
 }
 
 /* The start is complete when the replica serves, so that a rolling restart waits for that. A replica that finds no
@@ -270,7 +270,8 @@ static enum err open_peers(struct daemon *daemon)
     }
     peer_conns_set_members(daemon->peers, &daemon->dialed);
     if (daemon->data.lacks_store) {
-        snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1);
+        snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1,
+                        daemon->data.intact_term);
     }
     return snapshots_open(daemon->snapshots, &daemon->loop, daemon->replica, daemon->data.store,
                           daemon->peers);

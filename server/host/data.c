@@ -245,6 +245,22 @@ static bool has_other_voters(const struct data *data, const struct config *confi
     return err == ERR_OK && !newest_members_is_only_voter(&newest.members, &data->identity);
 }
 
+/* A salvaged log omits the first entry after the damage, because the term before that entry is unknown. Returns true
+ * if a store that ends just before the entry would bring it back. */
+static bool omits_intact_entry(const struct config *config, const struct log_state *state)
+{
+    if (state->first_index < 2) {
+        return false;
+    }
+    const struct log_salvage salvage = {.index = state->first_index - 2,
+                                        .term = state->before_term};
+    struct log *log = preview_log(config, /* flags */ 0, &salvage, &(struct log_state){0});
+    bool is_covered = log != NULL;
+
+    log_close(log);
+    return is_covered;
+}
+
 /* Gives up damaged entries that the store lacks only if another voter has acknowledged them too. */
 static enum err open_usable_log(struct data *data, const struct config *config,
                                 struct buffer *error)
@@ -255,7 +271,11 @@ static enum err open_usable_log(struct data *data, const struct config *config,
         return err;
     }
     buffer_clear(error);
-    return data_open_log(config, DATA_LOG_HAS_PEERS, &data->log, &data->log_state, error);
+    err = data_open_log(config, DATA_LOG_HAS_PEERS, &data->log, &data->log_state, error);
+    if (err == ERR_OK && omits_intact_entry(config, &data->log_state)) {
+        data->intact_term = data->log_state.before_term;
+    }
+    return err;
 }
 
 _Noreturn static void give_up_store(void)

@@ -18,6 +18,7 @@ struct data {
     struct replica_identity identity;
     struct log *log;
     struct log_state log_state;
+    uint64_t intact_term; /* of the entry before the log, if it is the first after damage; else 0 */
     struct store *store;
     bool installing;  /* a snapshot was installed: the log must be adjusted to it */
     bool lacks_store; /* `store` is empty until a snapshot replaces it */

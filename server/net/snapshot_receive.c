@@ -345,7 +345,8 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
         discard(receiver);
         return ERR_OK;
     }
-    if (!receiver->env.fits(receiver->env.context, snapshot.index, snapshot_bytes(&snapshot))) {
+    if (!receiver->env.fits(receiver->env.context, snapshot.index, snapshot.term,
+                            snapshot_bytes(&snapshot))) {
         send_end(receiver, from, snapshot.id, ERR_NO_SPACE);
         snapshot_done(&snapshot);
         return ERR_OK;

@@ -277,6 +277,24 @@ is_repaired()
     ctl 1 set /other new
 }
 
+@test "a snapshot that ends with the damaged entry is enough, and the later entries stay" {
+    start_ensemble 3
+    wait_for 20 leads 1
+    ctl 1 create /other old
+    catches_up 3 1
+    stop_replica 3
+    wait_for 20 ctl 1 set /other new
+    end_replicas
+    : >"$T/3/log"
+    start_replica 3
+    logs 3 event=serving_stale
+    spoil_entry 1 "$(sed -n 's/.*event=serving_stale applied=//p' "$T/3/log")"
+    start_replica 1
+    wait_for 40 has_logged 1 event=snapshot_installed
+    wait_for 20 takes_changes 1
+    holds /other new 1 3
+}
+
 @test "a bad bit in the leader's old log does not stop a rebuild" {
     start_ensemble 3
     store_files

@@ -113,7 +113,7 @@ static int setup(UNUSED void **state)
     store_fixture_open(&local);
     assert_int_equal(uv_loop_init(&loop), 0);
     assert_ok(snapshots_open(snapshots, &loop, /* replica */ NULL, local.store, /* peers */ NULL));
-    snapshots_start(snapshots, /* compacted_index */ 0);
+    snapshots_start(snapshots, /* compacted_index */ 0, /* intact_term */ 0);
     events = snapshots_events(snapshots);
     return 0;
 }
@@ -210,7 +210,7 @@ TEST_F(a_snapshot_that_does_not_fit_the_disk_or_the_log_is_declined)
     offer("LOG");
     assert_string_equal(reported, "failed");
     room_bytes = 4;
-    snapshots_start(snapshots, /* compacted_index */ INDEX + 1);
+    snapshots_start(snapshots, /* compacted_index */ INDEX + 1, /* intact_term */ 0);
     offer("LOG");
     assert_false(temp_exists("incoming"));
 }
