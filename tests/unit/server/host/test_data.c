@@ -57,6 +57,37 @@ TEST_F(a_log_that_begins_after_the_snapshot_is_not_discarded)
     expect_entries(4, 6, 2, LEN);
 }
 
+/* Makes a log with entries 1 to 6 of term 2, damages one, and opens the log beside this store. */
+static void open_salvaged(uint64_t damaged_index, struct log_salvage salvage)
+{
+    new_log(/* seed */ 1, MIB);
+    append_groups(1, 6, 2);
+    close_log();
+    sim_disk_flip(tested.disk, FIRST_SEGMENT, offset_of(damaged_index) + 100, 0);
+    tested.options.salvage = &salvage;
+    open_log();
+    tested.options.salvage = NULL;
+}
+
+TEST_F(a_salvaged_log_that_contradicts_the_snapshot_begins_anew_without_its_damage)
+{
+    for (uint64_t index = 4; index <= 6; index++) {
+        open_salvaged(3, (struct log_salvage){.index = index, .term = 3});
+        assert_log(5, 6, 2, 2);
+        assert_ok(fit(index, 3));
+        lose_power();
+        assert_log(index + 1, index, 3, 3);
+    }
+}
+
+TEST_F(a_salvaged_log_continues_after_a_snapshot_that_ends_with_the_damaged_entry)
+{
+    open_salvaged(3, (struct log_salvage){.index = 3, .term = 2});
+    assert_ok(fit(3, 2));
+    assert_log(4, 6, 2, 2);
+    expect_entries(4, 6, 2, LEN);
+}
+
 static ssize_t fail_read(UNUSED void *context, UNUSED int fd, UNUSED void *to, UNUSED size_t len,
                          UNUSED off_t offset)
 {
