@@ -142,7 +142,7 @@ static void offer(const char *second)
 
     assert_ok(events.offer(events.arg, SENDER,
                            WIRE(SnapshotOffer, snapshot_offer, .snapshot = SNAPSHOT, .index = INDEX,
-                                .term = 1, .n_files = 2, .files = files)));
+                                .term = 2, .n_files = 2, .files = files)));
 }
 
 /* The sender answers the only read. Then the loop runs until nothing is left to do. */
@@ -213,6 +213,18 @@ TEST_F(a_snapshot_that_does_not_fit_the_disk_or_the_log_is_declined)
     snapshots_start(snapshots, /* compacted_index */ INDEX + 1, /* intact_term */ 0);
     offer("LOG");
     assert_false(temp_exists("incoming"));
+}
+
+TEST_F(a_snapshot_may_end_just_before_an_intact_entry_unless_its_term_is_newer)
+{
+    snapshots_start(snapshots, /* compacted_index */ INDEX + 2, /* intact_term */ 2);
+    offer("LOG");
+    snapshots_start(snapshots, /* compacted_index */ INDEX + 1, /* intact_term */ 1);
+    offer("LOG");
+    assert_false(temp_exists("incoming"));
+    snapshots_start(snapshots, /* compacted_index */ INDEX + 1, /* intact_term */ 2);
+    offer("LOG");
+    assert_true(temp_exists("incoming"));
 }
 
 TEST_F(a_failed_snapshot_leaves_nothing_to_install)
