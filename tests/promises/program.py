@@ -79,7 +79,7 @@ def live(program, pipe):
         program.check()
         pipe.send(None)
     except Exception:
-        pipe.send(f'{journal.last_lines(program.subject, 30)}\n{traceback.format_exc()}')
+        pipe.send(f'{traceback.format_exc()}\n{journal.last_lines(program.subject, 30)}')
     os._exit(0)
 
 

@@ -99,8 +99,9 @@ def main(seed, seconds, *names):
             while time.monotonic() < end:
                 play_round(world, subjects, seed, rounds)
                 rounds += 1
-        except Exception:
-            print(f'{journal.last_lines()}\n{traceback.format_exc()}\nSEED={seed} fails in round {rounds}')
+        except Exception as error:
+            print(f'SEED={seed} fails in round {rounds}: {error}\n{"".join(traceback.format_tb(error.__traceback__))}')
+            print(journal.last_lines())
             return 1
     print(f'SEED={seed}: {rounds} rounds, {world.counts()}')
     return 0
