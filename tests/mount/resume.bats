@@ -232,3 +232,26 @@ PYTHON
     lists "$B/d" current
     ctl 1 history --inherit /d
 }
+
+@test "a write to an open file is reported under the name that another host has given it" {
+    mkdir "$A/d"
+    echo one >"$A/d/old"
+    sync "$B"
+    watch "$B/d" "$T/events" -e "$KINDS" .
+    mkdir "$A/d/first"
+    wait_for 10 contains "$T/events" first
+    local workers
+    workers=$(pgrep -P "$(pgrep -P "${MOUNT_PIDS[b]}" quorumfs-zygote)")
+    exec 5>>"$B/d/old"
+    # shellcheck disable=SC2086 # words are wanted
+    kill -STOP $workers
+    mv "$A/d/old" "$A/d/new"
+    sync "$B"
+    [ ! -e "$B/d/old" ] # This lookup detaches the writer's dentry.
+    # shellcheck disable=SC2086
+    kill -CONT $workers
+    wait_for 20 contains "$T/events" 'MOVED_TO ./new'
+    echo two >&5
+    exec 5>&-
+    wait_for 20 contains "$T/events" 'CLOSE_WRITE,CLOSE ./new'
+}

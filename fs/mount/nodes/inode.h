@@ -33,7 +33,7 @@ struct inode {
     struct kinode kinode;    /* slot 0, the first in the list of the file's kinodes */
     uint64_t named;          /* the kinode that the last lookup has found, or 0 */
     uint64_t written_nodeid; /* the kernel inode last opened for writing or truncated */
-    /* True if a writer has a kinode open, but the file's name now resolves to a different kinode. */
+    /* True if a writer's dentry may no longer be that of the file's name. */
     bool writer_is_unnamed;
     uint32_t refs;    /* held by handles, tasks, publishes and fetches */
     uint32_t refills; /* those of `refs` that refill.c holds; they do not keep the content cached */
@@ -45,7 +45,7 @@ struct inode {
     bool pages;
     bool has_range_locks; /* lock.c: programs of this host have requested range locks */
     /* mount->change_count when another host last renamed the node or removed one of its names. A path that the kernel
- * has resolved before that may be out of date. */
+     * has resolved before that may be out of date. */
     uint64_t moved_mark;
     uint64_t rights_mark; /* likewise, when another host last changed its mode, owner or ACL */
     /* The dentry of a directory (ops_moved.c). */

@@ -223,6 +223,11 @@ void kinode_take_name(struct inode *inode, const struct kinode *kinode)
     inode->named = kinode->nodeid;
 }
 
+void kinodes_note_rename(struct inode *inode)
+{
+    inode->writer_is_unnamed = kinode_of_writers(inode) != NULL;
+}
+
 static uint64_t nlookup_of(const struct inode *inode, const struct kinode *kinode)
 {
     if (kinode != &inode->kinode) {

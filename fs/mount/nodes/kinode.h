@@ -119,6 +119,9 @@ bool kinode_is_reserved_otherwise(const struct mount *mount, const struct kinode
 struct kinode *kinode_choose(struct mount *mount, struct inode *inode, enum purpose purpose);
 /* Call before answering a lookup with this kinode. */
 void kinode_take_name(struct inode *inode, const struct kinode *kinode);
+/* Call when the kernel repeats another host's rename of the file. A lookup of the old name may have detached a writer's
+ * dentry before, which then keeps that name. */
+void kinodes_note_rename(struct inode *inode);
 
 /* kinode_add_lookup raises the kernel's lookup count by one. kinode_forget lowers it by `count`, and may free the
  * kinode. */

@@ -209,6 +209,12 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
     if (op != NULL && op->is_moved && op->stand_in == 0) {
         ops_moved_renamed(op->node, to_parent);
     }
+    if (op != NULL && op->is_moved && op->kinode == 0) {
+        kinodes_note_rename(op->node);
+        if (op->other != NULL) {
+            kinodes_note_rename(op->other);
+        }
+    }
     (void)fuse_reply_err(req, op != NULL && op->is_moved ? 0 : EIO);
 }
 

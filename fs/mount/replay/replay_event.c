@@ -141,12 +141,17 @@ static bool waits_for_kinode(const struct inode *file, enum replay_kind kind, ui
     return op != NULL;
 }
 
+static bool is_running(const struct replay *replay)
+{
+    return replay != NULL && replay->device != 0 && !replay->is_closing;
+}
+
 /* True if replay is running and the file has a kinode other than `nodeid`. The file need not have the kinode `nodeid`
  * any more, because the kernel forgets a removed file at once. */
 static bool has_other_kinodes(const struct replay *replay, const struct inode *file,
                               uint64_t nodeid)
 {
-    return replay != NULL && replay->device != 0 && !replay->is_closing &&
+    return is_running(replay) &&
            (file->kinode.next != NULL || (nodeid != 0 && nodeid != file->kinode.nodeid));
 }
 
@@ -175,10 +180,10 @@ void replay_on_other_kinodes(struct mount *mount, struct inode *file, enum repla
 void replay_published(struct mount *mount, struct inode *file)
 {
     replay_on_other_kinodes(mount, file, REPLAY_WRITE, file->written_nodeid);
-    /* If the file's name now resolves to a reader's kinode, the writer's kinode has no name. A directory watch with
-     * IN_EXCL_UNLINK gets no events from such a kinode. So replay the write by name as well. */
-    if (has_other_kinodes(mount->replay, file, file->written_nodeid) && file->writer_is_unnamed &&
-        file->name != NULL && !file->gone && !inode_is_data(file, FACE_FILE)) {
+    /* The kernel reports a write through a detached dentry under its old name, and not at all to a watch with
+     * IN_EXCL_UNLINK. So replay the write by name as well. */
+    if (is_running(mount->replay) && file->writer_is_unnamed && file->name != NULL && !file->gone &&
+        !inode_is_data(file, FACE_FILE)) {
         const struct replay_subject subject =
             replay_subject(file->attr.parent, file->name, file, FACE_FILE);
         replay_queue_change(mount->replay, REPLAY_WRITE, &subject);
