@@ -80,6 +80,20 @@ rejects()
     in_place v2
 }
 
+@test "a check that rewrites all files of its copy leaves the host's own files alone" {
+    needs_root
+    mkdir -p "$T/etc/sub"
+    echo mine | tee "$T"/etc/{own,sub/own}
+    truncate -s 5M "$T/etc/large"
+    cp -a "$T/etc" "$T/expected"
+    settle 'check = find "$QUORUMFS_DIR" -type f -exec touch {} + ! -name large -exec sed -i s/@HOST@/web1/ {} +'
+    for version in v2 v3; do
+        deploy "$version @HOST@"
+        echo "$version web1" >expected/conf
+        diff -r expected etc
+    done
+}
+
 @test "going back needs no ensemble, and restores rendered files with new times" {
     settle 'check = cp "$QUORUMFS_DIR/conf" "$QUORUMFS_DIR/rendered"' \
         'exec = while [ -e web1.slow ]; do sleep 0.05; done; ! grep bad etc/conf'

@@ -117,9 +117,12 @@ static bool carry_out(struct work *work)
 static enum walk_step add_wanted(void *arg, const char *path, const struct stat *status)
 {
     const struct work *work = arg;
-    struct manifest_entry *entry = manifest_add(work->manifest, path, OWNED);
     (void)status;
 
+    if (manifest_find(&work->install->ignored, path) != NULL) {
+        return WALK_SKIP;
+    }
+    struct manifest_entry *entry = manifest_add(work->manifest, path, OWNED);
     return entry != NULL && files_fingerprint(work->source, path, &entry->after) ? WALK_ON
                                                                                  : WALK_FAIL;
 }
@@ -460,5 +463,6 @@ void install_close(struct install *install)
 {
     manifest_done(&install->installed);
     manifest_done(&install->pending);
+    manifest_done(&install->ignored);
     buffer_done(&install->edited);
 }

@@ -21,6 +21,7 @@ struct install {
     /* The input of install_begin: a folder with the new content. If the place is a file, this folder has its namesake. */
     const char *source;
     bool is_file;
+    struct manifest ignored; /* files in `source` that only stand for the host's own; sorted */
 
     bool is_open;
     size_t changes;            /* the files that install_begin has set out to change */

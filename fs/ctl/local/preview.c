@@ -71,7 +71,8 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
         !borrow(from, preview->install->place, parent, /* is_dir */ true)) {
         return false;
     }
-    if (manifest_add(&preview->borrowed, path, OWNED_BY_HOST) == NULL) {
+    struct manifest_entry *entry = manifest_add(&preview->borrowed, path, OWNED_BY_HOST);
+    if (entry == NULL) {
         return false;
     }
     bool is_made = false;
@@ -83,7 +84,8 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
         is_made = root >= 0 && disk_close(root, files_clone(root, path, from->copy, path + 1,
                                                             /* syncs */ false));
     }
-    return is_made && utimensat(from->copy, path + 1, zero, AT_SYMLINK_NOFOLLOW) == 0;
+    return is_made && utimensat(from->copy, path + 1, zero, AT_SYMLINK_NOFOLLOW) == 0 &&
+           files_fingerprint(from->copy, path, &entry->before);
 }
 
 /* True if the copy has a directory at this path. Otherwise sets errno, to EEXIST if it has something else. */
@@ -181,15 +183,33 @@ static void give_back(int copy, const char *path)
     (void)disk_close(dir, 0);
 }
 
+/* `sed -i` writes even the files in which it finds nothing. If the watch took such a file over, the next change would
+ * remove it. The file stays in the copy, because --exec may expect it there. */
+static bool ignore_if_unchanged(int copy, const struct manifest_entry *entry,
+                                struct manifest *ignored)
+{
+    struct fingerprint now;
+
+    if (!files_fingerprint(copy, entry->path, &now)) {
+        return false;
+    }
+    return now.type == 0 || now.type == S_IFDIR || now.hash != entry->before.hash ||
+           manifest_add(ignored, entry->path, OWNED_BY_HOST) != NULL;
+}
+
 bool preview_end(void *arg)
 {
     struct preview *preview = arg;
+    struct manifest *ignored = &preview->install->ignored;
     int copy = files_open_root(preview->copy);
     bool is_done = copy >= 0 || preview->borrowed.count == 0;
 
-    for (size_t i = preview->borrowed.count; copy >= 0 && i-- > 0;) {
+    manifest_done(ignored);
+    for (size_t i = preview->borrowed.count; is_done && i-- > 0;) {
         give_back(copy, preview->borrowed.entries[i].path);
+        is_done = ignore_if_unchanged(copy, &preview->borrowed.entries[i], ignored);
     }
+    manifest_sort(ignored);
     if (preview->has_made_place) {
         (void)remove(preview->install->place);
     }

@@ -23,7 +23,8 @@ struct preview {
 bool preview_is_possible(void);
 
 /* These three take a struct preview. On failure they return false and set errno. The child process calls preview_enter.
- * Call preview_end in any case; it leaves the borrowed files that the check has written. */
+ * Call preview_end in any case; it leaves the borrowed files that the check has written. It lists those that are
+ * still the same in install->ignored. */
 bool preview_begin(void *arg);
 bool preview_enter(void *arg);
 bool preview_end(void *arg);
