@@ -94,6 +94,15 @@ rejects()
     done
 }
 
+@test "a large directory of the host keeps its rights if the check renders a file into it" {
+    needs_root
+    install -d -m 750 -o 12 -g 34 "$T/etc/private"
+    truncate -s 5M "$T/etc/private/large"
+    settle 'check = cd "$QUORUMFS_DIR" && cp conf private/rendered'
+    in_place v1 private/rendered
+    prints '750 12 34' stat -c '%a %u %g' etc/private
+}
+
 @test "going back needs no ensemble, and restores rendered files with new times" {
     settle 'check = cp "$QUORUMFS_DIR/conf" "$QUORUMFS_DIR/rendered"' \
         'exec = while [ -e web1.slow ]; do sleep 0.05; done; ! grep bad etc/conf'

@@ -58,6 +58,14 @@ static bool make_mount_point(int dir, const char *name, bool is_dir)
     return (is_dir ? mkdirat(dir, name, 0755) : mknodat(dir, name, S_IFREG | 0600, 0)) == 0;
 }
 
+static bool clone_from(const char *folder, const char *path, int copy)
+{
+    int root = files_open_root(folder);
+
+    return root >= 0 &&
+           disk_close(root, files_clone(root, path, copy, path + 1, /* syncs */ false));
+}
+
 /* Clones a file or an empty directory of `folder` into the copy. With a NULL folder, makes a mount point. Borrows the
  * missing ancestors first. */
 static bool borrow(const struct borrowing *from, const char *folder, const char *path, bool is_dir)
@@ -77,12 +85,13 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
     }
     bool is_made = false;
     if (folder == NULL) {
+        /* A directory is installed with these rights if the check renders a file into it. */
         is_made = manifest_add(&preview->mounted, path, OWNED_BY_HOST) != NULL &&
-                  make_mount_point(from->copy, path + 1, is_dir);
+                  make_mount_point(from->copy, path + 1, is_dir) &&
+                  (!is_dir || clone_from(preview->install->place, path, from->copy) ||
+                   fchmodat(from->copy, path + 1, S_IRWXU, 0) == 0);
     } else {
-        int root = files_open_root(folder);
-        is_made = root >= 0 && disk_close(root, files_clone(root, path, from->copy, path + 1,
-                                                            /* syncs */ false));
+        is_made = clone_from(folder, path, from->copy);
     }
     return is_made && utimensat(from->copy, path + 1, zero, AT_SYMLINK_NOFOLLOW) == 0 &&
            files_fingerprint(from->copy, path, &entry->before);
