@@ -131,6 +131,18 @@ rejects()
     diff -r --no-dereference new etc
 }
 
+@test "going back replaces a new directory in which the service has left files" {
+    touch "$T/new/a"
+    settle 'exec = ! grep bad etc/conf || { mkdir etc/a/cache; echo left >etc/a/cache/file; false; }'
+    deploy v2
+    mv new former
+    mkdir -p new/a
+    touch new/a/file
+    run -3 deploy bad
+    diff -r former etc
+    prints left cat state/watch/replaced/a/cache/file
+}
+
 @test "a refused first state gives the host its own files back" {
     mkdir "$T/etc"
     echo mine | tee "$T"/etc/{conf,own}

@@ -41,7 +41,8 @@ struct work {
     int replaced;
     char undo_folder[PATH_MAX];
     char replaced_folder[PATH_MAX];
-    struct buffer list; /* array of struct replacement */
+    struct buffer list;     /* array of struct replacement */
+    struct manifest strays; /* owns the paths in `list` that `manifest` lacks */
 };
 
 static bool fail(struct install *install, const char *folder, const char *path)
@@ -86,6 +87,7 @@ static void work_close(struct work *work)
     (void)disk_close(work->source, 0);
     (void)disk_close(work->replaced, 0);
     buffer_done(&work->list);
+    manifest_done(&work->strays);
 }
 
 static bool add_replacement(struct work *work, struct replacement replacement)
@@ -380,6 +382,32 @@ static bool prepare_undo(struct work *work, const struct manifest_entry *entry)
                                                       .source = work->source});
 }
 
+static enum walk_step add_stray(void *arg, const char *path, const struct stat *status)
+{
+    struct work *work = arg;
+
+    if (manifest_find(work->manifest, path) != NULL) {
+        return WALK_ON;
+    }
+    const struct manifest_entry *entry = manifest_add(&work->strays, path, OWNED_BY_HOST);
+    if (entry == NULL || !save(work, path, work->replaced_folder)) {
+        return errno == ENOENT ? WALK_SKIP : WALK_FAIL;
+    }
+    const struct replacement removal = {.path = entry->path, .old_type = status->st_mode & S_IFMT};
+    return add_replacement(work, removal) ? WALK_ON : WALK_FAIL;
+}
+
+/* Saves and removes what others have put into a new directory, if a former file needs its name back. Call this after
+ * prepare_undo, so that each directory comes before its content. */
+static bool prepare_strays(struct work *work, const struct manifest_entry *entry)
+{
+    if (entry->after.type != S_IFDIR || entry->before.type == S_IFDIR || entry->before.type == 0) {
+        return true;
+    }
+    return files_walk(work->manifest->root, entry->path, add_stray, work) || errno == ENOENT ||
+           fail(work->install, work->manifest->root, entry->path);
+}
+
 bool install_undo(struct install *install)
 {
     struct work work;
@@ -391,6 +419,9 @@ bool install_undo(struct install *install)
     for (size_t i = 0; is_done && i < install->pending.count; i++) {
         const struct manifest_entry *entry = &install->pending.entries[i];
         is_done = is_same(entry->before, entry->after) || prepare_undo(&work, entry);
+    }
+    for (size_t i = 0; is_done && i < install->pending.count; i++) {
+        is_done = prepare_strays(&work, &install->pending.entries[i]);
     }
     is_done = is_done && carry_out(&work);
     if (!is_done && install->error == EBADF) {
