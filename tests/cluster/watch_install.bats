@@ -243,6 +243,26 @@ rejects()
     in_place $'same\nmore' other
 }
 
+@test "a pin costs no copy, but a new name, a new mode and an ephemeral node arrive" {
+    PROGRAM='strace -D -f -o trace -e /mkdir quorumctl' settle
+    before=$(q sync)
+    q rollout only web1 /config/app
+    reports ".zxid > $before"
+    q rollout all /config/app
+    deploy v2
+    prints 2 grep -c '/copy"' trace
+    q mv /config/app/{conf,moved}
+    wait_for 10 in_place v2 moved
+    mv new/{conf,moved}
+    chmod 600 new/moved
+    q put -r new /config/app
+    wait_for 10 prints 600 stat -c %a etc/moved
+    start_ctl 1 run --register /config/app/member -- sleep 1000
+    wait_for 10 test -e etc/member
+    end_process $!
+    wait_for 20 test ! -e etc/member
+}
+
 @test "a host outside a stage sends no report and downloads nothing" {
     settle
     host web2

@@ -385,6 +385,45 @@ static enum err complete(const struct subtree *past, const char *local, struct c
     return err;
 }
 
+/* ---- a state that the caller knows ---- */
+
+static uint64_t hash_listing(const struct subtree *subtree)
+{
+    uint64_t hash = XXH3_64bits(subtree->top, strlen(subtree->top));
+
+    for (size_t i = 0; i < subtree->count; i++) {
+        const struct subtree_node *node = &subtree->nodes[i];
+        const Wire__Attr *attr = &node->attr;
+        const uint64_t fields[] = {attr->ino,
+                                   attr->mzxid,
+                                   (uint64_t)attr->birth_ns,
+                                   (uint64_t)attr->mtime_ns,
+                                   attr->data_bytes,
+                                   subtree_is_dir(node),
+                                   subtree_shown_mode(node),
+                                   attr->uid,
+                                   attr->gid};
+        hash = XXH3_64bits_withSeed(fields, sizeof fields, hash);
+        hash = XXH3_64bits_withSeed(node->path, strlen(node->path), hash);
+        hash = XXH3_64bits_withSeed(node->acl.data, node->acl.len, hash);
+        hash = XXH3_64bits_withSeed(node->default_acl.data, node->default_acl.len, hash);
+    }
+    return hash | 1u;
+}
+
+/* True if it is certain that the history leaves out no node. */
+static bool is_complete(const struct subtree *past)
+{
+    struct gap gap = {.past = past, .names = calloc(past->count, sizeof *gap.names)};
+    bool has_all = gap.names != NULL && count_names(&gap) == ERR_OK;
+
+    for (size_t i = 0; has_all && i < past->count; i++) {
+        has_all = !gap.names[i].may_differ;
+    }
+    free(gap.names);
+    return has_all;
+}
+
 /* ---- the copy ---- */
 
 /* Writes a subtree to the path `local`. The recursion goes one level deeper for each history inside a history. */
@@ -404,22 +443,16 @@ static enum err write_part(struct subtree *subtree, const char *local, struct ch
     return err;
 }
 
-enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
-                       struct checkout *out)
+static enum err write_copy(struct subtree *subtree, struct checkout *out)
 {
-    struct subtree subtree = {.ctl = ctl, .top = (const char *)path->data, .zxid = zxid};
-    enum err err = read_part(&subtree, out);
+    const struct ctl *ctl = subtree->ctl;
+    enum err err = is_copied(&subtree->nodes[0]) ? checkout_make_folder(ctl, out) : ERR_INVALID;
 
-    if (err == ERR_OK) {
-        out->attr = subtree.nodes[0].attr;
-        out->is_file = !subtree_is_dir(&subtree.nodes[0]);
-        err = is_copied(&subtree.nodes[0]) ? checkout_make_folder(ctl, out) : ERR_INVALID;
-    }
     if (err == ERR_OK && !out->saves_space) {
         fetch_begin(&out->fetch, out->workdir);
     }
     if (err == ERR_OK) {
-        err = write_part(&subtree, (const char *)out->path.data, out);
+        err = write_part(subtree, (const char *)out->path.data, out);
         fetch_end(&out->fetch,
                   /* removes_all */ out->local_errno == ENOSPC || out->local_errno == EDQUOT);
     }
@@ -428,6 +461,25 @@ enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid
                       "quorumctl: %s: %s: cannot store ACLs there, so some files of the copy have "
                       "narrower modes; set --state or TMPDIR to a filesystem with ACLs\n",
                       ctl->command->name, ESCAPED(out->folder));
+    }
+    return err;
+}
+
+enum err checkout_make(struct ctl *ctl, const struct buffer *path, uint64_t zxid,
+                       struct checkout *out)
+{
+    struct subtree subtree = {.ctl = ctl, .top = (const char *)path->data, .zxid = zxid};
+    enum err err = read_part(&subtree, out);
+
+    if (err == ERR_OK) {
+        uint64_t listing = hash_listing(&subtree);
+        out->attr = subtree.nodes[0].attr;
+        out->is_file = !subtree_is_dir(&subtree.nodes[0]);
+        out->is_known = zxid != 0 && listing == out->known_listing && is_complete(&subtree);
+        if (!out->is_known) {
+            err = write_copy(&subtree, out);
+        }
+        out->listing = zxid != 0 && out->nodes == subtree.count ? listing : 0;
     }
     subtree_done(&subtree);
     return err;

@@ -17,17 +17,21 @@
 /* The caller sets the fields up to is_pinned, and zeroes the rest. */
 struct checkout {
     struct workdir *workdir;
-    const char *file_name; /* the name of the copy if the node is no directory */
-    bool has_new_times;    /* the files get the present time instead of that of their nodes */
-    bool saves_space;      /* keep no data for the next copy */
-    size_t nodes_max;      /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
-    uint64_t bytes_max;    /* limit on the total data size; 0 means no limit */
+    const char *file_name;  /* the name of the copy if the node is no directory */
+    bool has_new_times;     /* the files get the present time instead of that of their nodes */
+    bool saves_space;       /* keep no data for the next copy */
+    size_t nodes_max;       /* limit on the number of nodes; 0 means SUBTREE_NODES_MAX */
+    uint64_t bytes_max;     /* limit on the total data size; 0 means no limit */
+    uint64_t known_listing; /* the `listing` of a state of which the caller needs no copy, or 0 */
     /* The copy must not be newer than the given zxid, even if a subdirectory's own history has dropped that state. */
     bool is_pinned;
     struct buffer folder; /* private folder (mode 0700); empty if none exists */
     struct buffer path;   /* path of the copy, inside `folder`; a C string */
     Wire__Attr attr;      /* attributes of the node that was copied */
     bool is_file;         /* that node is no directory */
+    /* A hash of the path and of all metadata that decides the copy. It is 0 unless one history has all nodes. */
+    uint64_t listing;
+    bool is_known; /* the state has known_listing, so nothing was written */
     struct fetch fetch;
     uint64_t stamp;    /* a hash of the inode numbers, versions and times of all nodes */
     int local_errno;   /* the cause of ERR_IO */

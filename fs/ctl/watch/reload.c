@@ -50,6 +50,7 @@ static enum round take_state(struct rounds *rounds, struct state *state)
     }
     rounds->no_state_printed = ERR_OK;
     rounds->last_version = state->version;
+    rounds->last = (struct known_state){state->copy.listing, state->content};
     if (state->version != 0 && state->version == rounds->refused_version) {
         return ROUND_SKIPPED;
     }
@@ -123,6 +124,10 @@ static enum round run_round(struct rounds *rounds, struct state *state)
     if (err == ERR_OK) {
         /* The state includes all changes up to its zxid, so only a newer change needs another round. */
         watching->pending = watching->pending && watching->changed_zxid > zxid;
+        /* Each change of a pin causes a round. take_state needs no copy of the state that the host runs. */
+        if (rounds->running_content != 0 && rounds->running_content == rounds->last.content) {
+            state->known = rounds->last;
+        }
         err = add_copy(rounds, state);
     }
     if (is_gone || is_bad_link(rounds, err) ||

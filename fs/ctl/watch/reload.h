@@ -65,6 +65,7 @@ struct rounds {
     uint64_t probe_ms;    /* when to probe the host next */
     char no_copy_text[128];
     uint64_t last_version;     /* state.version of the last round that had a state */
+    struct known_state last;   /* of the same round */
     enum err no_state_printed; /* the last printed reason why there was no state to apply */
     enum err no_copy_printed;  /* the last printed reason why the directory was not copied */
     struct buffer tried_path;  /* ctl->path in the last round that had a state */

@@ -112,6 +112,7 @@ static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid, b
 {
     state->copy = state_checkout(state);
     state->copy.has_new_times = has_new_times;
+    state->copy.known_listing = state->known.listing;
     state->copy.saves_space = lacks_space(state);
     enum err err = checkout_make(ctl, &ctl->path, zxid, &state->copy);
 
@@ -145,8 +146,8 @@ enum err state_copy(struct ctl *ctl, struct state *state, bool is_past, bool has
             err = copy_once(ctl, state, 0, has_new_times);
         }
     }
-    set_content(state, 0);
-    if (err == ERR_OK) {
+    set_content(state, state->copy.is_known ? state->known.content : 0);
+    if (err == ERR_OK && !state->copy.is_known) {
         (void)blocking_call(ctl, hash_copy, state);
     }
     return err;

@@ -7,6 +7,12 @@
 
 #include "fs/ctl/local/checkout.h"
 
+/* Recognises a state without a copy of it. All zeros match no state. */
+struct known_state {
+    uint64_t listing; /* checkout.listing */
+    uint64_t content; /* state.content */
+};
+
 /* An empty state has its first two fields set, and the rest zeroed. */
 struct state {
     struct workdir *workdir;
@@ -23,6 +29,8 @@ struct state {
     uint64_t content;
     /* A hash like `content`, except that it also changes when the same content is written again. */
     uint64_t version;
+    /* The caller may set this before state_copy. If the state matches, it gets its hashes but no copy. */
+    struct known_state known;
     int local_errno; /* why state_copy or state_export could not write a local file, or 0 */
 };
 
