@@ -225,6 +225,22 @@ rejects()
     reports '.health == "well"'
 }
 
+@test "a host that was sick before a change tries it once more when it has recovered" {
+    settle 'exec = cat etc/conf >>web1; test ! -e sick && ! grep bad etc/conf' 'health = echo >>probes; test ! -e sick'
+    for text in v2 bad; do
+        touch sick
+        reports '.health == "unhealthy"'
+        q set /config/app/conf "$text"$'\n'
+        reports '.state == "refused"'
+        rm sick
+        [ "$text" = bad ] || reports '.state == "applied"'
+    done
+    wait_for 20 installed web1 v1 v2 v1 v2 bad v2 bad v2
+    rm probes
+    wait_for 20 awk 'END { exit NR < 5 }' probes
+    installed web1 v1 v2 v1 v2 bad v2 bad v2
+}
+
 @test "an edit is reported, and stays until SIGHUP" {
     settle
     echo edited >etc/conf

@@ -235,6 +235,11 @@ static void probe(struct rounds *rounds)
         rounds->has_skipped_exec = false;
         force_round(rounds);
     }
+    /* This try begins with a healthy service, so its refusal is final. */
+    if (rounds->awaits_recovery && rounds->health.verdict == WIRE__SERVICE_HEALTH__SERVICE_WELL) {
+        rounds->awaits_recovery = false;
+        force_round(rounds);
+    }
     rounds->probe_ms = watching_now_ms(rounds->watching) + rounds->options->health_interval_ms;
 }
 

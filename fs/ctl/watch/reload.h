@@ -53,6 +53,7 @@ struct rounds {
     bool owes_reload;           /* the service may have other files than those in place */
     bool needs_new_times;  /* the service may have read files since the next state was written */
     bool has_skipped_exec; /* --exec must run once the unit is no longer stopped */
+    bool awaits_recovery;  /* the service was unhealthy both before and after the refused state */
     bool has_adopted;      /* this process has applied a state */
     bool has_gone_back;    /* in this round, and with success */
     bool is_refusal_sure;  /* this round has refused before any signal */

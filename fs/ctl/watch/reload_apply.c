@@ -364,6 +364,7 @@ void apply_adopt(struct rounds *rounds, const struct state *state)
     rounds->refused_version = 0;
     rounds->status = 0;
     rounds->has_adopted = true;
+    rounds->awaits_recovery = false;
     kept_confirm(&rounds->kept, state);
 }
 
@@ -398,6 +399,11 @@ static bool may_retry(struct rounds *rounds)
     return now_ms < rounds->retry_until_ms && !rounds->ctl->interrupted;
 }
 
+static bool is_unhealthy(const struct rounds *rounds)
+{
+    return rounds->health.verdict == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
+}
+
 static enum round reload_and_prove(struct rounds *rounds, const struct state *state)
 {
     const struct watch_options *options = rounds->options;
@@ -405,6 +411,7 @@ static enum round reload_and_prove(struct rounds *rounds, const struct state *st
     /* Bad health at a start is not the fault of files that were in place before. */
     bool needs_proof = options->install == NULL || rounds->install.changes != 0 ||
                        rounds->has_adopted || rounds->owes_reload;
+    bool was_unhealthy = is_unhealthy(rounds);
 
     rounds->owes_reload = true;
     rounds->needs_new_times = true;
@@ -434,7 +441,12 @@ static enum round reload_and_prove(struct rounds *rounds, const struct state *st
     print_status(rounds, state, what, rounds->status,
                  options->goes_back ? "this version is refused"
                                     : "it runs again at the next change");
-    return options->goes_back ? apply_go_back(rounds) : ROUND_RAN;
+    if (!options->goes_back) {
+        return ROUND_RAN;
+    }
+    enum round round = apply_go_back(rounds);
+    rounds->awaits_recovery = was_unhealthy && is_unhealthy(rounds);
+    return round;
 }
 
 static enum round switch_to(struct rounds *rounds, const struct state *state)
