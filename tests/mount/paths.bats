@@ -444,6 +444,53 @@ assert os.path.samestat(os.stat(f'{B}/q/d'), os.fstat(held[1]))
 PYTHON
 }
 
+@test "a lookup whose reply is overtaken by a change on its own host does not bring the old name back" {
+    python "${MOUNT_PIDS[b]}" <<'PYTHON'
+PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WALL = 17, 0x4206, 0x4207, 0x40000000
+
+@contextlib.contextmanager
+def without_invalidations():
+    """Only the event loop of B runs meanwhile."""
+    helpers = [int(tid) for tid in os.listdir(f'/proc/{ARGS[0]}/task') if tid != ARGS[0]]
+    for tid in helpers:
+        wait_until(lambda: b') S' in read(f'/proc/{tid}/stat'))
+        libc('ptrace', PTRACE_SEIZE, tid, None, None)
+        libc('ptrace', PTRACE_INTERRUPT, tid, None, None)
+        os.waitpid(tid, WALL)
+    yield
+    for tid in helpers:
+        libc('ptrace', PTRACE_DETACH, tid, None, None)
+
+def wait_for_entry(zxid):
+    wait_until(lambda: figure(B, 'zxid') > zxid)
+
+for name in 'p/d', 'q', 'other':
+    os.makedirs(f'{B}/{name}')
+p, other = (os.open(f'{B}/{name}', O_RDONLY) for name in ('p', 'other'))
+sync(A, B)
+assert os.path.exists(f'{B}/p/d') and not os.path.exists(f'{B}/q/d')
+zxid = figure(B, 'zxid')
+with without_invalidations():
+    try:
+        with deaf():
+            os.chmod(f'{A}/other', 0o700)
+            sync(A)
+            signal_replicas('STOP')
+            result = start(os.rename, f'{B}/p/d', f'{B}/q/d')
+        wait_for_entry(zxid)
+        looker = fork(lambda: error_of(os.stat, 'd', dir_fd=p))
+        wait_until(is_blocked, looker)
+        zxid = figure(B, 'zxid')
+    finally:
+        signal_replicas('CONT')
+    wait_for_entry(zxid)
+join(looker)
+assert not result()
+os.rename(f'{B}/q/d', f'{B}/p/d')
+assert os.listdir(f'{B}/p') == ['d']
+PYTHON
+}
+
 @test "a former parent that another host has moved below the working directory is found" {
     mkdir -p "$A/outer/inner"
     sync "$B"

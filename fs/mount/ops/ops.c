@@ -164,10 +164,12 @@ void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum rep
     }
 }
 
-/* Caches which node the name refers to, unless the directory has changed since the replica's answer. It may have
- * changed while the reply was waiting for invalidations. */
-static void learn_name(struct named_task *named)
+void ops_learn_name(struct named_task *named)
 {
+    if (named->is_learned) {
+        return;
+    }
+    named->is_learned = true;
     struct inode *inode = named->task.inode;
     struct inode *parent = named->parent;
     if (named->is_data || !parent->promised || parent->names.mark > named->task.mark) {
@@ -184,7 +186,7 @@ static void learn_name(struct named_task *named)
 
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out)
 {
-    learn_name(named);
+    ops_learn_name(named);
     if ((nodeid & 1) != 0 && !inode_is_alias(nodeid)) {
         ops_moved_offer(named->task.inode, named->parent_nodeid);
     }
@@ -207,7 +209,7 @@ void ops_reply_entry(struct task *task)
 {
     struct named_task *named = (void *)task;
     if (named->no_node) {
-        learn_name(named);
+        ops_learn_name(named);
         task_fail(task, ERR_NO_NODE);
         return;
     }

@@ -38,7 +38,8 @@ struct named_task {
     bool no_node; /* the name is known not to exist */
     /* Another change of the directory may have followed the task's own, so the name must not be cached. */
     bool may_have_changed;
-    bool is_data; /* the name is DATA_NAME, and task.inode == parent */
+    bool is_learned; /* ops_learn_name has run */
+    bool is_data;    /* the name is DATA_NAME, and task.inode == parent */
     /* ops_data.c: the next step, once the directory's attributes are known */
     void (*known)(struct named_task *named);
 };
@@ -88,6 +89,10 @@ static inline enum err ops_name_error(enum err err)
 {
     return err == ERR_STALE ? ERR_NO_NODE : err;
 }
+
+/* Caches which node the name refers to, unless another host has changed the directory since task.mark. Only the first
+ * call for a task has an effect. A reply with an entry calls it too. */
+void ops_learn_name(struct named_task *named);
 
 /* Fills in the entry of task.inode for this nodeid, and raises its lookup count. */
 void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry_param *out);

@@ -56,6 +56,9 @@ static void lookup_found(struct named_task *named)
     if (task->inode != NULL && !inode_has_lookups(task->inode)) {
         prefetch_note_found(task->mount, named->parent, task->inode, task_caller(task));
     }
+    /* The kernel revalidates a name without the lock of its directory. So this host can change the name while the
+     * reply waits for invalidations, and the reply must not put the old state back into the cache. */
+    ops_learn_name(named);
     task_reply(task, reply_found);
 }
 
