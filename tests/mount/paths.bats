@@ -491,6 +491,24 @@ assert os.listdir(f'{B}/p') == ['d']
 PYTHON
 }
 
+@test "a rename whose target has moved during a broken connection gives no EPERM" {
+    mkdir -p "$A/old/d" "$A/p" "$A/q/d"
+    sync "$B"
+    python <<'PYTHON'
+held = [os.open(f'{B}/{name}/d', O_RDONLY) for name in ('old', 'q')]
+os.rename(f'{A}/old/d', f'{A}/p/d')  # The kernel spends its second try on this move.
+sync(B)
+fails(EEXIST, libc, 'renameat2', AT_FDCWD, f'{B}/p/d', AT_FDCWD, f'{B}/q/d', 1)  # caches both names, and moves no dentry
+with deaf():
+    os.rename(f'{A}/q/d', f'{A}/done')
+    write(f'{A}/done/result')
+    result = start(os.rename, f'{B}/p/d', f'{B}/q/d')
+    passed[2] += 1
+assert result() in (0, EBUSY, ESTALE), result()
+assert os.listdir(held[1]) == ['result']
+PYTHON
+}
+
 @test "a former parent that another host has moved below the working directory is found" {
     mkdir -p "$A/outer/inner"
     sync "$B"

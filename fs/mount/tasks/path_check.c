@@ -386,6 +386,13 @@ static void require_victim(struct task *task, const Wire__Op *op, struct conditi
     }
 }
 
+/* The move can precede the request, or be among the changes that the mount has missed during a reconnect. */
+static bool has_victim_moved(const struct task *task)
+{
+    const struct walk *walk = task->walk;
+    return retry_has_moved(task->mount, last_step(walk, walk->change.ends[1] != NULL ? 1 : 0));
+}
+
 static void condition_failed(struct task *task)
 {
     const struct walk *walk = task->walk;
@@ -398,7 +405,7 @@ static void condition_failed(struct task *task)
         change->then(task);
     } else if (walk->attempt == ATTEMPT_FIRST || walk->is_doubtful) {
         ask_again(task);
-    } else if (victim != NULL && victim->moved_mark > task->path.mark) {
+    } else if (victim != NULL && has_victim_moved(task)) {
         task_fail(task, change->ends[1] == NULL ? ERR_NO_NODE : ERR_BUSY);
     } else {
         task_fail(task, ERR_PERM);
