@@ -491,6 +491,23 @@ assert os.listdir(f'{B}/p') == ['d']
 PYTHON
 }
 
+@test "a rename onto a directory that another host keeps moving succeeds, and leaves that directory usable" {
+    mkdir -p "$A/p/d" "$A/q/d"
+    sync "$B"
+    python <<'PYTHON'
+held = [os.open(f'{B}/{name}/d', O_RDONLY) for name in 'pq']
+exchange(f'{A}/p/d', f'{A}/q/d')
+sync(B)
+fails(EEXIST, libc, 'renameat2', AT_FDCWD, f'{B}/p/d', AT_FDCWD, f'{B}/q/d', 1)  # caches both names, and moves no dentry
+with deaf():
+    os.rename(f'{A}/q/d', f'{A}/done')
+    write(f'{A}/done/result')
+    result = start(os.rename, f'{B}/p/d', f'{B}/q/d')
+assert not result(), result()
+assert os.listdir(held[0]) == os.listdir(f'{B}/done') == ['result']
+PYTHON
+}
+
 @test "a rename whose target has moved during a broken connection gives no EPERM" {
     mkdir -p "$A/old/d" "$A/p" "$A/q/d"
     sync "$B"

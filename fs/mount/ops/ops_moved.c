@@ -102,6 +102,7 @@ static void reply_alias(struct named_task *named)
     struct task *task = &named->task;
     struct mount *mount = task->mount;
     uint64_t slot = mount->handover->head->aliases++ % ALIAS_SLOTS + 1;
+    retry_note_alias(task);
     ops_reply_nodeid(named,
                      inode_nodeid(mount, task->inode->ino, FACE_DIR) + slot * NODEID_SLOT_ONE);
 }

@@ -371,7 +371,8 @@ static void require_owners(const struct task *task, struct conditions *all)
     }
 }
 
-/* The kernel treats the directory that it believes removed as empty for good. So no other one may go in its place. */
+/* The kernel treats the directory that it believes removed as empty for good. So no other one may go in its place.
+ * An alias needs no such care, because no later lookup returns it. */
 static void require_victim(struct task *task, const Wire__Op *op, struct conditions *all)
 {
     struct walk_change *change = &task->walk->change;
@@ -380,7 +381,7 @@ static void require_victim(struct task *task, const Wire__Op *op, struct conditi
         end == 1 && op->rename->exchange ? NULL : last_step(task->walk, end);
     const struct inode *node = last != NULL ? inode_find(task->mount, last->ino) : NULL;
     change->victim = 0;
-    if (node != NULL && !node->gone && inode_face(&node->attr) == FACE_DIR) {
+    if (node != NULL && !node->gone && inode_face(&node->attr) == FACE_DIR && !last->is_alias) {
         change->victim = node->ino;
         require_node(add(all, last->dir, change->names[end]), node->ino);
     }

@@ -191,6 +191,14 @@ void retry_note_lookup(const struct task *task, const struct inode *dir, const c
     add_step(walk, step_to(found, dir->ino, name, task->mark));
 }
 
+void retry_note_alias(const struct task *task)
+{
+    struct walk *walk = retry_find_walk(task->mount, tid_of(task));
+    if (walk != NULL && stands_in(walk, task->inode)) {
+        walk->steps[walk->count - 1].is_alias = true;
+    }
+}
+
 const struct walk_step *retry_find_step(const struct walk *walk, uint64_t dir, const char *name)
 {
     uint64_t hash = hash_of(name);

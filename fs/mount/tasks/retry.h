@@ -90,6 +90,7 @@ struct walk {
         uint64_t name; /* its hash; 0 if a later lookup has found something else there */
         uint32_t uid;
         bool is_symlink;
+        bool is_alias; /* the kernel has got an alias of the directory (ops_moved.c) */
     } steps[WALK_STEPS_MAX];
 };
 
@@ -100,6 +101,9 @@ struct walk *retry_find_walk(struct mount *mount, pid_t tid);
 
 /* Records that a LOOKUP of `name` in `dir` has found task->inode, or no node if that is NULL. */
 void retry_note_lookup(const struct task *task, const struct inode *dir, const char *name);
+
+/* Records that the reply to that LOOKUP is an alias. */
+void retry_note_alias(const struct task *task);
 
 /* Returns the step that tells which node the kernel has found under this name, or NULL. */
 const struct walk_step *retry_find_step(const struct walk *walk, uint64_t dir, const char *name);
