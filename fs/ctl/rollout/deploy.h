@@ -58,7 +58,8 @@ struct deploy {
     uint64_t change_zxid; /* the deploy's transaction, or 0 if there is none */
     bool is_untested;     /* the path might have a state that only the pin keeps from the hosts */
     bool has_checked_sizes;
-    uint32_t stage; /* from 1; 0 before the first stage, and while going back */
+    uint32_t stage;       /* from 1; 0 before the first stage, and while going back */
+    uint32_t quick_polls; /* of this stage */
     bool is_baking;
     uint64_t until_ms;          /* the end of the bake or of the limit of the wait; 0: none */
     struct rollout_table table; /* the last poll */

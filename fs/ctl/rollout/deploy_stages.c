@@ -14,6 +14,11 @@
 /* The wait for hosts that are at work on an earlier change ends if none has finished for this time. */
 #define SETTLE_MS 3000u
 
+/* The first polls of a stage come sooner, if the table is so small that they cost the replica little. */
+#define QUICK_POLL_MS     20u
+#define QUICK_POLLS_MAX   25u
+#define QUICK_REPORTS_MAX 100u
+
 /* ---- polls ---- */
 
 /* Replaces deploy->table only on success, because deploy->fleet points into it. The caller then takes a new look. */
@@ -71,8 +76,18 @@ static enum err poll_hosts(struct deploy *deploy)
 
 static void pause_polls(struct deploy *deploy)
 {
+    struct ctl *ctl = deploy->ctl;
+
     deploy_print_progress(deploy);
-    rollout_pause(deploy->ctl, &deploy->table);
+    if (deploy->quick_polls == QUICK_POLLS_MAX || deploy->table.report_count > QUICK_REPORTS_MAX ||
+        deploy->table.pages.count > 1) {
+        rollout_pause(ctl, &deploy->table);
+        return;
+    }
+    deploy->quick_polls++;
+    for (uint64_t until_ms = uv_now(&ctl->loop) + QUICK_POLL_MS; uv_now(&ctl->loop) < until_ms;) {
+        ctl_wait(ctl, until_ms);
+    }
 }
 
 /* ---- before the change ---- */
@@ -122,6 +137,7 @@ static struct share share_of_stage(const struct deploy *deploy)
 void deploy_begin_stage(struct deploy *deploy, uint32_t number)
 {
     deploy->stage = number;
+    deploy->quick_polls = 0;
     deploy->is_baking = false;
     deploy->until_ms =
         deploy->options->has_limit ? clock_monotonic_ms() + deploy->options->wait_ms : 0;
