@@ -29,7 +29,7 @@ packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bat
 release      tests/bats.bash tests/release/reproducible.bats
 workflow     tests/workflow.sh
 libfuse      tests/libfuse.sh
-kubernetes   tests/kubernetes.sh
+kubernetes   make -j "$(nproc)" all && tests/kubernetes.sh
 debian13     tests/debian13.sh
 arm64        tests/arm64.sh'
 mapfile -t names < <(awk 'NF { print $1 }' <<<"$STAGES")
