@@ -186,7 +186,7 @@ def sync():
     os.close(descriptor)
 
 def flock(descriptor):
-    fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 def of_process(descriptor):
     fcntl.lockf(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -217,13 +217,14 @@ def move_far_above(d):
     return d + '-moved/sub/lock'
 
 made = 0
-for lock in flock, of_process, of_descriptor:
+# A shared lock checks the path only if the file is empty.
+for lock, content in (flock, '4711'), (of_process, ''), (of_descriptor, ''):
     for take_away in remove, replace, move, move_above, move_far_above:
         for mode in [os.O_RDONLY] * rounds + [os.O_RDWR]:
             made += 1
             d = '/%d' % made
             os.makedirs(a + d + '/sub')
-            write(a + d + '/sub/lock', '4711')
+            write(a + d + '/sub/lock', content)
             sync()
             with open(b + d + '/sub/lock') as file:
                 file.read()
