@@ -163,6 +163,7 @@ def start_job():
     script, worker = Program(), Program()
     for program in script, worker:
         os.setpgid(program.pid, script.pid)
+    sync(A)  # Only B has shown that the last lock is gone.
     script.does("assert os.system('mkdir $A/j/lock') == 0")
     return script, worker
 

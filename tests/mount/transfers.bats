@@ -356,7 +356,7 @@ data = make('source', 1)
 for change in os.unlink, lambda path: write(path, b'short'):
     write(f'{B}/target')
     files = os.open(f'{B}/source', O_RDONLY), os.open(f'{B}/target', O_WRONLY)
-    sync(B)
+    sync(A, B)
     stop()
     pid = fork(copy, *files)
     wait_until(lambda: os.path.getsize(f'{A}/target') == len(data))
