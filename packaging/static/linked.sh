@@ -21,7 +21,9 @@ source_of() { dpkg-query --admindir="$root/var/lib/dpkg" --show -f '${source:Pac
 write_licences()
 {
     mkdir -p "$1"
-    cp /usr/share/common-licenses/Apache-2.0 /usr/share/common-licenses/GPL-[23] /usr/share/common-licenses/LGPL-2.1 "$1"
+    for licence in Apache-2.0 Artistic GFDL-1.2 GFDL-1.3 GPL GPL-1 GPL-2 GPL-3 LGPL LGPL-2.1; do
+        cp "/usr/share/common-licenses/$licence" "$1"
+    done
     cat "$here/licences.txt" >"$1/README"
     libraries | while read -r name package _ licence _; do
         cp "$root/usr/share/doc/$package/copyright" "$1/$name.copyright"

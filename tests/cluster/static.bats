@@ -42,6 +42,18 @@ setup_file()
         done
     done
     grep 'Lesser General Public License' "$T/licences/LGPL-2.1"
+    cd "$T/licences"
+    grep -ohP 'common-licenses/\K[\w.-]*\w' ./*.copyright | sort -u | xargs ls
+}
+
+@test "install.sh takes a PREFIX that is relative or ends in a slash" {
+    tar -C "$T" -xf "$OFFERED"/*.tar.gz
+    cd "$T"
+    mv quorumfs-* archive
+    DESTDIR=$T/root PREFIX=/usr/local/ archive/install.sh
+    [ -e root/usr/local/lib/systemd/system/quorumd.service ]
+    DESTDIR=$T/root PREFIX=opt archive/install.sh
+    [ -x "root/$T/opt/bin/quorumctl" ]
 }
 
 @test "packing again with another umask and time zone gives the same bytes" {
