@@ -70,7 +70,7 @@ SCRIPT
     wait_for 120 q create --dir /config
     wait_for 20 q history --keep 30d /config
     wait_for 120 has_booted 2
-    at 1 sh -c "$(manual 'key add')"
+    at 1 sh -c "$(manual 'key add' | sed 's, --path /config/nginx,,')" # One test mounts the whole tree.
     at 1 cat host.key | save 2 /etc/quorumfs/host.key
     at 2 chmod 600 /etc/quorumfs/host.key
 }
