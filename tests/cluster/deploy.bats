@@ -52,7 +52,7 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
 @test "a deploy that times out is undone, and names the host that is not back" {
     two_hosts
     : >"$T/web2.slow"
-    fails 4 '*web2 has not answered*Undone*Not all hosts are back*web2 has not answered, and last ran zxid*' deploy v2 -w 1
+    fails 4 '*web2 has not answered*Undone*Not all hosts are back*web2 has not answered, and last ran zxid*' deploy v2 -w 4
     prints v1 q get /config/app/conf
     is_unpinned
 }

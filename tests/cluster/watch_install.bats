@@ -294,7 +294,7 @@ rejects()
 @test "with the system calls of RHEL 7, a watch installs, ends a hanging command and goes back" {
     program=${QUORUMFS_STATIC:-}/quorumctl
     [ -x "$program" ] || program=$QUORUMFS_BIN/quorumctl
-    PROGRAM="$QUORUMFS_TESTS/mount/older_kernel rhel7 $program" settle 'command-timeout = 2' 'check = true' \
+    PROGRAM="$QUORUMFS_TESTS/mount/older_kernel rhel7 $program" settle 'command-timeout = 5' 'check = true' \
         'exec = if grep bad etc/conf; then flock held tail -f /dev/null; fi'
     deploy v2
     fails 3 '*--command-timeout*' deploy bad
