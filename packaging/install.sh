@@ -12,6 +12,7 @@
 set -eu
 cd "$(dirname "$0")/.."
 : "${BUILD:=build/release}" "${PREFIX:=/usr/local}" "${DESTDIR:=}"
+[ "$PREFIX" = / ] || PREFIX=${PREFIX%/}
 
 # Prints one line per file: its source, and its destination below PREFIX.
 files()

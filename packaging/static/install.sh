@@ -5,11 +5,10 @@
 #
 # Installs, upgrades or removes the programs of this archive, below PREFIX (default: /usr/local).
 set -eu
-# packaging/install.sh runs in the archive's folder, and installs the units only if PREFIX is exactly /usr or /usr/local.
+# packaging/install.sh runs in the archive's folder.
 case ${PREFIX:=/usr/local} in
 /*) ;;
 *) PREFIX=$PWD/$PREFIX ;;
 esac
-[ "$PREFIX" = / ] || PREFIX=${PREFIX%/}
 BUILD=. "$(dirname "$0")/packaging/install.sh" "${1:-install}"
 [ "${1:-install}" != install ] || [ -n "${DESTDIR:-}" ] || echo "quorumfs is installed in $PREFIX."
