@@ -239,7 +239,7 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     start_watch app
     at 2 systemctl start app
     reports app '.health == "well"'
-    echo 'timeout 0.3 tail -f /dev/null' | save 1 /srv/app/run
+    echo 'timeout 0.1 tail -f /dev/null' | save 1 /srv/app/run
     fails 3 '*the unit app*' deploy app
     at 2 systemctl is-active app
 }
