@@ -247,6 +247,7 @@ PYTHON
     ctl 1 create -p "/config$path" v1
     watch web "/config$path" --exec "$FILE"
     wait_for 10 grep "cannot report: .*the watch continues" "$T/web.log"
+    ran web v1
     ctl 1 set "/config$path" v2
     ran web v1,v2
     [ "$(wc -l <"$T/web.log")" = 1 ]
