@@ -14,6 +14,7 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/unfinished.h"
+#include "fs/mount/locks/opened_path.h"
 #include "fs/mount/nodes/names.h"
 #include "tests/lib/locks.h"
 
@@ -83,6 +84,7 @@ static struct handle *open_for_reading(void)
 {
     ops_open(fixture_request("open"), FILE_NODEID, &(struct fuse_file_info){.flags = O_RDONLY});
     expect_events("open -> OK");
+    timer_stop(&mount->opened_paths->timer); /* Its barrier would come in a slow run only. */
     return task_handle(&replied_file);
 }
 
