@@ -129,7 +129,7 @@ def mount_crashes_while_files_change(world, path, random):
             change_files()
             change_files()
         for name, reader in readers.items():
-            with contextlib.suppress(OSError):
+            with contextlib.suppress(OSError), reader:  # Before Linux 6.9 a crash ends open files, so `close` fails too.
                 assert starts[name] + reader.read() == old[name], f'the reader of {name} gets a mixture'
     host.unmount()
 
