@@ -351,7 +351,7 @@ static struct walk *walk_of_unseen(struct task *task, uintptr_t kind,
     if (kind == KIND_OPEN && task->inode != NULL) {
         /* A later fchmod(2) must not answer for the path of this open. */
         drop_steps(mount, shared, task->inode->ino, false /* outdated_too */);
-    } else if (task->inode == ends[0] && find_node(walk, ends[0]->ino) == NULL) {
+    } else if (ends[0] != NULL && task->inode == ends[0] && find_node(walk, ends[0]->ino) == NULL) {
         walk->count = 0;
         walk->mark = mount->change_count;
     }
