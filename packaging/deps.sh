@@ -119,7 +119,7 @@ esac
 etcd=/usr/local/lib/quorumfs-tests/etcd-3.5 etcd_missing=
 [ "${1:-}" != bench ] || [ -e "$etcd" ] || etcd_missing=yes
 # These packages are unpacked instead of installed, because installing some would remove their native counterparts.
-for_sysroot="libc6-dev libcmocka-dev $libraries"
+for_sysroot="libc6-dev libstdc++-12-dev libcmocka-dev $libraries"
 sysroot_missing=
 if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
     sysroot_missing=yes

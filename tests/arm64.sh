@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Builds for arm64 with Debian's cross compiler and tests the result under qemu-user, as root: the unit tests, replicas
-# with two mounts from the Debian packages, and ensembles of both architectures.
+# with two mounts from the Debian packages, the archive, and ensembles of both architectures.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,7 +11,7 @@ if [ "$(dpkg --print-architecture)" = arm64 ]; then
     exit 0
 fi
 make ARCH=arm64 unit
-make ARCH=arm64 deb
+make ARCH=arm64 deb static-packages FORMATS=tar
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -20,6 +20,10 @@ for package in build/deb/quorumfs{,-server}_*_arm64.deb; do
     # Libraries that dpkg-shlibdeps has not found would be missing here.
     dpkg-deb --field "$package" Depends | grep libuv1
     dpkg-deb --extract "$package" "$work"
+done
+tar -C "$work" -xf build/static-arm64/dist/*.tar.gz
+for program in "$work"/quorumfs-*-linux-arm64/bin/quorum{d,fs,ctl}; do
+    qemu-aarch64 "$program" --version | grep '^GCC [0-9]'
 done
 mkdir "$work/bin"
 for program in sbin/quorumd bin/quorumfs bin/quorumctl; do

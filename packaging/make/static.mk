@@ -38,6 +38,6 @@ $(STATIC)/bin/quorumctl: $(call objects,fs/ctl/main.c) $(LIB_ctl) $(LIB_tree) $(
 $(STATIC_PROGRAMS): $(STATIC)/bin/%: $(STATIC)/%.version.o $(call objects,$(call in_folders,common/static)) $(LIB_net) $(LIB_common)
 	@mkdir -p $(@D)
 	$(if $(filter quorumd,$*),$(check_rocksdb))
-	$(call say,LD,$@) $(CC) $(filter-out -pie,$(LD_FLAGS)) -static-pie -s -o $@ $(filter %.o,$^) \
+	$(call say,LD,$@) $(CC) $(filter-out -pie,$(LD_FLAGS)) $(STATIC_TARGET_FLAGS) -static-pie -s -o $@ $(filter %.o,$^) \
 		-Wl,--start-group $(filter %.a,$^) -Wl,--end-group $$(packaging/static/linked.sh flags $*) 2>$(STATIC)/$*.said; \
 		status=$$?; grep -v -e 'in statically linked applications' -e 'in function' $(STATIC)/$*.said >&2; exit $$status
