@@ -74,7 +74,10 @@ echo v2 >run/a/file
 sync run/b
 [ "$(cat run/b/file)" = v2 ]
 
-umount remote
+# A mount is busy while it injects an event (docs/known-faults.md), so the holder unmounts it.
+kill "$holder"
+wait "$holder"
+[ ! -e remote/file ]
 /archive/demo.sh down
 /archive/install.sh uninstall
 [ -z "$(find /usr/local /sbin -name '*quorum*')" ]
