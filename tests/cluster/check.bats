@@ -173,6 +173,7 @@ both_refuse_tree()
 }
 
 @test "--check refuses addresses that are in use, are not local or cannot be created" {
+    needs_root
     write_configs 1
     configure 1 peer_listen "127.0.0.1:${PEER_PORTS[1]}"
     in_background python3 -c '

@@ -3,6 +3,8 @@
 #
 # Tests the bash completion of the three programs. The completion parses their --help, so it needs no list of options.
 
+load ../lib/ensemble
+
 setup()
 {
     cd "$BATS_TEST_DIRNAME/../.." || return 1
@@ -44,6 +46,7 @@ long_options() { sed -nE 's/^ +(-., )?(--[a-z-]+).*/\2/p' | sort; }
 }
 
 @test "every mount option that is offered is accepted" {
+    needs_root
     local option options
     ln -s "$QUORUMFS_BIN/quorumfs" "$BATS_TEST_TMPDIR/mount.quorumfs"
     options=$(offers "quorumfs -o ")

@@ -292,6 +292,7 @@ back at the state of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
 }
 
 @test "a key that hides the writer of a killed deploy undoes it with a warning, also after a failed attempt" {
+    needs_root
     q key add ci --path /config/app >"$T/ci.key"
     q key add weak --path /config/app --no-root >"$T/weak.key"
     chmod 777 "$T/new"

@@ -6,6 +6,7 @@
 load ../lib/cluster
 
 @test "du adds up directories, now and in the past, and names the directories that it may not list" {
+    needs_root
     start_ensemble 1
     ctl 1 create --dir /app
     ctl 1 history --keep 1.5d --bytes 10GiB /app

@@ -32,6 +32,7 @@ user()
 of() { field "$2" q --json stat "$1"; }
 
 @test "history shows, changes and removes a setting" {
+    needs_root
     start
     [[ $(q history /config/app.conf) == '/config keeps 30 days, at most 1.0 GiB; uses '*', since 20'*' UTC (zxid '* ]]
     q history --bytes 5M /config
@@ -92,6 +93,7 @@ of() { field "$2" q --json stat "$1"; }
 }
 
 @test "a restored queue continues its numbers, also for a user and in place of a new directory" {
+    needs_root
     start
     q create --dir -m 777 /config/open
     user create --plain -m 755 /config/open/queue
@@ -208,6 +210,7 @@ of() { field "$2" q --json stat "$1"; }
 }
 
 @test "log names each change and its author, oldest first" {
+    needs_root
     start
     q create --dir -m 777 /config/open
     user create /config/open/mine x
@@ -414,6 +417,7 @@ END
 }
 
 @test "a user can restore only nodes that the user may write" {
+    needs_root
     start
     q create --dir -m 777 /config/open
     user create -m 444 /config/open/mine one

@@ -214,6 +214,7 @@ SCRIPT
 }
 
 @test "a replica runs when the default HTTP port is taken, but a configured port must be free" {
+    needs_root
     sed "/^http/d; s|$SHARED/1|$T/own|; /^[23] =/d" "$SHARED/1/conf" >"$T/conf"
     cat >"$T/both" <<'SCRIPT'
 ip link set lo up

@@ -75,6 +75,7 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
 }
 
 @test "impossible membership changes are refused in one line" {
+    needs_root
     start_ensemble 3
     unused=127.0.0.1:$(free_ports 1)
     refuses 1 '*MEMBER_NONE*' ctl 1 members remove 9

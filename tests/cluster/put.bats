@@ -136,6 +136,7 @@ END
 }
 
 @test "put changes nothing if a file is unreadable, too large or not allowed" {
+    needs_root
     SETTINGS='file_bytes_max = 1M' start
     q create --dir -m 777 /config/app
     q create /config/app/a old

@@ -91,6 +91,7 @@ PYTHON
 }
 
 @test "a directory that cannot be copied still runs the command, with a path that cannot exist" {
+    needs_root
     show='echo "${QUORUMFS_DIR-none}" >>"$T/$QUORUMFS_HOST.runs"'
     ctl 1 create -m 600 /config/secret text
     SERVER=127.0.0.1:${CLIENT_PORTS[1]} watch anyone -r /config --exec "$show"

@@ -34,6 +34,7 @@ start_one()
 }
 
 @test "rm -r stops at a node that the caller may not remove, and names it" {
+    needs_root
     start_one
     ctl 1 create --dir --mode 777 /open
     ctl 1 create --dir --mode 755 /open/closed

@@ -108,6 +108,7 @@ kept() { [ "$(cat "$T/a/$1")" = old ] && ! ls -A "$T/a" | grep restore; }
 }
 
 @test "only administrators may restore" {
+    needs_root
     start_ensemble 1
     ctl 1 create -d /d
     ctl 1 snapshot save "$T/snapshot"

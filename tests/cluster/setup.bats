@@ -43,7 +43,7 @@ SCRIPT
 
 teardown()
 {
-    kill -9 "${HOST[@]}" # this also kills all processes in the hosts' namespaces
+    [ -z "${HOST[1]:-}" ] || kill -9 "${HOST[@]}" # this also kills all processes in the hosts' namespaces
     cluster_teardown
 }
 

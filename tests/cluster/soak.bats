@@ -3,6 +3,8 @@
 #
 # Short runs of soak.sh, with a new seed each time. For minutes: make soak-faults SECONDS=300
 
+load ../lib/ensemble
+
 bats_require_minimum_version 1.5.0
 
 soak()
@@ -12,9 +14,11 @@ soak()
 }
 
 @test "three replicas survive random faults of all kinds" {
+    needs_root
     soak 6
 }
 
 @test "five replicas survive random faults of all kinds" {
+    needs_root
     SOAK_REPLICAS=5 soak 6
 }

@@ -176,6 +176,7 @@ names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
 }
 
 @test "untrusted users see changes only where they may read" {
+    needs_root
     start_ensemble 1
     ctl 1 create --dir -m 700 /secret
     ctl 1 create --dir -m 755 /open

@@ -292,6 +292,7 @@ rejects()
 }
 
 @test "with the system calls of RHEL 7, a watch installs, ends a hanging command and goes back" {
+    needs_root
     program=${QUORUMFS_STATIC:-}/quorumctl
     [ -x "$program" ] || program=$QUORUMFS_BIN/quorumctl
     PROGRAM="$QUORUMFS_TESTS/mount/older_kernel rhel7 $program" settle 'command-timeout = 5' 'check = true' \
