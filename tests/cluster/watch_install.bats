@@ -103,6 +103,26 @@ rejects()
     prints '750 12 34' stat -c '%a %u %g' etc/private
 }
 
+@test "a directory that the host has made private stays private, and the others follow the tree" {
+    mkdir -m 700 "$T"/{etc,etc/keys,new/closed}
+    mkdir -m 755 "$T"/{etc/closed,new/keys}
+    q put -r "$T/new" /config/app
+    settle 'exec = ! grep bad etc/conf'
+    prints '700 700 700 ' stat --printf '%a ' etc etc/keys etc/closed
+    chmod 755 new/closed
+    deploy v2
+    run -3 deploy bad
+    in_place v2
+    prints '700 700 755 ' stat --printf '%a ' etc etc/keys etc/closed
+    reports .edited
+}
+
+@test "a new folder gets the rights of the tree, whatever the watch's umask" {
+    umask 077
+    settle
+    prints 755 stat -c %a etc
+}
+
 @test "going back needs no ensemble, and restores rendered files with new times" {
     settle 'check = cp "$QUORUMFS_DIR/conf" "$QUORUMFS_DIR/rendered"' \
         'exec = while [ -e web1.slow ]; do sleep 0.05; done; ! grep bad etc/conf'

@@ -39,6 +39,7 @@ struct work {
     int place;
     int source;
     int replaced;
+    bool is_place_new; /* its rights come from our umask, not from the host */
     char undo_folder[PATH_MAX];
     char replaced_folder[PATH_MAX];
     struct buffer list;     /* array of struct replacement */
@@ -77,6 +78,7 @@ static bool work_open(struct work *work, struct install *install, struct manifes
     /* If one of these two is missing, its first use fails with EBADF. */
     work->replaced = files_open_root(work->replaced_folder);
     work->source = files_open_root(source != NULL ? source : work->undo_folder);
+    work->is_place_new = access(manifest->root, F_OK) != 0;
     work->place = files_make_root(manifest->root, 0755) ? files_open_root(manifest->root) : -1;
     return work->place >= 0 || fail(install, manifest->root, "");
 }
@@ -180,13 +182,32 @@ static bool list_files(struct work *work)
     return true;
 }
 
+static bool stat_dir(int root, const char *path, struct stat *out)
+{
+    int dir = files_open_dir(root, path, strlen(path));
+
+    return dir >= 0 && disk_close(dir, fstat(dir, out)) == 0;
+}
+
 /* True for a directory whose rights this user cannot change. */
 static bool is_dir_of_other(const struct work *work, const char *path)
 {
     struct stat status;
-    int dir = geteuid() != 0 ? files_open_dir(work->place, path, strlen(path)) : -1;
 
-    return dir >= 0 && disk_close(dir, fstat(dir, &status)) == 0 && status.st_uid != geteuid();
+    return geteuid() != 0 && stat_dir(work->place, path, &status) && status.st_uid != geteuid();
+}
+
+/* True if the source's rights would open a private directory to all users, and with it the host's own files. git stores no
+ * rights for a directory, so these rights are often nobody's choice. */
+static bool would_expose(const struct work *work, const char *path)
+{
+    const mode_t for_all = S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH;
+    struct stat wanted;
+    struct stat now;
+
+    return !work->is_place_new && stat_dir(work->source, path, &wanted) &&
+           (wanted.st_mode & for_all) == for_all && stat_dir(work->place, path, &now) &&
+           (now.st_mode & for_all) != for_all;
 }
 
 static bool save(struct work *work, const char *path, const char *folder)
@@ -209,8 +230,9 @@ static bool prepare(struct work *work, struct manifest_entry *entry)
         entry->after = entry->before;
     }
     bool exists = entry->before.type != 0;
-    bool changes = !is_same(entry->before, entry->after);
     bool is_from_tree = was_owned && is_same(entry->before, old->after);
+    bool changes =
+        !is_same(entry->before, entry->after) && (is_from_tree || !would_expose(work, entry->path));
     bool is_given_back = entry->ownership == OWNED_BY_HOST && entry->after.type != 0;
     if (exists && !was_owned && entry->ownership == OWNED && installed->count != 0) {
         entry->ownership = OWNED_NEWLY;
