@@ -103,24 +103,24 @@ rejects()
     prints '750 12 34' stat -c '%a %u %g' etc/private
 }
 
-@test "a directory that the host has made private stays private, and the others follow the tree" {
-    mkdir -m 700 "$T"/{etc,etc/keys,new/closed}
-    mkdir -m 755 "$T"/{etc/closed,new/keys}
+@test "a private directory with files of the host stays private, and the others follow the tree" {
+    mkdir -m 700 "$T"/{etc,etc/{keys,empty},new/closed}
+    mkdir -m 755 "$T"/{etc/closed,new/{keys,empty}}
+    touch "$T"/etc/{keys,closed}/own
     q put -r "$T/new" /config/app
-    settle 'exec = ! grep bad etc/conf'
-    prints '700 700 700 ' stat --printf '%a ' etc etc/keys etc/closed
+    settle 'exec = ! grep bad etc/conf || { chmod 710 etc/keys; false; }'
+    prints '700 700 700 755 ' stat --printf '%a ' etc etc/{keys,closed,empty}
     chmod 755 new/closed
     deploy v2
+    echo bad >new/last
     run -3 deploy bad
     in_place v2
-    prints '700 700 755 ' stat --printf '%a ' etc etc/keys etc/closed
-    reports .edited
-}
-
-@test "a new folder gets the rights of the tree, whatever the watch's umask" {
-    umask 077
-    settle
-    prints 755 stat -c %a etc
+    prints 'closed, conf, empty, keys' ls -Am etc
+    prints '700 710 755 ' stat --printf '%a ' etc etc/{keys,closed}
+    run -1 grep -e 'cannot go back' -e edited web1.log
+    rm -r new/{keys,last}
+    deploy v3
+    [ -e etc/keys/own ]
 }
 
 @test "going back needs no ensemble, and restores rendered files with new times" {

@@ -39,7 +39,6 @@ struct work {
     int place;
     int source;
     int replaced;
-    bool is_place_new; /* its rights come from our umask, not from the host */
     char undo_folder[PATH_MAX];
     char replaced_folder[PATH_MAX];
     struct buffer list;     /* array of struct replacement */
@@ -78,7 +77,6 @@ static bool work_open(struct work *work, struct install *install, struct manifes
     /* If one of these two is missing, its first use fails with EBADF. */
     work->replaced = files_open_root(work->replaced_folder);
     work->source = files_open_root(source != NULL ? source : work->undo_folder);
-    work->is_place_new = access(manifest->root, F_OK) != 0;
     work->place = files_make_root(manifest->root, 0755) ? files_open_root(manifest->root) : -1;
     return work->place >= 0 || fail(install, manifest->root, "");
 }
@@ -197,17 +195,23 @@ static bool is_dir_of_other(const struct work *work, const char *path)
     return geteuid() != 0 && stat_dir(work->place, path, &status) && status.st_uid != geteuid();
 }
 
-/* True if the source's rights would open a private directory to all users, and with it the host's own files. git stores no
- * rights for a directory, so these rights are often nobody's choice. */
+static enum walk_step stop_at_unplanned(void *plan, const char *path, const struct stat *status)
+{
+    (void)status;
+
+    return manifest_find(plan, path) != NULL ? WALK_ON : WALK_FAIL;
+}
+
+/* True if the source's rights would let all users into a private directory that has files of the host. git stores no
+ * rights for a directory, so the source's are often nobody's choice. */
 static bool would_expose(const struct work *work, const char *path)
 {
-    const mode_t for_all = S_IRGRP | S_IXGRP | S_IROTH | S_IXOTH;
     struct stat wanted;
     struct stat now;
 
-    return !work->is_place_new && stat_dir(work->source, path, &wanted) &&
-           (wanted.st_mode & for_all) == for_all && stat_dir(work->place, path, &now) &&
-           (now.st_mode & for_all) != for_all;
+    return stat_dir(work->source, path, &wanted) && (wanted.st_mode & S_IXOTH) != 0 &&
+           stat_dir(work->place, path, &now) && (now.st_mode & S_IXOTH) == 0 &&
+           !files_walk(work->manifest->root, path, stop_at_unplanned, work->manifest);
 }
 
 static bool save(struct work *work, const char *path, const char *folder)
@@ -230,15 +234,16 @@ static bool prepare(struct work *work, struct manifest_entry *entry)
         entry->after = entry->before;
     }
     bool exists = entry->before.type != 0;
+    bool changes = !is_same(entry->before, entry->after);
     bool is_from_tree = was_owned && is_same(entry->before, old->after);
-    bool changes =
-        !is_same(entry->before, entry->after) && (is_from_tree || !would_expose(work, entry->path));
     bool is_given_back = entry->ownership == OWNED_BY_HOST && entry->after.type != 0;
     if (exists && !was_owned && entry->ownership == OWNED && installed->count != 0) {
         entry->ownership = OWNED_NEWLY;
     }
-    if (exists && !is_from_tree && is_given_back) {
-        entry->after = entry->before; /* The host has a newer file of its own. */
+    /* The host keeps a newer file of its own, and its private directory. */
+    if (exists && !is_from_tree && (is_given_back || would_expose(work, entry->path))) {
+        entry->ownership = OWNED_BY_HOST;
+        entry->after = entry->before;
         return true;
     }
     if (exists && !is_from_tree && (changes || entry->ownership == OWNED_NEWLY) &&
@@ -260,7 +265,8 @@ static bool is_idle(const struct work *work)
     for (size_t i = 0; i < work->manifest->count; i++) {
         const struct manifest_entry *entry = &work->manifest->entries[i];
         const struct manifest_entry *old = manifest_find(&work->install->installed, entry->path);
-        if (entry->ownership != OWNED || old == NULL || !is_same(old->after, entry->after)) {
+        if (old == NULL || !is_same(old->after, entry->after) ||
+            (old->ownership == OWNED_BY_HOST) != (entry->ownership == OWNED_BY_HOST)) {
             return false;
         }
     }

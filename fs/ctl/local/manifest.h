@@ -8,7 +8,7 @@
 #include "fs/ctl/local/files.h"
 
 enum ownership {
-    OWNED_BY_HOST, /* the file is removed, or given back to the host */
+    OWNED_BY_HOST, /* the file is removed, or left or given back to the host */
     OWNED,
     OWNED_NEWLY, /* this installation has taken the name over from the host */
 };
