@@ -228,9 +228,12 @@ check_offline() { unshare -n sh -c 'ip link set lo up && exec "$@"' - quorumd --
 }
 
 @test "--check finds the files that the calling user cannot read or write" {
+    needs_root
     write_configs 1
     AS=(setpriv --reuid=65534 --regid=65534 --clear-groups)
-    "${AS[@]}" test -x "$QUORUMFS_BIN/quorumd" || skip "the user nobody cannot reach the programs"
+    # The clone may be in /root, which that user cannot enter.
+    install -D -t "$T/bin" "$QUORUMFS_BIN"/quorum{d,ctl}
+    QUORUMFS_BIN=$T/bin
     chmod 755 "$T"
     configure 1 key_file
     both_refuse "cannot make $T/1/data: Permission denied"
