@@ -51,7 +51,7 @@ CONF
         [ "$licence" = LGPL-2.1 ] || continue
         source=$(source_of "$package")
         (cd "$1" && apt-get -qq -c "$work/apt.conf" source --download-only "$source" >&2) || {
-            echo "linked.sh: Debian no longer has the source $source; upgrade $package, and build again" >&2
+            echo "linked.sh: cannot download the source $source; upgrade $package if it is outdated, or else wait for the mirror" >&2
             exit 1
         }
     done
