@@ -60,10 +60,32 @@ if [ "$found" -eq 5 ]; then
     exit 0
 fi
 
+# The replicas' data names the addresses of the members, so a demo cannot change its ports.
+is_founding=yes
+for id in 1 2 3; do
+    [ ! -e "$RUN/$id/data" ] || is_founding=
+done
+former=$(sed -n 's/^listen = .*://p' "$RUN/1/quorumd.conf" 2>/dev/null) || former=
+if [ -z "$is_founding" ] && [ "${former:-$PORT}" != "$PORT" ]; then
+    fail "the demo in $shown needs PORT=$former; give that, or another folder as RUN"
+fi
+
+# Removes the data of an ensemble that has never been ready, so that the next start can use other ports.
+undo_founding()
+{
+    for id in 1 2 3; do
+        if ! is_running "$id" || stop "$id"; then
+            rm -rf "${RUN:?}/$id/data"
+        fi
+    done
+    echo "$DEMO_COMMAND up: if a port is in use, choose others, as with PORT=$((PORT % 60000 + 1000))" >&2
+}
+
 # If up.sh fails and nothing was running before it started, stops everything that it has started.
 clean_up()
 {
     if [ "$1" -ne 0 ] && [ "$found" -eq 0 ]; then
+        [ -z "$is_founding" ] || undo_founding
         lock -u 9
         "$here/down.sh" >/dev/null
     fi
@@ -103,6 +125,7 @@ for id in 1 2 3; do
     wait_until "$id" "$QUORUMFS_BIN/quorumctl" --timeout 1 \
         --server "unix:$RUN/$id/sock" status
 done
+is_founding=
 
 for mount in a b; do
     if is_mounted "$mount" && ! is_running "$mount"; then

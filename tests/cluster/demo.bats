@@ -5,6 +5,8 @@
 
 load ../lib/cluster
 
+demo_ports() { free_ports 1 0 1 2 707 708 709 710 711 712; } # every port that up.sh uses
+
 setup()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers are slow"
@@ -12,7 +14,7 @@ setup()
     unset RUN # Never use the developer's own ensemble.
     ensemble_setup
     export RUN="$T/with blank"
-    PORT=$(free_ports 1 0 1 2 707 708 709 710 711 712) # every port that up.sh uses
+    PORT=$(demo_ports)
     export PORT
 }
 
@@ -156,7 +158,7 @@ examples_hold()
     run -0 down
 }
 
-@test "a start that fails says why and leaves nothing running" {
+@test "a start that fails says why, leaves nothing running, and can be repeated with other ports" {
     in_background python3 -c "
 import socket, time
 s = socket.create_server(('127.0.0.1', $PORT + 1))
@@ -168,6 +170,17 @@ time.sleep(1000)"
     prints '' find "$RUN" -name '*pid'
     not grep -F "$T" /proc/mounts
     not pgrep -f "$RUN"
+    PORT=$(demo_ports) up
+}
+
+@test "a demo with data refuses other ports, and keeps its data if a start fails" {
+    up
+    echo v1 >"$RUN/a/conf"
+    down
+    PORT=$((PORT + 1)) refuses 1 "*needs PORT=$PORT;*" up
+    QUORUMFS_BIN=$T/missing fails 1 '*did not come up*' up
+    up
+    prints v1 cat "$RUN/b/conf"
 }
 
 @test "an invalid port or folder gives a one-line error" {
