@@ -242,7 +242,8 @@ static void choose_replica(struct sim_client *client, const Wire__Pong *pong)
 
     client->hello_us = pong->reaches_leader ? sim->now_us : client->hello_us;
     for (size_t i = 0; pong->leader == 0 && !client->is_pinned && i < sim->node_count; i++) {
-        if (sim->node[i].up && replica_shown_leader(sim->node[i].replica) != 0) {
+        const struct sim_node *node = &sim->node[i];
+        if (node != client->conn->node && node->up && replica_shown_leader(node->replica) != 0) {
             client->must_move = true;
         }
     }
