@@ -96,8 +96,13 @@ run_file()
     case $1 in
     *.bats*)
         select_tests "$1"
+        # faketime leaves files in /dev/shm. A private one must not hide the clone or the tests' folders.
+        case "$PWD ${TMPDIR:-}" in
+        */dev/shm*) own_shm= ;;
+        *) own_shm=${OWN_MOUNTS:+mount -t tmpfs shm /dev/shm;} ;;
+        esac
         # shellcheck disable=SC2086 # words are wanted
-        set -- "$1" $OWN_MOUNTS tests/bats.bash -t "$tags" "$source"
+        set -- "$1" $OWN_MOUNTS sh -c "$own_shm"' exec "$@"' - tests/bats.bash -t "$tags" "$source"
         ;;
     */sim/sim) set -- "$1" "$1" "$sim_seeds" "${FIRST:-1}" ;;
     *.sh) set -- "$1" "$1" ;;
