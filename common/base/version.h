@@ -77,4 +77,7 @@ void version_print(const char *program);
 #define FEATURE_ADDRESSES   16u /* /zookeeper/config can leave out the addresses for clients */
 #define FEATURE_PATH_CHECKS 16u /* a change carries its path as a condition */
 #define FEATURE_JOBS        16u /* a node can live as long as a process group */
-#define FEATURE_LEVEL_MAX   FEATURE_HEALTH
+/* A stage admits hosts only while the session of its deploy lives, and a deploy can be aborted. */
+#define FEATURE_LIVE_STAGES 17u
+#define FEATURE_LOCK_DIRS   17u /* only the job that made a directory may remove it */
+#define FEATURE_LEVEL_MAX   FEATURE_LIVE_STAGES
