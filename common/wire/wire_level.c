@@ -131,6 +131,7 @@ static const struct row rows[] = {
     {&wire__setattr_op__descriptor, 28, 28, FEATURE_RESTORES, NEEDED},
     {&wire__lifetime__descriptor, 0, 5, FEATURE_ZOOKEEPER, NEEDED},
     {&wire__lifetime__descriptor, 6, 6, FEATURE_JOBS, NEEDED},
+    {&wire__lifetime__descriptor, 7, 7, FEATURE_LOCK_DIRS, NEEDED},
     {&wire__rights__descriptor, 1, 3, FEATURE_RIGHTS, NEEDED},
     {&wire__rights__descriptor, 4, 4, FEATURE_NEW_FILES, NEEDED},
     {&wire__xattr_op__descriptor, 1, 6, FEATURE_FILES, NEEDED},

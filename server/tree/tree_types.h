@@ -44,6 +44,7 @@ enum node_lifetime { /* the numbers of wire.proto's Lifetime */
     LIFE_PARENT = 4,
     LIFE_GROUP = 5,
     LIFE_JOB = 6,
+    LIFE_LOCK = 7,
 };
 
 /* Everything about a node except its data: the fields of wire.proto's Attr, and some more. */
