@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Turns the probes of a service into a verdict, and decides when a series of probes ends. No function does I/O.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The result of one look at the unit, followed by one run of the health check. */
+enum probe {
+    PROBE_HEALTHY,
+    PROBE_STOPPED,   /* an operator has stopped the unit */
+    PROBE_UNDECIDED, /* the unit is starting or stopping, or the host is shutting down */
+    PROBE_FAILED,    /* the health check has failed */
+    PROBE_DEAD,      /* the unit has failed, or has crashed since the last probe */
+};
+
+enum verdict {
+    VERDICT_HEALTHY, /* also before the first probe */
+    VERDICT_STOPPED,
+    VERDICT_FAILING, /* the unit runs, but fails its health check */
+    VERDICT_DEAD,
+};
+
+enum series {
+    SERIES_ROUTINE, /* one probe; the second failure in a row counts */
+    SERIES_URGENT,  /* the same, but that second probe follows immediately */
+    SERIES_PATIENT, /* after a reload: probes until the service is healthy or dead */
+};
+
+/* Starts zeroed. The caller sets the first two fields before each series. */
+struct health {
+    enum series series;
+    uint64_t until_ms; /* no probe is repeated after this time */
+    enum verdict verdict;
+    unsigned failures; /* in a row */
+};
+
+/* Takes the result of a probe. Returns true if the series needs another one. */
+bool health_take(struct health *health, enum probe probe, uint64_t now_ms);
+
+static inline bool verdict_is_unhealthy(enum verdict verdict)
+{
+    return verdict == VERDICT_FAILING || verdict == VERDICT_DEAD;
+}
