@@ -174,11 +174,14 @@ static const struct row rows[] = {
     {&wire__report_op__descriptor, 1, 7, FEATURE_HISTORY, NEEDED},
     {&wire__report_op__descriptor, 8, 10, FEATURE_ROLLOUTS, HINT},
     {&wire__report_op__descriptor, 11, 12, FEATURE_HEALTH, HINT},
+    {&wire__report_op__descriptor, 13, 15, FEATURE_LIVE_STAGES, HINT},
     {&wire__service_health__descriptor, 0, 2, FEATURE_HEALTH, NEEDED},
     {&wire__rollout_op__descriptor, 1, 2, FEATURE_HISTORY, NEEDED},
     {&wire__rollout_op__descriptor, 3, 6, FEATURE_DEPLOYS, NEEDED},
     {&wire__rollout_op__descriptor, 7, 7, FEATURE_STAGES, NEEDED},
+    {&wire__rollout_op__descriptor, 8, 9, FEATURE_LIVE_STAGES, NEEDED},
     {&wire__stage__descriptor, 1, 7, FEATURE_STAGES, NEEDED},
+    {&wire__stage__descriptor, 8, 8, FEATURE_LIVE_STAGES, NEEDED},
 
     /* sessions and the ensemble */
     {&wire__session_open_op__descriptor, 1, 3, FEATURE_BASE, NEEDED},

@@ -4,7 +4,7 @@
  */
 #include <string.h>
 
-#include "fs/ctl/rollout/deploy.h"
+#include "fs/ctl/deploy/deploy.h"
 
 /* Ids of the options that have no short form. */
 enum {

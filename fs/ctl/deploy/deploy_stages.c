@@ -9,7 +9,7 @@
  *      path.
  */
 #include "common/base/clock.h"
-#include "fs/ctl/rollout/deploy.h"
+#include "fs/ctl/deploy/deploy.h"
 
 /* The wait for hosts that are at work on an earlier change ends if none has finished for this time. */
 #define SETTLE_MS 3000u

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/node/path.h"
-#include "fs/ctl/rollout/deploy.h"
+#include "fs/ctl/deploy/deploy.h"
 
 /* ---- the history ---- */
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
-#include "fs/ctl/rollout/deploy.h"
+#include "fs/ctl/deploy/deploy.h"
 
 enum err deploy_report(const struct deploy *deploy, enum err err)
 {

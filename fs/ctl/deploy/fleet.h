@@ -7,7 +7,7 @@
 
 #include "common/base/omap.h"
 #include "fs/ctl/core/rollout_table.h"
-#include "fs/ctl/rollout/share.h"
+#include "fs/ctl/deploy/share.h"
 
 /* Without a limit from the user, the wait for a host that was not well before ends after this time. It lets a service
  * restart and pass its health check. */

@@ -5,7 +5,7 @@
 #include <stdarg.h>
 
 #include "common/base/clock.h"
-#include "fs/ctl/rollout/deploy.h"
+#include "fs/ctl/deploy/deploy.h"
 
 #define NAMED_MAX 20u /* exceptions in the whole text; the JSON has all */
 

@@ -5,8 +5,8 @@
  */
 #pragma once
 
+#include "fs/ctl/deploy/fleet.h"
 #include "fs/ctl/restore/put.h"
-#include "fs/ctl/rollout/fleet.h"
 #include "fs/ctl/rollout/rollout.h"
 
 enum deploy_result {

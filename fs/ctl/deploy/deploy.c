@@ -16,7 +16,7 @@
  *   3. After an undo, the pin is removed only after the wait for all hosts. A host reads the state first and its pin
  *      afterwards, so a slow host could otherwise still install the refused state.
  */
-#include "fs/ctl/rollout/deploy.h"
+#include "fs/ctl/deploy/deploy.h"
 
 #include <signal.h>
 #include <string.h>

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/ctl/deploy/deploy.h"
 #include "fs/ctl/history/journal.h"
-#include "fs/ctl/rollout/deploy.h"
 
 /* The changes of one log entry. */
 struct entry {

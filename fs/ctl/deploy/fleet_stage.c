@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "common/node/path.h"
-#include "fs/ctl/rollout/fleet.h"
+#include "fs/ctl/deploy/fleet.h"
 
 /* The hosts of one row, which follow each other in fleet->hosts. */
 struct group {

@@ -4,8 +4,8 @@
  */
 #include <string.h>
 
+#include "fs/ctl/deploy/deploy.h"
 #include "fs/ctl/history/journal.h"
-#include "fs/ctl/rollout/deploy.h"
 
 /* Attempts of a step while excluded names keep changing. */
 #define TRIES_MAX 100u
