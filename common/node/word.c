@@ -23,6 +23,7 @@ static const char *const lifetimes[] = {
     [WIRE__LIFETIME__LIFETIME_PARENT] = "parent",
     [WIRE__LIFETIME__LIFETIME_GROUP] = "group",
     [WIRE__LIFETIME__LIFETIME_JOB] = "job",
+    [WIRE__LIFETIME__LIFETIME_LOCK] = "lock",
 };
 
 const char *word_of_kind(Wire__Kind kind)

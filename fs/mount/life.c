@@ -154,10 +154,6 @@ static void reload(struct life *life)
         holder_restart(); /* The next process reads the key file again. */
     }
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
-        if (life->mount.old_versions.count > 0) {
-            log_warn("life", "reload_waits", "%s",
-                     "action=\"close the files that were replaced since they were opened\"");
-        }
         CHECK(uv_timer_start(&life->timer, on_reload_tick, RELOAD_TICK_MS, RELOAD_TICK_MS) == 0);
     }
 }

@@ -72,8 +72,8 @@ void modules_end(struct mount *mount)
 {
     task_fail_all(mount);
     release_done(mount);
-    publish_done(mount);
     lifetime_done(mount);
+    publish_done(mount);
     removed_done(mount);
     prefetches_drop(mount);
     refills_end(mount);

@@ -12,6 +12,7 @@
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
+#include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/version.h"
 #include "fs/mount/replay/replay.h"
 
@@ -19,11 +20,35 @@
 #define PAUSE_MS_MAX 60000u
 #define PASSED_MS    2000u /* a busy mount has this long to find an idle moment after a trial */
 
-static bool would_lose_nothing(const struct mount *mount)
+/* Logs each reason to wait once. */
+static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
 {
-    return device_is_idle(mount->device) && mount->publishes->first == NULL &&
-           mount->own->streams == NULL && !lease_is_needed(mount) &&
-           mount->old_versions.count == 0 && !replay_is_busy(mount);
+    const struct {
+        bool holds;
+        const char *reason;
+        const char *action;
+    } waits[] = {
+        {!device_is_idle(mount->device), "calls", "wait for the calls in progress"},
+        {mount->publishes->first != NULL, "unpublished_data",
+         "close the files that are being written"},
+        {mount->own->streams != NULL, "event_readers", "close .quorumfs/events"},
+        {lease_is_needed(mount), "locks", "close the files that have a lock or the lifetime fd"},
+        {mount->lifetimes->nodes > 0, "ephemeral_nodes",
+         "remove this mount's nodes that have a lifetime, or stop their owners"},
+        {mount->old_versions.count > 0, "old_versions",
+         "close the files that were replaced since they were opened"},
+        {replay_is_busy(mount), "event_injection", "wait for the events of other hosts' changes"},
+    };
+    unsigned reasons = 0;
+    for (unsigned i = 0; i < sizeof waits / sizeof waits[0]; i++) {
+        reasons |= waits[i].holds ? 1u << i : 0;
+        if (waits[i].holds && (reload->logged_reasons & 1u << i) == 0) {
+            log_warn("life", "reload_waits", "reason=%s action=\"%s\"", waits[i].reason,
+                     waits[i].action);
+        }
+    }
+    reload->logged_reasons |= reasons;
+    return reasons == 0;
 }
 
 static void follow_trial(struct reload *reload, uint64_t now_ms)
@@ -44,6 +69,7 @@ void reload_hurry(struct reload *reload)
 {
     reload->due_ms = 0;
     reload->pause_ms = 0;
+    reload->logged_reasons = 0;
 }
 
 bool reload_tick(struct reload *reload, const struct mount *mount)
@@ -52,7 +78,7 @@ bool reload_tick(struct reload *reload, const struct mount *mount)
     if (reload->is_on_trial) {
         follow_trial(reload, now_ms);
     }
-    if (reload->is_on_trial || now_ms < reload->due_ms || !would_lose_nothing(mount)) {
+    if (reload->is_on_trial || now_ms < reload->due_ms || !would_lose_nothing(reload, mount)) {
         return true;
     }
     if (now_ms < reload->passed_until_ms) {

@@ -13,6 +13,7 @@ struct reload {
     uint64_t due_ms;          /* earliest time of the next trial */
     uint64_t pause_ms;        /* pause after the last failed trial */
     uint64_t passed_until_ms; /* a passed trial counts until then */
+    unsigned logged_reasons;  /* a bit for each reason to wait that the log has */
 };
 
 /* Makes the next trial start without a pause. Call when it has a better chance than the last one. */

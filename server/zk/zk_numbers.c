@@ -78,6 +78,7 @@ int32_t zk_code_of(enum err err)
         {ERR_HAS_HISTORY, ZK_NOT_EMPTY},
         {ERR_ACCESS, ZK_NO_AUTH},
         {ERR_PERM, ZK_NO_AUTH},
+        {ERR_BUSY, ZK_NO_AUTH},
         {ERR_EPHEMERAL_CHILDREN, ZK_NO_CHILDREN_FOR_EPHEMERALS},
         {ERR_INVALID, ZK_BAD_ARGUMENTS},
         {ERR_BAD_NAME, ZK_BAD_ARGUMENTS},

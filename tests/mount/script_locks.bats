@@ -62,6 +62,15 @@ start_by_cron()
     lists "$A/locks" backup
 }
 
+# bats test_tags=large
+@test "parentheses hold a lock in a shell with job control" {
+    LASTS=1 in_background setsid bash -c "set -m; $(recipe 'Taking a lock' 2); true"
+    wait_for 10 has "$T/runs" run
+    run -75 setsid -w nightly
+    echo >"$T/end"
+    wait_for 10 lists "$A/locks"
+}
+
 @test "quorumctl runs the job under a lock" {
     follow 'A host that is cut off' 1
     has "$T/runs" run

@@ -260,7 +260,7 @@ static void link_count_changed(struct mount *mount, const Wire__Event *event)
 static void note_rights(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *inode = attr != NULL ? inode_find(mount, attr->ino) : NULL;
-    if (inode != NULL && inode->attr.aversion != attr->aversion) {
+    if (inode != NULL && inode_may_lose_access(inode, attr)) {
         inode->rights_mark = mount->change_count;
     }
 }

@@ -259,31 +259,39 @@ out:
 
 static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer);
 
-/* Finds the next `create` line that needs a lifetime policy, and fetches the policy of the new node's parent directory.
- * Sends the transaction once all policies are known. */
-static void ask_policies(struct ctl *ctl)
+/* Returns the path of the node whose lifetime matters to the line, or no bytes. That is the directory of a new name, or
+ * the node that goes. */
+static ProtobufCBinaryData policy_path(const struct ctl *ctl, const struct ctl_line *line)
 {
-    for (; ctl->policy_at < ctl->line_count; ctl->policy_at++) {
-        struct ctl_line *line = &ctl->lines[ctl->policy_at];
-        line->holder = fuse_req_ctx(ctl->task->req)->pid;
-        if (line->verb == CTL_CREATE && !line->ephemeral) {
-            const uint8_t *slash = memrchr(line->path.data, '/', line->path.len);
-            CHECK(slash != NULL);
-            size_t len = slash == line->path.data ? 1 : (size_t)(slash - line->path.data);
-            Wire__Request *request = REQUEST_LOOKUP(AT_PATH(line->path.data, len));
-            request->identity = &ctl->caller->identity;
-            task_call(ctl->task, request, policy_answered);
-            return;
-        }
+    bool may_meet_lock = ctl->mount->lifetimes->locks > 0;
+    if (line->verb == CTL_DELETE && may_meet_lock) {
+        return wire_bytes(line->path.data, line->path.len);
     }
-    send_lines(ctl);
+    bool adds_name = line->verb == CTL_CREATE || line->verb == CTL_LINK;
+    bool inherits = line->verb == CTL_CREATE && !line->ephemeral;
+    if (!inherits && !(adds_name && may_meet_lock)) {
+        return wire_bytes(NULL, 0);
+    }
+    const struct buffer *path = line->verb == CTL_LINK ? &line->to : &line->path;
+    const uint8_t *slash = memrchr(path->data, '/', path->len);
+    CHECK(slash != NULL);
+    return wire_bytes(path->data, slash == path->data ? 1 : (size_t)(slash - path->data));
 }
 
-static enum err take_policy(struct ctl *ctl, Wire__Lifetime policy)
+/* Finishes the line at ctl->policy_at. `attr` is the node at its policy_path, or NULL. */
+static enum err take_policy(struct ctl *ctl, const Wire__Attr *attr)
 {
     struct ctl_line *line = &ctl->lines[ctl->policy_at];
     struct lifetime_choice choice;
-    enum err err = lifetime_choose(ctl->mount, policy, false /* opens */, line->holder, &choice);
+    line->holder = fuse_req_ctx(ctl->task->req)->pid;
+    if (attr != NULL && lifetime_is_reserved(ctl->mount, attr, line->holder)) {
+        return ERR_BUSY;
+    }
+    if (line->verb != CTL_CREATE || (attr == NULL && !line->ephemeral)) {
+        return ERR_OK;
+    }
+    Wire__Lifetime policy = line->ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : attr->lifetime;
+    enum err err = lifetime_choose(ctl->mount, policy, MADE_WITHOUT_OPEN, line->holder, &choice);
     if (err == ERR_OK) {
         line->ephemeral = choice.ephemeral;
         line->holder = choice.holder;
@@ -292,20 +300,45 @@ static enum err take_policy(struct ctl *ctl, Wire__Lifetime policy)
     return err;
 }
 
+static void fail_policy(struct ctl *ctl, enum err err)
+{
+    ctl->failed_part = ctl->multi ? ctl->policy_at + 1 : 0;
+    task_fail_in_order(ctl->task, task_refusal(err));
+}
+
+/* Fetches the next lifetime that a line needs. Sends the transaction once all are known. */
+static void ask_policies(struct ctl *ctl)
+{
+    for (; ctl->policy_at < ctl->line_count; ctl->policy_at++) {
+        const ProtobufCBinaryData path = policy_path(ctl, &ctl->lines[ctl->policy_at]);
+        if (path.len != 0) {
+            Wire__Request *request = REQUEST_LOOKUP(AT_PATH(path.data, path.len));
+            request->identity = &ctl->caller->identity;
+            task_call(ctl->task, request, policy_answered);
+            return;
+        }
+        enum err err = take_policy(ctl, NULL);
+        if (err != ERR_OK) {
+            fail_policy(ctl, err);
+            return;
+        }
+    }
+    send_lines(ctl);
+}
+
 static void policy_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct ctl *ctl = ctl_of(&task->fi);
     if (err == ERR_OK) {
         (void)task_take_answer(ctl->mount, answer, false /* make */);
-        err = answer->attr != NULL ? take_policy(ctl, answer->attr->lifetime) : ERR_MALFORMED;
+        err = answer->attr != NULL ? take_policy(ctl, answer->attr) : ERR_MALFORMED;
     } else if (err == ERR_NO_NODE) {
         /* A missing directory is not an error yet, because an earlier line might create it. The new node then shares
          * that directory's lifetime. If no line creates the directory, the transaction fails at this line. */
-        err = ERR_OK;
+        err = take_policy(ctl, NULL);
     }
     if (err != ERR_OK) {
-        ctl->failed_part = ctl->multi ? ctl->policy_at + 1 : 0;
-        task_fail_in_order(task, task_refusal(err));
+        fail_policy(ctl, err);
         return;
     }
     ctl->policy_at++;

@@ -14,6 +14,14 @@
 #include "fs/mount/base/probe.h"
 #include "fs/mount/base/process.h"
 
+/* Bounds the walk to the eldest member. Any member will do, so this only saves searches. */
+#define ANCESTORS_MAX 8u
+
+static bool has_leader(pid_t group)
+{
+    return getpgid(group) == group && !process_has_ended(group);
+}
+
 /* kill(2) would not do, because it takes group 1 for all processes. */
 static bool is_empty(pid_t group)
 {
@@ -43,7 +51,7 @@ static enum job_state search(DIR *proc, pid_t group, pid_t *out_member)
 enum job_state job_find_member(pid_t group, pid_t *out_member)
 {
     *out_member = 0;
-    if (getpgid(group) == group && !process_has_ended(group)) {
+    if (has_leader(group)) {
         *out_member = group;
         return JOB_RUNS;
     }
@@ -54,4 +62,22 @@ enum job_state job_find_member(pid_t group, pid_t *out_member)
         (void)closedir(proc);
     }
     return is_empty(group) ? JOB_ENDED : state;
+}
+
+pid_t job_of(pid_t tid)
+{
+    pid_t group = tid != 0 ? getpgid(tid) : 0;
+    return group > 0 ? group : 0;
+}
+
+pid_t job_eldest(pid_t group, pid_t tid)
+{
+    if (has_leader(group)) {
+        return group;
+    }
+    struct process_family family = process_family(tid);
+    for (unsigned i = 0; i < ANCESTORS_MAX && job_of(family.parent) == group; i++) {
+        family = (struct process_family){family.parent, process_parent(family.parent)};
+    }
+    return family.tgid;
 }

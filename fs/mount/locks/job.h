@@ -14,3 +14,10 @@ enum job_state {
 
 /* Sets *out_member to a running process of the group, or to 0 if none was found. */
 enum job_state job_find_member(pid_t group, pid_t *out_member);
+
+/* Returns the process group of a thread, or 0 if the thread or its group is in another pid namespace. */
+pid_t job_of(pid_t tid);
+
+/* Returns the member that is likely to live longest in the group of the blocked thread `tid`: the leader, or else the
+ * thread's oldest ancestor in the group. This needs no search. Returns 0 if /proc hides the thread. */
+pid_t job_eldest(pid_t group, pid_t tid);

@@ -31,7 +31,7 @@ static bool depends_on_session(const struct handle *handle)
     return owner_holds(handle) || handle->owned != NULL;
 }
 
-static bool is_session_in_use(const struct mount *mount)
+bool lease_is_needed(const struct mount *mount)
 {
     const struct handle *handle = NULL;
     DL_FOREACH2(mount->handles, handle, all_next)
@@ -41,11 +41,6 @@ static bool is_session_in_use(const struct mount *mount)
         }
     }
     return false;
-}
-
-bool lease_is_needed(const struct mount *mount)
-{
-    return is_session_in_use(mount) || mount->lifetimes->any;
 }
 
 /* Uses a timerfd, because the lease's clock keeps running during suspend and the loop's clock does not. */
@@ -159,7 +154,7 @@ void lease_watch(struct mount *mount)
 
 void lease_attached(struct mount *mount)
 {
-    if (is_session_in_use(mount)) {
+    if (lease_is_needed(mount)) {
         lease_watch(mount);
     }
 }

@@ -13,7 +13,7 @@
 #include "fs/mount/base/mount.h"
 #include "fs/mount/files/handle.h"
 
-/* True if programs might hold locks or ephemeral nodes of the session. */
+/* True if open files hold locks or ephemeral nodes of the session. */
 bool lease_is_needed(const struct mount *mount);
 
 /* Starts watching for the expiry of the lease. Call when a handle acquires a lock or an ephemeral node. */

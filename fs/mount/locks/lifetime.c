@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tracks nodes owned by a process or an open file, and sends a RemoveOp when the owner ends.
+ * Tracks the ephemeral nodes of this mount, and sends a RemoveOp when the owner of one ends.
  *
- *   (task) --made--> living --its process or open file ends--> ending --sent--> (none)
- *                      |                                          |
- *                      +---- removed by somebody, session lost ---+----------> (none)
+ *   (task) --made--> living --its owner ends--> ended --> flushing --> ending --sent--> (none)
  *
- * Invariant: inode->owned exists while the node is living or ending, and holds a reference. The reference keeps
+ * A node may be a lock, so this host's writes are published while it is flushing. It leaves any state if somebody
+ * removes it, or if the session is lost.
+ *
+ * Invariant: inode->owned exists in all four states, and holds a reference. The reference keeps
  * the node's promise, so the replica reports any removal.
  */
 #include "fs/mount/locks/lifetime.h"
@@ -19,24 +20,31 @@
 #include "common/base/logging.h"
 #include "common/node/word.h"
 #include "fs/mount/base/timer.h"
+#include "fs/mount/locks/job.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/removed.h"
 
-/* Maximum number of removals in flight. A process may own thousands of nodes when it exits. */
-#define REMOVALS_MAX 64u
-
 /* Delay before a removal is retried when the client's queue is full. */
 #define RETRY_MS 100u
+
+enum owner_kind {
+    OWNED_BY_SESSION,
+    OWNED_BY_FILE,
+    OWNED_BY_PROCESS, /* or by a process group */
+};
 
 /* A node that is removed when its owner ends. */
 struct owned {
     struct mount *mount;
-    struct inode *inode;    /* one reference; NULL while the node is being created */
+    struct inode *inode; /* one reference; NULL while the node is being created */
+    enum owner_kind kind;
+    bool is_lock;           /* counted in mount->lifetimes->locks */
+    pid_t job;              /* the process group of the creator, or 0 if the mount cannot see it */
+    uint64_t ended_ms;      /* loop time at which the owner ended, or 0 */
     struct watcher process; /* watches the owning process, if there is one */
-    bool ended;             /* the process exited before the node was created */
     struct handle *handle;  /* the owning open file */
-    struct owned **list;    /* mount->lifetimes->living, mount->lifetimes->ending, or NULL */
+    struct owned **list;    /* one of mount->lifetimes, or NULL */
     struct owned *previous;
     struct owned *next;
 };
@@ -75,11 +83,13 @@ void lifetime_drop(struct mount *mount, struct owned *owned)
         return;
     }
     struct inode *inode = owned->inode;
+    mount->lifetimes->nodes--;
+    mount->lifetimes->owned_nodes -= inode != NULL && owned->kind != OWNED_BY_SESSION ? 1 : 0;
+    mount->lifetimes->locks -= owned->is_lock ? 1 : 0;
     detach(owned);
     free(owned);
     if (inode != NULL) {
         inode->owned = NULL;
-        mount->lifetimes->owned_nodes--;
         inode_unref(mount, inode);
     }
 }
@@ -90,10 +100,11 @@ static void send_removals(struct mount *mount);
 
 static void removed(void *arg, enum err err, const Wire__Answer *answer)
 {
-    struct mount *mount = arg;
+    struct lifetime_removal *removal = arg;
+    struct mount *mount = removal->mount;
     (void)answer;
-    CHECK(mount->lifetimes->removals > 0);
-    mount->lifetimes->removals--;
+    removal->ino = 0;
+    mount->lifetimes->nodes--;
     /* It is not an error if another client or the end of the session has already removed the node. */
     if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_SESSION_EXPIRED && err != ERR_CLOSED) {
         log_warn("lifetime", "not_removed", "error=%s", err_name(err));
@@ -101,13 +112,26 @@ static void removed(void *arg, enum err err, const Wire__Answer *answer)
     send_removals(mount);
 }
 
+/* Returns the removal in flight of this node, or an unused record for `ino` 0. Returns NULL if there is none. */
+static struct lifetime_removal *find_removal(struct lifetimes *lifetimes, uint64_t ino)
+{
+    for (size_t i = 0; i < LIFETIME_REMOVALS_MAX; i++) {
+        if (lifetimes->removals[i].ino == ino) {
+            return &lifetimes->removals[i];
+        }
+    }
+    return NULL;
+}
+
 static void send_removals(struct mount *mount)
 {
     struct lifetimes *lifetimes = mount->lifetimes;
-    const struct call_options options = {
-        .timeout_ms = 0 /* as long as the session lives */, .done = removed, .arg = mount};
+    struct lifetime_removal *removal = NULL;
     timer_stop(&lifetimes->retry);
-    while (lifetimes->ending != NULL && lifetimes->removals < REMOVALS_MAX) {
+    while (mount->client != NULL && lifetimes->ending != NULL &&
+           (removal = find_removal(lifetimes, 0)) != NULL) {
+        const struct call_options options = {
+            .timeout_ms = 0 /* as long as the session lives */, .done = removed, .arg = removal};
         Wire__Request *request =
             REQUEST_REMOVE(AT_INO(lifetimes->ending->inode->ino), .owned = true);
         /* The kernel did not request this removal, so ask the replica for an event, as if another host had removed the
@@ -120,26 +144,63 @@ static void send_removals(struct mount *mount)
             }
             return;
         }
-        lifetimes->removals++;
+        *removal = (struct lifetime_removal){.mount = mount,
+                                             .ino = lifetimes->ending->inode->ino,
+                                             .ended_ms = lifetimes->ending->ended_ms};
+        lifetimes->nodes++;
         lifetime_drop(mount, lifetimes->ending);
     }
 }
 
 /* ---- the end of an owner ---- */
 
+static void move_all(struct owned **from, struct owned **to)
+{
+    while (*from != NULL) {
+        enter_list(*from, to);
+    }
+}
+
+static void flush_ended(struct mount *mount);
+
+static void flushed(struct unlock_flush *flush)
+{
+    struct lifetimes *lifetimes = (void *)((char *)flush - offsetof(struct lifetimes, flush));
+    move_all(&lifetimes->flushing, &lifetimes->ending);
+    flush_ended(lifetimes->mount);
+}
+
+/* One flush serves all nodes whose owners have ended before it began. */
+static void flush_ended(struct mount *mount)
+{
+    struct lifetimes *lifetimes = mount->lifetimes;
+    lifetimes->mount = mount;
+    lifetimes->flush.done = flushed;
+    while (mount->client != NULL && lifetimes->ended != NULL && lifetimes->flush.mount == NULL) {
+        move_all(&lifetimes->ended, &lifetimes->flushing);
+        if (!unlock_flush_begin(&lifetimes->flush, mount, UNLOCK_FLUSH_NOBODY)) {
+            move_all(&lifetimes->flushing, &lifetimes->ending);
+        }
+    }
+    send_removals(mount);
+}
+
 /* Removes the node, because its owner has ended. May free `owned`. */
 static void owned_end(struct mount *mount, struct owned *owned)
 {
+    /* After the lease has ended, another host may hold the lock. So no write is hurried. */
+    bool is_lost = owned->handle != NULL && owned->handle->dead;
     detach(owned);
-    enter_list(owned, &mount->lifetimes->ending);
-    send_removals(mount);
+    owned->ended_ms = uv_now(mount->loop);
+    enter_list(owned, is_lost ? &mount->lifetimes->ending : &mount->lifetimes->ended);
+    flush_ended(mount);
 }
 
 static void process_ended(struct watcher *watcher)
 {
     struct owned *owned = (void *)((char *)watcher - offsetof(struct owned, process));
     if (owned->inode == NULL) {
-        owned->ended = true; /* lifetime_made will remove the node. */
+        owned->ended_ms = uv_now(owned->mount->loop); /* lifetime_made will remove the node. */
     } else {
         owned_end(owned->mount, owned);
     }
@@ -175,6 +236,43 @@ void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *na
     }
 }
 
+bool lifetime_is_ending(struct mount *mount, const struct inode *inode)
+{
+    if (inode->attr.owner == 0 || mount->lifetimes->nodes == 0 || !mount_is_up_to_date(mount)) {
+        return false;
+    }
+    if (inode->owned != NULL && !watched_look_now(&inode->owned->process)) {
+        return true;
+    }
+    const struct lifetime_removal *removal = find_removal(mount->lifetimes, inode->ino);
+    uint64_t ended_ms = inode->owned != NULL ? inode->owned->ended_ms : 0;
+    if (removal != NULL) {
+        ended_ms = removal->ended_ms;
+    }
+    return ended_ms != 0 && uv_now(mount->loop) - ended_ms < mount->options->timeo_ms;
+}
+
+/* ---- the lifetime `lock` ---- */
+
+bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid)
+{
+    if (attr->kind != WIRE__KIND__KIND_DIR || attr->lifetime != WIRE__LIFETIME__LIFETIME_LOCK) {
+        return false;
+    }
+    const struct inode *top = inode_find(mount, attr->owner != 0 ? attr->ino : attr->parent);
+    for (unsigned depth = 0; top != NULL && top->attr.owner == 0 && depth < INODE_DEPTH_MAX;
+         depth++) {
+        top = inode_parent(mount, top);
+    }
+    if (top == NULL || top->gone || top->attr.owner == 0) {
+        return false;
+    }
+    if (top->owned == NULL) {
+        return find_removal(mount->lifetimes, top->ino) != NULL;
+    }
+    return top->owned->job != job_of(tid);
+}
+
 /* ---- new nodes ---- */
 
 static enum process_relative relative_of(Wire__Lifetime policy)
@@ -183,13 +281,6 @@ static enum process_relative relative_of(Wire__Lifetime policy)
         return PROCESS_PARENT;
     }
     return policy == WIRE__LIFETIME__LIFETIME_GROUP ? PROCESS_LEADER : PROCESS_ITSELF;
-}
-
-static bool is_owned_by_process(Wire__Lifetime policy)
-{
-    return policy == WIRE__LIFETIME__LIFETIME_PROCESS ||
-           policy == WIRE__LIFETIME__LIFETIME_PARENT || policy == WIRE__LIFETIME__LIFETIME_GROUP ||
-           policy == WIRE__LIFETIME__LIFETIME_JOB;
 }
 
 /* Logs a warning, only once, that a process cannot be watched. The nodes of such a process live as long as the
@@ -203,38 +294,57 @@ static void warn_unwatchable(struct mount *mount, Wire__Lifetime policy)
     }
 }
 
-enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens, pid_t tid,
-                         struct lifetime_choice *out)
+static bool is_persistent(Wire__Lifetime policy, enum made_by made_by)
 {
-    bool is_fd = policy == WIRE__LIFETIME__LIFETIME_FD;
+    /* Jobs share a file that they open without O_EXCL, as flock(1) does. It must not end with the first of them. */
+    return policy == WIRE__LIFETIME__LIFETIME_PERSISTENT ||
+           (policy == WIRE__LIFETIME__LIFETIME_FD && made_by == MADE_WITHOUT_OPEN) ||
+           (policy == WIRE__LIFETIME__LIFETIME_LOCK && made_by == MADE_BY_OPEN);
+}
+
+/* Sets owned->kind, and watches the owner if it is a process. An unknown policy counts as `session`. */
+static enum err find_owner(struct owned *owned, Wire__Lifetime policy, pid_t tid)
+{
+    enum err err = ERR_OK;
+    if (policy == WIRE__LIFETIME__LIFETIME_JOB || policy == WIRE__LIFETIME__LIFETIME_LOCK) {
+        err = watched_join_job(owned->mount, tid, &owned->process);
+    } else if (policy == WIRE__LIFETIME__LIFETIME_PROCESS ||
+               policy == WIRE__LIFETIME__LIFETIME_PARENT ||
+               policy == WIRE__LIFETIME__LIFETIME_GROUP) {
+        err = watched_join(owned->mount, tid, relative_of(policy), &owned->process);
+    } else {
+        owned->kind = policy == WIRE__LIFETIME__LIFETIME_FD ? OWNED_BY_FILE : OWNED_BY_SESSION;
+        return ERR_OK;
+    }
+    owned->kind = owned->process.process != NULL ? OWNED_BY_PROCESS : OWNED_BY_SESSION;
+    if (err == ERR_OK && owned->kind == OWNED_BY_SESSION) {
+        warn_unwatchable(owned->mount, policy);
+    }
+    return err;
+}
+
+enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, enum made_by made_by,
+                         pid_t tid, struct lifetime_choice *out)
+{
     *out = (struct lifetime_choice){.holder = tid};
-    if (policy == WIRE__LIFETIME__LIFETIME_PERSISTENT || (is_fd && !opens)) {
+    if (is_persistent(policy, made_by)) {
         return ERR_OK;
     }
-    out->ephemeral = true;
-    mount->lifetimes->any = true;
-    if (!is_fd && !is_owned_by_process(policy)) {
-        return ERR_OK;
-    }
-    struct owned *owned = calloc(1, sizeof *owned);
+    struct owned *owned = malloc(sizeof *owned);
     if (owned == NULL) {
         return ERR_MEMORY;
     }
-    owned->mount = mount;
-    owned->process.ended = process_ended;
-    if (!is_fd) {
-        enum err err = policy == WIRE__LIFETIME__LIFETIME_JOB
-                           ? watched_join_job(mount, tid, &owned->process)
-                           : watched_join(mount, tid, relative_of(policy), &owned->process);
-        if (err != ERR_OK || owned->process.process == NULL) {
-            free(owned);
-            if (err == ERR_OK) {
-                warn_unwatchable(mount, policy);
-            }
-            return err;
-        }
+    *owned = (struct owned){.mount = mount, .job = job_of(tid), .process.ended = process_ended};
+    enum err err = find_owner(owned, policy, tid);
+    if (err != ERR_OK) {
+        free(owned);
+        return err;
+    }
+    if (owned->kind == OWNED_BY_PROCESS) {
         out->holder = watched_tgid(&owned->process);
     }
+    mount->lifetimes->nodes++;
+    out->ephemeral = true;
     out->owned = owned;
     return ERR_OK;
 }
@@ -252,10 +362,12 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
     inode_ref(inode);
     inode->owned = owned;
     owned->inode = inode;
-    mount->lifetimes->owned_nodes++;
-    if (owned->ended) {
+    owned->is_lock = inode->attr.lifetime == WIRE__LIFETIME__LIFETIME_LOCK;
+    mount->lifetimes->locks += owned->is_lock ? 1 : 0;
+    mount->lifetimes->owned_nodes += owned->kind != OWNED_BY_SESSION ? 1 : 0;
+    if (owned->ended_ms != 0) {
         owned_end(mount, owned);
-    } else if (owned->process.process != NULL) {
+    } else if (owned->kind != OWNED_BY_FILE) {
         enter_list(owned, &mount->lifetimes->living);
     } /* Otherwise lifetime_opened will set the owner. */
 }
@@ -279,14 +391,17 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 
 /* ---- the end of the session or the mount ---- */
 
-/* Forgets all nodes in the lists `living` and `ending`. Returns the number of nodes that were in `living`. */
+/* Forgets the nodes of all lists. Returns the number of nodes whose process still ran. */
 static uint64_t forget_all(struct mount *mount)
 {
     uint64_t count = 0;
     while (mount->lifetimes->living != NULL) {
+        count += mount->lifetimes->living->kind == OWNED_BY_PROCESS ? 1 : 0;
         lifetime_drop(mount, mount->lifetimes->living);
-        count++;
     }
+    unlock_flush_cancel(&mount->lifetimes->flush);
+    move_all(&mount->lifetimes->ended, &mount->lifetimes->ending);
+    move_all(&mount->lifetimes->flushing, &mount->lifetimes->ending);
     while (mount->lifetimes->ending != NULL) {
         lifetime_drop(mount, mount->lifetimes->ending);
     }

@@ -15,21 +15,27 @@
 #include "common/base/err.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
+#include "fs/mount/locks/unlock_flush.h"
 #include "fs/mount/nodes/inode.h"
 
 /* The fields of the CreateOp that depend on the policy. */
 struct lifetime_choice {
     bool ephemeral;
     pid_t holder; /* the process that user.znode.holder names */
-    /* Pass this to lifetime_made or lifetime_drop. NULL if the node has no owner. */
+    /* Pass this to lifetime_made or lifetime_drop. NULL if the node is persistent. */
     struct owned *owned;
 };
 
-/* Chooses the lifetime of a node that thread `tid` creates. `policy` is the policy of the node's directory. `opens` is
- * true if open(2) creates the node. Fails with ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available to
- * watch the process. */
-enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, bool opens, pid_t tid,
-                         struct lifetime_choice *out);
+enum made_by {
+    MADE_WITHOUT_OPEN,
+    MADE_BY_OPEN,
+    MADE_BY_EXCLUSIVE_OPEN,
+};
+
+/* Chooses the lifetime of a node that thread `tid` creates. `policy` is the policy of the node's directory. Fails with
+ * ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available to watch the process. */
+enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, enum made_by made_by,
+                         pid_t tid, struct lifetime_choice *out);
 
 /* Call when the node has been created. Removes it at once if its owner has exited meanwhile. `owned` may be NULL. */
 void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned);
@@ -56,14 +62,34 @@ void lifetime_drop(struct mount *mount, struct owned *owned);
 /* Call when the session has ended; the ensemble has removed its nodes. */
 void lifetime_session_lost(struct mount *mount);
 
+/* True if a lookup should wait, because the node's owner has ended and this mount is removing the node. False in an
+ * outage, and after `timeo`. The caller must hold a reference to the inode. */
+bool lifetime_is_ending(struct mount *mount, const struct inode *inode);
+
+/* True if the node is a directory with the lifetime `lock` that belongs to another job of this mount than that of thread
+ * `tid`. All threads that the mount cannot see count as one job. The replicas guard the locks of other mounts. */
+bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid);
+
+/* Maximum number of removals in flight. A process may own thousands of nodes when it exits. */
+#define LIFETIME_REMOVALS_MAX 64u
+
 /* mount->lifetimes. */
 struct lifetimes {
-    struct owned *living; /* nodes owned by a process */
-    struct owned *ending; /* nodes whose removal is to be sent */
+    struct mount *mount;    /* for the callback of `flush` */
+    struct owned *living;   /* nodes owned by a process or the session */
+    struct owned *ended;    /* nodes that wait for the next flush */
+    struct owned *flushing; /* nodes that wait for `flush` */
+    struct owned *ending;   /* nodes whose removal is to be sent */
+    struct unlock_flush flush;
+    struct lifetime_removal {
+        struct mount *mount;
+        uint64_t ino; /* 0 if the record is unused */
+        uint64_t ended_ms;
+    } removals[LIFETIME_REMOVALS_MAX];
     struct timer retry;
+    uint64_t nodes;       /* all ephemeral nodes, also those being created or removed */
     uint64_t owned_nodes; /* number of nodes owned by a process or an open file */
-    bool any;             /* an ephemeral node has been requested */
-    uint32_t removals;    /* removals in flight */
+    uint64_t locks;       /* number of nodes that were made with the lifetime `lock` */
     bool foreign_logged;  /* a process that cannot be watched has already been logged */
 };
 

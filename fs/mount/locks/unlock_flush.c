@@ -86,6 +86,9 @@ static bool is_of_others(const struct inode *inode, const struct process_family 
 {
     const struct handle *handle = NULL;
     enum writers found = WRITERS_GONE;
+    if (holder->tgid == UNLOCK_FLUSH_NOBODY.tgid) {
+        return true;
+    }
     DL_FOREACH2(inode->handles, handle, next)
     {
         enum writers more = writers_through(handle, holder);

@@ -31,6 +31,9 @@ struct unlock_flush {
     struct unlock_flush_file *files; /* the publishes being awaited */
 };
 
+/* A holder without relatives. Its flush leaves every new content unpublished. */
+#define UNLOCK_FLUSH_NOBODY ((struct process_family){.tgid = -1})
+
 /* Starts the flush. Returns false if the flush has finished at once; `done` is then not called. */
 bool unlock_flush_begin(struct unlock_flush *flush, struct mount *mount,
                         struct process_family holder);

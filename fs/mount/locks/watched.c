@@ -86,7 +86,8 @@ static void look_at_job(struct watched *job)
 {
     pid_t group = -job->process.tgid;
     pid_t member = 0;
-    if (job->member.process != NULL && getpgid(watched_tgid(&job->member)) == group) {
+    if (job->member.process != NULL && !watched_is_gone(&job->member) &&
+        getpgid(watched_tgid(&job->member)) == group) {
         return;
     }
     watched_leave(&job->member);
@@ -186,8 +187,8 @@ enum err watched_join(struct mount *mount, pid_t tid, enum process_relative rela
 
 enum err watched_join_job(struct mount *mount, pid_t tid, struct watcher *watcher)
 {
-    struct process group = {.tgid = tid != 0 ? -getpgid(tid) : 0, .pidfd = -1};
-    if (group.tgid >= 0) {
+    struct process group = {.tgid = -job_of(tid), .pidfd = -1};
+    if (group.tgid == 0) {
         return ERR_OK; /* The thread or its group leader is in another pid namespace. */
     }
     struct watched *job = NULL;
@@ -198,7 +199,8 @@ enum err watched_join_job(struct mount *mount, pid_t tid, struct watcher *watche
             return err;
         }
         job->member.ended = look_soon;
-        look_soon(&job->member);
+        /* If this fails, the next look searches for a member. */
+        (void)watched_join(mount, job_eldest(-group.tgid, tid), PROCESS_ITSELF, &job->member);
     }
     watcher->process = job;
     DL_APPEND2(job->watchers, watcher, previous, next);
@@ -215,6 +217,18 @@ void watched_leave(struct watcher *watcher)
     if (watched->watchers == NULL && !watched->ended) {
         end(watched);
     }
+}
+
+bool watched_look_now(const struct watcher *watcher)
+{
+    struct watched *watched = watcher->process;
+    if (watched == NULL) {
+        return true;
+    }
+    if (watched->state != JOB_ZOMBIES) {
+        on_look(&watched->timer); /* An entry that ends is freed only in the next iteration. */
+    }
+    return watched->state != JOB_ZOMBIES;
 }
 
 bool watched_is_gone(const struct watcher *watcher)

@@ -34,6 +34,10 @@ enum err watched_join_job(struct mount *mount, pid_t tid, struct watcher *watche
 /* Stops watching. Does nothing if the watcher is idle. */
 void watched_leave(struct watcher *watcher);
 
+/* Calls `ended` now if the process or group has ended, which may free the watcher. Returns false if that will be known
+ * only in a few milliseconds. */
+bool watched_look_now(const struct watcher *watcher);
+
 /* True if the watched process has exited, even if `ended` has not been called yet. */
 bool watched_is_gone(const struct watcher *watcher);
 

@@ -144,6 +144,15 @@ static bool is_newer(const Wire__Attr *known, const Wire__Attr *attr)
            attr->pzxid >= known->pzxid;
 }
 
+bool inode_may_lose_access(const struct inode *inode, const Wire__Attr *attr)
+{
+    const Wire__Attr *old = &inode->attr;
+    bool may_have_acl = old->has_xattrs || attr->has_xattrs;
+    return old->aversion != attr->aversion &&
+           (may_have_acl || old->uid != attr->uid || old->gid != attr->gid ||
+            (old->mode & ~attr->mode) != 0 || ((old->mode ^ attr->mode) & 07000u) != 0);
+}
+
 static void update_attr(struct mount *mount, struct inode *inode, const Wire__Attr *attr)
 {
     if (inode->attr.mzxid != attr->mzxid) {
@@ -160,7 +169,7 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
         inode->gone = false;
     }
     bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;
-    bool has_new_rights = inode->attr.aversion != attr->aversion;
+    bool has_new_rights = inode_may_lose_access(inode, attr);
     bool is_linked = attr->links > 1 || inode->attr.links > 1;
     uint64_t parent = inode->attr.parent;
     inode->attr = *attr;

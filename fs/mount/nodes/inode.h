@@ -47,7 +47,7 @@ struct inode {
     /* mount->change_count when another host last renamed the node or removed one of its names. A path that the kernel
      * has resolved before that may be out of date. */
     uint64_t moved_mark;
-    uint64_t rights_mark; /* likewise, when another host last changed its mode, owner or ACL */
+    uint64_t rights_mark; /* likewise, when another host may last have taken access away */
     /* The dentry of a directory (ops_moved.c). */
     struct dentry {
         uint64_t parent;   /* the nodeid in which the kernel has it, or was last asked to put it */
@@ -151,6 +151,9 @@ struct inode *inode_parent(struct mount *mount, const struct inode *inode);
 /* Appends the last known path of the node on this host, for messages. "..." stands for an unknown part. Fails with
  * ERR_MEMORY. */
 enum err inode_path(struct mount *mount, const struct inode *inode, struct buffer *out);
+
+/* True if the new attributes may forbid a call that the cached ones permit. */
+bool inode_may_lose_access(const struct inode *inode, const Wire__Attr *attr);
 
 /* Updates the inode from the attributes of an answer or event. Attributes older than the cached ones are ignored.
  * Returns the inode. Returns NULL if the inode is unknown and `make` is not set, or if memory runs out.

@@ -10,6 +10,7 @@
 #include "common/base/limits.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/stat.h"
+#include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"
@@ -60,6 +61,15 @@ bool ops_may_change(fuse_req_t req)
         (void)fuse_reply_err(req, EROFS);
         return false;
     }
+    return true;
+}
+
+bool ops_refuses_reserved(struct task *task, const struct inode *node)
+{
+    if (node == NULL || !lifetime_is_reserved(task->mount, &node->attr, ops_tid(task))) {
+        return false;
+    }
+    task_fail(task, ERR_BUSY);
     return true;
 }
 

@@ -122,6 +122,9 @@ bool ops_name_is_free(fuse_req_t req, const char *name);
 /* Returns true if the mount may change the tree. Otherwise replies with EROFS and returns false. */
 bool ops_may_change(fuse_req_t req);
 
+/* Fails the task with EBUSY, and returns true, if `node` is another job's lock (lifetime.h). `node` may be NULL. */
+bool ops_refuses_reserved(struct task *task, const struct inode *node);
+
 /* Creates the task for a request about a name in a directory. Allocates `bytes` bytes for a struct that begins with a
  * struct named_task. Returns NULL if it has already replied to the request. A caller that replaces `ended` must call
  * ops_name_ended from its own callback. */

@@ -11,6 +11,7 @@
 
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/unnamed.h"
+#include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/lock.h"
 
 /* Returns true if the request may proceed. Otherwise replies with an error and returns false. The ensemble cannot lock
@@ -41,7 +42,12 @@ static void grant_here(struct task *task)
 static void change_lock(fuse_req_t req, const struct fuse_file_info *fi,
                         const struct lock_wanted *wanted)
 {
-    if (!task_mount(req)->options->nolock) {
+    struct mount *mount = task_mount(req);
+    const struct inode *dir = inode_parent(mount, task_handle(fi)->inode);
+    if (wanted->type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE && dir != NULL &&
+        lifetime_is_reserved(mount, &dir->attr, fuse_req_ctx(req)->pid)) {
+        (void)fuse_reply_err(req, EBUSY);
+    } else if (!mount->options->nolock) {
         lock_change(req, fi, wanted);
     } else if (wanted->type != WIRE__LOCK_TYPE__LOCK_TYPE_READ) {
         (void)fuse_reply_err(req, wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_WRITE ? ENOLCK : 0);

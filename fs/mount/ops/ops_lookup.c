@@ -14,6 +14,7 @@
 #include "fs/mount/files/recognized.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
+#include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
@@ -50,9 +51,31 @@ static void reply_found(struct task *task)
     }
 }
 
+static void lookup_send(struct task *task);
+
+/* A job that starts right after another one on this host must not find that job's lock. */
+static void await_removal(struct task *task)
+{
+    if (lifetime_is_ending(task->mount, task->inode)) {
+        task_pause(task, await_removal);
+        return;
+    }
+    if (!task->inode->gone && !mount_is_up_to_date(task->mount)) {
+        task_reply(task, reply_found);
+        return;
+    }
+    inode_unref(task->mount, task->inode);
+    task->inode = NULL;
+    lookup_send(task);
+}
+
 static void lookup_found(struct named_task *named)
 {
     struct task *task = &named->task;
+    if (task->inode != NULL && lifetime_is_ending(task->mount, task->inode)) {
+        task_pause(task, await_removal);
+        return;
+    }
     if (task->inode != NULL && !inode_has_lookups(task->inode)) {
         prefetch_note_found(task->mount, named->parent, task->inode, task_caller(task));
     }

@@ -65,6 +65,14 @@ static void fill_create(const struct make_task *make, Wire__CreateOp *create)
 
 static void made(struct task *task, enum err err, const Wire__Answer *answer);
 
+static enum made_by made_by(const struct make_task *make)
+{
+    if (!make->opens) {
+        return MADE_WITHOUT_OPEN;
+    }
+    return (make->at.task.fi.flags & O_EXCL) != 0 ? MADE_BY_EXCLUSIVE_OPEN : MADE_BY_OPEN;
+}
+
 /* Creates the node. The cached attributes of the directory must be current. */
 static void make_in(struct make_task *make)
 {
@@ -72,8 +80,11 @@ static void make_in(struct make_task *make)
     const struct inode *parent = make->at.parent;
     struct lifetime_choice choice;
     char holder[PROCESS_TEXT_BYTES];
+    if (ops_refuses_reserved(task, parent)) {
+        return;
+    }
     enum err err =
-        lifetime_choose(task->mount, parent->attr.lifetime, make->opens, ops_tid(task), &choice);
+        lifetime_choose(task->mount, parent->attr.lifetime, made_by(make), ops_tid(task), &choice);
     if (err != ERR_OK) {
         task_fail(task, err);
         return;

@@ -12,6 +12,7 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/locks/release.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/tasks/path_check.h"
 
@@ -29,6 +30,56 @@ void ops_name_made(struct named_task *named, const Wire__Answer *answer)
     struct mount *mount = named->task.mount;
     ops_name_changed(mount, named->parent, named->name, named->name_len);
     named->may_have_changed = !is_newest_change(mount, named->parent, answer);
+}
+
+/* ---- names that are locks ---- */
+
+/* Returns the node that the kernel has found under the name, or NULL. */
+static const struct inode *find_named(const struct task *task, const struct inode *dir,
+                                      const char *name)
+{
+    const struct walk_step *step =
+        task->walk != NULL ? retry_find_step(task->walk, dir->ino, name) : NULL;
+    uint64_t ino = step != NULL ? step->ino : NAMES_NO_NODE;
+    if (step == NULL && !names_find(task->mount, dir, name, strlen(name), &ino)) {
+        return NULL;
+    }
+    return inode_find(task->mount, ino);
+}
+
+/* Calls `then` when the task's name may go. Any directory that is removed, and any ephemeral node, can be a lock whose
+ * next holder must see this host's writes. Only an ephemeral directory is so surely a lock that the caller's unfinished
+ * new contents are published too. */
+static void publish_under_lock(struct named_task *named, bool is_rmdir,
+                               void (*then)(struct task *task, enum err err))
+{
+    struct task *task = &named->task;
+    const struct inode *node = find_named(task, named->parent, named->name);
+    bool is_owned = node != NULL && node->owned != NULL;
+    if ((!is_rmdir && !is_owned) || mount_is_without_leader(task->mount)) {
+        then(task, ERR_OK);
+        return;
+    }
+    struct lock_wanted lock = {.holder = UNLOCK_FLUSH_NOBODY};
+    if (is_owned && node->attr.kind == WIRE__KIND__KIND_DIR &&
+        task->mount->publishes->first != NULL) {
+        lock.holder = process_family(ops_tid(task));
+    }
+    struct release *release = release_new(task->mount, named->parent, &lock);
+    if (release == NULL) {
+        task_fail(task, ERR_MEMORY);
+        return;
+    }
+    release->only_publishes = true;
+    task->done = then;
+    release_await(release, task);
+    release_begin(release, RELEASE_BEHIND_WRITES);
+}
+
+static void change_ended(struct task *task)
+{
+    release_leave(task);
+    ops_name_ended(task);
 }
 
 /* ---- removing ---- */
@@ -70,11 +121,23 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
     task_reply(task, task_reply_ok);
 }
 
-static void remove_checked(struct task *task)
+static void remove_call(struct task *task, enum err err)
 {
     const struct remove_task *remove = (void *)task;
+    if (err != ERR_OK) {
+        task_fail(task, task_refusal(err));
+        return;
+    }
     Wire__Address *at = AT_NAME(remove->at.parent->ino, remove->at.name, remove->at.name_len);
     path_check_call(task, REQUEST_REMOVE(at, .what = remove->what), removed);
+}
+
+static void remove_checked(struct task *task)
+{
+    struct remove_task *remove = (void *)task;
+    if (!ops_refuses_reserved(task, find_named(task, remove->at.parent, remove->at.name))) {
+        publish_under_lock(&remove->at, remove->what == WIRE__REMOVE_WHAT__REMOVE_DIR, remove_call);
+    }
 }
 
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, Wire__RemoveWhat what)
@@ -86,6 +149,7 @@ static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, Wir
     struct remove_task *remove = ops_change_task(req, parent, name, sizeof *remove);
     if (remove != NULL) {
         remove->what = what;
+        remove->at.task.ended = change_ended;
         const struct walk_change change = {
             .ends = {remove->at.parent}, .names = {remove->at.name}, .then = remove_checked};
         path_check_names(&remove->at.task, change);
@@ -115,7 +179,7 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 static void rename_ended(struct task *task)
 {
     inode_unref(task->mount, ((struct rename_task *)(void *)task)->to_parent);
-    ops_name_ended(task);
+    change_ended(task);
 }
 
 /* Handles the lookup after RENAME_EXCHANGE, and updates the second of the two nodes. */
@@ -271,6 +335,8 @@ static void first_published(struct task *task, enum err err)
     struct rename_task *rename = (void *)task;
     if (err == ERR_OK && (rename->flags & RENAME_EXCHANGE) != 0) {
         publish_before(&rename->from, rename->to_parent, rename->to_name, rename_call);
+    } else if (err == ERR_OK) {
+        publish_under_lock(&rename->from, false /* is_rmdir */, rename_call);
     } else {
         rename_call(task, err);
     }
@@ -279,6 +345,13 @@ static void first_published(struct task *task, enum err err)
 static void rename_checked(struct task *task)
 {
     struct rename_task *rename = (void *)task;
+    if (ops_refuses_reserved(task, find_named(task, rename->from.parent, rename->from.name)) ||
+        ops_refuses_reserved(task, find_named(task, rename->to_parent, rename->to_name)) ||
+        ops_refuses_reserved(task, rename->to_parent) ||
+        ((rename->flags & RENAME_EXCHANGE) != 0 &&
+         ops_refuses_reserved(task, rename->from.parent))) {
+        return;
+    }
     if (ops_data_is_name(rename->from.name) || ops_data_is_name(rename->to_name)) {
         ops_data_rename(rename);
     } else {
@@ -397,6 +470,9 @@ static void link_call(struct task *task, enum err err)
 
 static void link_checked(struct task *task)
 {
+    if (ops_refuses_reserved(task, ((struct named_task *)(void *)task)->parent)) {
+        return;
+    }
     if (task->inode->gone && !unnamed_is(task->inode)) {
         task_fail(task, ERR_NO_NODE);
     } else if (task->inode->publish == NULL) {

@@ -309,6 +309,9 @@ static void set_lifetime(struct task *task, const struct new_value *value)
         task_fail(task, err);
         return;
     }
+    if (ops_refuses_reserved(task, task->inode)) {
+        return;
+    }
     task_call(task,
               REQUEST_SETATTR(AT_INO(task->inode->ino), .set_lifetime = true, .lifetime = lifetime),
               changed);

@@ -282,9 +282,10 @@ static bool is_doubtful(const struct walk *walk, bool changes_names, unsigned pa
     if (walk->asked.kind == 0) {
         return walk->attempt == ATTEMPT_UNASKED && !has_hash;
     }
+    unsigned namesakes = MIN(shape->namesakes, walk->asked.namesakes);
     /* Under the lock of its directory, a name is looked up at most twice. */
-    if ((walk->may_be_denied && walk->repeats > paths) ||
-        (changes_names && walk->repeats > 2 * paths)) {
+    if ((walk->may_be_denied && walk->repeats > paths + namesakes) ||
+        (changes_names && walk->repeats > 2 * paths + namesakes)) {
         return true;
     }
     /* The last name of an open can be the target of a symlink that has just been switched. */
@@ -301,6 +302,19 @@ static const struct walk_step *find_node(const struct walk *walk, uint64_t ino)
         }
     }
     return NULL;
+}
+
+/* Counts the directories in the walk to `end` that are named like its last name, as in log/app/app. */
+static unsigned count_namesakes(const struct task *task, const struct inode *end)
+{
+    unsigned count = 0;
+    const struct walk_step *step = end != NULL ? find_node(task->walk, end->ino) : NULL;
+    for (unsigned depth = 0; step != NULL && depth < WALK_STEPS_MAX; depth++) {
+        bool is_last = depth == 0 && end == task->inode;
+        count += !is_last && step->name == task->walk->shape.name ? 1 : 0;
+        step = find_node(task->walk, step->dir);
+    }
+    return count;
 }
 
 /* Drops the steps to the node `ino`, and to the nodes that this host has removed. With `outdated_too`, drops all steps
@@ -372,6 +386,7 @@ enum attempt retry_take(struct task *task, uintptr_t kind, const struct inode *c
     task->walk = walk;
     notice_later_call(walk);
     walk->shape.kind = kind;
+    walk->shape.namesakes = count_namesakes(task, ends[0]) + count_namesakes(task, ends[1]);
     walk->is_doubtful =
         is_doubtful(walk, kind != KIND_OPEN && task->inode != ends[0], ends[1] != NULL ? 2 : 1);
     if (walk->attempt > ATTEMPT_UNASKED && !walk->is_doubtful) {

@@ -38,8 +38,9 @@ enum attempt {
 
 /* A system call as its requests and lookups show it. Both tries of one call look the same. */
 struct call_shape {
-    uintptr_t kind; /* tells the kinds of requests apart; 0 if unknown */
-    uint64_t name;  /* the hash of the last name that was looked up, or 0 */
+    uintptr_t kind;     /* tells the kinds of requests apart; 0 if unknown */
+    uint64_t name;      /* the hash of the last name that was looked up, or 0 */
+    unsigned namesakes; /* directories of the path that have this name too */
 };
 
 /* The kind of OPEN and CREATE. The two tries of one open(2) can be one of each. */

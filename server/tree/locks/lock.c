@@ -254,6 +254,20 @@ static enum err check_access(struct apply *apply, uint64_t ino)
     return err != ERR_OK ? err : access_check(tree, &at->node->attr, &apply->who, ACCESS_READ);
 }
 
+/* A file in another session's mkdir lock would vanish while it is locked. */
+static enum err check_directory(struct apply *apply, uint64_t ino)
+{
+    struct tree *tree = apply->tree;
+    struct node *node = &tree->scratch.walker;
+
+    if (tree->feature_level < FEATURE_LOCK_DIRS || tree->owned_count == 0 ||
+        !node_load(tree, ino, node) || (node->attr.owner == 0 && node->attr.within == 0)) {
+        return ERR_OK;
+    }
+    CHECK(node_load(tree, node->attr.parent, node));
+    return access_check_holder(apply->session, &node->attr);
+}
+
 bool lock_is_valid(const void *message)
 {
     const Wire__LockOp *op = message;
@@ -307,6 +321,9 @@ enum err tree_lock(struct apply *apply, const void *message)
     }
     apply->out->lock_space = (uint8_t)set.space;
     enum err err = check_access(apply, op->ino);
+    if (err == ERR_OK) {
+        err = check_directory(apply, op->ino);
+    }
     return err != ERR_OK ? err : acquire(apply, set, &wanted, op->wait);
 }
 

@@ -252,7 +252,8 @@ static enum err find_free(struct apply *apply, const Wire__CreateOp *op, struct 
     if (apply->who.zookeeper_len != 0 && ephemeral_session(apply->tree, &at->parent->attr) != 0) {
         return ERR_EPHEMERAL_CHILDREN;
     }
-    return check_writable(apply, &at->parent->attr);
+    err = check_writable(apply, &at->parent->attr);
+    return err != ERR_OK ? err : access_check_holder(apply->session, &at->parent->attr);
 }
 
 /* True if the node's session has ended, but the node is not removed yet (ops/session.c removes nodes in batches). A
@@ -325,6 +326,9 @@ static enum err remove_left_over(struct apply *apply, const Wire__CreateOp *op,
     struct place *at = &apply->tree->scratch.at;
     enum err err = check_writable(apply, &at->parent->attr);
 
+    if (err == ERR_OK) {
+        err = access_check_holder(apply->session, &at->parent->attr);
+    }
     if (err == ERR_OK) {
         err = check_room(apply, op, &at->parent->attr, *whole, bytes);
     }

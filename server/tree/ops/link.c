@@ -55,7 +55,10 @@ static enum err check(struct apply *apply, const struct place *from, const struc
     if (attr->links >= FILE_NAMES_MAX) {
         return ERR_TOO_MANY_LINKS;
     }
-    err = ephemeral_check_link(apply->tree, attr, &to->parent->attr);
+    err = access_check_holder(apply->session, &to->parent->attr);
+    if (err == ERR_OK) {
+        err = ephemeral_check_link(apply->tree, attr, &to->parent->attr);
+    }
     if (err == ERR_OK) {
         err = quota_check_move(apply->tree, attr->parent, to->parent->attr.ino);
     }

@@ -86,6 +86,9 @@ enum err tree_remove(struct apply *apply, const void *message)
     enum err err = apply->who.zookeeper_len != 0 ? find_removed_by_acl(apply, op, at)
                                                  : find_removed(apply, op, at);
     if (err == ERR_OK) {
+        err = access_check_holder(apply->session, &at->node->attr);
+    }
+    if (err == ERR_OK) {
         err = check_remove(op, &at->node->attr);
     }
     if (err == ERR_OK) {

@@ -58,6 +58,24 @@ static enum err check_access(const struct apply *apply, const struct place *from
     return err == ERR_OK && exchange ? check_moved(apply, to->node, from->parent) : err;
 }
 
+/* A file may leave another session's lock, as it may be removed from it. */
+static enum err check_holders(const struct apply *apply, const struct place *from,
+                              const struct place *to, bool exchange)
+{
+    enum err err = access_check_holder(apply->session, &from->node->attr);
+
+    if (err == ERR_OK) {
+        err = access_check_holder(apply->session, &to->parent->attr);
+    }
+    if (err == ERR_OK && to->has_node) {
+        err = access_check_holder(apply->session, &to->node->attr);
+    }
+    if (err == ERR_OK && exchange) {
+        err = access_check_holder(apply->session, &from->parent->attr);
+    }
+    return err;
+}
+
 /* Checks that `node` may replace `old`. */
 static enum err check_replace(const struct node_attr *node, const struct node_attr *old)
 {
@@ -171,6 +189,9 @@ static enum err check(struct apply *apply, const Wire__RenameOp *op,
         return ERR_LOOP;
     }
     enum err err = check_access(apply, from, to, op->exchange);
+    if (err == ERR_OK) {
+        err = check_holders(apply, from, to, op->exchange);
+    }
     if (err == ERR_OK) {
         err = ephemeral_check_move(tree, &from->node->attr, &to->parent->attr);
     }

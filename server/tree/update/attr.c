@@ -254,6 +254,9 @@ enum err tree_attr_set(struct apply *apply, const void *message)
     if (err == ERR_OK) {
         err = check_times(apply, &node->attr, &op);
     }
+    if (err == ERR_OK && op.set_lifetime) {
+        err = access_check_holder(apply->session, &node->attr);
+    }
     if (err != ERR_OK) {
         return err;
     }

@@ -97,7 +97,11 @@ static bool has_lifetime_of(const struct tree *tree, const struct node_attr *dir
     if (session != 0 || node->within != 0) {
         return session == owning_session(node);
     }
-    return dir->lifetime == (is_owned ? node->lifetime : LIFE_PERSISTENT);
+    if (is_owned) {
+        return dir->lifetime == node->lifetime;
+    }
+    /* A directory of locks also has persistent files, such as those of flock(1). */
+    return dir->lifetime == LIFE_PERSISTENT || dir->lifetime == LIFE_LOCK;
 }
 
 enum err ephemeral_check_link(struct tree *tree, const struct node_attr *node,

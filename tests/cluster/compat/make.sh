@@ -18,7 +18,9 @@ bytes() { python3 -c "print(''.join(f'{n:04999}\n' for n in range($1 // 5000)), 
 make_files()
 (
     cd "$T/a"
-    mkdir -p etc/app linked 'name with space' acl quota jobs
+    mkdir -p etc/app linked 'name with space' acl quota jobs locks
+    setfattr -n user.znode.lifetime -v lock locks
+    flock locks/flock true
     setfattr -n user.znode.lifetime -v job jobs
     echo v1 >etc/app/conf
     chown 1000:100 etc/app/conf

@@ -52,7 +52,9 @@ FIXTURE(void, setup, teardown);
 static struct lifetime_choice choose(bool opens)
 {
     struct lifetime_choice choice = {0};
-    assert_int_equal(lifetime_choose(mount, dir->attr.lifetime, opens, child, &choice), ERR_OK);
+    assert_int_equal(lifetime_choose(mount, dir->attr.lifetime,
+                                     opens ? MADE_BY_OPEN : MADE_WITHOUT_OPEN, child, &choice),
+                     ERR_OK);
     return choice;
 }
 
@@ -103,7 +105,7 @@ TEST_F(a_node_is_removed_when_its_process_ends)
     expect_removal();
     expect_nothing_left();
     fixture_answer(&env.call[0], ERR_OK, NULL);
-    assert_int_equal(mount->lifetimes->removals, 0);
+    assert_int_equal(mount->lifetimes->nodes, 0);
 }
 
 TEST_F(a_node_is_removed_at_once_if_its_process_ended_before_the_answer)
@@ -141,7 +143,7 @@ TEST_F(all_removals_are_sent_a_few_at_a_time)
         fixture_answer(&env.call[i], i % 2 == 0 ? ERR_OK : ERR_NO_NODE, NULL);
     }
     assert_int_equal(env.call_count, 100);
-    assert_int_equal(mount->lifetimes->removals, 0);
+    assert_int_equal(mount->lifetimes->nodes, 0);
     expect_nothing_left();
 }
 
@@ -211,9 +213,10 @@ TEST_F(a_failed_create_leaves_nothing)
 TEST_F(the_node_of_an_invisible_caller_ends_with_the_session)
 {
     struct lifetime_choice choice = {0};
-    assert_int_equal(lifetime_choose(mount, dir->attr.lifetime, /* opens */ false, 0, &choice),
+    assert_int_equal(lifetime_choose(mount, dir->attr.lifetime, MADE_WITHOUT_OPEN, 0, &choice),
                      ERR_OK);
-    assert_true(choice.ephemeral && choice.owned == NULL);
+    assert_true(choice.ephemeral && watched_count(mount) == 0 && mount->lifetimes->nodes == 1);
+    lifetime_drop(mount, choice.owned);
     assert_true(mount->lifetimes->foreign_logged);
 }
 
@@ -224,7 +227,8 @@ TEST_F(the_lifetimes_persistent_and_session_watch_no_process)
     assert_true(!choice.ephemeral && choice.owned == NULL);
     dir->attr.lifetime = WIRE__LIFETIME__LIFETIME_SESSION;
     choice = choose(true);
-    assert_true(choice.ephemeral && choice.owned == NULL);
+    assert_true(choice.ephemeral && watched_count(mount) == 0 && mount->lifetimes->nodes == 1);
+    lifetime_drop(mount, choice.owned);
     expect_nothing_left();
 }
 

@@ -83,6 +83,44 @@ TEST_F(the_row_of_a_node_holds_lifetime_attributes_data_and_session_at_once)
     }
 }
 
+/* ---- the lifetime `lock` ---- */
+
+static void make_lock(void)
+{
+    raise_level(FEATURE_LOCK_DIRS);
+    assert_ok(set_lifetime("/", LIFE_LOCK));
+    make_ephemeral("/lock", NODE_DIR);
+    make_dir("/lock/d");
+    make_file("/lock/pid", NULL);
+}
+
+TEST_F(the_lifetime_lock_needs_its_level)
+{
+    raise_level(FEATURE_JOBS);
+    assert_err(set_lifetime("/", LIFE_LOCK), ERR_MALFORMED);
+}
+
+TEST_F(another_session_can_only_take_files_out_of_a_lock_or_break_it)
+{
+    make_lock();
+    reopen();
+    open_session(2);
+    make_ephemeral("/mine", NODE_DIR);
+    make_file("/f", NULL);
+    assert_err(remove_node("/lock"), ERR_BUSY);
+    assert_err(remove_dir("/lock/d"), ERR_BUSY);
+    assert_err(rename_node("/lock", "/aside"), ERR_BUSY);
+    assert_err(rename_node("/mine", "/lock"), ERR_BUSY);
+    assert_err(rename_node("/f", "/lock/f"), ERR_BUSY);
+    assert_err(exchange("/lock/pid", "/f"), ERR_BUSY);
+    assert_err(link_node("/lock/pid", "/lock/two"), ERR_BUSY);
+    assert_err(create_node("/lock/d/f", NODE_FILE, NULL), ERR_BUSY);
+    assert_err(set_lifetime("/lock", LIFE_JOB), ERR_BUSY);
+    assert_ok(remove_file("/lock/pid"));
+    assert_ok(apply(REQUEST_REMOVE(AT("/lock"), .recursive = true)));
+    expect_missing("/lock");
+}
+
 /* ---- ephemeral directories ---- */
 
 TEST_F(nodes_made_in_an_ephemeral_directory_end_with_it)
