@@ -94,3 +94,40 @@ have_modes()
     [ ! -e "$T/other.key" ]
     fails 0 '*only the last --path counts*' q key add two --path /config --path /config/app
 }
+
+# bats test_tags=large
+@test "--private takes two stars, and refuses a list before anything changes" {
+    mkdir -p "$T/new/ssl/shop"
+    files {top,ssl/a,ssl/shop/b}.key:644 a,b:644
+    fails 1 '*once for each pattern*' send --private '*.key,*.pem'
+    run -1 q stat /config/app/top.key
+    send --private '**/*.key' --private a,b
+    have_modes {top,ssl/a,ssl/shop/b}.key:600 a,b:600
+}
+
+# bats test_tags=large
+@test "the key in use and its copies stay behind" {
+    q key add ci --output "$T/ci.key"
+    q key add cj --output "$T/new/other.key"
+    cp "$T/ci.key" "$T/new/copy"
+    ln "$T/ci.key" "$T/new"
+    QUORUMFS_KEY=$T/ci.key fails 0 '*ci.key is not copied*' send
+    prints $'conf\nother.key' q ls /config/app
+}
+
+# bats test_tags=large
+@test "a submodule that is not checked out removes no files without --allow-empty" {
+    mkdir "$T"/new/{rules,rule}
+    printf '[submodule "r"]\r\n\tpath = "new/rules"\r\n' >"$T/.gitmodules"
+    send
+    files {rules,rule}/deny:644
+    send
+    rm "$T/new/rule/deny"
+    send
+    rm "$T/new/rules/deny"
+    fails 1 '*submodule rules is not checked out*' send
+    send --exclude rules
+    prints deny q ls /config/app/rules
+    send --allow-empty
+    prints '' q ls /config/app/rules
+}

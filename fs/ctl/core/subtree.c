@@ -79,6 +79,38 @@ bool subtree_has_excludes(const struct subtree *subtree)
     return subtree->excludes != NULL && subtree->excludes[0] != NULL;
 }
 
+static const char *skip_name(const char *path)
+{
+    path += strcspn(path, "/");
+    return path + strspn(path, "/");
+}
+
+/* Compares name by name. After a mismatch only the last "**" takes one more name, so the time is never exponential. */
+static bool matches_path(const char *pattern, const char *path)
+{
+    char first[PATH_BYTES_MAX + 1];
+    const char *retry_pattern = NULL;
+    const char *retry_path = NULL;
+
+    while (*path != '\0') {
+        (void)snprintf(first, sizeof first, "%.*s", (int)strcspn(pattern, "/"), pattern);
+        pattern = skip_name(pattern);
+        if (strcmp(first, "**") == 0) {
+            retry_pattern = pattern;
+            retry_path = path;
+        } else if (fnmatch(first, path, FNM_PATHNAME | FNM_LEADING_DIR) == 0) {
+            path = skip_name(path);
+        } else if (retry_path != NULL) {
+            retry_path = skip_name(retry_path);
+            pattern = retry_pattern;
+            path = retry_path;
+        } else {
+            return false;
+        }
+    }
+    return *pattern == '\0';
+}
+
 static bool matches(const char *given, const char *path, bool is_dir)
 {
     char pattern[PATH_BYTES_MAX + 1];
@@ -93,7 +125,7 @@ static bool matches(const char *given, const char *path, bool is_dir)
         return fnmatch(pattern, strrchr(path, '/') + 1, 0) == 0;
     }
     size_t top_len = strncmp(pattern, "./", 2) == 0 ? 2 : strspn(pattern, "/");
-    return fnmatch(pattern + top_len, path + 1, FNM_PATHNAME) == 0;
+    return matches_path(pattern + top_len, path + 1);
 }
 
 static bool any_matches(const char *const *patterns, const char *path, bool is_dir)

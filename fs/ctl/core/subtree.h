@@ -66,7 +66,8 @@ enum err subtree_add(struct subtree *subtree, char *path, const Wire__Attr *attr
 bool subtree_has_excludes(const struct subtree *subtree);
 
 /* True if a pattern of subtree->excludes matches the node with this path. As in .gitignore, a pattern without a slash
- * matches a name at any depth, any other matches the path from the top, and a slash at the end matches only directories. */
+ * matches a name at any depth, any other matches the path from the top, and a slash at the end matches only directories.
+ * The name "**" stands for any number of directories, and at the end for everything inside. */
 bool subtree_excludes(const struct subtree *subtree, const char *path, bool is_dir);
 
 /* True if one of these patterns matches the node or a directory above it. `patterns` is like subtree.excludes. */

@@ -343,6 +343,7 @@ static bool open_folder(struct deploy *deploy)
                                     .deletes = true,
                                     .keeps_owners = true,
                                     .is_deploy = true,
+                                    .allows_empty = options->allows_empty,
                                     .copies_modes = options->copies_modes,
                                     .privates = options->privates,
                                     .guard = deploy_check_content,

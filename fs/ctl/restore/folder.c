@@ -21,12 +21,14 @@
 #include <xxhash.h>
 
 #include "common/base/clock.h"
+#include "common/base/disk.h"
 #include "common/base/limits.h"
 #include "common/node/kind.h"
 #include "fs/ctl/core/rights.h"
 
-#define FIRST_INO (UINT64_C(1) << 63)
-#define CHANGED   "it changed while it was read: try again"
+#define FIRST_INO      (UINT64_C(1) << 63)
+#define KEY_FILE_BYTES (64u * KIB) /* more than a key file has */
+#define CHANGED        "it changed while it was read: try again"
 
 static const char *const version_control[] = {
     ".git",   ".hg", ".svn", ".bzr", ".jj",       ".pijul",   ".sl",
@@ -131,6 +133,31 @@ static bool is_left_out(const struct folder *folder, const FTSENT *entry)
                             /* is_dir */ entry->fts_info == FTS_D);
 }
 
+static bool read_small(const char *name, size_t len, char out[static KEY_FILE_BYTES])
+{
+    int fd = open(name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+
+    return fd >= 0 && disk_close(fd, read(fd, out, KEY_FILE_BYTES) == (ssize_t)len);
+}
+
+/* Compares the content, so that a copy of the key stays behind too. */
+static bool is_key_in_use(const struct folder *folder, const FTSENT *entry)
+{
+    char key[KEY_FILE_BYTES];
+    char data[KEY_FILE_BYTES];
+    size_t len = folder->key_bytes;
+
+    if (len == 0 || entry->fts_info != FTS_F || entry->fts_level == FTS_ROOTLEVEL ||
+        (size_t)entry->fts_statp->st_size != len) {
+        return false;
+    }
+    bool is_key = read_small(folder->key_file, len, key) &&
+                  read_small(entry->fts_accpath, len, data) && memcmp(key, data, len) == 0;
+    explicit_bzero(key, sizeof key);
+    explicit_bzero(data, sizeof data);
+    return is_key;
+}
+
 static enum err take_entry(struct folder *folder, FTS *walk, FTSENT *entry)
 {
     struct subtree *subtree = &folder->subtree;
@@ -141,6 +168,12 @@ static enum err take_entry(struct folder *folder, FTS *walk, FTSENT *entry)
     }
     if (subtree_join(subtree->top, path_below(folder, entry), &subtree->path) != ERR_OK) {
         return ERR_MEMORY;
+    }
+    if (is_key_in_use(folder, entry)) {
+        (void)fprintf(stderr,
+                      "quorumctl: %s: warning: %s is not copied, because it is the key in use\n",
+                      subtree->ctl->command->name, ESCAPED(subtree->path));
+        return ERR_OK;
     }
     switch (entry->fts_info) {
     case FTS_DP:
@@ -200,8 +233,12 @@ enum err folder_read(struct folder *folder)
     if (err != ERR_OK) {
         return err;
     }
-    /* A file needs no real path, and one behind /dev/stdin might have none. */
     struct stat status;
+    if (folder->key_file != NULL && stat(folder->key_file, &status) == 0 &&
+        S_ISREG(status.st_mode)) {
+        folder->key_bytes = (size_t)status.st_size;
+    }
+    /* A file needs no real path, and one behind /dev/stdin might have none. */
     bool is_dir = stat(subtree->top, &status) == 0 && S_ISDIR(status.st_mode);
     folder->real_top = is_dir ? realpath(subtree->top, NULL) : strdup(subtree->top);
     char *tops[] = {folder->real_top, NULL};

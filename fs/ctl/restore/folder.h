@@ -6,14 +6,17 @@
 
 #include "fs/ctl/core/subtree.h"
 
-/* The caller sets subtree.top to the local path, may set subtree.excludes and skips_version_control, and zeroes the rest. */
+/* The caller sets subtree.top to the local path, may set subtree.excludes, skips_version_control and key_file,
+ * and zeroes the rest. */
 struct folder {
     /* Each name is a node of its own, with an ino that no node of the tree has. A file SUBTREE_DATA_NAME is the data of
      * its directory. */
     struct subtree subtree;
     bool skips_version_control; /* leave out .git and its like */
-    char *
-        real_top; /* subtree.top; for a directory, with its links resolved when folder_read began */
+    const char *key_file;       /* leave out files with its content, and warn of them */
+    size_t key_bytes;
+    /* subtree.top; for a directory, with its links resolved when folder_read began */
+    char *real_top;
     const char *why; /* after ERR_IO: what is wrong with the local path subtree.path */
 };
 

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "fs/ctl/restore/put_modes.h"
+#include "fs/ctl/restore/submodule.h"
 
 #define CHUNKS_MAX (FILE_BYTES_LIMIT / DATA_CHUNK_BYTES)
 
@@ -324,6 +325,44 @@ static enum ctl_exit check_target(struct put *put)
                : ctl_end(ctl, put->options.to, err);
 }
 
+static bool has_children(const struct subtree *subtree, size_t index)
+{
+    for (size_t i = index + 1; i < subtree->count && subtree->nodes[i].parent == index; i++) {
+        if (!subtree->nodes[i].is_unrecorded) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Refuses a deploy that would empty a directory only because its submodule was not checked out. */
+static enum ctl_exit check_submodules(const struct put *put)
+{
+    const struct subtree *local = &put->folder.subtree;
+    char dir[PATH_MAX];
+
+    if (!put->options.is_deploy || put->options.allows_empty) {
+        return CTL_OK;
+    }
+    for (size_t i = 1; i < local->count; i++) {
+        const char *path = local->nodes[i].path;
+        if (put->pairs[i].local.attr.kind != WIRE__KIND__KIND_DIR || has_children(local, i)) {
+            continue;
+        }
+        size_t today = subtree_find(&put->today, path);
+        (void)snprintf(dir, sizeof dir, "%s%s", put->folder.real_top, path);
+        if (today != SUBTREE_NONE && has_children(&put->today, today) &&
+            submodule_is_missing(dir)) {
+            return ctl_fail_because(
+                put->ctl, put->options.to, ERR_INVALID,
+                "the submodule %s is not checked out, so this would remove its files; run 'git "
+                "submodule update --init --recursive', or give --allow-empty",
+                ctl_quote(path + 1));
+        }
+    }
+    return CTL_OK;
+}
+
 static enum err make_and_send(struct put *put, const struct plan_options *options)
 {
     enum err err = compare_all(put);
@@ -352,7 +391,7 @@ static enum err compare_and_send(struct put *put, const struct plan *empty,
             (void)subtree_fail(&put->today, err);
             return err;
         }
-        if (check_target(put) != CTL_OK ||
+        if (check_target(put) != CTL_OK || check_submodules(put) != CTL_OK ||
             (put->options.guard != NULL &&
              !put->options.guard(put->options.arg, &put->folder.subtree, &put->today))) {
             return ERR_INVALID;
@@ -403,7 +442,8 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
         .ctl = ctl,
         .options = *options,
         .folder = {.subtree = {.ctl = ctl, .top = options->local, .excludes = options->excludes},
-                   .skips_version_control = options->is_deploy},
+                   .skips_version_control = options->is_deploy,
+                   .key_file = ctl->key_file},
         .modes = {.local = &put->folder.subtree,
                   .privates = options->privates,
                   .is_copied = options->copies_modes,
@@ -415,7 +455,7 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
     } else if (err != ERR_OK) {
         (void)subtree_fail(local, err);
     }
-    return err == ERR_OK;
+    return err == ERR_OK && put_modes_check_privates(&put->modes);
 }
 
 void put_close(struct put *put)

@@ -16,6 +16,7 @@ struct put_options {
     /* Leave out the folders of version control systems, and change no directory with its own history setting, because a
      * pin would not hold that change back. Choose the modes and warn as put_modes.h says. */
     bool is_deploy;
+    bool allows_empty;           /* a deploy may empty a submodule that is not checked out */
     bool copies_modes;           /* see put_modes.is_copied */
     const char *const *privates; /* see put_modes.privates */
     plan_guard *guard;           /* may be NULL; called after each read of the current state */

@@ -191,6 +191,21 @@ static bool hides_a_file(const struct subtree *local, const char *pattern)
     return false;
 }
 
+bool put_modes_check_privates(const struct put_modes *modes)
+{
+    for (size_t i = 0; modes->privates != NULL && modes->privates[i] != NULL; i++) {
+        const char *pattern = modes->privates[i];
+        if (strchr(pattern, ',') != NULL && !hides_a_file(modes->local, pattern)) {
+            (void)ctl_fail_because(modes->local->ctl, modes->local->top, ERR_INVALID,
+                                   "--private '%s' matches no file; a comma separates nothing, so "
+                                   "give --private once for each pattern",
+                                   ctl_quote(pattern));
+            return false;
+        }
+    }
+    return true;
+}
+
 void put_modes_print(const struct put_modes *modes)
 {
     static const char *const kinds[PUT_WARNINGS] = {[PUT_WIDENS] = "modes widen",

@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Recognises the empty directory that `git clone` and `git archive` leave in place of a submodule.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+/* True if this line of a .gitmodules file sets `path` to the given value. */
+bool submodule_line_names(const char *line, const char *path);
+
+/* True if a .gitmodules file above this directory names it, and it has no .git. `dir` is absolute and has no links. */
+bool submodule_is_missing(const char *dir);
