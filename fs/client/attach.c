@@ -136,6 +136,7 @@ void attach_note_worked(struct client *client)
     client_server(client)->kind = MAX(client_server(client)->kind, SERVER_PROVEN);
     stream_note_worked(client->link->stream);
     scout_start(client);
+    discovery_attached(client);
 }
 
 void attach_leave(struct client *client, const char *reason, enum leave how)
@@ -191,9 +192,6 @@ static void attach_try(struct client *client, uint64_t now_ms)
  * because its programs should start with the current state. */
 static void do_without_leader(struct client *client, uint64_t now_ms)
 {
-    if (client->session.id == 0) {
-        probe_learn_servers(client);
-    }
     if (client->session.id != 0 ||
         (client->options.promises &&
          now_ms - client->attach.leaderless_ms >= client->timers.alone_ms)) {
@@ -284,6 +282,9 @@ bool attach_is_ours(struct client *client, size_t server, const Wire__Welcome *w
     struct attach *attach = &client->attach;
     bool has_id = welcome->ensemble.len == sizeof attach->ensemble;
 
+    if (attach->met == MET_NO_ENSEMBLE && !discovery_admits(client, server, welcome)) {
+        return false;
+    }
     if (attach->met == MET_NO_ENSEMBLE && has_id) {
         memcpy(attach->ensemble, welcome->ensemble.data, sizeof attach->ensemble);
         memcpy(attach->lineage, attach->ensemble, sizeof attach->lineage);
@@ -323,7 +324,7 @@ static void on_welcome(struct client *client, const Wire__Welcome *welcome)
     if (attach_is_successor(client, welcome)) {
         memcpy(client->attach.ensemble, welcome->ensemble.data, sizeof client->attach.ensemble);
         client->attach.met = MET_OWN_ENSEMBLE;
-        client->probe.learn_ms = 0;
+        client->discovery.due_ms = 0;
         session_taken_over(client, welcome->applied_zxid);
     }
     note_lineage(&client->attach, welcome);
@@ -452,6 +453,7 @@ void attach_tick(struct client *client, uint64_t now_ms)
         pings_tick(client, now_ms);
         probe_tick(client, now_ms);
         scout_tick(client, now_ms);
+        discovery_tick(client, now_ms);
     } else if (now_ms >= attach_due_ms(client)) {
         attach_try(client, now_ms);
     }
@@ -465,8 +467,9 @@ uint64_t attach_due_ms(const struct client *client)
     if (client->phase == PHASE_CONNECTING) {
         return answer_due_ms(client);
     }
-    return MIN(MIN(answer_due_ms(client), pings_due_ms(client)),
-               MIN(probe_due_ms(client), scout_due_ms(client)));
+    uint64_t own_ms = MIN(answer_due_ms(client), pings_due_ms(client));
+    uint64_t others_ms = MIN(probe_due_ms(client), scout_due_ms(client));
+    return MIN(MIN(own_ms, others_ms), discovery_due_ms(client));
 }
 
 void attach_shift(struct client *client, uint64_t gap_ms)

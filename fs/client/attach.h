@@ -5,6 +5,7 @@
 #pragma once
 
 #include "fs/client/link.h"
+#include "fs/client/roster.h"
 
 #define PING_TIMES 64u /* number of recent pings whose send times are stored */
 
@@ -103,7 +104,15 @@ struct probe {
     size_t server;
     uint64_t due_ms; /* deadline of the probe, or else the start of the next one */
     uint64_t begin_ms;
-    uint64_t learn_ms; /* earliest time to ask for the members again */
+};
+
+struct discovery {
+    uint64_t due_ms; /* of the next request */
+    bool is_asking;
+    bool has_answer;
+    bool has_warned;
+    struct roster_origin origin;
+    char roster[ROSTER_BYTES];
 };
 
 struct scout {
@@ -178,8 +187,18 @@ uint64_t probe_due_ms(const struct client *client); /* UINT64_MAX if no probe is
 void probe_message(struct client *client, const Wire__ToClient *message);
 void probe_tick(struct client *client, uint64_t now_ms);
 void probe_close(struct client *client);
-/* Asks the replica for the client addresses of all members. Rate-limited. */
-void probe_learn_servers(struct client *client);
+
+/* ---- discovery.c ---- */
+/* Adds the members that an earlier client has learned. `roster` may be NULL. */
+void discovery_init(struct client *client, const char *roster);
+/* Judges the first Welcome by that roster. False if a learned address now belongs to another ensemble, or if the sender's
+ * ensemble has been taken over. */
+bool discovery_admits(const struct client *client, size_t server, const Wire__Welcome *welcome);
+/* When discovery_tick is due next, or UINT64_MAX. */
+uint64_t discovery_due_ms(const struct client *client);
+void discovery_tick(struct client *client, uint64_t now_ms);
+/* Call when the client's own link has worked. */
+void discovery_attached(struct client *client);
 
 /* ---- scout.c ---- */
 /* Call when the client's own link has worked. */

@@ -242,6 +242,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     client->options.servers = NULL;
     client->options.relay = NULL;
     client->options.resume = NULL;
+    client->options.members.roster = NULL;
     if (options->key != NULL) {
         client->key = *options->key;
         client->options.key = &client->key;
@@ -271,6 +272,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     if (options->promises) {
         servers_spread(&client->servers);
     }
+    discovery_init(client, options->members.roster);
     ignore_sigpipe();
     uv_update_time(loop);
     client->timers = timers_default;
@@ -316,6 +318,7 @@ void client_status(const struct client *client, struct client_status *out)
     out->server =
         client->phase >= PHASE_WELCOMED ? client->servers.list[client->server].address : "";
     out->root = client->replica.root != NULL ? client->replica.root : "/";
+    out->roster = client->discovery.roster;
     out->lineage = client->attach.lineage;
     out->ensemble = client->attach.ensemble;
     out->failed_rounds = client->attach.failures / client->servers.count;

@@ -25,6 +25,7 @@
 #include "common/net/tls.h"
 #include "common/wire/wire.h"
 #include "fs/client/request.h"
+#include "fs/client/roster.h"
 
 #define CLIENT_ENSEMBLE_BYTES 16u /* length of an ensemble's id */
 
@@ -49,6 +50,16 @@ struct client_key {
     uint8_t password[PASSWORD_BYTES];
 };
 
+/* A client with a session or a watch can learn the members, and fail over to them. */
+struct client_members {
+    bool is_wanted;
+    const char *roster; /* of an earlier client, or NULL; it is copied */
+    /* May be NULL. Called whenever the client has asked for the members. If the client cannot fail over, one call has the
+     * cause and the remedy in `warning`, which is otherwise NULL. */
+    void (*learned)(void *arg, const char *roster, const char *warning);
+    void *arg;
+};
+
 struct client_options {
     /* "unix:/path,host:port,...", tried round-robin in this order. A mount reorders them (servers_spread). */
     const char *servers;
@@ -66,7 +77,7 @@ struct client_options {
     const char *key_file;
     bool session;        /* if false, the client opens no session and can only read */
     bool is_backup;      /* also use a replica that has found no leader since its start */
-    bool promises;       /* for mounts: receive pushed changes and discover the other replicas */
+    bool promises;       /* for mounts: receive pushed changes */
     uint32_t timeout_ms; /* session timeout; 0 selects the default */
     /* If not NULL, the client attaches to this session instead of opening a new one. This option serves to close the
      * session of a process that has ended. The client cannot write in that session, because the sequence numbers
@@ -77,6 +88,7 @@ struct client_options {
     /* NULL, or LOOKUPS_MAX records in which the client keeps the addresses of host names for a later client. They start
      * zeroed, and must outlive the client. */
     struct lookup_record *kept_addresses;
+    struct client_members members;
     /* Each callback may be NULL. `event` delivers the changes in commit order, and its argument is valid only during
      * the callback. `state` is called when the client's state changes or the client moves to another replica. After a
      * reconnect, a mount must call client_reclaim for the nodes that it has cached. */
@@ -217,6 +229,7 @@ struct client_status {
      * is known. */
     uint64_t stale_since_ms;
     const char *server;      /* the address in use, "" if none; valid until the next turn */
+    const char *roster;      /* roster.h; valid until the next turn */
     bool is_key_refused;     /* the replicas keep refusing the key, so it was removed or replaced */
     const uint8_t *ensemble; /* its id; zeros until a replica has answered */
     bool is_reached;         /* a server has accepted the connection, but need not have answered */

@@ -97,6 +97,7 @@ struct client {
     struct client_session session;   /* session.c */
     struct pings pings;              /* ping.c */
     struct probe probe;              /* probe.c */
+    struct discovery discovery;      /* discovery.c */
     struct scout scout;              /* scout.c */
     struct calls calls;              /* call.c, giveup.c */
     struct client_promises promises; /* promises.c */
@@ -108,6 +109,11 @@ struct client {
 static inline bool client_is_closing(const struct client *client)
 {
     return client->life != CLIENT_RUNNING;
+}
+
+static inline bool client_is_long_lived(const struct client *client)
+{
+    return client->options.session || client->watches != NULL;
 }
 
 /* Returns the server that the client is connected to or, without a link, the server to try next. */

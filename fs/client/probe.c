@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Looks for other replicas. After an attach, a mount learns the addresses of all members from its replica.
+ * Looks for another replica while the client's own has a problem.
  *
  * A probe is a second connection, which asks another server whether it knows a leader. The client probes while its own
  * replica knows no leader or does not answer (docs/internals/consensus.md, "Without a leader"). If the other server
@@ -10,47 +10,10 @@
  * Invariant: a probe exists only while two conditions hold. First, the client's own link has received the Welcome.
  * Second, the replica on that link knows no leader, is late with its pong, or is about to stop.
  */
-#include <string.h>
-
 #include "fs/client/client_internal.h"
 
-#define LONGEST_PAUSE    10u    /* longest pause between probes, in multiples of probe_ms */
-#define PATIENT_CONNECTS 4u     /* longest probe, in multiples of connect_ms */
-#define LEARN_MS         10000u /* timeout of the request for the members */
-/* Minimum interval between two requests for the members. It is long because thousands of mounts attach at once when a
- * leader dies. */
-#define LEARN_AGAIN_MS 300000u
-
-static void on_members(void *arg, enum err err, const Wire__Answer *answer)
-{
-    struct client *client = arg;
-
-    client->probe.learn_ms = err == ERR_OK ? client->probe.learn_ms : 0;
-    for (size_t i = 0; err == ERR_OK && i < answer->n_members; i++) {
-        const ProtobufCBinaryData *clients = &answer->members[i]->clients;
-        servers_learn(&client->servers, (const char *)clients->data, clients->len);
-    }
-    servers_scatter(&client->servers);
-    for (size_t i = 0; err == ERR_OK && i < client->servers.count; i++) {
-        stream_hub_resolve(&client->hub, client->servers.list[i].host,
-                           client->servers.list[i].port);
-    }
-}
-
-void probe_learn_servers(struct client *client)
-{
-    const struct call_options options = {.timeout_ms = LEARN_MS, .done = on_members, .arg = client};
-    bool is_local = strncmp(client_server(client)->address, "unix:", 5) == 0;
-    enum err err = ERR_OK;
-
-    /* A mount on the local Unix socket asks for other replicas only if it has a key. A mount without a key can be
-     * identified only through a Unix socket, so the other replicas would not trust it. */
-    if (client->options.promises && uv_now(client->loop) >= client->probe.learn_ms &&
-        (!is_local || client->options.key != NULL)) {
-        client->probe.learn_ms = uv_now(client->loop) + LEARN_AGAIN_MS;
-        (void)client_call(client, REQUEST_MEMBERS(), &options, &err);
-    }
-}
+#define LONGEST_PAUSE    10u /* longest pause between probes, in multiples of probe_ms */
+#define PATIENT_CONNECTS 4u  /* longest probe, in multiples of connect_ms */
 
 /* Returns the pause between probes. The pause grows with the time spent without a leader, because thousands of clients
  * may be probing. */
@@ -102,9 +65,8 @@ void probe_message(struct client *client, const Wire__ToClient *message)
 
 uint64_t probe_due_ms(const struct client *client)
 {
-    bool may_probe = (client->options.session || client->watches != NULL) &&
-                     client->servers.count > 1 && client->phase >= PHASE_WELCOMED &&
-                     !client_is_closing(client);
+    bool may_probe = client_is_long_lived(client) && client->servers.count > 1 &&
+                     client->phase >= PHASE_WELCOMED && !client_is_closing(client);
 
     return may_probe && attach_is_in_trouble(client) ? client->probe.due_ms : UINT64_MAX;
 }

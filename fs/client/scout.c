@@ -130,9 +130,7 @@ void scout_message(struct client *client, const Wire__ToClient *message)
 
 uint64_t scout_due_ms(const struct client *client)
 {
-    bool is_long_lived = client->options.session || client->watches != NULL;
-
-    return client->scout.link != NULL || (is_long_lived && is_at_rest(client))
+    return client->scout.link != NULL || (client_is_long_lived(client) && is_at_rest(client))
                ? client->scout.due_ms
                : UINT64_MAX;
 }

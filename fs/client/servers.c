@@ -231,8 +231,10 @@ void servers_learn(struct servers *servers, const char *address, size_t len)
         return;
     }
     struct server *last = &servers->list[servers->count - 1];
-    for (const struct server *known = servers->list; known < last; known++) {
+    last->is_member = true;
+    for (struct server *known = servers->list; known < last; known++) {
         if (known->port == last->port && strcasecmp(known->host, last->host) == 0) {
+            known->is_member = true;
             free(last->address);
             servers->count--;
             return;

@@ -31,9 +31,10 @@ struct server {
     uint16_t port;
     enum server_kind kind;
     uint64_t replica; /* the replica that answered last, or 0 */
-    bool is_pool;  /* different replicas have answered: a name with several addresses, or a proxy */
-    bool is_away;  /* the server has failed since it last answered */
-    bool is_tried; /* an attempt has failed in this round */
+    bool is_pool; /* different replicas have answered: a name with several addresses, or a proxy */
+    bool is_member;                   /* a replica has given this address for a current member */
+    bool is_away;                     /* the server has failed since it last answered */
+    bool is_tried;                    /* an attempt has failed in this round */
     bool is_refusing;                 /* the server refused this client at the last attempt */
     char reason[SERVER_REASON_BYTES]; /* why the last attempt failed; "" if unknown */
     /* the server's own explanation of why it is not serving, or "" */
@@ -80,7 +81,7 @@ void server_note_welcome(struct server *server, uint64_t replica);
 /* Records why the server cannot be used. `reason` is a phrase for a message. */
 void server_note(struct server *server, const char *reason);
 
-/* Adds an address, unless it is already listed or invalid, or the list is full. */
+/* Marks an address as a member's, and adds it if it is new. Does nothing if it is invalid, or the list is full. */
 void servers_learn(struct servers *servers, const char *address, size_t len);
 
 bool servers_all_refuse(const struct servers *servers);

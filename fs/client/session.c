@@ -125,7 +125,6 @@ static void note_attached(struct client *client, const Wire__Opened *opened)
     log_info("client", "session_attached", "session=%llu epoch=%llu server=%s replica=%llu",
              (unsigned long long)client->session.id, (unsigned long long)client->status.epoch,
              client_server(client)->address, (unsigned long long)client->status.replica);
-    probe_learn_servers(client);
     client_notify_state(client, CLIENT_READY);
 }
 

@@ -15,7 +15,6 @@
 #include "fs/ctl/commands.h"
 #include "fs/ctl/help.h"
 
-#define SERVERS_DEFAULT    "unix:/run/quorumfs/quorumd.sock,127.0.0.1:2181"
 #define TIMEOUT_MS_DEFAULT 10000u
 
 /* Options common to all commands. Their values are greater than any option letter. */
@@ -200,8 +199,10 @@ static enum ctl_exit run(struct ctl *ctl)
 
 int ctl_main(int argc, char **argv)
 {
-    struct ctl ctl = {
-        .argc = argc, .argv = argv, .servers = SERVERS_DEFAULT, .timeout_ms = TIMEOUT_MS_DEFAULT};
+    struct ctl ctl = {.argc = argc,
+                      .argv = argv,
+                      .servers = failover_default_servers(),
+                      .timeout_ms = TIMEOUT_MS_DEFAULT};
     const char *key_file = getenv("QUORUMFS_KEY");
 
     ctl.key_file = key_file != NULL && key_file[0] != '\0' ? key_file : NULL;
@@ -215,6 +216,7 @@ int ctl_main(int argc, char **argv)
         }
         code = code == CTL_OK ? CTL_FAILED : code;
     }
+    failover_done(&ctl);
     buffer_done(&ctl.servers_found);
     buffer_done(&ctl.key_found);
     buffer_done(&ctl.relay_found);

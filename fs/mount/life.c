@@ -439,6 +439,13 @@ static void on_connected(struct life *life)
     }
 }
 
+static void keep_roster(void *arg, const char *roster, const char *warning)
+{
+    struct handover_access *access = arg;
+    (void)warning; /* The client has logged it. */
+    (void)snprintf(access->roster, sizeof access->roster, "%s", roster);
+}
+
 static void on_state(void *arg, enum client_state state)
 {
     struct life *life = arg;
@@ -630,6 +637,10 @@ static enum err start(struct life *life)
                                      .key = life->options->key_file != NULL ? &access->key : NULL,
                                      .key_file = life->options->key_file,
                                      .kept_addresses = access->addresses,
+                                     .members = {.is_wanted = true,
+                                                 .roster = access->roster,
+                                                 .learned = keep_roster,
+                                                 .arg = access},
                                      .session = true,
                                      .promises = true,
                                      .zxid_seen = mount->handover->head->zxid_seen,

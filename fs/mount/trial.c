@@ -73,6 +73,7 @@ int trial_run(const struct mount_options *options)
                                           .key = options->key_file != NULL ? &key : NULL,
                                           .session = true,
                                           .promises = true,
+                                          .members.is_wanted = true,
                                           .state = on_state,
                                           .arg = &trial};
     uv_loop_t loop;

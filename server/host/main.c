@@ -198,6 +198,10 @@ static enum err run(const struct arguments *arguments, struct buffer *text, stru
         return ERR_CONFIG;
     }
     if (arguments->check) {
+        if (arguments->config == NULL) {
+            (void)puts(
+                "no file was read, so this checks only the defaults; name a file with --config");
+        }
         return check(&config, arguments->config, error);
     }
     if (arguments->restore != NULL) {

@@ -129,6 +129,7 @@ struct client *load_connect(uv_loop_t *loop, struct client_options options, char
     options.servers = (const char *)list.data;
     options.program = program_invocation_short_name;
     options.session = true;
+    options.members.is_wanted = true;
     enum err err = client_new(loop, &options, &client, &error);
     if (err != ERR_OK) {
         errx(1, "%s", error.len > 0 ? (const char *)error.data : err_text(err));

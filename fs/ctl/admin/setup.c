@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <spawn.h>
@@ -23,9 +24,15 @@
 #include "common/host/parse.h"
 #include "fs/ctl/admin/setup.h"
 
-#define FOLDER          "/etc/quorumfs"
-#define CONFIGURATION   "/etc/quorumfs/quorumd.conf"
-#define KEY_FILE        "/etc/quorumfs/peer.key"
+#define FOLDER        "/etc/quorumfs"
+#define CONFIGURATION "/etc/quorumfs/quorumd.conf"
+#define KEY_FILE      "/etc/quorumfs/peer.key"
+#define SOCKET        "/run/quorumfs/quorumd.sock"
+#define DATA          "/var/lib/quorumfs"
+#define HOST_KEY_FILE "/etc/quorumfs/host.key"
+#define START_OVER                                                                               \
+    "To start over, stop quorumd on all hosts, and there move away " CONFIGURATION ", " KEY_FILE \
+    " and " DATA
 #define PEER_PORT       2888u
 #define SERVER_PRIORITY 10u /* of the other members if there is a small one */
 #define OPTION_SMALL    1
@@ -227,7 +234,32 @@ static bool check_configuration(const struct setup *setup)
     buffer_done(&error);
     ini_done(&text);
     return is_same || setup_complain(CONFIGURATION " exists and names another id or other members. "
-                                                   "It is not replaced: remove it to start over");
+                                                   "It is not replaced. " START_OVER);
+}
+
+static bool has_ipv4_address(const char *host)
+{
+    struct addrinfo *found = NULL;
+
+    if (getaddrinfo(host, NULL, &(struct addrinfo){.ai_family = AF_INET}, &found) != 0) {
+        return false;
+    }
+    freeaddrinfo(found);
+    return true;
+}
+
+/* The clients of other hosts must be able to fail over to this replica. It refuses those that have no key. */
+static const char *listen_address(const struct setup *setup)
+{
+    const struct setup_host *own = &setup->hosts[setup->own];
+
+    if (own == setup->small) {
+        return "none";
+    }
+    if (setup->count == 1) {
+        return "127.0.0.1:2181";
+    }
+    return has_ipv4_address(own->host) ? "0.0.0.0:2181" : "[::]:2181";
 }
 
 static bool write_configuration(const struct setup *setup, bool is_loopback_only)
@@ -237,11 +269,11 @@ static bool write_configuration(const struct setup *setup, bool is_loopback_only
     enum err err = buffer_printf(&text,
                                  "# Made by `quorumctl setup`. See quorumd(8) for all settings.\n"
                                  "id = %zu\n"
-                                 "data = /var/lib/quorumfs\n"
+                                 "data = " DATA "\n"
                                  "listen = %s\n"
-                                 "socket = /run/quorumfs/quorumd.sock\n"
+                                 "socket = " SOCKET "\n"
                                  "key_file = " KEY_FILE "\n",
-                                 setup->own + 1, is_small ? "none" : "127.0.0.1:2181");
+                                 setup->own + 1, listen_address(setup));
 
     if (err == ERR_OK && setup->small != NULL) {
         err =
@@ -282,9 +314,26 @@ static int run_program(const char *const *arguments)
     return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
-static bool check_replica(void)
+/* Prefers the quorumd that was installed with this program, because PATH often lacks the sbin directories. */
+static void find_quorumd(char out[static PATH_MAX])
 {
-    const char *const check[] = {"quorumd", "--config", CONFIGURATION, "--check", NULL};
+    static const char *const places[] = {"quorumd", "../sbin/quorumd"};
+    char own[PATH_MAX / 2] = "";
+    const char *directory =
+        readlink("/proc/self/exe", own, sizeof own - 1) > 0 ? dirname(own) : NULL;
+
+    for (size_t i = 0; directory != NULL && i < sizeof places / sizeof places[0]; i++) {
+        (void)snprintf(out, PATH_MAX, "%s/%s", directory, places[i]);
+        if (access(out, X_OK) == 0) {
+            return;
+        }
+    }
+    (void)snprintf(out, PATH_MAX, "quorumd");
+}
+
+static bool check_replica(const char *quorumd)
+{
+    const char *const check[] = {quorumd, "--config", CONFIGURATION, "--check", NULL};
     int status = run_program(check);
 
     if (status < 0) {
@@ -296,21 +345,45 @@ static bool check_replica(void)
                "quorumd would not start: fix the error above, then run this command again");
 }
 
-static bool start_replica(void)
+static bool start_replica(const char *quorumd)
 {
     /* Use --no-block, because the service finishes starting only when a majority of the replicas is running. */
     const char *const start[] = {"systemctl", "--no-block", "enable", "--now", "quorumd", NULL};
 
     if (access("/run/systemd/system", F_OK) != 0) {
-        (void)printf("Now start the replica: quorumd --config " CONFIGURATION "\n");
+        (void)printf("Now start the replica: %s --config " CONFIGURATION "\n", quorumd);
         return true;
     }
     if (run_program(start) != 0) {
         return setup_complain("systemctl could not start quorumd");
     }
-    (void)printf("Started quorumd. It serves clients once all hosts are set up; check with "
-                 "`quorumctl status`\n");
+    (void)printf("Started quorumd. It serves clients once all hosts are set up.\n");
     return true;
+}
+
+static void print_ports(const struct setup *setup)
+{
+    const struct setup_host *own = &setup->hosts[setup->own];
+
+    (void)printf("In a firewall, open TCP port %u for the other replicas%s.\n", (unsigned)own->port,
+                 own == setup->small ? "" : ", and 2181 for all hosts");
+}
+
+static void print_next_steps(const struct setup *setup)
+{
+    (void)printf("When all replicas run, go on with:\n\n    quorumctl status\n");
+    if (setup->small == &setup->hosts[setup->own] || access(HOST_KEY_FILE, F_OK) == 0) {
+        return;
+    }
+    (void)printf("    quorumctl key add \"$(uname -n)\" --output " HOST_KEY_FILE "\n"
+                 "    mkdir -p /mnt/q\n");
+    if (access("/run/systemd/system", F_OK) != 0) {
+        (void)printf("    quorumfs -o key=" HOST_KEY_FILE " unix:" SOCKET " /mnt/q\n");
+        return;
+    }
+    (void)printf("    printf '%%s\\n' SERVERS=unix:" SOCKET " MOUNTPOINT=/mnt/q \\\n"
+                 "        OPTIONS=key=" HOST_KEY_FILE " > " FOLDER "/mounts/q\n"
+                 "    systemctl enable --now quorumfs@q\n");
 }
 
 /* ---- the command ---- */
@@ -364,6 +437,13 @@ static bool set_up(struct setup *setup)
     if (!find_own(setup, &is_loopback_only) || (is_configured && !check_configuration(setup))) {
         return false;
     }
+    if (!is_configured && access(DATA "/identity", F_OK) == 0) {
+        return setup_complain(DATA " has the data of an earlier setup. To keep that ensemble, put "
+                                   "its configuration back. " START_OVER);
+    }
+    if (setup->count > 1) {
+        print_ports(setup);
+    }
     if (mkdir(FOLDER, 0755) != 0 && errno != EEXIST) {
         return setup_complain(FOLDER ": %s%s", strerror(errno),
                               errno == EACCES ? ": run it as root" : "");
@@ -375,8 +455,11 @@ static bool set_up(struct setup *setup)
     if (!is_first && !has_key && !setup_take_key(setup)) {
         return false;
     }
-    return (is_configured || write_configuration(setup, is_loopback_only)) && check_replica() &&
-           (!is_first || setup->count == 1 || setup_give_key(setup)) && start_replica();
+    char quorumd[PATH_MAX];
+    find_quorumd(quorumd);
+    return (is_configured || write_configuration(setup, is_loopback_only)) &&
+           check_replica(quorumd) && (!is_first || setup->count == 1 || setup_give_key(setup)) &&
+           start_replica(quorumd);
 }
 
 static enum ctl_exit run(struct ctl *ctl)
@@ -390,6 +473,9 @@ static enum ctl_exit run(struct ctl *ctl)
     if (code == CTL_OK && !set_up(&setup)) {
         code = ctl_failed(ctl);
     }
+    if (code == CTL_OK) {
+        print_next_steps(&setup);
+    }
     buffer_done(&setup.members);
     explicit_bzero(setup.key, sizeof setup.key);
     return code;
@@ -402,7 +488,8 @@ const struct command command_setup = {
     .help = "Make this host a replica of a new ensemble. Run the same command as root on each\n"
             "of the hosts, starting with the first in the list. The first host shows a code,\n"
             "which you enter on the other hosts. They use it to fetch the ensemble's key over\n"
-            "an encrypted connection. PORT (2888) must be open between the hosts.\n"
+            "an encrypted connection. PORT (2888) must be open between the hosts, and port\n"
+            "2181 for their clients. Remote clients need a key.\n"
             "\n"
             "The command writes /etc/quorumfs/quorumd.conf and /etc/quorumfs/peer.key, checks\n"
             "them and starts quorumd. It never overwrites a file, so it is safe to run again\n"

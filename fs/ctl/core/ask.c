@@ -25,6 +25,7 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
 {
     struct client_options options = *given;
     struct buffer error = {0};
+    struct buffer roster = {0};
     struct tls_psk key;
 
     if (ctl->key_file != NULL &&
@@ -41,7 +42,9 @@ bool ctl_client_new(struct ctl *ctl, const struct client_options *given, struct 
     options.servers = ctl->servers;
     options.relay = ctl->relay;
     options.program = "quorumctl";
+    options.members = failover_members(ctl, &roster);
     enum err err = client_new(&ctl->loop, &options, out, &error);
+    buffer_done(&roster);
     /* The list of servers can be invalid here only if it came from a mount. All other lists were checked earlier. */
     if (err == ERR_INVALID) {
         (void)fprintf(stderr,

@@ -106,10 +106,11 @@ struct handover_head {
     uint64_t aliases; /* aliases of directories issued so far (ops_moved.c) */
 };
 
-/* A new process reaches the replicas with this data if the key file or the name server fails. */
+/* A new process reaches the replicas with this data if the key file, the name server or a named replica fails. */
 struct handover_access {
     struct tls_psk key; /* the name is "" if there is none */
     struct lookup_record addresses[LOOKUPS_MAX];
+    char roster[ROSTER_BYTES];
 };
 
 struct handover {

@@ -105,8 +105,8 @@ void status_text(struct task *task)
         err = buffer_printf(&text, "%s %" PRIu64 "\n", numbers[i].name, numbers[i].value);
     }
     if (err == ERR_OK) {
-        err = buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\n",
-                            get_be64(status.lineage), get_be64(status.lineage + 8));
+        err = buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\nroster %s\n",
+                            get_be64(status.lineage), get_be64(status.lineage + 8), status.roster);
     }
     if (err == ERR_OK && mount->mirror != NULL) {
         err = put_mirror(&mount->mirror_status, &text);

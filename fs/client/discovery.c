@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Learns the addresses of the members, so that a client can fail over to replicas that its user has not named.
+ *
+ * The client asks after each attach, and then from time to time: members change, and a replica knows the address of
+ * another member only after the two have met.
+ */
+#include <string.h>
+
+#include "common/base/logging.h"
+#include "common/base/text.h"
+#include "common/host/parse.h"
+#include "fs/client/client_internal.h"
+#include "fs/client/jitter.h"
+
+#define ANSWER_MS     10000u
+#define REFRESH_MS    60000u
+#define INCOMPLETE_MS 5000u /* replaces REFRESH_MS while an address is unknown */
+/* Each client of a replica lengthens the pauses by this time, so a replica gets about 200 requests a second at most. */
+#define PER_CLIENT_MS 10u
+
+void discovery_init(struct client *client, const char *roster)
+{
+    if (roster != NULL) {
+        client->discovery.origin = roster_read(roster, &client->servers);
+        roster_write(client->discovery.origin, &client->servers, client->discovery.roster);
+        servers_scatter(&client->servers);
+    }
+}
+
+bool discovery_admits(const struct client *client, size_t server, const Wire__Welcome *welcome)
+{
+    const struct roster_origin *origin = &client->discovery.origin;
+    ProtobufCBinaryData lineage = welcome->lineage.len != 0 ? welcome->lineage : welcome->ensemble;
+
+    if (lineage.len == CLIENT_ENSEMBLE_BYTES && get_be64(lineage.data) == origin->lineage) {
+        return welcome->first_zxid >= origin->first_zxid;
+    }
+    return origin->lineage == 0 || client->servers.list[server].kind != SERVER_LEARNED;
+}
+
+static uint64_t after_pause_ms(const struct client *client, uint64_t pause_ms)
+{
+    uint64_t spread_ms = (uint64_t)client->replica.clients * PER_CLIENT_MS;
+
+    return uv_now(client->loop) + pause_ms + jitter_below(spread_ms + 1);
+}
+
+static bool is_loopback(ProtobufCBinaryData address)
+{
+    char text[SERVER_HOST_BYTES];
+    char host[SERVER_HOST_BYTES];
+    uint16_t port = 0;
+
+    text_plain(text, sizeof text, address.data, address.len);
+    return parse_address(text, /* default_port */ 0, host, sizeof host, &port) == ERR_OK &&
+           parse_is_loopback(host);
+}
+
+static bool has_unknown_address(const Wire__Answer *answer)
+{
+    for (size_t i = 0; i < answer->n_members; i++) {
+        if (answer->members[i]->clients.len == 0 && !answer->members[i]->connected) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_other_in_reach(const struct client *client, const Wire__Answer *answer)
+{
+    for (size_t i = 0; i < answer->n_members; i++) {
+        const Wire__Member *member = answer->members[i];
+        if (member->id != client->status.replica && member->clients.len != 0 &&
+            (!is_loopback(member->clients) || is_loopback(member->address))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Only a Unix socket identifies a client without a key. Such a client would be anonymous on another replica. */
+static bool needs_socket(const struct client *client)
+{
+    return client->status.is_unix && client->options.key == NULL;
+}
+
+/* Returns the cause and the remedy if the client depends on one of several replicas, or else NULL. */
+static const char *why_no_failover(const struct client *client, const Wire__Answer *answer)
+{
+    bool has_named_others =
+        client->servers.count > 1 && client->servers.list[1].kind == SERVER_NAMED;
+
+    if (answer->n_members <= 1 || has_named_others) {
+        return NULL;
+    }
+    if (needs_socket(client)) {
+        return "cannot fail over to the other replicas without a key: create one with `quorumctl "
+               "key add`, and name its file in the option `key`";
+    }
+    if (!has_unknown_address(answer) && !has_other_in_reach(client, answer)) {
+        return "cannot fail over, because no other replica accepts remote clients: set `listen = "
+               "0.0.0.0:2181` in their quorumd.conf, and restart them";
+    }
+    return NULL;
+}
+
+static void learn_addresses(struct client *client, const Wire__Answer *answer)
+{
+    struct servers *servers = &client->servers;
+    size_t count = servers->count;
+
+    if (!has_unknown_address(answer)) {
+        for (size_t i = 0; i < count; i++) {
+            servers->list[i].is_member = false;
+        }
+    }
+    for (size_t i = 0; i < answer->n_members; i++) {
+        const ProtobufCBinaryData *clients = &answer->members[i]->clients;
+        servers_learn(servers, (const char *)clients->data, clients->len);
+    }
+    if (servers->count == count && client->discovery.has_answer) {
+        return;
+    }
+    servers_scatter(servers);
+    for (size_t i = 0; i < servers->count; i++) {
+        if (servers->list[i].kind != SERVER_RELAY) {
+            stream_hub_resolve(&client->hub, servers->list[i].host, servers->list[i].port);
+        }
+    }
+}
+
+static void on_members(void *arg, enum err err, const Wire__Answer *answer)
+{
+    struct client *client = arg;
+    struct discovery *discovery = &client->discovery;
+    const struct client_members *owner = &client->options.members;
+    bool is_complete = err == ERR_OK && !has_unknown_address(answer);
+
+    discovery->is_asking = false;
+    discovery->due_ms = after_pause_ms(client, is_complete ? REFRESH_MS : INCOMPLETE_MS);
+    if (err != ERR_OK) {
+        return;
+    }
+    if (!needs_socket(client)) {
+        learn_addresses(client, answer);
+    }
+    discovery->has_answer = true;
+    discovery->origin =
+        (struct roster_origin){get_be64(client->attach.lineage), client->attach.first_zxid};
+    roster_write(discovery->origin, &client->servers, discovery->roster);
+    const char *warning = discovery->has_warned ? NULL : why_no_failover(client, answer);
+    if (warning != NULL) {
+        log_warn("client", "no_failover", "reason=\"%s\"", warning);
+        discovery->has_warned = true;
+    }
+    if (owner->learned != NULL) {
+        owner->learned(owner->arg, discovery->roster, warning);
+    }
+}
+
+uint64_t discovery_due_ms(const struct client *client)
+{
+    bool is_wanted = client->options.members.is_wanted;
+    bool can_ask = !client->discovery.is_asking && !client_is_closing(client) &&
+                   client->servers.list[client->server].kind != SERVER_RELAY &&
+                   (client->phase == PHASE_WELCOMED || client->phase == PHASE_OPENED);
+
+    return is_wanted && can_ask && client_is_long_lived(client) ? client->discovery.due_ms
+                                                                : UINT64_MAX;
+}
+
+void discovery_tick(struct client *client, uint64_t now_ms)
+{
+    const struct call_options options = {
+        .timeout_ms = ANSWER_MS, .done = on_members, .arg = client, .is_upkeep = true};
+    enum err err = ERR_OK;
+
+    if (now_ms >= discovery_due_ms(client)) {
+        client->discovery.due_ms = after_pause_ms(client, INCOMPLETE_MS);
+        client->discovery.is_asking =
+            client_call(client, REQUEST_MEMBERS(), &options, &err) != NULL;
+    }
+}
+
+void discovery_attached(struct client *client)
+{
+    client->discovery.due_ms = MIN(client->discovery.due_ms, after_pause_ms(client, 0));
+    discovery_tick(client, uv_now(client->loop));
+}

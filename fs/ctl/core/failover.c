@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reads and keeps rosters. A roster only adds servers, so a command goes on without one that it cannot read or write.
+ */
+#include "fs/ctl/core/failover.h"
+
+#include <fcntl.h>
+#include <libgen.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "common/base/disk.h"
+#include "common/host/ini.h"
+#include "fs/ctl/core/ctl.h"
+
+#define CONFIGURATION    "/etc/quorumfs/quorumd.conf"
+#define SOCKET_DIRECTORY "/run/quorumfs"
+#define SOCKET           SOCKET_DIRECTORY "/quorumd.sock"
+#define TEXT_BYTES       16384u /* holds a mount's status, or a roster file */
+#define MOUNT_MS         1000
+
+/* ---- the default servers ---- */
+
+static bool is_socket_configured(void)
+{
+    struct ini text = {.line = 0};
+    struct ini_line line;
+    struct buffer error = {0};
+    bool is_configured = true;
+
+    if (ini_read(CONFIGURATION, /* is_secret */ false, &text, &error) != ERR_OK) {
+        is_configured = access(CONFIGURATION, F_OK) == 0 && access(SOCKET_DIRECTORY, F_OK) == 0;
+    } else {
+        while (ini_next(&text, &line, &error)) {
+            if (line.section == NULL && strcasecmp(line.key, "socket") == 0) {
+                is_configured =
+                    strcmp(line.value, SOCKET) == 0 || strcmp(line.value, "/var" SOCKET) == 0;
+            }
+        }
+    }
+    ini_done(&text);
+    buffer_done(&error);
+    return is_configured;
+}
+
+/* The caller would be anonymous over TCP, so a command waits for the socket of a replica that is just starting. */
+const char *failover_default_servers(void)
+{
+    return is_socket_configured() ? "unix:" SOCKET : "unix:" SOCKET ",127.0.0.1:2181";
+}
+
+/* ---- the roster of a mount ---- */
+
+/* The text is empty if the file cannot be read. */
+static void read_text(const char *path, char out[static TEXT_BYTES])
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t len = fd >= 0 ? read(fd, out, TEXT_BYTES - 1) : 0;
+
+    (void)disk_close(fd, 0);
+    out[len > 0 ? len : 0] = '\0';
+}
+
+struct status_reader {
+    int socket;
+    char path[PATH_MAX];
+};
+
+static void *send_status(void *arg)
+{
+    struct status_reader *reader = arg;
+    char text[TEXT_BYTES];
+
+    read_text(reader->path, text);
+    (void)send(reader->socket, text, strlen(text), MSG_NOSIGNAL);
+    (void)close(reader->socket);
+    free(reader);
+    return NULL;
+}
+
+/* A thread reads the file, because the mount's process may be frozen. */
+static void read_status(const char *mountpoint, char out[static TEXT_BYTES])
+{
+    struct status_reader *reader = malloc(sizeof *reader);
+    int ends[2];
+    pthread_t thread;
+
+    memset(out, 0, TEXT_BYTES);
+    if (reader == NULL || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
+        free(reader);
+        return;
+    }
+    reader->socket = ends[1];
+    (void)snprintf(reader->path, sizeof reader->path, "%s/.quorumfs/status", mountpoint);
+    if (pthread_create(&thread, NULL, send_status, reader) != 0) {
+        (void)close(ends[1]);
+        free(reader);
+    } else if (poll(&(struct pollfd){.fd = ends[0], .events = POLLIN}, 1, MOUNT_MS) == 1) {
+        (void)recv(ends[0], out, TEXT_BYTES - 1, 0);
+        (void)pthread_join(thread, NULL);
+    } else {
+        (void)pthread_detach(thread);
+    }
+    (void)close(ends[0]);
+}
+
+static void take_line(const char *line, struct buffer *out)
+{
+    (void)buffer_printf(out, "%.*s", (int)strcspn(line, "\n"), line);
+}
+
+static void read_from_mount(const struct ctl *ctl, struct buffer *out)
+{
+    static const char key[] = "\nroster ";
+    const struct buffer *mountpoint =
+        ctl->mountpoint.len != 0 ? &ctl->mountpoint : &ctl->named_mountpoint;
+    char text[TEXT_BYTES];
+
+    if (mountpoint->len == 0) {
+        return;
+    }
+    read_status((const char *)mountpoint->data, text);
+    const char *line = strstr(text, key);
+    if (line != NULL) {
+        take_line(line + strlen(key), out);
+    }
+}
+
+/* ---- the roster of a service ---- */
+
+/* A user who names other servers may mean another ensemble, so the roster counts only for the same list. */
+static void read_from_file(struct ctl *ctl, struct buffer *out)
+{
+    size_t len = strlen(ctl->servers);
+    char text[TEXT_BYTES];
+
+    read_text((const char *)ctl->roster_file.path.data, text);
+    (void)buffer_printf(&ctl->roster_file.text, "%s", text);
+    if (strncmp(text, ctl->servers, len) == 0 && text[len] == '\n') {
+        take_line(text + len + 1, out);
+    }
+}
+
+static void write_file(uv_work_t *work)
+{
+    struct roster_file *file = work->data;
+    const char *path = (const char *)file->path.data;
+    char next[PATH_MAX];
+
+    (void)snprintf(next, sizeof next, "%s.new", path);
+    int fd = open(next, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0 || disk_write_and_close(fd, file->text.data, file->text.len) != 0 ||
+        rename(next, path) != 0 || disk_sync(dirname(next)) != 0) {
+        buffer_clear(&file->text); /* The next roster then counts as a change. */
+    }
+}
+
+static void on_written(uv_work_t *work, int status)
+{
+    struct roster_file *file = work->data;
+
+    (void)status;
+    file->is_writing = false;
+}
+
+static void on_learned(void *arg, const char *roster, const char *warning)
+{
+    struct ctl *ctl = arg;
+    struct roster_file *file = &ctl->roster_file;
+    char text[TEXT_BYTES];
+
+    if (warning != NULL) {
+        (void)fprintf(stderr, "quorumctl: %s: warning: %s\n", ctl->command->name, warning);
+    }
+    (void)snprintf(text, sizeof text, "%s\n%s\n", ctl->servers, roster);
+    if (file->path.len == 0 || file->is_writing ||
+        ctl_is_equal(wire_text(text), wire_bytes(file->text.data, file->text.len))) {
+        return;
+    }
+    buffer_clear(&file->text);
+    file->work.data = file;
+    file->is_writing = buffer_printf(&file->text, "%s", text) == ERR_OK &&
+                       uv_queue_work(&ctl->loop, &file->work, write_file, on_written) == 0;
+}
+
+void failover_enable_for_service(struct ctl *ctl, const char *directory)
+{
+    ctl->is_service = true;
+    if (directory != NULL) {
+        (void)buffer_printf(&ctl->roster_file.path, "%s/members", directory);
+    }
+}
+
+struct client_members failover_members(struct ctl *ctl, struct buffer *storage)
+{
+    struct client_status first;
+
+    if (ctl->servers == NULL) { /* The command goes through a mount's relay. */
+        return (struct client_members){.is_wanted = false};
+    }
+    if (ctl->client != NULL) {
+        client_status(ctl->client, &first);
+        return (struct client_members){.is_wanted = true, .roster = first.roster};
+    }
+    read_from_mount(ctl, storage);
+    if (storage->len == 0 && ctl->roster_file.path.len != 0) {
+        read_from_file(ctl, storage);
+    }
+    return (struct client_members){.is_wanted = true,
+                                   .roster = (const char *)storage->data,
+                                   .learned = ctl->is_service ? on_learned : NULL,
+                                   .arg = ctl};
+}
+
+void failover_done(struct ctl *ctl)
+{
+    buffer_done(&ctl->roster_file.path);
+    buffer_done(&ctl->roster_file.text);
+}

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Finds the servers that the user has not named: the default ones, those that a mount has learned, and those that an
+ * earlier run has learned.
+ */
+#pragma once
+
+#include "fs/client/client.h"
+
+struct ctl;
+
+/* The file in which a watch keeps its roster. Its first line has the named servers, and its second line the roster. */
+struct roster_file {
+    struct buffer path; /* empty: there is no file */
+    struct buffer text; /* the content; a worker thread reads it while `is_writing` */
+    bool is_writing;
+    uv_work_t work;
+};
+
+/* Returns the servers for a command that names none. */
+const char *failover_default_servers(void);
+
+/* Makes a command that runs as a service say so on stderr if it cannot fail over. Unless `directory` is NULL, the command
+ * also keeps its roster there. Call before ctl_connect. */
+void failover_enable_for_service(struct ctl *ctl, const char *directory);
+
+/* Returns the option `members` for a new client. It may point into `storage`. Waits at most a second for a mount. */
+struct client_members failover_members(struct ctl *ctl, struct buffer *storage);
+
+/* Call after the loop has ended. */
+void failover_done(struct ctl *ctl);

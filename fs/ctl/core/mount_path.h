@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Maps local paths to mounts, and to paths in their trees.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "common/base/buffer.h"
+
+struct ctl;
+
+/* Handles --mount PATH by selecting the ensemble that is mounted there. On failure, prints an error and returns
+ * false. */
+bool ctl_use_mount(struct ctl *ctl, const char *path);
+
+/* Converts an argument to a path in the tree, and stores the path in `out` as a C string. Follows no link in the
+ * tree; resolve.h does that. Call this before ctl_connect.
+ * Without --server and --mount, a path inside a quorumfs mount also selects the ensemble of that mount. Fails with
+ * ERR_BAD_NAME or ERR_NAME_TOO_LONG. Fails with ERR_INVALID if an earlier argument was in a different mount. */
+enum err ctl_path(struct ctl *ctl, const char *argument, struct buffer *out);
+
+/* Converts the absolute target of a link, a C string, in place to a path in the tree that still has its "..". Fails with
+ * ERR_ACCESS if the target is not in the mount that the user named. */
+enum err ctl_path_of_target(const struct ctl *ctl, struct buffer *target);
+
+/* Lets a command that needs only locks and ephemeral nodes go through the mount that the user named. The command does
+ * so if it cannot read the mount's key, or if the mount has none and its servers do not answer. Call after ctl_path and
+ * before ctl_connect. If there is no way to the ensemble, prints an error and returns false. */
+bool ctl_allow_relay(struct ctl *ctl);
+
+/* Returns $TMPDIR, or `fallback` if that is unset or empty. */
+const char *ctl_temporary_folder(const char *fallback);
