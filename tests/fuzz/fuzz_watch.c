@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "fs/ctl/agent/unit.h"
 #include "fs/ctl/local/manifest.h"
-#include "fs/ctl/watch/unit.h"
 #include "fs/ctl/watch/watch_options.h"
 
 extern const struct command command_watch;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declarations shared by the files of `quorumctl watch`. watch.c has the command and its output.
+ * The changes of one path, for `quorumctl watch` to print or for the agent to apply.
  */
 #pragma once
 
@@ -16,6 +16,7 @@ struct watching {
     /* The callbacks for the changes and gaps of all streams. Their argument is this struct. */
     void (*changes)(void *arg, Wire__Change *const *changes, size_t count);
     void (*gap)(void *arg, uint64_t from, uint64_t to);
+    void *owner; /* for the callbacks */
 
     struct buffer target; /* the path of `watch` */
     struct client_watch *watch;
@@ -30,12 +31,6 @@ struct watching {
     enum err err; /* if not ERR_OK, the watch has ended with this error */
 
     struct buffer lines; /* without --exec: output that has not been written yet */
-
-    /* --exec */
-    bool pending;          /* a change has not been passed to the command yet */
-    uint64_t changed_zxid; /* zxid of the newest change */
-    uint64_t first_ms;     /* loop time at which `pending` was set */
-    uint64_t last_ms;      /* loop time of the last change */
 };
 
 /* True if a signal or an error has ended the watch. */
@@ -56,25 +51,7 @@ const char *watching_next_turn(const struct watching *watching, const char *turn
 
 void watching_end(struct watching *watching);
 
-/* ---- reload_wait.c ---- */
+/* ---- watch_print.c ---- */
 
-/* Returns the loop's time, brought up to date. */
-uint64_t watching_now_ms(struct watching *watching);
-
-/* Makes a round pending, for the change `zxid`. */
-void watching_note_change(struct watching *watching, uint64_t zxid);
-
-/* The client_watch callbacks for --exec. */
-void reload_changes(void *arg, Wire__Change *const *changes, size_t count);
-void reload_gap(void *arg, uint64_t from, uint64_t to);
-
-/* Waits until no change has arrived for debounce_ms, but at most ten times that long. */
-void watching_debounce(struct watching *watching, uint64_t debounce_ms);
-
-/* Waits this long, or until the watch is over. */
-void watching_pause(struct watching *watching, uint64_t pause_ms);
-
-/* ---- reload.c ---- */
-
-/* Starts the watch, and runs until the watch is over, or for one round with --once. */
-enum ctl_exit reload_run(struct watching *watching, const struct watch_options *options);
+/* Starts the streams, and prints their changes until the watch is over. */
+enum ctl_exit watching_print(struct watching *watching, uint64_t since_zxid);

@@ -10,6 +10,11 @@
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/watch/watch.h"
 
+bool watching_is_over(const struct watching *watching)
+{
+    return watching->ctl->interrupted || watching->err != ERR_OK;
+}
+
 static void on_progress(void *arg, uint64_t zxid)
 {
     struct watching *watching = arg;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps the last state that worked for --back, as --exec has got it: with the files that the check has rendered. With
- * --state, it outlives the watch.
+ * --state, it outlives the agent. The functions block.
  */
 #pragma once
 
-#include "fs/ctl/watch/reload_state.h"
+#include "fs/ctl/agent/state.h"
 
 /* The caller sets the first three fields and zeroes the rest. */
 struct kept {

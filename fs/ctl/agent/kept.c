@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See reload_kept.h. Nothing here is synced: hashes reveal damage, and the history still has a state that is so young.
+ * See kept.h. Nothing here is synced: hashes reveal damage, and the history still has a state that is so young.
  */
-#include "fs/ctl/watch/reload_kept.h"
+#include "fs/ctl/agent/kept.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include <xxhash.h>
-
-#include "fs/ctl/local/blocking.h"
 
 /* Names in the private folder. */
 #define RECORD    "running"
@@ -29,12 +27,6 @@ enum record_field {
     FIELDS,
 };
 #define HEAD_BYTES (FIELDS * sizeof(uint64_t))
-
-struct copying {
-    const char *from;
-    const char *to;
-    uint64_t hash;
-};
 
 static uint64_t field_of(const struct kept *kept, enum record_field field)
 {
@@ -68,12 +60,10 @@ static void set_record(struct kept *kept, const struct state *state, uint64_t co
     }
 }
 
-static bool copy_and_hash(void *arg)
+/* Returns the hash of the copy, or 0 and sets errno. */
+static uint64_t copy_and_hash(const char *from, const char *to)
 {
-    struct copying *copying = arg;
-
-    copying->hash = files_copy_all(copying->from, copying->to) ? files_hash_all(copying->to) : 0;
-    return copying->hash != 0;
+    return files_copy_all(from, to) ? files_hash_all(to) : 0;
 }
 
 void kept_open(struct kept *kept)
@@ -90,7 +80,6 @@ void kept_open(struct kept *kept)
 bool kept_prepare(struct kept *kept, const struct state *state)
 {
     char next[PATH_MAX];
-    struct copying copying = {.from = (const char *)state->copy.folder.data, .to = next};
 
     kept->next_hash = 0;
     if (state->copy.path.len == 0) {
@@ -99,16 +88,12 @@ bool kept_prepare(struct kept *kept, const struct state *state)
     if (!workdir_path(kept->workdir, NEXT_COPY, next)) {
         return false;
     }
-    if (!state->copy.is_file) {
-        copying.from = (const char *)state->copy.path.data;
-    }
     files_remove_all(next);
-    if (!blocking_call(kept->ctl, copy_and_hash, &copying)) {
+    kept->next_hash = copy_and_hash(state_root(state), next);
+    if (kept->next_hash == 0) {
         files_remove_all(next);
-        return false;
     }
-    kept->next_hash = copying.hash;
-    return true;
+    return kept->next_hash != 0;
 }
 
 void kept_commit(struct kept *kept, const struct state *state)
@@ -146,12 +131,11 @@ static bool take_copy(struct kept *kept, struct state *out)
         out->local_errno = copy->local_errno != 0 ? copy->local_errno : errno;
         return false;
     }
-    struct copying copying = {
-        .from = from, .to = (const char *)(copy->is_file ? copy->folder.data : copy->path.data)};
-    if (!blocking_call(kept->ctl, copy_and_hash, &copying) && errno != ENOENT) {
+    uint64_t hash = copy_and_hash(from, state_root(out));
+    if (hash == 0 && errno != ENOENT) {
         out->local_errno = errno;
     }
-    return copying.hash == field_of(kept, FIELD_COPY);
+    return hash == field_of(kept, FIELD_COPY);
 }
 
 bool kept_take(struct kept *kept, uint64_t zxid, struct state *out)

@@ -9,6 +9,7 @@
 #define SHELL_TAIL_BYTES 4096u
 #define SHELL_LONG_MS    10000u /* a command that runs longer is worth a report */
 #define SHELL_NOT_RUN    (-1)   /* the host could not start the shell */
+#define SHELL_CANCELED   (-2)   /* see is_obsolete */
 #define SHELL_TIMED_OUT  124    /* as for timeout(1) */
 
 /* Relays one output stream of the commands to the same stream of quorumctl. */
@@ -20,7 +21,7 @@ struct shell_relay {
     uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output */
 };
 
-/* The caller sets the fields up to enter_arg and zeroes the rest. The struct must not move. */
+/* The caller sets the fields up to hook_arg and zeroes the rest. The struct must not move. */
 struct shell {
     struct ctl *ctl;
     uint64_t timeout_ms;          /* 0: none */
@@ -29,13 +30,15 @@ struct shell {
     bool is_quiet; /* captured output is not relayed */
     /* If not NULL, the new process calls this before it becomes the shell. On failure it returns false and sets errno. */
     bool (*enter)(void *arg);
-    void *enter_arg;
+    /* If not NULL, this is asked a few times a second. The command is killed once it returns true. It may run the loop. */
+    bool (*is_obsolete)(void *arg);
+    void *hook_arg;     /* for these two */
     int start_errno;    /* the cause of SHELL_NOT_RUN */
     bool has_timed_out; /* the last command was ended because of timeout_ms */
     struct shell_relay relays[2];
 };
 
-/* Runs a command, and returns the exit status as a shell does, SHELL_TIMED_OUT or SHELL_NOT_RUN. Ends the command with its
+/* Runs a command, and returns the exit status as a shell does, or one of the three above. Ends the command with its
  * descendants after the timeout, or a few seconds after a signal has asked quorumctl to stop.
  * If `captures` is set, the command's output is relayed through pipes. Otherwise the command inherits the output
  * streams of quorumctl. */

@@ -1,155 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl watch: prints the changes at and below a path, or runs a command after them (reload.c).
- *
- * Lines are buffered one batch at a time. The next batch is requested only when the reader of stdout has consumed the
- * previous one. So a slow reader needs memory for only one batch. If it falls too far behind, it gets a "gap" line.
+ * quorumctl watch: runs the agent, or only prints changes.
  */
-#include "fs/ctl/watch/watch.h"
-
-#include <errno.h>
-#include <poll.h>
 #include <signal.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "common/node/word.h"
-#include "fs/client/watch_text.h"
+#include "common/host/systemd.h"
+#include "fs/ctl/agent/driver.h"
 #include "fs/ctl/local/install.h"
-
-#define TURN_POLL_MS  100u  /* how often a link that may have been switched is looked at again */
-#define WRITE_BYTES   4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
-#define WRITE_POLL_MS 50    /* how often the connection is serviced while stdout blocks */
-
-/* ---- the loop ---- */
-
-bool watching_is_over(const struct watching *watching)
-{
-    return watching->ctl->interrupted || watching->err != ERR_OK;
-}
-
-/* ---- printing ---- */
-
-/* Appends an object as one line, and frees it. */
-static enum err append_json(struct buffer *lines, json_t *object)
-{
-    char *text = json_dumps(object, JSON_COMPACT | JSON_PRESERVE_ORDER);
-    enum err err = text != NULL ? buffer_printf(lines, "%s\n", text) : ERR_MEMORY;
-
-    free(text);
-    json_decref(object);
-    return err;
-}
-
-static json_t *change_json(const Wire__Change *change)
-{
-    return OBJECT(FIELD("zxid", change->zxid), FIELD("event", watch_text_event(change)),
-                  FIELD("path", change->path),
-                  FIELD_IF(change->to_path.len > 0, "to", change->to_path),
-                  FIELD("version", change->version), FIELD("kind", word_of_kind(change->node_kind)),
-                  FIELD_IF(change->truncated, "truncated", json_true()));
-}
-
-static void print_changes(void *arg, Wire__Change *const *changes, size_t count)
-{
-    struct watching *watching = arg;
-
-    for (size_t i = 0;
-         watching->err == ERR_OK && i < count && !(watching->once && watching->lines.len != 0);
-         i++) {
-        watching->err = watching->ctl->json ? append_json(&watching->lines, change_json(changes[i]))
-                                            : watch_text_change(changes[i], "/", &watching->lines);
-    }
-}
-
-static void print_gap(void *arg, uint64_t from, uint64_t to)
-{
-    struct watching *watching = arg;
-
-    if (watching->err == ERR_OK && watching->ctl->json) {
-        watching->err =
-            append_json(&watching->lines, OBJECT(FIELD("zxid", to), FIELD("event", "gap"),
-                                                 FIELD("from", from), FIELD("to", to)));
-    } else if (watching->err == ERR_OK) {
-        watching->err = watch_text_gap(from, to, &watching->lines);
-    }
-}
-
-/* Waits up to WRITE_POLL_MS for stdout to become writable, writes up to WRITE_BYTES, and advances *at. On failure,
- * returns false with errno set. */
-static bool write_some(const struct buffer *lines, size_t *at)
-{
-    struct pollfd out = {.fd = STDOUT_FILENO, .events = POLLOUT};
-    int ready = poll(&out, 1, WRITE_POLL_MS);
-
-    if (ready <= 0) {
-        return ready == 0 || errno == EINTR;
-    }
-    size_t part = lines->len - *at < WRITE_BYTES ? lines->len - *at : WRITE_BYTES;
-    ssize_t count = write(STDOUT_FILENO, lines->data + *at, part);
-    if (count < 0) {
-        return errno == EINTR || errno == EAGAIN;
-    }
-    *at += (size_t)count;
-    return true;
-}
-
-/* Writes the buffered lines, keeping the connection alive meanwhile. */
-static enum ctl_exit write_lines(struct watching *watching)
-{
-    for (size_t at = 0; at < watching->lines.len && !watching_is_over(watching);) {
-        if (!write_some(&watching->lines, &at)) {
-            if (errno != EPIPE) {
-                (void)fprintf(stderr, "quorumctl: standard output: %s\n", strerror(errno));
-            }
-            return CTL_FAILED;
-        }
-        (void)uv_run(&watching->ctl->loop, UV_RUN_NOWAIT);
-    }
-    buffer_clear(&watching->lines);
-    return CTL_OK;
-}
-
-/* Follows the links after a change that might have switched one. The former target's earlier changes come first. */
-static void follow_turn(struct watching *watching)
-{
-    struct ctl *ctl = watching->ctl;
-    uint64_t zxid = watching->turned_zxid;
-
-    if (zxid == 0 || client_watch_zxid(watching->watch) < zxid - 1) {
-        return;
-    }
-    enum err err = watching_follow(watching, zxid);
-    if (err != ERR_OK && err == ctl->link_err) {
-        (void)ctl_fail(ctl, (const char *)watching->name.data, err);
-    } else if (err != ERR_OK) {
-        watching->turned_zxid = zxid; /* No replica has answered, so try again. */
-    }
-}
-
-static enum ctl_exit print_run(struct watching *watching)
-{
-    enum ctl_exit code = CTL_OK;
-
-    while (code == CTL_OK && !watching_is_over(watching)) {
-        if (watching->lines.len == 0) {
-            client_watch_more(watching->watch);
-            ctl_wait(watching->ctl, watching->turned_zxid != 0
-                                        ? uv_now(&watching->ctl->loop) + TURN_POLL_MS
-                                        : UINT64_MAX);
-            follow_turn(watching);
-            continue;
-        }
-        code = write_lines(watching);
-        if (watching->once) {
-            return code;
-        }
-    }
-    return code;
-}
-
-/* ---- the command ---- */
 
 static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *options)
 {
@@ -158,18 +16,15 @@ static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *opt
                                 /* The undo service must see the changes that pins hold back. */
                                 .host =
                                     options->reloads && !options->may_undo ? options->host : NULL,
-                                .changes = options->reloads ? reload_changes : print_changes,
-                                .gap = options->reloads ? reload_gap : print_gap,
                                 .once = ctl->given['o']};
     enum ctl_exit code = CTL_OK;
 
     ctl_catch_signal(ctl, SIGTERM);
     ctl_catch_signal(ctl, SIGINT);
     if (options->reloads) {
-        code = reload_run(&watching, options);
+        code = driver_run(&watching, options);
     } else {
-        watching_start(&watching, options->since_zxid);
-        code = print_run(&watching);
+        code = watching_print(&watching, options->since_zxid);
     }
     if (watching.err != ERR_OK) {
         code = ctl_fail(ctl, (const char *)ctl->path.data, watching.err);
@@ -178,7 +33,7 @@ static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *opt
     return code;
 }
 
-/* Asks the ensemble nothing, because a watch may have to go back first. */
+/* Asks the ensemble nothing, because a watch may have to roll back first. */
 static bool connect_for(struct ctl *ctl, const char *path)
 {
     return (ctl->mount == NULL || ctl->is_ensemble_chosen || ctl_use_mount(ctl, ctl->mount)) &&
@@ -197,7 +52,7 @@ static enum ctl_exit fail_to_connect(struct ctl *ctl, const struct watch_options
     }
     if (workdir_open(&workdir, options->state) && install_open(&install, options->path) &&
         !install_undo(&install)) {
-        (void)ctl_fail_because(ctl, install.failed, ERR_IO, "cannot go back: %s",
+        (void)ctl_fail_because(ctl, install.failed, ERR_IO, "cannot roll back: %s",
                                strerror(install.error));
     }
     install_close(&install);
@@ -211,6 +66,10 @@ static enum ctl_exit run(struct ctl *ctl)
     enum ctl_exit code = CTL_USAGE;
 
     if (watch_options_take(ctl, &options)) {
+        /* A boot must not wait for the ensemble. */
+        if (options.is_daemon) {
+            systemd_notify("READY=1\nSTATUS=Connecting to the ensemble");
+        }
         code = connect_for(ctl, options.path) ? watch_path(ctl, &options)
                                               : fail_to_connect(ctl, &options);
     }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends the host's newest report to the ensemble, and resends it when needed. See reload_report.h.
+ * Sends the host's newest report to the ensemble, and resends it when needed. See reporter.h.
  *
  * The reporter uses a separate client, because a client cannot read while it waits for a session. This way the watch
  * continues even if the ensemble refuses the reporter's session.
  *
  * Invariant: at most one report is in flight, so an older one never replaces a newer one.
  */
-#include "fs/ctl/watch/reload_report.h"
+#include "fs/ctl/agent/reporter.h"
 
 #include <string.h>
 

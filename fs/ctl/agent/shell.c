@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Starts /bin/sh and relays its output. See reload_shell.h.
+ * Starts /bin/sh and relays its output. See shell.h.
  *
  * All commands share two pipes, which are never closed. The reason is that a command might start a daemon that inherits
  * the pipes. Waiting for EOF on such a pipe would never end, and closing it would send SIGPIPE to the daemon.
  */
-#include "fs/ctl/watch/reload_shell.h"
+#include "fs/ctl/agent/shell.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,12 +19,13 @@
 #include "common/base/disk.h"
 #include "common/host/parse.h"
 
-#define STATUS_SIGNALS  128   /* as in the shell: 128 plus the number of the signal */
-#define STOP_MS         5000u /* after a signal to quorumctl, a command has this long to finish */
-#define END_MS          2000u /* the wait after SIGTERM, and after SIGKILL */
-#define END_POLL_MS     20u
-#define STAT_START_TIME 22u  /* its field in /proc/PID/stat */
-#define FAMILY_MAX      256u /* processes of a command that can be ended */
+#define STATUS_SIGNALS   128   /* as in the shell: 128 plus the number of the signal */
+#define STOP_MS          5000u /* after a signal to quorumctl, a command has this long to finish */
+#define END_MS           2000u /* the wait after SIGTERM, and after SIGKILL */
+#define OBSOLETE_POLL_MS 250u
+#define END_POLL_MS      20u
+#define STAT_START_TIME  22u  /* its field in /proc/PID/stat */
+#define FAMILY_MAX       256u /* processes of a command that can be ended */
 /* Maximum number of read() calls that drain a pipe. This is enough for the largest pipe. A limit is needed because a
  * daemon might keep writing for ever. */
 #define DRAIN_READS 256u
@@ -138,6 +139,7 @@ static void become_shell(const struct shell *shell, const char *command,
     for (int number = 1; number < SIGRTMIN; number++) {
         (void)signal(number, SIG_DFL);
     }
+    (void)unsetenv("NOTIFY_SOCKET"); /* A command must not speak for the agent's unit. */
     (void)sigemptyset(&none);
     (void)sigprocmask(SIG_SETMASK, &none, NULL);
     if (input < 0 || (input != STDIN_FILENO && disk_close(input, dup2(input, STDIN_FILENO)) < 0)) {
@@ -147,7 +149,7 @@ static void become_shell(const struct shell *shell, const char *command,
         (void)dup2(outputs[fd - 1], fd);
         (void)fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) & ~O_NONBLOCK);
     }
-    if (shell->enter == NULL || shell->enter(shell->enter_arg)) {
+    if (shell->enter == NULL || shell->enter(shell->hook_arg)) {
         (void)execl("/bin/sh", "/bin/sh", "-c", command, (char *)NULL);
     }
 }
@@ -290,8 +292,8 @@ static void end_command(struct ctl *ctl, const struct child *child)
     }
 }
 
-/* Waits until the command has ended, or must be ended. */
-static void wait_for_command(struct shell *shell, const struct child *child)
+/* Waits until the command has ended, or must be killed. Returns false if it is obsolete. */
+static bool wait_for_command(struct shell *shell, const struct child *child)
 {
     struct ctl *ctl = shell->ctl;
 
@@ -306,11 +308,18 @@ static void wait_for_command(struct shell *shell, const struct child *child)
             long_ms = UINT64_MAX;
             shell->runs_long(shell->arg);
         }
-        stop_ms = ctl->interrupted ? MIN(stop_ms, now_ms + STOP_MS) : stop_ms;
-        ctl_wait(ctl, MIN(long_ms, MIN(limit_ms, stop_ms)));
+        if (ctl->interrupted) {
+            stop_ms = MIN(stop_ms, now_ms + STOP_MS);
+        }
+        uint64_t poll_ms = shell->is_obsolete != NULL ? now_ms + OBSOLETE_POLL_MS : UINT64_MAX;
+        ctl_wait(ctl, MIN(MIN(long_ms, poll_ms), MIN(limit_ms, stop_ms)));
+        if (!child->ended && shell->is_obsolete != NULL && shell->is_obsolete(shell->hook_arg)) {
+            return false;
+        }
         now_ms = uv_now(&ctl->loop);
     }
     shell->has_timed_out = !child->ended && now_ms >= limit_ms;
+    return true;
 }
 
 int shell_run(struct shell *shell, const char *command, bool captures)
@@ -331,12 +340,15 @@ int shell_run(struct shell *shell, const char *command, bool captures)
     if (shell->start_errno != 0) {
         child = (struct child){.ended = true, .status = SHELL_NOT_RUN};
     }
-    wait_for_command(shell, &child);
+    bool is_wanted = wait_for_command(shell, &child);
     if (!child.ended) {
         end_command(shell->ctl, &child);
     }
     shell_close_handle((uv_handle_t *)&exits);
     drain(shell);
+    if (!is_wanted) {
+        return SHELL_CANCELED;
+    }
     return shell->has_timed_out ? SHELL_TIMED_OUT : child.status;
 }
 

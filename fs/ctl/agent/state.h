@@ -13,8 +13,9 @@ struct known_state {
     uint64_t content; /* state.content */
 };
 
-/* An empty state has its first two fields set, and the rest zeroed. */
+/* An empty state has its first three fields set, and the rest zeroed. */
 struct state {
+    struct ctl *ctl;
     struct workdir *workdir;
     /* With --install, the last name of its place, or else NULL. All data is then in the copy, also that of a single file. */
     const char *install_name;
@@ -45,6 +46,13 @@ enum err state_copy(struct ctl *ctl, struct state *state, bool is_past, bool has
 
 /* Returns the settings for a copy of this state. */
 struct checkout state_checkout(const struct state *state);
+
+/* Gives an empty state the attributes of `model`, and a private directory for a copy that the caller fills. Blocks. On
+ * failure, returns false and sets errno. */
+bool state_make_like(const struct state *model, struct state *out);
+
+/* Returns the directory that has the copy's content: the copy itself, or the directory of a single file. */
+const char *state_root(const struct state *state);
 
 /* True if the host could not write the copy, for a reason that does not lie in the names of the directory. */
 bool state_has_trouble(const struct state *state);

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads a state of the watched path, hashes it and hands it to commands. See reload_state.h.
+ * Reads a state of the watched path, hashes it and hands it to commands. See state.h.
  */
-#include "fs/ctl/watch/reload_state.h"
+#include "fs/ctl/agent/state.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -108,6 +108,17 @@ static bool lacks_space(const struct state *state)
     return state->local_errno == ENOSPC || state->local_errno == EDQUOT;
 }
 
+static bool remove_files(void *arg)
+{
+    struct state *state = arg;
+
+    if (state->file.len != 0) {
+        (void)unlink((const char *)state->file.data);
+    }
+    checkout_done(&state->copy);
+    return true;
+}
+
 static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid, bool has_new_times)
 {
     state->copy = state_checkout(state);
@@ -122,7 +133,7 @@ static enum err copy_once(struct ctl *ctl, struct state *state, uint64_t zxid, b
     }
     state->local_errno = state->copy.local_errno;
     if (err != ERR_OK) {
-        checkout_done(&state->copy);
+        (void)blocking_call(ctl, remove_files, state);
     }
     return err;
 }
@@ -153,6 +164,24 @@ enum err state_copy(struct ctl *ctl, struct state *state, bool is_past, bool has
     return err;
 }
 
+bool state_make_like(const struct state *model, struct state *out)
+{
+    out->zxid = model->zxid;
+    out->attr = model->attr;
+    out->copy = state_checkout(out);
+    out->copy.is_file = model->copy.is_file;
+    if (checkout_make_folder(out->ctl, &out->copy) != ERR_OK) {
+        errno = out->copy.local_errno != 0 ? out->copy.local_errno : ENOMEM;
+        return false;
+    }
+    return true;
+}
+
+const char *state_root(const struct state *state)
+{
+    return (const char *)(state->copy.is_file ? state->copy.folder.data : state->copy.path.data);
+}
+
 bool state_has_trouble(const struct state *state)
 {
     int error = state->local_errno;
@@ -163,8 +192,9 @@ bool state_has_trouble(const struct state *state)
 /* ---- the private file ---- */
 
 /* Writes the data to a new private file. On failure, prints an error, leaves no file and returns false. */
-static bool make_file(struct state *state)
+static bool make_file(void *arg)
 {
+    struct state *state = arg;
     const struct buffer *data = &state->data;
     struct buffer *out_name = &state->file;
     bool done = false;
@@ -209,7 +239,7 @@ static void set_number(const char *name, uint64_t value)
 
 bool state_export(const struct ctl *ctl, const char *path, struct state *state)
 {
-    if (has_data(state) && !make_file(state)) {
+    if (has_data(state) && !blocking_call(state->ctl, make_file, state)) {
         return false;
     }
     set_text("QUORUMFS_PATH", path);
@@ -257,11 +287,11 @@ void state_rewrite_paths(const struct ctl *ctl, const struct state *state, const
 
 void state_done(struct state *state)
 {
-    if (state->file.len != 0) {
-        (void)unlink((const char *)state->file.data);
+    if (state->file.len != 0 || state->copy.folder.len != 0) {
+        (void)blocking_call(state->ctl, remove_files, state);
     }
     buffer_done(&state->file);
     buffer_done(&state->data);
-    checkout_done(&state->copy);
-    *state = (struct state){.workdir = state->workdir, .install_name = state->install_name};
+    *state = (struct state){
+        .ctl = state->ctl, .workdir = state->workdir, .install_name = state->install_name};
 }

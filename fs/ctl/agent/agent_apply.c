@@ -1,0 +1,336 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state machine from FETCHING to COMMITTING, the last state first. agent.c has the invariants.
+ */
+#include "fs/ctl/agent/agent_step.h"
+
+/* ---- failures ---- */
+
+static struct agent_action refuse(struct agent *agent, int status, bool is_remembered)
+{
+    agent->notes |= AGENT_NOTE_REFUSED;
+    agent->report.is_refused = true;
+    agent->report.exit_status = status;
+    agent->host.refused_id = is_remembered ? agent->round.version.id : 0;
+    return step_finish_as(agent,
+                          agent->event.is_stopping ? AGENT_OUTCOME_SILENT : AGENT_OUTCOME_REPORT);
+}
+
+static struct agent_action refuse_for_check(struct agent *agent, int status)
+{
+    const struct agent_version *version = &agent->round.version;
+
+    return refuse(agent, status, version->has_history || !version->is_directory);
+}
+
+static struct agent_action refuse_for_service(struct agent *agent)
+{
+    agent->exit_status = agent->event.status;
+    agent->round.reloads_previous = agent->config.rolls_back;
+    return refuse(agent, agent->event.status, agent->round.version.has_history);
+}
+
+/* Handles any result but AGENT_OK. */
+static struct agent_action fail(struct agent *agent)
+{
+    if (agent->event.result == AGENT_FAILED) {
+        return refuse(agent, agent->event.status, /* is_remembered */ true);
+    }
+    if (agent->event.result == AGENT_TRANSIENT) {
+        step_plan_back_off(agent);
+        return step_finish(agent);
+    }
+    return step_finish_as(agent, AGENT_OUTCOME_REPEAT);
+}
+
+/* ---- the reload and the commit ---- */
+
+static struct agent_action adopt(struct agent *agent, bool is_unproven)
+{
+    const struct agent_version *version = &agent->round.version;
+
+    agent->notes |= AGENT_NOTE_ADOPTED;
+    agent->report = (struct agent_report){
+        .zxid = agent->report.zxid, .running_zxid = version->zxid, .is_unproven = is_unproven};
+    agent->host.running_content = version->content;
+    agent->host.installed_content = version->content;
+    agent->host.refused_id = 0;
+    agent->host.has_adopted = true;
+    agent->exit_status = is_unproven ? 1 : 0;
+    if (agent->again == AGENT_AGAIN_HEALTHY) {
+        agent->again = AGENT_AGAIN_NEVER;
+    }
+    return step_finish(agent);
+}
+
+struct agent_action step_after_committing(struct agent *agent)
+{
+    struct agent_host *host = &agent->host;
+
+    if (agent->event.result == AGENT_TRANSIENT) {
+        return step_back_off(agent);
+    }
+    if (agent->event.result != AGENT_OK) {
+        return fail(agent);
+    }
+    if (host->installed_content != agent->round.version.content) {
+        host->healthy_content = host->before == VERDICT_HEALTHY ? host->installed_content : 0;
+    }
+    host->owes_reload = false;
+    host->owes_check = false;
+    return adopt(agent, verdict_is_unhealthy(agent->health.verdict));
+}
+
+struct agent_action step_after_proving(struct agent *agent)
+{
+    enum verdict before = agent->host.before;
+    bool is_no_worse = before == VERDICT_DEAD ||
+                       (before == VERDICT_FAILING && agent->health.verdict != VERDICT_DEAD);
+
+    if (agent->round.proof == SERIES_PATIENT && !step_has_probe_passed(agent)) {
+        if (!is_no_worse) {
+            return refuse_for_service(agent);
+        }
+        agent->notes |= AGENT_NOTE_KEPT_UNHEALTHY;
+    }
+    return step_enter(agent, AGENT_COMMITTING, AGENT_DO_COMMIT);
+}
+
+static struct agent_action after_failed_reload(struct agent *agent)
+{
+    if (agent->event.result == AGENT_TRANSIENT ||
+        (!agent->event.is_stopping && schedule_may_retry(&agent->schedule, agent->event.now_ms))) {
+        return step_back_off(agent);
+    }
+    if (agent->config.rolls_back && verdict_is_unhealthy(agent->host.before)) {
+        agent->again = AGENT_AGAIN_HEALTHY;
+    }
+    return refuse_for_service(agent);
+}
+
+struct agent_action step_after_reloading(struct agent *agent)
+{
+    agent->again = AGENT_AGAIN_NEVER;
+    if (agent->event.result != AGENT_OK) {
+        return after_failed_reload(agent);
+    }
+    step_note_skipped_exec(agent);
+    if (agent->round.proof == SERIES_URGENT) {
+        return step_probe(agent, AGENT_PROVING, SERIES_URGENT);
+    }
+    if (step_begin_proof(agent, agent->config.retry_ms != 0 ? agent->config.retry_ms : PROOF_MS)) {
+        return step_probe_when_settled(agent, AGENT_PROVING);
+    }
+    return step_after_proving(agent);
+}
+
+static struct agent_action reload(struct agent *agent)
+{
+    struct agent_round *round = &agent->round;
+    bool has_files = round->is_unchanged && !agent->host.owes_reload;
+
+    if (has_files && !agent->config.has_exec && round->unit != PROBE_DEAD) {
+        round->proof = SERIES_URGENT;
+        return step_probe(agent, AGENT_PROVING, SERIES_URGENT);
+    }
+    /* Bad health at a start is not the fault of files that were in place before. */
+    round->proof = has_files && !agent->host.has_adopted ? SERIES_URGENT : SERIES_PATIENT;
+    agent->host.owes_reload = true;
+    agent->host.running_content = 0;
+    return step_enter(agent, AGENT_RELOADING, AGENT_DO_RELOAD);
+}
+
+/* ---- the check and the installation ---- */
+
+static void count_check(struct agent *agent)
+{
+    agent->canceled_checks = agent->event.result == AGENT_CANCELED ? agent->canceled_checks + 1 : 0;
+}
+
+struct agent_action step_after_reinstalling(struct agent *agent)
+{
+    if (agent->event.result != AGENT_OK) {
+        return fail(agent);
+    }
+    agent->round.is_unchanged = agent->event.is_unchanged;
+    return reload(agent);
+}
+
+struct agent_action step_after_rechecking(struct agent *agent)
+{
+    count_check(agent);
+    if (agent->event.result != AGENT_OK) {
+        return fail(agent);
+    }
+    /* A first run that failed may have stopped before it had rendered all files. */
+    if (agent->round.check_status != 0) {
+        return step_enter(agent, AGENT_REINSTALLING, AGENT_DO_REINSTALL);
+    }
+    return reload(agent);
+}
+
+struct agent_action step_after_installing(struct agent *agent)
+{
+    struct agent_round *round = &agent->round;
+
+    if (agent->event.result != AGENT_OK) {
+        return fail(agent);
+    }
+    round->is_unchanged = agent->event.is_unchanged;
+    if (round->view != AGENT_VIEW_NEW && (!round->is_unchanged || round->check_status != 0)) {
+        return step_run_check(agent, AGENT_RECHECKING, AGENT_DO_CHECK_IN_PLACE);
+    }
+    return reload(agent);
+}
+
+struct agent_action step_after_awaiting_unit(struct agent *agent)
+{
+    if (agent->event.is_stopping) {
+        return step_finish_as(agent, AGENT_OUTCOME_REPEAT);
+    }
+    if (agent->event.result != AGENT_OK) {
+        return fail(agent);
+    }
+    agent->round.unit = agent->event.probe;
+    return step_enter(agent, AGENT_INSTALLING, AGENT_DO_INSTALL);
+}
+
+/* A starting service must not read a mix of two versions. */
+static struct agent_action await_unit(struct agent *agent)
+{
+    return step_enter(agent, AGENT_AWAITING_UNIT, AGENT_DO_AWAIT_UNIT);
+}
+
+struct agent_action step_after_comparing(struct agent *agent)
+{
+    if (!step_has_check_ended(agent)) {
+        return fail(agent);
+    }
+    agent->host.owes_check = false;
+    if (agent->event.result == AGENT_OK) {
+        return refuse_for_check(agent, agent->round.check_status);
+    }
+    return await_unit(agent);
+}
+
+struct agent_action step_after_checking(struct agent *agent)
+{
+    if (agent->round.view == AGENT_VIEW_NEW || agent->event.result != AGENT_OK) {
+        count_check(agent);
+    }
+    if (!step_has_check_ended(agent)) {
+        return fail(agent);
+    }
+    if (agent->event.result == AGENT_OK) {
+        return await_unit(agent);
+    }
+    agent->round.check_status = agent->event.status;
+    if (agent->round.view == AGENT_VIEW_OLD) {
+        return step_run_check(agent, AGENT_COMPARING, AGENT_DO_CHECK_CURRENT);
+    }
+    return refuse_for_check(agent, agent->event.status);
+}
+
+struct agent_action step_after_preparing(struct agent *agent)
+{
+    if (agent->event.result != AGENT_OK) {
+        return fail(agent);
+    }
+    agent->notes |= AGENT_NOTE_APPLYING;
+    if (!agent->config.has_check) {
+        return await_unit(agent);
+    }
+    agent->round.view = agent->event.view;
+    return step_run_check(agent, AGENT_CHECKING, AGENT_DO_CHECK);
+}
+
+/* ---- the start of a round ---- */
+
+static struct agent_action prepare(struct agent *agent)
+{
+    return step_enter(agent, AGENT_PREPARING, AGENT_DO_PREPARE);
+}
+
+struct agent_action step_after_assessing(struct agent *agent)
+{
+    agent->host.before = agent->health.verdict;
+    return prepare(agent);
+}
+
+struct agent_action step_after_resetting(struct agent *agent)
+{
+    if (!step_take_restored(agent)) {
+        return step_back_off(agent);
+    }
+    return prepare(agent);
+}
+
+/* A retry keeps host.before, because the first try may have harmed the service. */
+static struct agent_action apply(struct agent *agent)
+{
+    if (agent->event.has_transaction) {
+        return step_enter(agent, AGENT_RESETTING, AGENT_DO_RESTORE);
+    }
+    if (agent->schedule.retry_until_ms != 0) {
+        return prepare(agent);
+    }
+    /* A service without a rollback may read the mount, and then has the new version already. */
+    if (step_has_probes(agent) && agent->config.rolls_back) {
+        return step_probe(agent, AGENT_ASSESSING, SERIES_URGENT);
+    }
+    return step_after_assessing(agent);
+}
+
+/* The host continues to run its version. It refuses the removal of a node that it has run. */
+static struct agent_action keep_current(struct agent *agent)
+{
+    bool is_missing = agent->event.result == AGENT_MISSING;
+    uint64_t running_zxid = agent->report.running_zxid;
+
+    agent->round.version =
+        (struct agent_version){.zxid = is_missing ? agent->event.version.zxid : running_zxid};
+    if (is_missing && running_zxid != 0) {
+        return refuse(agent, 0, /* is_remembered */ false);
+    }
+    agent->host.refused_id = 0;
+    agent->report.is_refused = false;
+    agent->report.exit_status = 0;
+    return step_finish(agent);
+}
+
+static struct agent_action take_version(struct agent *agent)
+{
+    const struct agent_version *version = &agent->round.version;
+    struct agent_host *host = &agent->host;
+
+    schedule_has_read(&agent->schedule, version->zxid);
+    /* A pinned version can still change, because it includes the nodes that have no history. */
+    if (version->is_pinned && version->zxid == agent->report.zxid && version->id == host->seen_id) {
+        return step_finish_as(agent, AGENT_OUTCOME_SILENT);
+    }
+    host->seen_id = UINT64_MAX;
+    /* The switch of a link runs the commands, even if both targets have the same content. */
+    if (version->has_moved) {
+        host->running_content = 0;
+    }
+    if (version->id != 0 && version->id == host->refused_id) {
+        return step_finish(agent);
+    }
+    if (version->has_history && version->content != 0 &&
+        version->content == host->running_content) {
+        return adopt(agent, agent->report.is_unproven);
+    }
+    return apply(agent);
+}
+
+struct agent_action step_after_fetching(struct agent *agent)
+{
+    if (agent->event.result == AGENT_MISSING || agent->event.result == AGENT_EXPIRED) {
+        return keep_current(agent);
+    }
+    if (agent->event.result != AGENT_OK) {
+        return fail(agent);
+    }
+    agent->round.version = agent->event.version;
+    return take_version(agent);
+}

@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The steps that applying a version and rolling it back have in common. See agent_step.h.
+ */
+#include "fs/ctl/agent/agent_step.h"
+
+#include <sys/param.h>
+
+/* Most reloads are only a signal. A probe right after it would meet the service with its old configuration. */
+#define SETTLE_MS 1000u
+/* Another version ends a check only after this time. It doubles, so that frequent changes cannot starve a slow check. */
+#define CHECK_GRACE_MS      2000u
+#define CHECK_DOUBLINGS_MAX 12u
+
+struct agent_action step_enter_at(struct agent *agent, enum agent_state state, enum agent_do kind,
+                                  uint64_t at_ms)
+{
+    agent->state = state;
+    return (struct agent_action){.kind = kind, .at_ms = at_ms};
+}
+
+struct agent_action step_enter(struct agent *agent, enum agent_state state, enum agent_do kind)
+{
+    return step_enter_at(agent, state, kind, agent->event.now_ms);
+}
+
+struct agent_action step_run_check(struct agent *agent, enum agent_state state, enum agent_do kind)
+{
+    uint64_t grace_ms = (uint64_t)CHECK_GRACE_MS
+                        << MIN(agent->canceled_checks, CHECK_DOUBLINGS_MAX);
+
+    agent->host.owes_check = agent->config.installs;
+    return step_enter_at(agent, state, kind, agent->event.now_ms + grace_ms);
+}
+
+bool step_has_check_ended(const struct agent *agent)
+{
+    return agent->event.result == AGENT_OK || agent->event.result == AGENT_FAILED;
+}
+
+void step_note_skipped_exec(struct agent *agent)
+{
+    if (agent->config.has_exec && agent->event.probe == PROBE_STOPPED) {
+        agent->again = AGENT_AGAIN_STARTED;
+    }
+}
+
+/* ---- probes ---- */
+
+bool step_has_probes(const struct agent *agent)
+{
+    return agent->config.has_unit || agent->config.has_health_check;
+}
+
+bool step_has_probe_passed(const struct agent *agent)
+{
+    return agent->event.probe == PROBE_HEALTHY || agent->event.probe == PROBE_STOPPED;
+}
+
+struct agent_action step_probe(struct agent *agent, enum agent_state state, enum series series)
+{
+    agent->health.series = series;
+    agent->health.until_ms = NEVER_MS;
+    return step_enter(agent, state, AGENT_DO_PROBE);
+}
+
+bool step_begin_proof(struct agent *agent, uint64_t limit_ms)
+{
+    agent->health.series = SERIES_PATIENT;
+    agent->health.until_ms = agent->event.now_ms + limit_ms;
+    if (agent->event.probe == PROBE_DEAD) {
+        return health_take(&agent->health, PROBE_DEAD, agent->event.now_ms);
+    }
+    return step_has_probes(agent);
+}
+
+struct agent_action step_probe_when_settled(struct agent *agent, enum agent_state state)
+{
+    const struct agent_config *config = &agent->config;
+    uint64_t settle_ms = config->has_unit ? SETTLE_MS : MIN(SETTLE_MS, config->health_interval_ms);
+
+    return step_enter_at(agent, state, AGENT_DO_PROBE, agent->event.now_ms + settle_ms);
+}
+
+bool step_take_probe(struct agent *agent)
+{
+    /* In a shutdown, the service ends at the same time as the agent. */
+    if (agent->event.is_stopping && agent->event.probe != PROBE_HEALTHY) {
+        agent->event.probe = PROBE_UNDECIDED;
+        return false;
+    }
+    if (agent->event.probe == PROBE_HEALTHY) {
+        agent->report.is_unproven = false;
+    }
+    return health_take(&agent->health, agent->event.probe, agent->event.now_ms);
+}

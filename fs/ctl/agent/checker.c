@@ -1,0 +1,277 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See checker.h.
+ */
+#include "fs/ctl/agent/checker.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "common/base/disk.h"
+#include "fs/ctl/local/blocking.h"
+#include "fs/ctl/local/preview.h"
+
+/* One run of the check. */
+struct run {
+    struct checker *checker;
+    const struct state *state;
+    bool previews;
+    uint64_t cancel_ms;
+    uint64_t peeked_zxid; /* the newest change that is known to leave the version as it is */
+    struct preview preview;
+};
+
+struct copying {
+    const struct checker *checker;
+    const struct state *model; /* the new version */
+    struct state *out;
+    enum agent_view view;
+    int place;
+};
+
+/* ---- running ---- */
+
+static bool enter_preview(void *arg)
+{
+    struct run *run = arg;
+
+    return preview_enter(&run->preview);
+}
+
+/* The next stage of a deploy is a change too, so only the content tells. */
+static bool is_obsolete(void *arg)
+{
+    struct run *run = arg;
+    const struct source *source = run->checker->source;
+    const struct schedule *schedule = &source->agent->schedule;
+    uint64_t zxid = schedule->changed_zxid;
+    uint64_t content = 0;
+
+    if (!schedule->is_pending || zxid == run->peeked_zxid ||
+        context_now_ms(source->context) < run->cancel_ms || !source_is_online(source) ||
+        !source_peek(source, &content)) {
+        return false;
+    }
+    run->peeked_zxid = zxid;
+    return content != source->last.content && (content == 0 || content != run->state->content);
+}
+
+static enum agent_result run_command(struct run *run)
+{
+    struct context *context = run->checker->context;
+    struct shell *shell = &context->shell;
+
+    shell->enter = run->previews ? enter_preview : NULL;
+    shell->is_obsolete = context->has_history ? is_obsolete : NULL;
+    shell->hook_arg = run;
+    enum agent_result result = context_run(context, "the check", context->options->check);
+    shell->enter = NULL;
+    shell->is_obsolete = NULL;
+    shell->hook_arg = NULL;
+    if (result == AGENT_CANCELED) {
+        context_log(context,
+                    "the check was killed, because its version was rolled back or replaced");
+    }
+    return result;
+}
+
+static enum agent_result run_on(struct checker *checker, const struct state *state, bool previews,
+                                uint64_t cancel_ms)
+{
+    struct ctl *ctl = checker->context->ctl;
+    struct install *install = &checker->files->install;
+    struct run run = {.checker = checker,
+                      .state = state,
+                      .previews = previews,
+                      .cancel_ms = cancel_ms,
+                      .preview = {.install = install, .copy = (const char *)state->copy.path.data}};
+    enum agent_result result = AGENT_OK;
+
+    if (previews && !blocking_call(ctl, preview_begin, &run.preview)) {
+        result = host_files_fail(checker->files, install->place, errno);
+    } else {
+        result = run_command(&run);
+    }
+    if (previews && !blocking_call(ctl, preview_end, &run.preview)) {
+        return host_files_fail(checker->files, install->place, errno);
+    }
+    return result;
+}
+
+/* Runs the check on another copy, and then hands the new version to the commands again. */
+static enum agent_result run_on_other(struct checker *checker, struct state *state,
+                                      struct state *other, bool previews, uint64_t cancel_ms)
+{
+    enum agent_result result = context_export(checker->context, other);
+
+    if (result == AGENT_OK) {
+        result = run_on(checker, other, previews, cancel_ms);
+    }
+    (void)context_export(checker->context, state); /* With `install`, this writes no file. */
+    return result;
+}
+
+/* ---- copies; these functions block ---- */
+
+static bool make_spare(void *arg)
+{
+    struct copying *copying = arg;
+
+    copying->view = copying->checker->previews ? AGENT_VIEW_NEW : AGENT_VIEW_OLD;
+    return copying->view == AGENT_VIEW_NEW ||
+           (state_make_like(copying->model, copying->out) &&
+            files_copy_all(state_root(copying->model), state_root(copying->out)));
+}
+
+/* Leaves out the host's other files, which may be large. */
+static enum walk_step copy_if_versioned(void *arg, const char *path, const struct stat *status)
+{
+    const struct copying *copying = arg;
+    const char *model = state_root(copying->model);
+    char name[PATH_MAX];
+    struct stat other;
+    (void)status;
+
+    if (path[0] != '\0' && !manifest_owns(&copying->checker->files->install.installed, path) &&
+        (model == NULL || !files_format(name, "%s%s", model, path) || lstat(name, &other) != 0)) {
+        return WALK_SKIP;
+    }
+    return files_copy(copying->place, path, state_root(copying->out), /* syncs */ false)
+               ? WALK_ON
+               : WALK_SKIP;
+}
+
+/* An empty file stands for a missing one, so that the check compiles an empty table. */
+static bool copy_file(const char *from, const char *to)
+{
+    struct buffer data = {0};
+    struct stat status = {.st_mode = S_IRUSR | S_IWUSR};
+
+    if (stat(from, &status) == 0 && S_ISREG(status.st_mode)) {
+        (void)files_read_whole(from, &data);
+    }
+    int file = open(to, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, status.st_mode & ACCESSPERMS);
+    bool is_done = file >= 0 && disk_close(file, disk_write_all(file, data.data, data.len)) == 0;
+    buffer_done(&data);
+    return is_done;
+}
+
+static bool copy_installed(void *arg)
+{
+    struct copying *copying = arg;
+    const struct install *install = &copying->checker->files->install;
+    struct state model = *copying->model;
+    struct stat status;
+
+    model.copy.is_file =
+        stat(install->place, &status) == 0 ? !S_ISDIR(status.st_mode) : install->is_file;
+    if (!state_make_like(&model, copying->out)) {
+        return false;
+    }
+    const char *copy = (const char *)copying->out->copy.path.data;
+    if (model.copy.is_file) {
+        return copy_file(install->place, copy);
+    }
+    copying->place = files_open_root(install->place);
+    if (copying->place >= 0) {
+        (void)disk_close(copying->place,
+                         files_walk(install->place, "", copy_if_versioned, copying));
+    }
+    return files_make_root(copy, S_IRWXU);
+}
+
+/* ---- the interface ---- */
+
+void checker_init(struct checker *checker, struct source *source, struct host_files *files)
+{
+    struct context *context = source->context;
+    const struct watch_options *options = context->options;
+
+    *checker = (struct checker){
+        .context = context, .source = source, .files = files, .spare = context_new_state(context)};
+    if (options->install == NULL || options->check == NULL) {
+        return;
+    }
+    checker->previews = preview_is_possible();
+    if (!checker->previews) {
+        context_log(
+            context,
+            "this agent may not mount, so the check first sees new files only in QUORUMFS_DIR or "
+            "QUORUMFS_FILE, and runs again once they are at %s",
+            options->install);
+    }
+}
+
+enum agent_result checker_prepare(struct checker *checker, const struct state *state,
+                                  enum agent_view *out_view)
+{
+    struct context *context = checker->context;
+    struct copying copying = {.checker = checker, .model = state, .out = &checker->spare};
+
+    if (context->options->check != NULL && !blocking_call(context->ctl, make_spare, &copying)) {
+        return context_lack_room(context, errno);
+    }
+    *out_view = copying.view;
+    return AGENT_OK;
+}
+
+enum agent_result checker_run(struct checker *checker, const struct state *state,
+                              uint64_t cancel_ms)
+{
+    return run_on(checker, state, checker->previews, cancel_ms);
+}
+
+enum agent_result checker_run_in_place(struct checker *checker, struct state *state,
+                                       uint64_t cancel_ms)
+{
+    return run_on_other(checker, state, &checker->spare, checker->previews, cancel_ms);
+}
+
+/* The history is the better source, because it has the templates as they were before the check rendered them. */
+static bool read_current(struct checker *checker, const struct state *state, struct state *out)
+{
+    struct source *source = checker->source;
+    struct copying copying = {.checker = checker, .model = state, .out = out};
+
+    if (checker->files->install.installed.count != 0 && source_is_online(source) &&
+        source_read_running(source, source->agent->host.installed_content, out)) {
+        return true;
+    }
+    state_done(out);
+    return blocking_call(checker->context->ctl, copy_installed, &copying);
+}
+
+enum agent_result checker_run_current(struct checker *checker, struct state *state,
+                                      uint64_t cancel_ms)
+{
+    struct context *context = checker->context;
+    struct install *install = &checker->files->install;
+    struct state current = context_new_state(context);
+    enum agent_result result = AGENT_OK;
+
+    if (read_current(checker, state, &current)) {
+        context_log(context, "running the check on the current version");
+        install->is_file = current.copy.is_file;
+        result = run_on_other(checker, state, &current, checker->previews, cancel_ms);
+        install->is_file = state->copy.is_file;
+    } else {
+        result = context_lack_room(context, errno);
+    }
+    state_done(&current);
+    return result;
+}
+
+enum agent_result checker_take_spare(struct checker *checker, struct state *state)
+{
+    struct checkout first = state->copy;
+
+    state->copy = checker->spare.copy;
+    checker->spare.copy = first;
+    return context_export(checker->context, state);
+}
+
+void checker_release(struct checker *checker)
+{
+    state_done(&checker->spare);
+}

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See context.h.
+ */
+#include "fs/ctl/agent/context.h"
+
+#include <stdarg.h>
+#include <string.h>
+
+#include "fs/ctl/watch/reload_undoer.h"
+
+#define LINE_BYTES (2u * PATH_MAX)
+#define TIMED_OUT  "the command was killed, because it ran longer than --command-timeout"
+
+const char *context_path(const struct context *context)
+{
+    const struct buffer *name = &context->watching->name;
+
+    return name->len != 0 ? (const char *)name->data : context->options->path;
+}
+
+uint64_t context_now_ms(const struct context *context)
+{
+    uv_update_time(&context->ctl->loop);
+    return uv_now(&context->ctl->loop);
+}
+
+void context_sleep(const struct context *context, uint64_t until_ms)
+{
+    while (context_now_ms(context) < until_ms) {
+        ctl_wait(context->ctl, until_ms);
+    }
+}
+
+void context_log(const struct context *context, const char *format, ...)
+{
+    char text[LINE_BYTES];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    (void)fprintf(stderr, "quorumctl: watch %s: %s\n", ctl_quote(context_path(context)),
+                  ctl_quote(text));
+}
+
+enum agent_result context_fail(struct context *context, enum agent_result result,
+                               const char *format, ...)
+{
+    char text[LINE_BYTES];
+    va_list arguments;
+
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    va_end(arguments);
+    context->step = NULL;
+    context->status = CTL_FAILED;
+    buffer_clear(&context->output);
+    (void)buffer_printf(&context->output, "%s", text);
+    return result;
+}
+
+enum agent_result context_lack_room(struct context *context, int error)
+{
+    return context_fail(context, AGENT_TRANSIENT, "cannot write to the temporary folder %s: %s",
+                        context->workdir.temporary, strerror(error));
+}
+
+const char *context_reason(struct context *context)
+{
+    return buffer_printf(&context->output, "%s", "") == ERR_OK ? (const char *)context->output.data
+                                                               : "";
+}
+
+enum agent_result context_run(struct context *context, const char *step, const char *command)
+{
+    struct shell *shell = &context->shell;
+    struct buffer note = {0};
+
+    undoer_offer(context->options->may_undo && !context->undoes, &note);
+    int status = shell_run(shell, command, /* captures */ context->has_history);
+    context->undoes = undoer_has_accepted(&note) || context->undoes;
+    if (status == SHELL_NOT_RUN) {
+        return context_fail(context, AGENT_TRANSIENT, "cannot start /bin/sh: %s",
+                            strerror(shell->start_errno));
+    }
+    if (status == 0 || status == SHELL_CANCELED) {
+        return status == 0 ? AGENT_OK : AGENT_CANCELED;
+    }
+    context->step = step;
+    context->status = status;
+    buffer_clear(&context->output);
+    shell_tail(shell, &context->output);
+    if (shell->has_timed_out) {
+        context_log(context, TIMED_OUT);
+        (void)buffer_printf(&context->output, TIMED_OUT);
+    }
+    return AGENT_FAILED;
+}
+
+struct state context_new_state(struct context *context)
+{
+    const char *place = context->options->install;
+
+    return (struct state){.ctl = context->ctl,
+                          .workdir = &context->workdir,
+                          .install_name = place != NULL ? files_name(place) : NULL};
+}
+
+enum agent_result context_export(struct context *context, struct state *state)
+{
+    if (!state_export(context->ctl, context_path(context), state)) {
+        return context_lack_room(context, state->local_errno);
+    }
+    return AGENT_OK;
+}

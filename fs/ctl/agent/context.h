@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What all parts of the agent's driver use: the options, the log, and the commands with their output.
+ */
+#pragma once
+
+#include "fs/ctl/agent/agent.h"
+#include "fs/ctl/agent/shell.h"
+#include "fs/ctl/agent/state.h"
+#include "fs/ctl/watch/watch.h"
+
+/* The struct must not move. */
+struct context {
+    struct ctl *ctl;
+    struct watching *watching;
+    const struct watch_options *options;
+    struct workdir workdir;
+    struct shell shell;
+    bool has_history; /* the path had one at the last query, so the agent reports */
+    bool undoes;      /* a command has run `rollout wait --undo` (reload_undoer.h) */
+
+    /* Why the last action has failed. */
+    const char *step; /* such as "the check"; NULL if no command has failed */
+    int status;
+    struct buffer output;
+};
+
+/* Returns the watched path as the user gave it. */
+const char *context_path(const struct context *context);
+
+/* Returns the loop's time, brought up to date. */
+uint64_t context_now_ms(const struct context *context);
+
+/* Runs the loop until that time, even after a signal. */
+void context_sleep(const struct context *context, uint64_t until_ms);
+
+/* Prints one escaped line on stderr. */
+void context_log(const struct context *context, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Records the reason of a failure, and returns `result`. */
+enum agent_result context_fail(struct context *context, enum agent_result result,
+                               const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+/* The same, for a private file that cannot be written. Returns AGENT_TRANSIENT. */
+enum agent_result context_lack_room(struct context *context, int error);
+
+/* Returns context->output as a C string. */
+const char *context_reason(struct context *context);
+
+/* Runs a command, and records its status and output. Fails with AGENT_FAILED, AGENT_TRANSIENT or AGENT_CANCELED. */
+enum agent_result context_run(struct context *context, const char *step, const char *command);
+
+/* Returns an empty state. */
+struct state context_new_state(struct context *context);
+
+/* Calls state_export. Fails with AGENT_TRANSIENT. */
+enum agent_result context_export(struct context *context, struct state *state);

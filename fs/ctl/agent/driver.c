@@ -1,0 +1,462 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Carries out the actions of the state machine, one after the other. Each action runs the loop while it waits.
+ *
+ * Invariants:
+ *   1. No command is left running when its action ends.
+ *   2. Unless the host is pinned, a round reads a version that includes the change that triggered it. This holds because
+ *      a client never reads a state older than the changes that its stream has delivered.
+ */
+#include "fs/ctl/agent/driver.h"
+
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "fs/client/jitter.h"
+#include "fs/ctl/agent/checker.h"
+#include "fs/ctl/agent/service.h"
+
+#define POLL_MS 5000u /* average interval between calls of source_poll */
+
+struct driver {
+    struct agent agent;
+    struct context context;
+    struct status status;
+    struct source source;
+    struct host_files files;
+    struct checker checker;
+    struct service service;
+    struct state state;    /* the new version of this round */
+    struct state previous; /* the version of its rollback */
+    uv_signal_t hangup;
+    uint64_t poll_ms;
+};
+
+/* ---- callbacks ---- */
+
+static void note_change(struct watching *watching, uint64_t zxid)
+{
+    struct driver *driver = watching->owner;
+
+    agent_on_change(&driver->agent, zxid, uv_now(&watching->ctl->loop));
+    client_watch_more(watching->watch);
+}
+
+static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
+{
+    note_change(arg, changes[count - 1]->zxid);
+}
+
+static void on_gap(void *arg, uint64_t from, uint64_t to)
+{
+    (void)from;
+    note_change(arg, to);
+}
+
+static void on_hangup(uv_signal_t *handle, int number)
+{
+    (void)number;
+    agent_on_hangup(handle->data);
+}
+
+static void on_long_command(void *arg)
+{
+    struct driver *driver = arg;
+
+    status_send_waiting(
+        &driver->status, &driver->agent,
+        "a command has been running for more than %u s; --command-timeout sets a limit",
+        SHELL_LONG_MS / SECOND_MS);
+}
+
+static void on_long_wait(void *arg, const char *why)
+{
+    struct driver *driver = arg;
+
+    status_send_waiting(&driver->status, &driver->agent, "waiting, because %s", why);
+}
+
+/* ---- notes ---- */
+
+static void note_refusal(struct driver *driver)
+{
+    struct context *context = &driver->context;
+    const struct state *state = &driver->state;
+    const struct state *checked = &driver->checker.spare;
+    uint64_t zxid = source_change_zxid(&driver->source, state);
+    bool is_left = driver->agent.host.owes_reload && !context->options->goes_back;
+    struct buffer partly = {0};
+    struct buffer text = {0};
+
+    state_rewrite_paths(context->ctl, state, context->output.data, context->output.len, &partly);
+    state_rewrite_paths(context->ctl, checked, partly.data, partly.len, &text);
+    status_set_refusal(&driver->status, &text);
+    buffer_done(&partly);
+    buffer_done(&text);
+    if (context->step != NULL) {
+        context_log(context, "version %u (zxid %" PRIu64 "): %s exited with status %d; %s",
+                    state->attr.version, zxid, context->step, context->status,
+                    is_left ? "it runs again at the next change" : "this version is skipped");
+    } else if (driver->agent.event.result != AGENT_MISSING) {
+        context_log(context, "zxid %" PRIu64 " has failed: %s", zxid, context_reason(context));
+    }
+}
+
+static void note_waiting(struct driver *driver)
+{
+    struct context *context = &driver->context;
+
+    if (context->step != NULL) {
+        status_send_waiting(&driver->status, &driver->agent,
+                            "%s exited with status %d; trying again (--retry)", context->step,
+                            context->status);
+    } else {
+        status_send_waiting(&driver->status, &driver->agent, "%s; trying again",
+                            context_reason(context));
+    }
+}
+
+static void take_notes(struct driver *driver, unsigned notes)
+{
+    static const struct {
+        enum agent_note note;
+        const char *text;
+    } lines[] = {
+        {AGENT_NOTE_KEPT_UNHEALTHY, "the service was unhealthy before, so the new version stays"},
+        {AGENT_NOTE_UNFINISHED, "the last installation was not finished"},
+        {AGENT_NOTE_ROLLING_BACK, "rolling back to the previous version"},
+        {AGENT_NOTE_NO_PREVIOUS, "there is no earlier state to roll back to"},
+        {AGENT_NOTE_ROLLBACK_FAILED, "the reload of the previous version has failed too"},
+        {AGENT_NOTE_STILL_UNHEALTHY, "the previous version is back, but is still unhealthy"},
+    };
+
+    if ((notes & AGENT_NOTE_ADOPTED) != 0) {
+        host_files_confirm(&driver->files, &driver->state);
+    }
+    if ((notes & AGENT_NOTE_REFUSED) != 0) {
+        note_refusal(driver);
+    }
+    if ((notes & AGENT_NOTE_WAITING) != 0) {
+        note_waiting(driver);
+    }
+    for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
+        if ((notes & lines[i].note) != 0) {
+            context_log(&driver->context, "%s", lines[i].text);
+        }
+    }
+}
+
+/* ---- actions ---- */
+
+/* The streams start at their first use, because the rollback after a crash needs no ensemble. */
+static void start_streams(struct driver *driver)
+{
+    struct watching *watching = driver->context.watching;
+
+    watching_start(watching, driver->context.options->since_zxid);
+    if (!watching_is_over(watching)) {
+        client_watch_more(watching->watch);
+    }
+}
+
+static void plan_poll(struct driver *driver)
+{
+    driver->poll_ms = context_now_ms(&driver->context) + POLL_MS / 2 + jitter_below(POLL_MS);
+}
+
+static void wait_for_news(struct driver *driver, uint64_t until_ms)
+{
+    const struct context *context = &driver->context;
+
+    if (!context->watching->started) {
+        start_streams(driver);
+    } else if (!source_needs_polls(&driver->source)) {
+        ctl_wait(context->ctl, until_ms);
+    } else if (context_now_ms(context) < driver->poll_ms) {
+        ctl_wait(context->ctl, MIN(until_ms, driver->poll_ms));
+    } else {
+        source_poll(&driver->source);
+        plan_poll(driver);
+    }
+}
+
+static enum agent_result fetch(struct driver *driver, struct agent_version *out)
+{
+    if (!driver->context.watching->started) {
+        start_streams(driver);
+    }
+    if (watching_is_over(driver->context.watching)) {
+        return AGENT_CANCELED;
+    }
+    return source_fetch(&driver->source, &driver->state, out);
+}
+
+/* A service may read its files from the mount, which can learn of a change later than the agent. */
+static enum agent_result wait_for_mount(struct context *context)
+{
+    const struct watch_options *options = context->options;
+
+    if (context->ctl->mount == NULL || !(options->is_daemon || options->service != NULL)) {
+        return AGENT_OK;
+    }
+    CHECK(setenv("QUORUMFS_MOUNT", context->ctl->mount, /* overwrite */ 1) == 0);
+    context->shell.timeout_ms = 0;
+    enum agent_result result =
+        context_run(context, "sync", "until sync \"$QUORUMFS_MOUNT\"; do sleep 1; done");
+    context->shell.timeout_ms = options->timeout_ms;
+    return result == AGENT_FAILED ? AGENT_CANCELED : result;
+}
+
+static enum agent_result prepare(struct driver *driver, enum agent_view *out_view)
+{
+    struct context *context = &driver->context;
+    enum agent_result result = context_export(context, &driver->state);
+
+    if (result != AGENT_OK) {
+        return result;
+    }
+    if (context->options->install == NULL) {
+        return wait_for_mount(context);
+    }
+    if (driver->state.copy.path.len == 0) {
+        return context_fail(context, AGENT_FAILED, "cannot install: %s",
+                            driver->source.no_copy_text);
+    }
+    result = host_files_admit(&driver->files, &driver->state);
+    if (result != AGENT_OK) {
+        return result;
+    }
+    return checker_prepare(&driver->checker, &driver->state, out_view);
+}
+
+static enum agent_result reinstall(struct driver *driver, bool *out_is_unchanged)
+{
+    enum agent_result result = host_files_restore(&driver->files);
+
+    if (result == AGENT_OK) {
+        result = checker_take_spare(&driver->checker, &driver->state);
+    }
+    if (result != AGENT_OK) {
+        return result;
+    }
+    return host_files_install(&driver->files, &driver->state, out_is_unchanged);
+}
+
+static enum agent_result commit(struct driver *driver)
+{
+    const struct install *install = &driver->files.install;
+    bool has_reached_host = install->place != NULL || driver->agent.again != AGENT_AGAIN_STARTED;
+    enum agent_result result = host_files_commit(&driver->files, &driver->state, has_reached_host);
+
+    if (result != AGENT_OK) {
+        return result;
+    }
+    driver->source.needs_new_times = false;
+    if (install->changes != 0) {
+        context_log(&driver->context, "installed zxid %" PRIu64 " at %s; changed files: %zu",
+                    source_change_zxid(&driver->source, &driver->state), install->place,
+                    install->changes);
+    }
+    return AGENT_OK;
+}
+
+/* Takes the rollback copy, or else the version from the history. */
+static enum agent_result prepare_previous(struct driver *driver)
+{
+    struct context *context = &driver->context;
+    const struct watch_options *options = context->options;
+    struct state *previous = &driver->previous;
+
+    state_unset_variables();
+    if (options->exec == NULL) {
+        return AGENT_MISSING;
+    }
+    if (host_files_take_kept(&driver->files, driver->agent.report.running_zxid, previous)) {
+        return context_export(context, previous);
+    }
+    if (state_has_trouble(previous)) {
+        return context_lack_room(context, previous->local_errno);
+    }
+    state_done(previous);
+    if (options->install != NULL ||
+        !source_read_running(&driver->source, kept_content(&driver->files.kept), previous)) {
+        return state_has_trouble(previous) ? context_lack_room(context, previous->local_errno)
+                                           : AGENT_MISSING;
+    }
+    enum agent_result result = context_export(context, previous);
+    /* The check renders its files again. Its verdict does not matter, because the host has run this version. */
+    if (result == AGENT_OK && options->check != NULL) {
+        (void)context_run(context, "the check", options->check);
+    }
+    return result;
+}
+
+static void report(struct driver *driver, bool has_result)
+{
+    bool has_changed = status_set_trouble(&driver->status, &driver->agent, &driver->service.why,
+                                          host_files_find_edits(&driver->files));
+
+    if (has_result) {
+        status_send(&driver->status, &driver->agent);
+    } else if (has_changed) {
+        status_send_again(&driver->status);
+    }
+}
+
+static void release(struct driver *driver)
+{
+    state_unset_variables();
+    state_done(&driver->state);
+    state_done(&driver->previous);
+    checker_release(&driver->checker);
+    plan_poll(driver);
+    /* An agent that has just turned out to be exempt from its pin needs a round for the newest version. */
+    if (driver->context.undoes && driver->source.pinned_zxid != 0) {
+        note_change(driver->context.watching, driver->source.asked_zxid);
+    }
+}
+
+static enum agent_result carry_out(struct driver *driver, struct agent_action action,
+                                   struct agent_event *out)
+{
+    enum agent_result result = AGENT_OK;
+
+    switch (action.kind) {
+    case AGENT_DO_WAIT:
+        wait_for_news(driver, action.at_ms);
+        break;
+    case AGENT_DO_FETCH:
+        return fetch(driver, &out->version);
+    case AGENT_DO_PREPARE:
+        return prepare(driver, &out->view);
+    case AGENT_DO_CHECK:
+        return checker_run(&driver->checker, &driver->state, action.at_ms);
+    case AGENT_DO_CHECK_IN_PLACE:
+        return checker_run_in_place(&driver->checker, &driver->state, action.at_ms);
+    case AGENT_DO_CHECK_CURRENT:
+        return checker_run_current(&driver->checker, &driver->state, action.at_ms);
+    case AGENT_DO_AWAIT_UNIT:
+        return service_await(&driver->service, &out->probe);
+    case AGENT_DO_INSTALL:
+        return host_files_install(&driver->files, &driver->state, &out->is_unchanged);
+    case AGENT_DO_REINSTALL:
+        return reinstall(driver, &out->is_unchanged);
+    case AGENT_DO_RELOAD:
+        driver->source.needs_new_times = true;
+        return service_reload(&driver->service, &out->probe);
+    case AGENT_DO_PROBE:
+        context_sleep(&driver->context, action.at_ms);
+        out->probe = service_probe(&driver->service);
+        break;
+    case AGENT_DO_COMMIT:
+        return commit(driver);
+    case AGENT_DO_RESTORE:
+        return host_files_restore(&driver->files);
+    case AGENT_DO_PREPARE_PREVIOUS:
+        result = prepare_previous(driver);
+        out->version.content = driver->previous.content;
+        break;
+    case AGENT_DO_ABORT:
+        host_files_abort(&driver->files);
+        break;
+    case AGENT_DO_REPORT:
+    case AGENT_DO_REPORT_HEALTH:
+        report(driver, /* has_result */ action.kind == AGENT_DO_REPORT);
+        break;
+    case AGENT_DO_RELEASE:
+        release(driver);
+        break;
+    case AGENT_DO_EXIT:
+        break;
+    }
+    return result;
+}
+
+/* ---- the loop ---- */
+
+static enum ctl_exit run(struct driver *driver)
+{
+    struct agent_event event = {0};
+
+    while (driver->agent.state != AGENT_ENDED) {
+        event.now_ms = context_now_ms(&driver->context);
+        event.random = jitter_below(driver->agent.config.splay_ms + 1);
+        event.is_stopping = watching_is_over(driver->context.watching);
+        event.has_transaction = driver->files.install.is_open;
+        event.status = driver->context.status;
+        struct agent_action action = agent_step(&driver->agent, &event);
+        take_notes(driver, action.notes);
+        event = (struct agent_event){0};
+        event.result = carry_out(driver, action, &event);
+    }
+    return (enum ctl_exit)driver->agent.exit_status;
+}
+
+static struct agent_config config_of(const struct watch_options *options, bool is_once)
+{
+    return (struct agent_config){.installs = options->install != NULL,
+                                 .has_check = options->check != NULL,
+                                 .has_exec = options->exec != NULL,
+                                 .has_unit = options->service != NULL,
+                                 .has_health_check = options->health != NULL,
+                                 .rolls_back = options->goes_back,
+                                 .is_daemon = options->is_daemon,
+                                 .is_once = is_once,
+                                 .debounce_ms = options->debounce_ms,
+                                 .splay_ms = options->splay_ms,
+                                 .retry_ms = options->retry_ms,
+                                 .health_interval_ms = options->health_interval_ms};
+}
+
+static void init(struct driver *driver, struct watching *watching,
+                 const struct watch_options *options)
+{
+    struct ctl *ctl = watching->ctl;
+    struct context *context = &driver->context;
+    const struct agent_config config = config_of(options, watching->once);
+
+    *context = (struct context){.ctl = ctl, .watching = watching, .options = options};
+    context->shell = (struct shell){
+        .ctl = ctl, .timeout_ms = options->timeout_ms, .runs_long = on_long_command, .arg = driver};
+    driver->status =
+        (struct status){.context = context, .reporter = {.ctl = ctl, .host = options->host}};
+    driver->source =
+        (struct source){.context = context, .agent = &driver->agent, .status = &driver->status};
+    driver->state = context_new_state(context);
+    driver->previous = context_new_state(context);
+    agent_init(&driver->agent, &config);
+    service_init(&driver->service, context, on_long_wait, driver);
+    checker_init(&driver->checker, &driver->source, &driver->files);
+    watching->changes = on_changes;
+    watching->gap = on_gap;
+    watching->owner = driver;
+    CHECK(setenv("QUORUMFS_HOST", options->host, /* overwrite */ 1) == 0);
+    state_unset_variables();
+    (void)uv_signal_init(&ctl->loop, &driver->hangup);
+    driver->hangup.data = &driver->agent;
+    if (config.installs || config.has_unit || config.has_health_check || config.is_daemon) {
+        (void)uv_signal_start(&driver->hangup, on_hangup, SIGHUP);
+    }
+}
+
+enum ctl_exit driver_run(struct watching *watching, const struct watch_options *options)
+{
+    struct driver driver = {0};
+    enum ctl_exit code = CTL_FAILED;
+
+    init(&driver, watching, options);
+    if (host_files_open(&driver.files, &driver.context)) {
+        code = run(&driver);
+    }
+    reporter_done(&driver.status.reporter);
+    shell_close_handle((uv_handle_t *)&driver.hangup);
+    shell_done(&driver.context.shell);
+    service_done(&driver.service);
+    source_done(&driver.source);
+    host_files_close(&driver.files);
+    buffer_done(&driver.context.output);
+    watching->owner = NULL;
+    return code;
+}

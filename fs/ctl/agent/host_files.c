@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See host_files.h.
+ */
+#include "fs/ctl/agent/host_files.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/node/path.h"
+#include "fs/ctl/local/blocking.h"
+
+/* The arguments and results of the functions that block. */
+struct job {
+    struct host_files *files;
+    struct state *state;
+    bool (*step)(struct install *install);
+    uint64_t zxid;
+    const char *obstacle;
+};
+
+/* ---- on the other thread ---- */
+
+static bool do_step(void *arg)
+{
+    const struct job *job = arg;
+
+    return job->step(&job->files->install);
+}
+
+static bool do_prepare_kept(void *arg)
+{
+    const struct job *job = arg;
+
+    return kept_prepare(&job->files->kept, job->state);
+}
+
+static bool do_commit_kept(void *arg)
+{
+    const struct job *job = arg;
+
+    kept_commit(&job->files->kept, job->state);
+    return true;
+}
+
+static bool do_confirm_kept(void *arg)
+{
+    const struct job *job = arg;
+
+    kept_confirm(&job->files->kept, job->state);
+    return true;
+}
+
+static bool do_take_kept(void *arg)
+{
+    const struct job *job = arg;
+
+    return kept_take(&job->files->kept, job->zxid, job->state);
+}
+
+static bool do_find_obstacle(void *arg)
+{
+    struct job *job = arg;
+    const struct checkout *checkout = &job->state->copy;
+    char place[PATH_MAX];
+    char copy[PATH_MAX];
+    struct stat status;
+
+    if (realpath(job->files->install.place, place) == NULL || stat(place, &status) != 0) {
+        return false;
+    }
+    if (S_ISDIR(status.st_mode) == checkout->is_file) {
+        job->obstacle =
+            checkout->is_file
+                ? "it is a directory, but the watched path is a file; add the file's name"
+                : "it is a file, but the watched path is a directory";
+    } else if (realpath((const char *)checkout->folder.data, copy) != NULL &&
+               path_is_within(copy, strlen(copy), place, strlen(place))) {
+        job->obstacle = "it contains the agent's private directory; set 'state' to another one";
+    }
+    return job->obstacle != NULL;
+}
+
+/* ---- on the loop ---- */
+
+static bool run(struct host_files *files, bool (*function)(void *arg), struct job *job)
+{
+    job->files = files;
+    return blocking_call(files->context->ctl, function, job);
+}
+
+static bool run_step(struct host_files *files, bool (*step)(struct install *install))
+{
+    return run(files, do_step, &(struct job){.step = step});
+}
+
+static bool is_transient(int error)
+{
+    return error == ENOSPC || error == EDQUOT || error == EFBIG || error == EIO || error == EROFS ||
+           error == ENOMEM || error == EMFILE || error == ENFILE;
+}
+
+static bool keeps_states(const struct host_files *files)
+{
+    return files->context->options->goes_back && files->context->options->exec != NULL;
+}
+
+bool host_files_open(struct host_files *files, struct context *context)
+{
+    const struct watch_options *options = context->options;
+    struct workdir *workdir = &context->workdir;
+    struct install *install = &files->install;
+
+    *files = (struct host_files){
+        .context = context,
+        .install = {.workdir = workdir, .place = options->install, .deletes = options->deletes},
+        .kept = {.ctl = context->ctl, .workdir = workdir, .name = options->path}};
+    if (!workdir_open(workdir, options->state)) {
+        context_log(context, "cannot use the directory %s: %s; give this agent a private 'state'",
+                    options->state != NULL ? options->state : "TMPDIR",
+                    errno == EWOULDBLOCK ? "another agent uses it" : strerror(errno));
+        return false;
+    }
+    if (options->install != NULL && !install_open(install, options->path)) {
+        context_log(context, "cannot read %s: %s; remove it to start from the files as they are",
+                    install->failed, strerror(install->error));
+        return false;
+    }
+    kept_open(&files->kept);
+    return true;
+}
+
+enum agent_result host_files_admit(struct host_files *files, struct state *state)
+{
+    struct job job = {.state = state};
+
+    if (run(files, do_find_obstacle, &job)) {
+        return context_fail(files->context, AGENT_FAILED, "cannot install at %s: %s",
+                            files->install.place, job.obstacle);
+    }
+    files->install.is_file = state->copy.is_file;
+    return AGENT_OK;
+}
+
+enum agent_result host_files_fail(struct host_files *files, const char *file, int error)
+{
+    return context_fail(files->context,
+                        is_transient(error) || error == ENOENT ? AGENT_TRANSIENT : AGENT_FAILED,
+                        "cannot install %s: %s%s", file, strerror(error),
+                        error == ENOTSUP ? "; its filesystem needs ACLs" : "");
+}
+
+enum agent_result host_files_install(struct host_files *files, struct state *state,
+                                     bool *out_is_unchanged)
+{
+    struct install *install = &files->install;
+
+    if (keeps_states(files) && !run(files, do_prepare_kept, &(struct job){.state = state})) {
+        return context_lack_room(files->context, errno);
+    }
+    if (install->place == NULL) {
+        return AGENT_OK;
+    }
+    install->source = state_root(state);
+    if (!run_step(files, install_begin)) {
+        return host_files_fail(files, install->failed, install->error);
+    }
+    *out_is_unchanged = install->changes == 0;
+    return AGENT_OK;
+}
+
+enum agent_result host_files_commit(struct host_files *files, struct state *state, bool keeps)
+{
+    struct install *install = &files->install;
+
+    if (install->is_open && !run_step(files, install_commit)) {
+        return host_files_fail(files, install->failed, install->error);
+    }
+    if (keeps && keeps_states(files)) {
+        (void)run(files, do_commit_kept, &(struct job){.state = state});
+    }
+    return AGENT_OK;
+}
+
+enum agent_result host_files_restore(struct host_files *files)
+{
+    const struct install *install = &files->install;
+
+    if (run_step(files, install_undo)) {
+        return AGENT_OK;
+    }
+    enum agent_result result =
+        context_fail(files->context, is_transient(install->error) ? AGENT_TRANSIENT : AGENT_FAILED,
+                     "cannot roll back: %s: %s", install->failed, strerror(install->error));
+    if (result == AGENT_FAILED) {
+        context_log(files->context, "%s", context_reason(files->context));
+        (void)run_step(files, install_commit);
+    }
+    return result;
+}
+
+void host_files_abort(struct host_files *files)
+{
+    (void)run_step(files, install_abort);
+}
+
+void host_files_confirm(struct host_files *files, struct state *state)
+{
+    if (kept_content(&files->kept) != 0) {
+        (void)run(files, do_confirm_kept, &(struct job){.state = state});
+    }
+}
+
+bool host_files_take_kept(struct host_files *files, uint64_t zxid, struct state *out)
+{
+    return run(files, do_take_kept, &(struct job){.state = out, .zxid = zxid});
+}
+
+const struct buffer *host_files_find_edits(struct host_files *files)
+{
+    if (files->install.place != NULL) {
+        (void)run_step(files, install_find_edits);
+    }
+    return &files->install.edited;
+}
+
+void host_files_close(struct host_files *files)
+{
+    kept_close(&files->kept);
+    install_close(&files->install);
+    workdir_close(&files->context->workdir);
+}

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The agent's actions on local files: the installation, and the rollback copy for `exec`. The work runs on another thread,
+ * so that a slow disk costs no session.
+ */
+#pragma once
+
+#include "fs/ctl/agent/context.h"
+#include "fs/ctl/agent/kept.h"
+#include "fs/ctl/local/install.h"
+
+struct host_files {
+    struct context *context;
+    struct install install;
+    struct kept kept;
+};
+
+/* Opens context->workdir, and loads what an earlier agent has left there. On failure, prints an error and returns false.
+ * Call host_files_close in any case. */
+bool host_files_open(struct host_files *files, struct context *context);
+
+/* Fails with AGENT_FAILED if the state can never be installed at this place. */
+enum agent_result host_files_admit(struct host_files *files, struct state *state);
+
+/* Records an errno as the reason why a file cannot be installed. Returns AGENT_TRANSIENT or AGENT_FAILED. */
+enum agent_result host_files_fail(struct host_files *files, const char *file, int error);
+
+/* The actions of the same names. `keeps` makes the state the rollback copy. */
+enum agent_result host_files_install(struct host_files *files, struct state *state,
+                                     bool *out_is_unchanged);
+enum agent_result host_files_commit(struct host_files *files, struct state *state, bool keeps);
+enum agent_result host_files_restore(struct host_files *files);
+void host_files_abort(struct host_files *files);
+
+/* These two call kept_confirm and kept_take. */
+void host_files_confirm(struct host_files *files, struct state *state);
+bool host_files_take_kept(struct host_files *files, uint64_t zxid, struct state *out);
+
+/* Returns the first names of the installed files that were edited on the host. */
+const struct buffer *host_files_find_edits(struct host_files *files);
+
+void host_files_close(struct host_files *files);

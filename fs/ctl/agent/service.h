@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Reloads and probes the host's service, with systemctl and the commands `exec` and `health`.
+ */
+#pragma once
+
+#include "fs/ctl/agent/context.h"
+#include "fs/ctl/agent/unit.h"
+
+#define SERVICE_INSTANCES_MAX 64u /* each costs a run of systemctl in each probe */
+
+/* The struct must not move. */
+struct service {
+    struct context *context;
+    void (*waits_long)(void *arg, const char *why);
+    void *arg;
+    struct shell shell; /* a quiet one */
+    /* The unit of `service`, or else all of its instances that were ever seen: systemd forgets an inactive one. */
+    struct unit units[SERVICE_INSTANCES_MAX];
+    size_t unit_count;
+    bool has_instances;
+    bool is_crashing;  /* the last probe has found a crash */
+    struct buffer why; /* the last probe has failed */
+};
+
+/* `waits_long` is called if a unit takes long to start or stop. */
+void service_init(struct service *service, struct context *context,
+                  void (*waits_long)(void *arg, const char *why), void *arg);
+
+/* AGENT_DO_AWAIT_UNIT, AGENT_DO_RELOAD and AGENT_DO_PROBE. */
+enum agent_result service_await(struct service *service, enum probe *out_unit);
+enum agent_result service_reload(struct service *service, enum probe *out_unit);
+enum probe service_probe(struct service *service);
+
+void service_done(struct service *service);

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See status.h.
+ */
+#include "fs/ctl/agent/status.h"
+
+#include <stdarg.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/version.h"
+
+/* Long output is cut down to its end, at a line boundary if possible. */
+static void set_output(struct report *report, const uint8_t *text, size_t len)
+{
+    size_t from = 0;
+
+    while (len > 0 && text[len - 1] == '\n') {
+        len--;
+    }
+    if (len > sizeof report->output) {
+        from = len - sizeof report->output;
+        const uint8_t *newline = memchr(text + from - 1, '\n', len - from);
+        from = newline != NULL ? (size_t)(newline + 1 - text) : from;
+    }
+    report->output_len = len - from;
+    if (len > from) {
+        memcpy(report->output, text + from, len - from);
+    }
+}
+
+static bool has_trouble(const struct report *report)
+{
+    return report->edited || report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL;
+}
+
+static Wire__ServiceHealth health_of(enum verdict verdict)
+{
+    if (verdict_is_unhealthy(verdict)) {
+        return WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
+    }
+    return verdict == VERDICT_STOPPED ? WIRE__SERVICE_HEALTH__SERVICE_STOPPED
+                                      : WIRE__SERVICE_HEALTH__SERVICE_WELL;
+}
+
+static void log_health(const struct context *context, const struct report *now)
+{
+    if (now->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+        context_log(context, "the service is unhealthy: %.*s", (int)now->output_len,
+                    (const char *)now->output);
+    } else {
+        context_log(context, "the service is %s",
+                    now->health == WIRE__SERVICE_HEALTH__SERVICE_WELL ? "healthy again"
+                                                                      : "stopped");
+    }
+}
+
+static void compose(struct status *status, struct agent_report result)
+{
+    const struct context *context = status->context;
+    bool has_details = context->ctl->feature_level >= FEATURE_ROLLOUTS;
+
+    status->sent = (struct report){.zxid = result.zxid,
+                                   .running_zxid = result.running_zxid,
+                                   .refused = result.is_refused,
+                                   .exit_status = result.exit_status,
+                                   .pinned = has_details && status->is_pinned,
+                                   .shallow = has_details && !context->ctl->given['r'],
+                                   .undoes = has_details && context->undoes};
+    status->has_reported = context->has_history;
+}
+
+void status_set_refusal(struct status *status, const struct buffer *output)
+{
+    set_output(&status->refusal, output->data, output->len);
+}
+
+bool status_set_trouble(struct status *status, const struct agent *agent, const struct buffer *why,
+                        const struct buffer *edited)
+{
+    const struct context *context = status->context;
+    struct report now = {.health = health_of(agent->health.verdict), .edited = edited->len != 0};
+    bool has_changed = now.health != status->trouble.health || now.edited != status->trouble.edited;
+
+    if (now.health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+        set_output(&now, why->data, why->len);
+    } else {
+        set_output(&now, edited->data, MIN(edited->len, sizeof now.output));
+    }
+    if (now.health != status->trouble.health) {
+        log_health(context, &now);
+    }
+    if (now.edited && !status->trouble.edited) {
+        context_log(context,
+                    "edited on this host, until the next change or reload of the agent: %s",
+                    (const char *)edited->data);
+    }
+    status->trouble = now;
+    if (has_trouble(&now) && context->has_history && context->ctl->feature_level < FEATURE_HEALTH) {
+        return ctl_require_level(context->ctl, FEATURE_HEALTH) == ERR_OK;
+    }
+    return has_changed;
+}
+
+void status_send(struct status *status, const struct agent *agent)
+{
+    compose(status, agent->report);
+    if (agent->report.is_refused) {
+        set_output(&status->sent, status->refusal.output, status->refusal.output_len);
+    }
+    status_send_again(status);
+}
+
+void status_send_waiting(struct status *status, const struct agent *agent, const char *format, ...)
+{
+    char *text = (char *)status->sent.output;
+    va_list arguments;
+
+    compose(status, agent_waiting_report(agent));
+    va_start(arguments, format);
+    (void)vsnprintf(text, sizeof status->sent.output, format, arguments);
+    va_end(arguments);
+    status->sent.output_len = strlen(text);
+    context_log(status->context, "%s", text);
+    status_send_again(status);
+}
+
+void status_send_again(struct status *status)
+{
+    struct report report = status->sent;
+
+    /* An older ensemble would take the output for the reason of a wait, and show it to all. */
+    if (status->context->ctl->feature_level >= FEATURE_HEALTH) {
+        report.health = status->trouble.health;
+        report.edited = status->trouble.edited;
+    }
+    if (has_trouble(&report) && !report.refused && report.output_len == 0) {
+        set_output(&report, status->trouble.output, status->trouble.output_len);
+    }
+    if (status->has_reported) {
+        reporter_send(&status->reporter, &report);
+    }
+}

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Composes the host's reports from the agent's result, the health of the service and the edited files.
+ */
+#pragma once
+
+#include "fs/ctl/agent/context.h"
+#include "fs/ctl/agent/reporter.h"
+
+/* The caller sets `context` and prepares `reporter`, and zeroes the rest. */
+struct status {
+    struct context *context;
+    struct reporter reporter;
+    bool is_pinned;        /* at the last query */
+    bool has_reported;     /* this process has reported since the path got its history */
+    struct report refusal; /* only its output */
+    struct report trouble; /* only `health` and `edited`, with their output */
+    struct report sent;    /* the last report, without `trouble` */
+};
+
+/* Keeps the output for the reports of a refusal. */
+void status_set_refusal(struct status *status, const struct buffer *output);
+
+/* Keeps the health and the names of edited files for the next reports, and logs their changes. Returns true if the
+ * ensemble needs a new report. */
+bool status_set_trouble(struct status *status, const struct agent *agent, const struct buffer *why,
+                        const struct buffer *edited);
+
+void status_send(struct status *status, const struct agent *agent);
+
+/* Logs and reports why the host has no result for the new version yet. */
+void status_send_waiting(struct status *status, const struct agent *agent, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* Repeats the last report, with the present trouble. */
+void status_send_again(struct status *status);
