@@ -71,12 +71,12 @@ rejects()
 @test "the check sees the future folder, with the host's own files" {
     needs_root
     touch "$T/new/dropped"
-    settle 'check = echo $(ls etc) $(cat etc/conf) >seen; ! grep bad etc/conf'
+    settle 'check = echo $(ls etc) $(cat etc/conf) >>seen; ! grep bad etc/conf'
     deploy v2
     touch etc/own
     rm new/dropped
     run -3 deploy bad
-    prints 'conf own bad' cat seen
+    grep -x 'conf own bad' seen
     in_place v2
 }
 

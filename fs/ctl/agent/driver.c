@@ -132,6 +132,10 @@ static void take_notes(struct driver *driver, unsigned notes)
         {AGENT_NOTE_STILL_UNHEALTHY, "the previous version is back, but is still unhealthy"},
     };
 
+    if ((notes & AGENT_NOTE_APPLYING) != 0 && driver->source.is_repair) {
+        status_send(&driver->status, &driver->agent);
+        reporter_flush(&driver->status.reporter);
+    }
     if ((notes & AGENT_NOTE_ADOPTED) != 0) {
         host_files_confirm(&driver->files, &driver->state);
     }

@@ -86,7 +86,9 @@ static void send_if_due(struct reporter *reporter)
         .host = wire_text(reporter->host), .zxid = report->zxid, .refused = report->refused,
         .running_zxid = running_zxid, .exit_status = report->exit_status, .pinned = report->pinned,
         .shallow = report->shallow, .undoes = report->undoes, .health = report->health,
-        .edited = report->edited, .output = wire_bytes(report->output, report->output_len));
+        .edited = report->edited, .checks_health = report->checks_health,
+        .crashed = report->crashed, .unproven = report->unproven,
+        .output = wire_bytes(report->output, report->output_len));
     reporter->is_due = false;
     reporter->is_sending =
         client_call(reporter->client, REQUEST_OP(REPORT, report, op), &options, &err) != NULL;

@@ -16,6 +16,9 @@ struct report {
     bool shallow;
     bool undoes;
     bool edited;
+    bool checks_health;
+    bool crashed;
+    bool unproven;
     Wire__ServiceHealth health;
     int exit_status;
     size_t output_len;

@@ -35,6 +35,8 @@ static void take_rollout(struct source *source, const Wire__Answer *answer)
     source->pin_change_zxid = answer->n_rollouts != 0 ? answer->rollouts[0]->pin_change_zxid : 0;
     source->name_reports = answer->n_reports;
     source->change_zxid = answer->n_rollouts != 0 ? answer->rollouts[0]->zxid : 0;
+    source->is_repair = answer->n_rollouts != 0 && answer->rollouts[0]->stage != NULL &&
+                        answer->rollouts[0]->stage->is_repair;
     agent_on_own_report(source->agent, answer->zxid, own != NULL ? own->running_zxid : 0);
 }
 
@@ -48,9 +50,8 @@ static enum err ask_rollout(struct source *source)
     Wire__Answer *answer = NULL;
     /* Check the feature level first, because an older replica closes the connection on a request that it does not
      * know. */
-    enum err err = ctl->feature_level >= FEATURE_LEVEL_MAX
-                       ? ERR_OK
-                       : ctl_require_level(ctl, FEATURE_LEVEL_MAX);
+    enum err err =
+        ctl->feature_level >= FEATURE_ROLLOUTS ? ERR_OK : ctl_require_level(ctl, FEATURE_ROLLOUTS);
 
     if (ctl->feature_level >= FEATURE_HISTORY) {
         err = ctl_ask(ctl, REQUEST(ROLLOUT, rollout, read), &answer);

@@ -64,6 +64,8 @@ static void compose(struct status *status, struct agent_report result)
                                    .running_zxid = result.running_zxid,
                                    .refused = result.is_refused,
                                    .exit_status = result.exit_status,
+                                   .checks_health = context->options->health != NULL ||
+                                                    context->options->service != NULL,
                                    .pinned = has_details && status->is_pinned,
                                    .shallow = has_details && !context->ctl->given['r'],
                                    .undoes = has_details && context->undoes};
@@ -79,8 +81,14 @@ bool status_set_trouble(struct status *status, const struct agent *agent, const 
                         const struct buffer *edited)
 {
     const struct context *context = status->context;
-    struct report now = {.health = health_of(agent->health.verdict), .edited = edited->len != 0};
-    bool has_changed = now.health != status->trouble.health || now.edited != status->trouble.edited;
+    struct report now = {.health = health_of(agent->health.verdict),
+                         .edited = edited->len != 0,
+                         .crashed = agent->health.verdict == VERDICT_DEAD,
+                         .unproven = agent->report.is_unproven &&
+                                     verdict_is_unhealthy(agent->health.verdict)};
+    const struct report *last = &status->trouble;
+    bool has_changed = now.health != last->health || now.edited != last->edited ||
+                       now.crashed != last->crashed || now.unproven != last->unproven;
 
     if (now.health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
         set_output(&now, why->data, why->len);
@@ -133,6 +141,8 @@ void status_send_again(struct status *status)
     if (status->context->ctl->feature_level >= FEATURE_HEALTH) {
         report.health = status->trouble.health;
         report.edited = status->trouble.edited;
+        report.crashed = status->trouble.crashed;
+        report.unproven = status->trouble.unproven;
     }
     if (has_trouble(&report) && !report.refused && report.output_len == 0) {
         set_output(&report, status->trouble.output, status->trouble.output_len);

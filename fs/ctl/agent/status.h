@@ -14,7 +14,7 @@ struct status {
     bool is_pinned;        /* at the last query */
     bool has_reported;     /* this process has reported since the path got its history */
     struct report refusal; /* only its output */
-    struct report trouble; /* only `health` and `edited`, with their output */
+    struct report trouble; /* only the health and the edits, with their output */
     struct report sent;    /* the last report, without `trouble` */
 };
 
