@@ -79,3 +79,9 @@ static inline ProtobufCBinaryData wire_text(const char *text)
 {
     return wire_bytes(text, strlen(text));
 }
+
+/* Returns the lifetime of a node, which takes two fields. */
+static inline Wire__Lifetime wire_lifetime(const Wire__Attr *attr)
+{
+    return attr->has_lifetime_lock ? WIRE__LIFETIME__LIFETIME_LOCK : attr->lifetime;
+}

@@ -19,6 +19,7 @@ setup()
 job() { setsid -w sh -ec "$@"; }
 
 @test "other jobs on any host get EBUSY from a lock, but can remove its files" {
+    prints lock znode "$B/locks" lifetime
     mkdir -p "$A/locks/l/d"
     touch "$A/locks/l/"{a,b} "$A/file"
     sync "$B"

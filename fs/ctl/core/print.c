@@ -94,10 +94,11 @@ json_t *ctl_json_attr(const Wire__Attr *attr)
         FIELD("subdirs", attr->subdirs), FIELD("owner", attr->owner), FIELD("ino", attr->ino),
         FIELD("parent", attr->parent), FIELD("ttl_ms", attr->ttl_ms),
         FIELD("links", attr->links > 1 ? attr->links : 1),
-        FIELD("lifetime", word_of_lifetime(attr->lifetime)), FLAG("container", attr->container),
-        FLAG("has_xattrs", attr->has_xattrs), FIELD("atime_ns", attr->atime_ns),
-        FIELD("mtime_ns", attr->mtime_ns), FIELD("children_mtime_ns", attr->children_mtime_ns),
-        FIELD("ctime_ns", attr->ctime_ns), FIELD("birth_ns", attr->birth_ns));
+        FIELD("lifetime", word_of_lifetime(wire_lifetime(attr))),
+        FLAG("container", attr->container), FLAG("has_xattrs", attr->has_xattrs),
+        FIELD("atime_ns", attr->atime_ns), FIELD("mtime_ns", attr->mtime_ns),
+        FIELD("children_mtime_ns", attr->children_mtime_ns), FIELD("ctime_ns", attr->ctime_ns),
+        FIELD("birth_ns", attr->birth_ns));
 }
 
 void ctl_json_print(json_t *value)

@@ -46,7 +46,7 @@ static void print_text(const struct ctl *ctl, const Wire__Answer *answer)
     }
     if (may_have_children || attr->lifetime != WIRE__LIFETIME__LIFETIME_PERSISTENT) {
         ctl_row(may_have_children ? "lifetime below" : "lifetime", "%s",
-                word_of_lifetime(attr->lifetime));
+                word_of_lifetime(wire_lifetime(attr)));
     }
     ctl_row("born", "%s", ctl_time_text(attr->birth_ns).text);
     ctl_row("data changed", "%s", ctl_time_text(attr->mtime_ns).text);

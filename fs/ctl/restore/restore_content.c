@@ -600,10 +600,11 @@ static void restore_mode(const struct content *content)
  * it explicitly. */
 static void restore_lifetime(const struct content *content)
 {
-    Wire__Lifetime lifetime = content->past->attr.lifetime;
+    Wire__Lifetime lifetime = wire_lifetime(&content->past->attr);
 
     if (!subtree_is_dir(content->past) || content->plan->folder != NULL ||
-        (is_new(content) ? !content->plan->is_old : lifetime == content->today->attr.lifetime)) {
+        (is_new(content) ? !content->plan->is_old
+                         : lifetime == wire_lifetime(&content->today->attr))) {
         return;
     }
     add_setattr(content, WIRE(SetattrOp, setattr_op, .set_lifetime = true, .lifetime = lifetime));

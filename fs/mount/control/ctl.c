@@ -290,7 +290,8 @@ static enum err take_policy(struct ctl *ctl, const Wire__Attr *attr)
     if (line->verb != CTL_CREATE || (attr == NULL && !line->ephemeral)) {
         return ERR_OK;
     }
-    Wire__Lifetime policy = line->ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : attr->lifetime;
+    Wire__Lifetime policy =
+        line->ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : wire_lifetime(attr);
     enum err err = lifetime_choose(ctl->mount, policy, MADE_WITHOUT_OPEN, line->holder, &choice);
     if (err == ERR_OK) {
         line->ephemeral = choice.ephemeral;

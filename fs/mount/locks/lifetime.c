@@ -256,7 +256,8 @@ bool lifetime_is_ending(struct mount *mount, const struct inode *inode)
 
 bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid)
 {
-    if (attr->kind != WIRE__KIND__KIND_DIR || attr->lifetime != WIRE__LIFETIME__LIFETIME_LOCK) {
+    if (attr->kind != WIRE__KIND__KIND_DIR ||
+        wire_lifetime(attr) != WIRE__LIFETIME__LIFETIME_LOCK) {
         return false;
     }
     const struct inode *top = inode_find(mount, attr->owner != 0 ? attr->ino : attr->parent);
@@ -362,7 +363,7 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
     inode_ref(inode);
     inode->owned = owned;
     owned->inode = inode;
-    owned->is_lock = inode->attr.lifetime == WIRE__LIFETIME__LIFETIME_LOCK;
+    owned->is_lock = wire_lifetime(&inode->attr) == WIRE__LIFETIME__LIFETIME_LOCK;
     mount->lifetimes->locks += owned->is_lock ? 1 : 0;
     mount->lifetimes->owned_nodes += owned->kind != OWNED_BY_SESSION ? 1 : 0;
     if (owned->ended_ms != 0) {

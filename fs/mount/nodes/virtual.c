@@ -64,7 +64,7 @@ static enum err value_lifetime(struct source node, struct buffer *out)
                         attr->kind != WIRE__KIND__KIND_DIR;
     return buffer_printf(
         out, "%s",
-        word_of_lifetime(is_ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : attr->lifetime));
+        word_of_lifetime(is_ephemeral ? WIRE__LIFETIME__LIFETIME_SESSION : wire_lifetime(attr)));
 }
 
 static enum err value_holder(struct source node, struct buffer *out)

@@ -83,8 +83,8 @@ static void make_in(struct make_task *make)
     if (ops_refuses_reserved(task, parent)) {
         return;
     }
-    enum err err =
-        lifetime_choose(task->mount, parent->attr.lifetime, made_by(make), ops_tid(task), &choice);
+    enum err err = lifetime_choose(task->mount, wire_lifetime(&parent->attr), made_by(make),
+                                   ops_tid(task), &choice);
     if (err != ERR_OK) {
         task_fail(task, err);
         return;

@@ -316,7 +316,7 @@ static void require_rights(struct conditions *all, const struct inode *node)
     seen->ino = node->ino;
     seen->has_rights = true;
     seen->aversion = node->attr.aversion;
-    seen->lifetime = node->attr.lifetime;
+    seen->lifetime = wire_lifetime(&node->attr);
     seen->has_xattrs = node->attr.has_xattrs;
 }
 

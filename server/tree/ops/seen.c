@@ -21,8 +21,12 @@ bool seen_is_valid(const Wire__Command *command)
 
 static bool has_rights(const struct node_attr *attr, const Wire__Seen *seen)
 {
+    enum node_lifetime lifetime = (enum node_lifetime)seen->lifetime;
+
+    /* Older mounts see `lock` as `session` (wire.proto, Attr). */
     return attr->aversion == seen->aversion && attr->has_xattrs == seen->has_xattrs &&
-           attr->lifetime == (enum node_lifetime)seen->lifetime;
+           (attr->lifetime == lifetime ||
+            (attr->lifetime == LIFE_LOCK && lifetime == LIFE_SESSION));
 }
 
 static bool holds(const struct apply *apply, const Wire__Seen *seen)
