@@ -40,7 +40,7 @@ static const char *const other_names[][2] = {
     {"cat", "get"},    {"mkdir", "create"},  {"touch", "create"},    {"cp", "put"},
     {"del", "rm"},     {"delete", "rm"},     {"deleteall", "rm -r"}, {"rmdir", "rm"},
     {"getAcl", "acl"}, {"setAcl", "acl"},    {"setquota", "quota"},  {"reconfig", "members"},
-    {"list", "ls"},    {"health", "status"}, {"backup", "snapshot"},
+    {"list", "ls"},    {"health", "status"}, {"backup", "snapshot"}, {"rollback", "deploy --at"},
 };
 
 void help_print(const struct command *command)

@@ -190,7 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A deploy has died, and its pin keeps the changes of {{ $labels.path }} from the hosts
-          description: Run the deploy again. `quorumctl rollout status /` shows another way.
+          description: Run `quorumctl deploy --abort PATH`. `quorumctl rollout status /` shows the path of the deploy.
       - alert: QuorumfsHostsPinned
         expr: time() - min by (job, namespace, ensemble, path) (quorumfs_pinned_since_seconds) > 86400
         labels: {severity: warning}

@@ -312,12 +312,13 @@ const unhealthyBox = (rollout) => alarmBox(
   `${hostNames(rollout, 'unhealthy') || counted(rollout.unhealthy, 'host')} ${rollout.unhealthy === 1 ? 'is' : 'are'} unhealthy with ${pathText(rollout)}`,
   'quorumctl rollout status shows the output of the health check.');
 
-/** A box for a deploy: its stage, the time left, and how the hosts are. */
+/** A box for a deploy: who runs it and why, its stage, the time left, and how the hosts are. */
 function deployBox(rollout, now) {
-  const { abandoned, stage, stages, baking, end_ms: end } = rollout.deploy;
+  const { abandoned, deployer, path, stage, stages, baking, end_ms: end } = rollout.deploy;
+  const by = deployer ? `Started by ${deployer}. ` : '';
   if (abandoned) {
     return alarmBox(`A deploy of ${pathText(rollout)} has died`,
-      'Its pin keeps changes from the hosts. Run the deploy again; quorumctl rollout status shows another way.');
+      `${by}Its pin keeps new changes from the hosts. To end it: quorumctl deploy --abort ${path || 'PATH'}`);
   }
   const box = make('div', undefined, 'deploy');
   const left = end > now ? `, ${baking ? '' : 'at most '}${duration(end - now)} left` : '';
@@ -326,7 +327,7 @@ function deployBox(rollout, now) {
   for (let at = 1; at <= stages; at++) steps.append(make('span', undefined, at < stage ? 'passed' : at === stage && 'current'));
   const counts = [...HOST_STATES, ...TROUBLES].filter(([state]) => rollout[state] > 0)
     .map(([state]) => `${number(rollout[state])} ${state === 'pinned' ? 'held back' : state}`);
-  box.append(make('strong', `Deploying ${pathText(rollout)}`), step, steps, make('div', counts.join(', ')));
+  box.append(make('strong', `Deploying ${pathText(rollout)}`), step, steps, make('div', counts.join(', ')), make('div', by));
   return box;
 }
 

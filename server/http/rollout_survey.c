@@ -60,7 +60,7 @@ static void add_number(json_t *row, const char *key, uint64_t number)
 }
 
 /* The row that sums up several paths shows one of their deploys, and an abandoned one first. */
-static void add_deploy(json_t *row, const Wire__Rollout *rollout)
+static void add_deploy(json_t *row, const Wire__Rollout *rollout, bool has_path)
 {
     const Wire__Stage *stage = rollout->stage != NULL ? rollout->stage : WIRE(Stage, stage, );
 
@@ -69,9 +69,16 @@ static void add_deploy(json_t *row, const Wire__Rollout *rollout)
     }
     (void)json_object_set_new(
         row, "deploy",
-        json_pack("{s:b, s:I, s:I, s:b, s:I}", "abandoned", rollout->is_abandoned, "stage",
-                  (json_int_t)stage->number, "stages", (json_int_t)stage->count, "baking",
-                  stage->is_baking, "end_ms", (json_int_t)(stage->end_ns / 1000000)));
+        json_pack("{s:o, s:o, s:b, s:I, s:I, s:b, s:I}", "deployer",
+                  json_of_name(rollout->deployer.data, has_path ? rollout->deployer.len : 0),
+                  "path",
+                  json_of_name(rollout->only_path.data,
+                               has_path && rollout->only_path.len <= PATH_BYTES_SHOWN
+                                   ? rollout->only_path.len
+                                   : 0),
+                  "abandoned", rollout->is_abandoned, "stage", (json_int_t)stage->number, "stages",
+                  (json_int_t)stage->count, "baking", stage->is_baking, "end_ms",
+                  (json_int_t)(stage->end_ns / 1000000)));
 }
 
 static void add_rollout(json_t *row, const Wire__Rollout *rollout)
@@ -89,7 +96,7 @@ static void add_rollout(json_t *row, const Wire__Rollout *rollout)
     for (size_t i = 0; i < TROUBLES; i++) {
         add_number(row, troubles[i], trouble_counts[i]);
     }
-    add_deploy(row, rollout);
+    add_deploy(row, rollout, has_path);
     if (has_path) {
         (void)json_object_set_new(row, "zxid", json_integer((json_int_t)rollout->zxid));
     }

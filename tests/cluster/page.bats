@@ -63,7 +63,7 @@ tree_has() { curl -sfG --data-urlencode "path=$1" "http://${HTTP[1]}/tree" | is_
     ctl 1 rollout wait -w 60 -n 8 /config/nginx
     echo v2 >"$T/nginx"
     chmod 644 "$T/nginx"
-    start_ctl 1 deploy --canary web1,web2 --stages 50% --bake 10m "$T/nginx" /config/nginx
+    start_ctl 1 deploy --canary web1,web2 --stages 50% --bake 10m -m 'keep <title> short' "$T/nginx" /config/nginx
     timeout 400 python3 -B tests/cluster/page_deploy.py "http://${HTTP[1]}/" "$T" $! 3>&- 8>&-
 }
 

@@ -15,6 +15,7 @@ URL, FOLDER, DEPLOY = sys.argv[1:]
 with Browser(f'{FOLDER}/chromium') as page:
     page.call('Page.navigate', url=URL)
     page.text('#deploys', r'Deploying /config/nginx . stage 1 of 3, baking, .* left\s+2 applied, 6 held back')
+    page.text('#deploys', f'Started by .*pid {DEPLOY}: keep <title> short')
     page.text('#state', 'works')
     if 'SHOTS' in os.environ:
         page.screenshot(f'{os.environ["SHOTS"]}/status-page.png', 1000, height=560)
@@ -23,4 +24,5 @@ with Browser(f'{FOLDER}/chromium') as page:
     assert '\u202e' not in page.text('body', 'unhealthy')
     os.kill(int(DEPLOY), signal.SIGKILL)
     page.text('#deploys', 'A deploy of /config/nginx has died')
+    page.text('#deploys', 'quorumctl deploy --abort /config/nginx')
     assert not page.problems, page.problems

@@ -127,8 +127,8 @@ struct command {
     const char *summary;   /* one line for the list of commands */
     const char *help;      /* a description, then the options; 80 columns */
     struct ctl_option options[CTL_OPTIONS_MAX];
-    char many
-        [4]; /* the options that may be given more than once, and a 0; their values are in `list` */
+    /* The options that may be given more than once, and a 0. Their values are in `list`. */
+    char many[5];
     int arguments_min;
     int arguments_max;
     bool follows_link;    /* a symbolic link at the end of the path stands for its target */

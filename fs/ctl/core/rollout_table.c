@@ -102,6 +102,16 @@ static void merge(struct rollout_table *table)
     }
 }
 
+enum err rollout_table_merge(struct rollout_table *table)
+{
+    enum err err = collect(table);
+
+    if (err == ERR_OK) {
+        merge(table);
+    }
+    return err;
+}
+
 enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rollout_table *table)
 {
     bool is_end = false;
@@ -120,11 +130,7 @@ enum err rollout_table_read(struct ctl *ctl, Wire__RolloutRead *read, struct rol
         }
         read->after = page->next_cookie;
     }
-    enum err err = collect(table);
-    if (err == ERR_OK) {
-        merge(table);
-    }
-    return err;
+    return rollout_table_merge(table);
 }
 
 void rollout_table_done(struct rollout_table *table)

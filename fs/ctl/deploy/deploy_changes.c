@@ -44,17 +44,17 @@ enum err deploy_catch_up(struct deploy *deploy)
     if (deploy->options->excludes[0] == NULL) {
         return ERR_SUPERSEDED;
     }
-    enum err err = journal_read_since(&journal, deploy->state_zxid, &count);
+    enum err err = journal_read_since(&journal, deploy->machine.state_zxid, &count);
     /* The history might have dropped a change that it cannot show. */
     if (err == ERR_OK &&
-        (journal.history == NULL || journal.history->since_zxid > deploy->state_zxid)) {
+        (journal.history == NULL || journal.history->since_zxid > deploy->machine.state_zxid)) {
         err = ERR_SUPERSEDED;
     }
     for (size_t i = 0; err == ERR_OK && i < count; i++) {
         err = deploy_excludes_change(deploy, journal.changes[i].logged) ? ERR_OK : ERR_SUPERSEDED;
     }
     if (err == ERR_OK && count != 0) {
-        deploy->state_zxid = journal.changes[0].logged->zxid;
+        deploy->machine.state_zxid = journal.changes[0].logged->zxid;
     }
     journal_done(&journal);
     return err;
@@ -107,7 +107,7 @@ static enum err read_transaction(struct ctl *ctl, struct fleet_change *change)
 
 static enum err read_change(struct deploy *deploy, uint64_t zxid)
 {
-    struct fleet_change *change = &deploy->fleet.change;
+    struct fleet_change *change = &deploy->machine.fleet.change;
     struct last_change last;
 
     omap_free(change->paths);
@@ -116,7 +116,8 @@ static enum err read_change(struct deploy *deploy, uint64_t zxid)
         change->paths = omap_new();
         return change->paths != NULL ? read_transaction(deploy->ctl, change) : ERR_MEMORY;
     }
-    enum err err = moment_last_change(deploy->ctl, deploy_path(deploy), deploy->state_zxid, &last);
+    enum err err =
+        moment_last_change(deploy->ctl, deploy_path(deploy), deploy->machine.state_zxid, &last);
     change->zxid = last.zxid;
     return err;
 }
@@ -128,5 +129,5 @@ enum err deploy_note_change(struct deploy *deploy, uint64_t zxid)
     while (err == ERR_SESSION_EXPIRED) {
         err = deploy->ctl->interrupted ? ERR_CANCELED : read_change(deploy, zxid);
     }
-    return deploy_report(deploy, err);
+    return err;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What a deploy checks before it changes the tree: the history, the hosts and the content.
+ * What a deploy checks before it changes the tree: the history and the content.
  */
 #include <string.h>
 
@@ -35,8 +35,9 @@ bool deploy_check_history(struct deploy *deploy)
     struct ctl *ctl = deploy->ctl;
     Wire__Answer *answer = NULL;
     enum err err = ctl_ask(ctl, REQUEST_HISTORY_READ(AT_TARGET(ctl)), &answer);
-    bool is_short = answer != NULL && answer->history != NULL && options->bake_ms != 0 &&
-                    answer->history->keep_ms <= options->bake_ms * deploy_stage_count(options);
+    bool is_short =
+        answer != NULL && answer->history != NULL && options->policy.bake_ms != 0 &&
+        answer->history->keep_ms <= options->policy.bake_ms * policy_stage_count(&options->policy);
 
     ctl_free(answer);
     if (err == ERR_NO_HISTORY) {
@@ -49,76 +50,12 @@ bool deploy_check_history(struct deploy *deploy)
     if (is_short) {
         (void)ctl_fail_because(
             ctl, options->argument, ERR_INVALID,
-            "the history would drop the present state before the last bake ends, so no undo "
+            "the history would drop the current version before the last bake ends, so no rollback "
             "could work; shorten --bake, or raise 'quorumctl history --keep'");
         return false;
     }
     return ctl_end(ctl, options->argument, err) == CTL_OK &&
-           (options->folder != NULL || find_moment(deploy));
-}
-
-/* ---- the hosts ---- */
-
-/* A host whose name is hidden from this client might match any pattern. */
-static bool has_running_match(const struct fleet *fleet, ProtobufCBinaryData pattern)
-{
-    for (size_t i = 0; i < fleet->host_count; i++) {
-        const Wire__HostReport *report = fleet->hosts[i].report;
-        if (!fleet_is_away(report) &&
-            (report->host.len == 0 || fleet_matches(pattern, report->host))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool check_canaries(const struct deploy *deploy)
-{
-    const struct buffer *patterns = &deploy->options->canaries;
-
-    for (size_t at = 0; at < patterns->len;) {
-        const uint8_t *begin = patterns->data + at;
-        const uint8_t *comma = memchr(begin, ',', patterns->len - at);
-        size_t len = comma != NULL ? (size_t)(comma - begin) : patterns->len - at;
-        if (!has_running_match(&deploy->fleet, wire_bytes(begin, len))) {
-            (void)ctl_fail_because(deploy->ctl, deploy->options->argument, ERR_INVALID,
-                                   "the canary '%s' matches no running host; 'quorumctl rollout "
-                                   "status --long' lists the hosts",
-                                   ctl_escape(begin, len));
-            return false;
-        }
-        at += len + 1;
-    }
-    return true;
-}
-
-enum deploy_result deploy_check_hosts(struct deploy *deploy)
-{
-    const struct deploy_options *options = deploy->options;
-    enum err err = deploy_take_stock(deploy);
-
-    if (err != ERR_OK) {
-        return deploy_result_of(deploy, err);
-    }
-    uint64_t known = fleet_count_known(&deploy->fleet);
-    uint64_t present = known - fleet_count_away(&deploy->fleet);
-    uint64_t required = share_rounded_up(options->required, known);
-    if (present < required) {
-        (void)ctl_fail_because(
-            deploy->ctl, options->argument, ERR_NO_WATCHER,
-            "only %" PRIu64 " of %" PRIu64 " known hosts are present, and --require needs %" PRIu64
-            "; nothing was changed; 'quorumctl rollout status --long' lists the hosts",
-            present, known, required);
-        return DEPLOY_TOO_FEW;
-    }
-    if (present == 0 && !options->allows_no_hosts) {
-        (void)ctl_fail_because(deploy->ctl, options->argument, ERR_NO_WATCHER,
-                               "no running host watches this path or a path below it; check the "
-                               "path, or give --no-hosts");
-        return DEPLOY_FAILED;
-    }
-    deploy->fleet.needs_proof = present != 0;
-    return check_canaries(deploy) ? DEPLOY_DONE : DEPLOY_FAILED;
+           (options->folder != NULL || options->policy.aborts || find_moment(deploy));
 }
 
 /* ---- the content ---- */
@@ -198,7 +135,7 @@ static bool check_watched(const struct deploy *deploy, const Wire__Rollout *row,
 {
     char path[PATH_BYTES_MAX + 1];
     size_t top_len = deploy->ctl->path.len > 1 ? deploy->ctl->path.len : 0;
-    bool is_above = fleet_is_above(&deploy->fleet, row);
+    bool is_above = fleet_is_above(&deploy->machine.fleet, row);
 
     (void)snprintf(path, sizeof path, "%.*s", (int)row->path.len, (const char *)row->path.data);
     const char *below = row->path.len > deploy->ctl->path.len ? path + top_len : "";
@@ -213,7 +150,7 @@ static bool check_watched(const struct deploy *deploy, const Wire__Rollout *row,
 bool deploy_check_content(void *arg, const struct subtree *wanted, const struct subtree *today)
 {
     struct deploy *deploy = arg;
-    const struct fleet *fleet = &deploy->fleet;
+    const struct fleet *fleet = &deploy->machine.fleet;
     bool is_fine = check_files(deploy, today->top, content_at(wanted, ""), content_at(today, ""));
     size_t last_row = SIZE_MAX;
 

@@ -18,18 +18,37 @@ enum {
     MODES,
     ALLOW_EMPTY,
     NO_HOSTS,
+    ABORT,
 };
 
 /* The functions that take options print an error if they return false. */
+
+static bool take_abort(const struct ctl *ctl)
+{
+    for (const struct ctl_option *option = ctl->command->options; option->letter != 0; option++) {
+        bool is_allowed = option->letter == ABORT || option->letter == 'w' || option->letter == 'm';
+        if (ctl->given[(int)option->letter] && !is_allowed) {
+            (void)ctl_usage(ctl, "--abort does not take --%s", option->long_name);
+            return false;
+        }
+    }
+    if (ctl->argc != 1) {
+        (void)ctl_usage(ctl, "--abort takes only PATH");
+    }
+    return ctl->argc == 1;
+}
 
 static bool take_arguments(const struct ctl *ctl)
 {
     const char *problem = NULL;
 
+    if (ctl->given[ABORT]) {
+        return take_abort(ctl);
+    }
     if (!ctl->given[MOMENT_AT] && ctl->argc != 2) {
-        problem = "give FOLDER and PATH, or --at WHEN and PATH";
+        problem = "give DIR and PATH, or --at WHEN and PATH";
     } else if (ctl->given[MOMENT_AT] && ctl->argc != 1) {
-        problem = "--at takes the place of FOLDER: give only PATH";
+        problem = "--at takes the place of DIR: give only PATH";
     } else if (ctl->given[MOMENT_AT] && (ctl->given[MODES] || ctl->given[PRIVATE])) {
         problem = "--at brings back the earlier modes, so it takes neither --modes nor --private";
     }
@@ -54,14 +73,25 @@ static bool take_canaries(const struct ctl *ctl, struct buffer *out)
 
 static bool take_stages(const struct ctl *ctl, struct deploy_options *out)
 {
-    if (!ctl->given[STAGES] ||
-        share_parse_stages(ctl->value[STAGES], out->shares, &out->share_count)) {
-        return true;
+    const char *lists[CTL_LIST_MAX + 1];
+    size_t count = ctl_values(ctl, STAGES, lists);
+    struct buffer all = {0};
+    enum err err = ERR_OK;
+
+    for (size_t i = 0; err == ERR_OK && i < count; i++) {
+        err = buffer_printf(&all, "%s%s", i != 0 ? "," : "", lists[i]);
     }
-    (void)ctl_usage(ctl,
-                    "'%s' is not a list of up to %u growing shares of the hosts, such as 5%%,25%%",
-                    ctl->value[STAGES], SHARES_MAX);
-    return false;
+    const char *text = err == ERR_OK && all.len != 0 ? (const char *)all.data : "";
+    bool is_valid =
+        count == 0 || share_parse_stages(text, out->policy.shares, &out->policy.share_count);
+    if (!is_valid) {
+        (void)ctl_usage(ctl,
+                        "'%s' is not a list of up to %u growing percentages or numbers of hosts, "
+                        "such as 5%%,25%%",
+                        text, SHARES_MAX);
+    }
+    buffer_done(&all);
+    return is_valid;
 }
 
 static bool take_share(const struct ctl *ctl, int option, struct share *out)
@@ -76,13 +106,14 @@ static bool take_share(const struct ctl *ctl, int option, struct share *out)
 static bool take_options(const struct ctl *ctl, struct deploy_options *out)
 {
     *out = (struct deploy_options){.argument = ctl->argv[ctl->argc - 1],
-                                   .folder = ctl->given[MOMENT_AT] ? NULL : ctl->argv[0],
-                                   .wait_ms = ROLLOUT_WAIT_MS_MAX,
-                                   .has_limit = ctl->given['w'],
+                                   .folder = ctl->argc == 2 ? ctl->argv[0] : NULL,
+                                   .policy = {.wait_ms = ROLLOUT_WAIT_MS_MAX,
+                                              .has_limit = ctl->given['w'],
+                                              .allows_no_hosts = ctl->given[NO_HOSTS],
+                                              .aborts = ctl->given[ABORT]},
                                    .note = ctl->value['m'],
                                    .copies_modes = ctl->given[MODES],
                                    .allows_empty = ctl->given[ALLOW_EMPTY],
-                                   .allows_no_hosts = ctl->given[NO_HOSTS],
                                    .is_dry_run = ctl->given['n']};
     (void)ctl_values(ctl, EXCLUDE, out->excludes);
     (void)ctl_values(ctl, PRIVATE, out->privates);
@@ -91,10 +122,13 @@ static bool take_options(const struct ctl *ctl, struct deploy_options *out)
         return false;
     }
     return take_arguments(ctl) && moment_parse(ctl, MOMENT_AT, &out->moment) &&
-           ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX, &out->wait_ms) &&
-           ctl_duration(ctl, ctl->value[BAKE], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX, &out->bake_ms) &&
-           take_canaries(ctl, &out->canaries) && take_stages(ctl, out) &&
-           take_share(ctl, TOLERATE, &out->tolerance) && take_share(ctl, REQUIRE, &out->required);
+           ctl_duration(ctl, ctl->value['w'], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX,
+                        &out->policy.wait_ms) &&
+           ctl_duration(ctl, ctl->value[BAKE], SECOND_MS, 0, ROLLOUT_WAIT_MS_MAX,
+                        &out->policy.bake_ms) &&
+           take_canaries(ctl, &out->policy.canaries) && take_stages(ctl, out) &&
+           take_share(ctl, TOLERATE, &out->policy.tolerance) &&
+           take_share(ctl, REQUIRE, &out->policy.required);
 }
 
 static enum ctl_exit run(struct ctl *ctl)
@@ -110,30 +144,35 @@ static enum ctl_exit run(struct ctl *ctl)
         ctl->json_result = NULL;
     }
     deploy_done(&deploy);
-    buffer_done(&options.canaries);
+    buffer_done(&options.policy.canaries);
     return code;
 }
 
 const struct command command_deploy = {
     .name = "deploy",
-    .arguments = "[FOLDER] PATH",
-    .summary = "bring a local folder to all hosts in stages, or undo it",
-    .help = "Make PATH equal to the local FOLDER in one transaction, and release it to the\n"
-            "hosts that watch PATH or a path below it. If hosts that were well refuse it,\n"
-            "become unhealthy, die or are too slow, or after Ctrl-C, restore the former\n"
-            "state. PATH needs a history. Deploys of one path go in the order of their\n"
-            "arrival. Folders such as .git are left out, and owners are not copied. From a\n"
-            "git work tree, existing files gain no right but x.\n"
+    .arguments = "[DIR] PATH",
+    .summary = "send a directory to all hosts in stages, or roll it back",
+    .help = "Make PATH equal to the local directory DIR in one transaction, and release it to\n"
+            "the hosts that watch PATH or a path below it. Roll back if it fails on healthy\n"
+            "hosts, or after Ctrl-C. If the deploy is killed, the hosts roll back by\n"
+            "themselves. PATH needs a version history. Deploys of one path run in the order\n"
+            "of their arrival. Directories such as .git are left out, but .gitignore does not\n"
+            "apply. Owners are not copied. From a git work tree, permissions of existing\n"
+            "files are never widened, except the execute bit.\n"
             "\n"
             "      --canary HOSTS     try it on these hosts first; HOSTS are names or\n"
             "                         patterns, such as 'web1?,db3'; may be repeated\n"
-            "      --stages SHARES    then on these shares of the hosts, such as 5%,25%\n"
+            "      --stages LIST      then on this many hosts, as in 5%,25%; may be repeated\n"
             "      --bake TIME        watch the hosts' health for this time after each stage\n"
-            "      --tolerate N|N%    allow so many of the hosts reached to fail (default: 0)\n"
-            "      --require N|N%     change nothing unless so many known hosts are present\n"
-            "  -w, --wait TIME        the time that a host has to answer (default: no limit)\n"
-            "      --at WHEN          deploy the state that PATH had at WHEN, not a FOLDER;\n"
+            "      --tolerate N|N%    allow this many of the hosts reached to fail, in all\n"
+            "                         and for each changed path (default: 0)\n"
+            "      --require N|N%     change nothing unless this many known hosts are online\n"
+            "  -w, --wait TIME        the time that a host has to respond (default: no limit,\n"
+            "                         but 30 s once the silent hosts fit the tolerance)\n"
+            "      --at WHEN          roll back: deploy the version that PATH had at WHEN;\n"
             "                         WHEN is a zxid, 18:00, yesterday, or an age such as 2h\n"
+            "      --abort            end the running or dead deploy of PATH, roll it back,\n"
+            "                         and wait for the hosts; takes only -w and -m\n"
             "      --exclude PATTERN  neither copy nor remove these names; may be repeated\n"
             "      --private PATTERN  give these files the mode 600; may be repeated\n"
             "      --modes            copy the local modes, also from a git work tree\n"
@@ -142,9 +181,9 @@ const struct command command_deploy = {
             "  -m, --message TEXT     a note for 'quorumctl log'\n"
             "  -n, --dry-run          only show the hosts, the differences and the stages\n"
             "\n"
-            "Exit status: 0 the hosts run this folder, 3 hosts refused it or became\n"
-            "unhealthy, 4 too few hosts have it or somebody else changed PATH, 5 it is kept\n"
-            "although some hosts lack it, 1 another error, 128+N signal N.\n",
+            "Exit status: 0 the hosts run this version, 3 it failed on hosts, 4 too few hosts\n"
+            "have it, it was aborted, or somebody else changed PATH, 5 it is kept although\n"
+            "some hosts lack it, 1 another error, 128+N signal N.\n",
     .options = {{CANARY, "canary", true},
                 {STAGES, "stages", true},
                 {BAKE, "bake", true},
@@ -157,9 +196,10 @@ const struct command command_deploy = {
                 {MODES, "modes", false},
                 {ALLOW_EMPTY, "allow-empty", false},
                 {NO_HOSTS, "no-hosts", false},
+                {ABORT, "abort", false},
                 {'m', "message", true},
                 {'n', "dry-run", false}},
-    .many = {CANARY, EXCLUDE, PRIVATE},
+    .many = {CANARY, STAGES, EXCLUDE, PRIVATE},
     .arguments_min = 1,
     .arguments_max = 2,
     .follows_link = true,

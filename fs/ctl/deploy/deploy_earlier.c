@@ -107,7 +107,7 @@ static void warn(const struct deploy *deploy, const struct entry *entry, const c
     const Wire__LoggedChange *logged = entry->changes[0].logged;
 
     (void)fprintf(stderr,
-                  "quorumctl: deploy %s: warning: also undoing zxid %" PRIu64 " by %s, %s\n",
+                  "quorumctl: deploy %s: warning: also rolling back zxid %" PRIu64 " by %s, %s\n",
                   ESCAPED(deploy->ctl->path), logged->zxid, ESCAPED(logged->writer), why);
 }
 
@@ -181,7 +181,7 @@ enum err deploy_find_kept(const struct deploy *deploy, bool has_own_key, struct 
     struct journal journal = {.ctl = deploy->ctl, .scope = (const char *)deploy->ctl->path.data};
     const struct undone undone = {.paths = omap_new(), .renamed = omap_new()};
     size_t count = 0;
-    enum err err = journal_read_since(&journal, deploy->base_zxid, &count);
+    enum err err = journal_read_since(&journal, deploy->machine.base_zxid, &count);
     struct entry *entries = calloc(count + 1, sizeof *entries);
 
     if (entries == NULL || undone.paths == NULL || undone.renamed == NULL) {

@@ -6,7 +6,7 @@
  * above the deploy's path, for a watch behind a link that the deploy switches, or after a change of an excluded name. So
  * the hosts are judged here, by their reports.
  *
- * Invariant: a host "was well" if it was present when its stage began, and was never seen failing until then. A host
+ * Invariant: a host "was well" if it was online and healthy at the last look before its stage began. A host
  * that was still at work on an earlier change might hang, so it was well only once it has answered, and has not refused
  * that earlier change.
  */
@@ -17,16 +17,19 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/node/path.h"
+#include "common/base/plant.h"
 
 /* What is known about a host beyond its last report. */
 struct memory {
     bool was_present;
-    bool has_failed;
+    enum before before;
     bool is_reached;
     bool takes_part; /* it has been present since its stage began */
     bool is_canary;
     bool is_undoer;
+    bool is_slow;
+    bool has_crashed;      /* on the change; a restart of the service does not make up for that */
+    uint64_t reached_zxid; /* the entry that has admitted it */
     uint64_t owed_zxid; /* an earlier change that it had not answered when the deploy began, or 0 */
     uint64_t well_since_ms; /* 0 while it is not well on the change */
     uint64_t asked_ms;      /* since when the deploy has been waiting for it; 0 before */
@@ -39,7 +42,7 @@ enum known_by {
     BY_NAME,
 };
 
-/* One call of fleet_take_stock or fleet_look. */
+/* One call of fleet_survey or fleet_look. */
 struct look {
     struct fleet *fleet;
     bool is_before;
@@ -65,12 +68,6 @@ bool fleet_matches(ProtobufCBinaryData patterns, ProtobufCBinaryData host)
         }
     }
     return false;
-}
-
-bool fleet_is_above(const struct fleet *fleet, const Wire__Rollout *row)
-{
-    return row->path.len != 0 && row->path.len < fleet->path.len &&
-           path_is_within(fleet->path.data, fleet->path.len, row->path.data, row->path.len);
 }
 
 /* Older replicas do not set is_away. */
@@ -248,8 +245,9 @@ static enum standing standing_of_silent(const struct look *look, const Wire__Rol
     if (is_held(fleet, row, host->report)) {
         return STANDING_HELD;
     }
-    bool is_late = fleet->has_limit ? waited_ms >= fleet->wait_ms
-                                    : !host->was_well && waited_ms >= FLEET_SICK_WAIT_MS;
+    bool is_spared =
+        memory->asked_ms <= fleet->overdue_ms || (!host->was_well && waited_ms >= FLEET_GRACE_MS);
+    bool is_late = fleet->has_limit ? waited_ms >= fleet->wait_ms : is_spared;
     return is_late ? STANDING_SLOW : STANDING_PENDING;
 }
 
@@ -267,7 +265,8 @@ static enum standing standing_of_reached(const struct look *look, const Wire__Ro
     if (host->has_tried && report->refused && !refuses_later) {
         return STANDING_REFUSED;
     }
-    if (host->has_tried && report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+    if (memory->has_crashed ||
+        (host->has_tried && report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY)) {
         return STANDING_UNHEALTHY;
     }
     if (fleet_is_away(report)) {
@@ -282,12 +281,22 @@ static enum standing standing_of_reached(const struct look *look, const Wire__Ro
                                                                    : STANDING_WELL;
 }
 
+static enum before before_of(const Wire__HostReport *report)
+{
+    if (report->refused || report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
+        return BEFORE_FAILING;
+    }
+    if (report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED) {
+        return BEFORE_STOPPED;
+    }
+    return has_trouble(report) ? BEFORE_BUSY : BEFORE_FINE;
+}
+
 /* Notes how a host is while the change has not reached it. */
 static void note_before(const struct look *look, const Wire__Rollout *row,
                         const Wire__HostReport *report, struct memory *memory)
 {
     bool is_present = !fleet_is_away(report);
-    bool is_failing = report->refused || has_trouble(report);
 
     /* Older replicas give no way to tell hidden hosts apart, so none of them is excused. */
     if (report->session == 0 && report->host.len == 0) {
@@ -295,7 +304,8 @@ static void note_before(const struct look *look, const Wire__Rollout *row,
         return;
     }
     memory->was_present = is_present;
-    memory->has_failed = memory->has_failed || (is_present && is_failing);
+    memory->before =
+        PLANT(BLIP_EXCUSES_HOST, MAX(memory->before, before_of(report)), before_of(report));
     if (look->is_before && is_behind(look->fleet, row, report)) {
         memory->owed_zxid = row->zxid;
     }
@@ -310,7 +320,9 @@ static void note_answer(const struct fleet *fleet, const Wire__HostReport *repor
     bool has_refused = report->zxid < fleet->change.zxid || fleet->change.paths == NULL
                            ? report->refused
                            : report->refused_earlier;
-    memory->has_failed = memory->has_failed || has_refused;
+    if (has_refused) {
+        memory->before = BEFORE_FAILING;
+    }
     memory->owed_zxid = 0;
 }
 
@@ -324,6 +336,30 @@ static void note_health(const struct look *look, struct fleet_host *host, struct
         memory->well_since_ms = look->now_ms;
     }
     host->well_ms = look->now_ms - memory->well_since_ms;
+}
+
+static void look_at_reached(const struct look *look, struct fleet_host *host, struct memory *memory)
+{
+    const struct fleet *fleet = look->fleet;
+    const Wire__HostReport *report = host->report;
+    const Wire__Rollout *row = fleet->table->rows[host->row];
+    bool has_read_change = fleet->change.paths != NULL && report->zxid >= fleet->change.zxid;
+
+    if (memory->asked_ms == 0) {
+        memory->asked_ms = look->now_ms;
+    }
+    if (memory->reached_zxid == 0) {
+        memory->reached_zxid = fleet->reach.zxid;
+    }
+    host->has_tried = MAX(report->zxid, report->running_zxid) >= goal_of(fleet, row);
+    host->has_begun = has_read_change || report->sent_zxid > memory->reached_zxid;
+    memory->takes_part =
+        memory->takes_part || memory->was_present || !fleet_is_away(report) || has_read_change;
+    if (has_read_change && report->crashed && !report->unproven) {
+        memory->has_crashed = PLANT(CRASH_FORGOTTEN, false, true);
+    }
+    host->standing = standing_of_reached(look, row, host, memory);
+    memory->is_slow = host->standing == STANDING_SLOW;
 }
 
 static void look_at_host(const struct look *look, struct fleet_host *host, struct memory *memory)
@@ -341,18 +377,15 @@ static void look_at_host(const struct look *look, struct fleet_host *host, struc
         note_before(look, row, report, memory);
     }
     note_answer(fleet, report, memory);
-    host->was_well = memory->was_present && !memory->has_failed && memory->owed_zxid == 0;
+    host->was_well = memory->was_present && memory->before == BEFORE_FINE && memory->owed_zxid == 0;
+    host->before = memory->before;
     host->is_canary = memory->is_canary;
     if (runs_nothing(report) && (memory->is_undoer || fleet_is_above(fleet, row))) {
         host->standing = STANDING_IGNORED;
     } else if (!memory->is_reached) {
         host->standing = is_away ? STANDING_ABSENT : STANDING_OUTSIDE;
     } else {
-        host->has_tried = MAX(report->zxid, report->running_zxid) >= goal_of(fleet, row);
-        memory->takes_part = memory->takes_part || memory->was_present || !is_away ||
-                             (fleet->change.paths != NULL && report->zxid >= fleet->change.zxid);
-        memory->asked_ms = memory->asked_ms != 0 ? memory->asked_ms : look->now_ms;
-        host->standing = standing_of_reached(look, row, host, memory);
+        look_at_reached(look, host, memory);
     }
     note_health(look, host, memory);
 }
@@ -382,9 +415,12 @@ static enum err look_at_row(struct look *look, struct fleet_host *hosts, size_t 
         memory->is_undoer =
             memory->is_undoer || (suspects == row->undoers && might_undo(hosts[i].report));
         look_at_host(look, &hosts[i], memory);
+    }
+    enum err err = PLANT(REPLACED_HOSTS_COUNT, ERR_OK, fleet_ignore_replaced(hosts, count));
+    for (size_t i = 0; i < count; i++) {
         look->fleet->counts[hosts[i].standing]++;
     }
-    return ERR_OK;
+    return err;
 }
 
 static enum err look_at_table(struct look *look, const struct rollout_table *table)
@@ -417,7 +453,7 @@ static enum err look_at_table(struct look *look, const struct rollout_table *tab
     return err == ERR_OK && fleet->host_count != table->report_count ? ERR_MALFORMED : err;
 }
 
-enum err fleet_take_stock(struct fleet *fleet, const struct rollout_table *table)
+enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table)
 {
     omap_free(fleet->memory_index);
     buffer_clear(&fleet->memories);
@@ -433,10 +469,21 @@ enum err fleet_look(struct fleet *fleet, const struct rollout_table *table, uint
     return look_at_table(&(struct look){.fleet = fleet, .now_ms = now_ms}, table);
 }
 
-void fleet_restart_waits(struct fleet *fleet)
+void fleet_restart_clocks(struct fleet *fleet)
 {
     for (size_t i = 0; i < fleet->memories.len / sizeof(struct memory); i++) {
-        memory_at(fleet, i)->asked_ms = 0;
+        struct memory *memory = memory_at(fleet, i);
+        memory->well_since_ms = 0;
+        if (fleet->has_limit || !memory->is_slow) {
+            memory->asked_ms = 0;
+        }
+    }
+}
+
+void fleet_forget_crashes(struct fleet *fleet)
+{
+    for (size_t i = 0; i < fleet->memories.len / sizeof(struct memory); i++) {
+        memory_at(fleet, i)->has_crashed = false;
     }
 }
 
@@ -456,4 +503,9 @@ uint64_t fleet_count_away(const struct fleet *fleet)
 {
     return fleet->counts[STANDING_ABSENT] + fleet->counts[STANDING_LEFT] +
            fleet->counts[STANDING_LOST];
+}
+
+uint64_t fleet_count_online(const struct fleet *fleet)
+{
+    return fleet_count_known(fleet) - fleet_count_away(fleet);
 }

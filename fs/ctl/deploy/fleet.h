@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The hosts of a deploy: how each was before, how it is now, which hosts a stage takes, and whether the stage passes
- * (docs/using/deploying.md, "When a deploy is undone"). No function here does I/O or reads a clock.
+ * (docs/using/deploying.md, "When a deploy rolls back"). No function here does I/O or reads a clock.
  */
 #pragma once
 
@@ -9,17 +9,17 @@
 #include "fs/ctl/core/rollout_table.h"
 #include "fs/ctl/deploy/share.h"
 
-/* Without a limit from the user, the wait for a host that was not well before ends after this time. It lets a service
- * restart and pass its health check. */
-#define FLEET_SICK_WAIT_MS 30000u
+/* Without a limit from the user, a deploy waits this long for a host that it can do without. It lets a service restart
+ * and pass its health check. */
+#define FLEET_GRACE_MS 30000u
 
 enum standing {
-    STANDING_IGNORED, /* the undo service, or a watch above the path that cannot see the change */
+    STANDING_IGNORED, /* the undo service, a replaced host, or a shallow watch above the path */
     STANDING_ABSENT,  /* away since before its stage */
     STANDING_OUTSIDE, /* its stage has not begun */
     STANDING_PENDING, /* has not answered yet */
     STANDING_WELL,
-    STANDING_STOPPED, /* has the files, but an operator has stopped its service */
+    STANDING_STOPPED, /* has the files, but its service is stopped */
     STANDING_LEFT,    /* has left in order */
     /* The remaining hosts are "not well". */
     STANDING_REFUSED,
@@ -31,12 +31,22 @@ enum standing {
     STANDINGS,
 };
 
+/* A host's service at the last look before its stage. */
+enum before {
+    BEFORE_FINE,
+    BEFORE_FAILING, /* unhealthy, or the previous version had failed there */
+    BEFORE_STOPPED,
+    BEFORE_BUSY, /* its command hangs, or it has a local error */
+};
+
 struct fleet_host {
     const Wire__HostReport *report;
     size_t row; /* index in table->rows */
     enum standing standing;
+    enum before before;
     bool was_well;
     bool is_canary;
+    bool has_begun;         /* it has reported since its stage began */
     bool has_tried;         /* it has applied or refused the change */
     uint64_t well_ms;       /* for how long it has been well on the change */
     uint32_t planned_stage; /* for the caller; each look sets it to 0 */
@@ -57,6 +67,7 @@ struct fleet_reach {
     size_t scout_count;
     uint64_t scouts[STAGE_SCOUTS_MAX];
     bool is_all;
+    uint64_t zxid;     /* the entry that has last admitted hosts */
     uint64_t all_zxid; /* the entry that has released all hosts, or 0 */
 };
 
@@ -66,9 +77,10 @@ struct fleet {
     ProtobufCBinaryData canaries; /* patterns as in a RolloutOp; may be empty */
     struct share tolerance;
     bool has_limit;
-    uint64_t wait_ms;   /* if has_limit: the time that a host has for its answer */
-    bool knows_leaving; /* the replicas set HostReport.left_in_order */
-    bool needs_proof;   /* false if no host was there, and the user has allowed that */
+    uint64_t wait_ms;    /* if has_limit: the time that a host has for its answer */
+    bool knows_leaving;  /* the replicas set HostReport.left_in_order */
+    bool needs_proof;    /* false if no host was there, and the user has allowed that */
+    uint64_t overdue_ms; /* without a limit: a silent host is slow if it was asked by then */
     uint64_t turn;
     struct fleet_change change;
     struct fleet_reach reach;
@@ -86,26 +98,53 @@ struct fleet {
 /* ---- fleet.c ---- */
 
 /* Forgets all hosts, and notes how each is before the change. The table must have all reports. Fails with ERR_MEMORY. */
-enum err fleet_take_stock(struct fleet *fleet, const struct rollout_table *table);
+enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table);
 
-/* Finds the standing of each host. Call fleet_take_stock first. Fails with ERR_MEMORY. */
+/* Finds the standing of each host. Call fleet_survey first. Fails with ERR_MEMORY. */
 enum err fleet_look(struct fleet *fleet, const struct rollout_table *table, uint64_t now_ms);
 
-/* Gives each host its whole time again, for another change. */
-void fleet_restart_waits(struct fleet *fleet);
+/* Starts the wait and the bake of each host again. Without a limit, a slow host stays slow. */
+void fleet_restart_clocks(struct fleet *fleet);
+/* Forgets which hosts have crashed, for a rollback. */
+void fleet_forget_crashes(struct fleet *fleet);
 void fleet_done(struct fleet *fleet);
 
-/* After fleet_take_stock: counts the hosts that are at work on an earlier change. */
+/* After fleet_survey: counts the hosts that are at work on an earlier change. */
 uint64_t fleet_count_behind(const struct fleet *fleet);
 
 uint64_t fleet_count_known(const struct fleet *fleet);
 uint64_t fleet_count_away(const struct fleet *fleet);
+uint64_t fleet_count_online(const struct fleet *fleet);
 
-bool fleet_is_above(const struct fleet *fleet, const Wire__Rollout *row);
 bool fleet_is_away(const Wire__HostReport *report);
 
 /* True if the host matches one of the patterns, as the replicas decide it. */
 bool fleet_matches(ProtobufCBinaryData patterns, ProtobufCBinaryData host);
+
+/* ---- fleet_paths.c ---- */
+
+/* The hosts of one watched path, which follow each other in fleet->hosts. */
+struct fleet_group {
+    const Wire__Rollout *row;
+    struct fleet_host *hosts;
+    size_t count;
+};
+
+/* Sets *group to the next group. It must start zeroed. */
+bool fleet_next_group(const struct fleet *fleet, struct fleet_group *group);
+
+/* True if the row's path is an ancestor of the deploy's. */
+bool fleet_is_above(const struct fleet *fleet, const Wire__Rollout *row);
+
+/* True if the deploy has changed something at or below the row's path. */
+bool fleet_is_changed(const struct fleet *fleet, const Wire__Rollout *row);
+
+/* True if the row's hosts can tell something about the deploy. */
+bool fleet_is_concerned(const struct fleet *fleet, const Wire__Rollout *row);
+
+/* Each new host of the group replaces one absent host that had its key and has shut down cleanly. Gives the replaced
+ * hosts STANDING_IGNORED. Fails with ERR_MEMORY. */
+enum err fleet_ignore_replaced(struct fleet_host *hosts, size_t count);
 
 /* ---- fleet_stage.c ---- */
 
@@ -114,26 +153,39 @@ bool fleet_matches(ProtobufCBinaryData patterns, ProtobufCBinaryData host);
  * ERR_MEMORY. */
 enum err fleet_widen(struct fleet *fleet, struct share share);
 
+/* ---- fleet_verdict.c ---- */
+
 enum outcome_of_stage {
     STAGE_WAITS,
     STAGE_PASSES,
-    STAGE_HARMS,    /* too many hosts are not well, or a canary is not */
-    STAGE_UNPROVEN, /* no host is well on the new state, or none has tried a changed path */
+    STAGE_HARMS,    /* too many hosts have failed, or a canary has */
+    STAGE_UNPROVEN, /* no host is healthy on the new version, or none has tried a changed path */
+};
+
+/* Numbers of hosts, of the fleet or of one path. */
+struct fleet_score {
+    uint64_t reached;   /* hosts that take part so far */
+    uint64_t tolerated; /* how many of them may fail */
+    uint64_t harmed;    /* hosts that were healthy before, and have failed */
+    uint64_t lacking;   /* these, and the failed hosts that cause no rollback */
 };
 
 struct fleet_verdict {
     enum outcome_of_stage outcome;
-    bool has_fault; /* a refusal or bad health has caused the failure */
-    bool has_failed_canary;
-    bool
-        may_grow; /* STAGE_UNPROVEN: nothing speaks against the change, and a wider stage can prove it */
-    const Wire__Rollout *untried; /* STAGE_UNPROVEN: the path that no host has tried, or NULL */
-    uint64_t proven_ms; /* STAGE_PASSES: the longest well_ms; UINT64_MAX if no host can tell */
-    uint64_t reached;   /* hosts that take part so far */
-    uint64_t tolerated; /* how many of them may be not well */
-    uint64_t harmed;    /* hosts that were well before, and are not now */
-    uint64_t lacking;   /* these, and the present hosts that were not well before either */
+    bool has_fault;  /* a command or a service has failed, not only a connection */
+    bool is_partial; /* more hosts lack the change than the fleet or a path tolerates */
+    bool is_repair;  /* so many hosts were failing that the change could excuse a lost one */
+    /* STAGE_WAITS: the tolerance would hold even if no pending host ever answered. */
+    bool can_spare_pending;
+    /* STAGE_UNPROVEN: nothing speaks against the change, and a wider stage can prove it. */
+    bool may_grow;
+    /* STAGE_PASSES: each changed path has had a healthy host for this long. UINT64_MAX if no host can tell. */
+    uint64_t proven_ms;
+    struct fleet_score score;
+    const struct fleet_host *failed_canary; /* may be NULL */
+    const Wire__Rollout *failed_path;       /* the path that fails the stage by itself, or NULL */
+    struct fleet_score path_score;          /* STAGE_HARMS: of failed_path */
 };
 
-/* Judges the last look. `is_canary_stage` says that only the canaries have the change. */
+/* Judges the last look, into which the result points. `is_canary_stage` says that only the canaries have the change. */
 struct fleet_verdict fleet_judge(const struct fleet *fleet, bool is_canary_stage);

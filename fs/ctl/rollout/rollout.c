@@ -32,7 +32,8 @@ struct wait {
  * show why the rollout makes no progress. */
 static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *table)
 {
-    const char *why = "no host runs 'quorumctl watch --exec' on this path or below it; "
+    const char *why = "no host runs an agent ('quorumctl watch' with --file, --install, "
+                      "--service or --exec) on this path or below it; "
                       "if the hosts watch an ancestor directory, give that path instead";
     const Wire__Rollout *row = rollout_unserved(table);
 
@@ -47,7 +48,7 @@ static bool explain_no_hosts(const struct ctl *ctl, const struct rollout_table *
     if (row != NULL && row->pinned != 0) {
         why = "all hosts are pinned; let some take the change with 'quorumctl rollout only'";
     } else if (row != NULL) {
-        why = "all hosts are away; 'quorumctl rollout status --long' names them";
+        why = "all hosts are offline; 'quorumctl rollout status --long' names them";
     }
     (void)fprintf(stderr, "quorumctl: rollout %s: %s\n",
                   row != NULL ? ESCAPED(row->path) : ESCAPED(ctl->path), why);
@@ -62,7 +63,7 @@ static void explain_abandoned(const struct ctl *ctl, const Wire__Rollout *row)
         (void)fprintf(stderr,
                       "quorumctl: rollout %s: a deploy has died and left its pin, which keeps "
                       "changes from the hosts; "
-                      "run the deploy again, or see 'quorumctl rollout status'\n",
+                      "'quorumctl deploy --abort' ends it\n",
                       ESCAPED(ctl->path));
     }
 }
@@ -172,6 +173,9 @@ static enum err poll_table(struct ctl *ctl, struct wait *wait, struct rollout_ta
 
     for (;;) {
         enum err err = rollout_read(ctl, wait->begin_zxid, ctl->given['l'], table);
+        if (err == ERR_OK && wait->until_ms != 0) {
+            rollout_discount_unproven(table, ctl->feature_level >= FEATURE_LIVE_STAGES);
+        }
         if (err == ERR_OK && wait->change_zxid != 0) {
             err = check_change(ctl, wait);
         }
@@ -228,7 +232,7 @@ static enum ctl_exit finish_superseded(const struct ctl *ctl, const struct wait 
     }
     (void)fprintf(stderr,
                   "quorumctl: rollout %s: zxid %" PRIu64 " was %s by zxid %" PRIu64 " (%s)\n",
-                  ESCAPED(ctl->path), wait->change_zxid, is_undone ? "undone" : "superseded",
+                  ESCAPED(ctl->path), wait->change_zxid, is_undone ? "rolled back" : "superseded",
                   later->zxid, ctl_quote(later->writer));
     return is_undone ? CTL_REFUSED : CTL_INCOMPLETE;
 }
@@ -272,7 +276,8 @@ static enum ctl_exit run_until(struct ctl *ctl, const char *argument, uint64_t u
     if (ctl->given[UNDO]) {
         undoer_accept();
     }
-    if (!rollout_open(ctl, argument, /* session */ ctl->given[UNDO], FEATURE_HISTORY) ||
+    if (!rollout_open(ctl, argument, ctl->given[UNDO] ? SESSION_TIMEOUT_MS_DEFAULT : 0,
+                      FEATURE_HISTORY) ||
         ctl_end(ctl, argument, follow_link(ctl)) != CTL_OK) {
         return CTL_FAILED;
     }
@@ -323,7 +328,7 @@ static enum ctl_exit pin(struct ctl *ctl, const char *argument, ProtobufCBinaryD
     if (!parse_change(ctl, &change_zxid)) {
         return CTL_USAGE;
     }
-    if (!rollout_open(ctl, argument, /* session */ true,
+    if (!rollout_open(ctl, argument, SESSION_TIMEOUT_MS_DEFAULT,
                       change_zxid != 0 ? FEATURE_DEPLOYS : FEATURE_HISTORY)) {
         return CTL_FAILED;
     }
@@ -400,14 +405,15 @@ const struct command command_rollout = {
     .name = "rollout",
     .arguments = "status|wait|only HOSTS|all PATH",
     .summary = "show which hosts run the newest change, or wait for them",
-    .help = "Show and control the hosts that run 'quorumctl watch --exec' on PATH or below\n"
-            "it. The path needs a history ('quorumctl history').\n"
+    .help = "Show the hosts whose agent watches PATH or a path below it. An agent is\n"
+            "'quorumctl watch' with --file, --install, --service or --exec. The path needs a\n"
+            "version history. For canaries and rollbacks, use 'quorumctl deploy'.\n"
             "\n"
             "  status                 count the hosts that have applied the newest change,\n"
-            "                         refused it, are still waiting for it, are pinned or\n"
-            "                         away; show the reasons of refusals\n"
-            "  wait                   wait until all hosts have applied it, or one refuses\n"
-            "                         it; hosts that 'only' has pinned, or that were away\n"
+            "                         failed on it (REFUSED), are waiting, pinned or offline\n"
+            "                         (AWAY); show why hosts have failed\n"
+            "  wait                   wait until all hosts have applied it, or it fails on\n"
+            "                         one; hosts that 'only' has pinned, or that were offline\n"
             "                         before the change, do not count\n"
             "  only HOSTS             let only these hosts take new changes, and pin all\n"
             "                         others to the present state; HOSTS are names or\n"
@@ -420,12 +426,12 @@ const struct command command_rollout = {
             "  -w, --wait TIME        wait: give up after this time (default: never)\n"
             "      --change ZXID      wait, all: fail if PATH has changed again since ZXID,\n"
             "                         which put and log print\n"
-            "      --undo             wait: restore a refused path to the state that the\n"
-            "                         refusing hosts still run, but never behind a state\n"
+            "      --undo             wait: roll a failed change back to the version that\n"
+            "                         the failed hosts still run, but never behind a version\n"
             "                         that most hosts have accepted\n"
             "\n"
-            "Exit status of status and wait: 0 enough hosts have applied the change, 3 a host\n"
-            "refused it, 4 too few hosts have it, it was superseded, or a deploy has died.\n",
+            "Exit status of status and wait: 0 enough hosts have applied the change, 3 it\n"
+            "failed on a host, 4 too few have it, it was superseded, or a deploy has died.\n",
     .options = {{'l', "long", false},
                 {'n', "hosts", true},
                 {'w', "wait", true},

@@ -13,11 +13,14 @@
 #define ROLLOUT_UNDO_PROGRAM \
     "quorumctl undo" /* program name that the history records for an undo */
 
+/* The session timeout of a deploy. Its hosts roll back when the session ends, so it must outlast a short outage. */
+#define DEPLOY_SESSION_MS 30000u
+
 /* ---- rollout_read.c ---- */
 
 /* Like ctl_open, but also requires a feature level, and waits until the replica has caught up with the leader. The user
- * might just have made a change through a different replica. */
-bool rollout_open(struct ctl *ctl, const char *argument, bool session, uint32_t level);
+ * might just have made a change through a different replica. `session_ms` is the session timeout, or 0 for no session. */
+bool rollout_open(struct ctl *ctl, const char *argument, uint32_t session_ms, uint32_t level);
 
 /* Reads the table of ctl->path; the arguments are those of a RolloutRead. If a `watch --exec` has started this command,
  * that watch is left out, because it can report only after this command has ended. */
@@ -45,7 +48,8 @@ bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer
 
 /* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys have their turns, and names each.
  * Deploys of one existing path go in the order of their arrival. Fails with ERR_BUSY if a stage of another deploy, without
- * its bake, takes longer than `wait_ms` plus the time to notice that it was killed. */
+ * its bake, takes longer than `wait_ms` plus the time to notice that it was killed. Any other
+ * operation waits for 15 s in all. */
 enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
                             uint64_t *out_zxid);
 
@@ -68,6 +72,10 @@ struct rollout_counts {
     uint64_t stuck; /* a part of `waiting` */
     uint64_t pinned;
 };
+
+/* Counts the hosts that have kept the change without passing their health check as stuck, not as applied.
+ * `knows_unproven` says that the replicas tell them from hosts that have become unhealthy later. */
+void rollout_discount_unproven(struct rollout_table *table, bool knows_unproven);
 
 struct rollout_counts rollout_count(const struct rollout_table *table);
 
@@ -99,6 +107,8 @@ void rollout_print_refusal(struct ctl *ctl, const Wire__HostReport *report, uint
 void rollout_print_output(const Wire__HostReport *report);
 /* Formats a duration as in "1h5m", "2m10s" or "7s", rounded up. */
 struct ctl_text rollout_duration_text(uint64_t ms);
+/* Prints, indented, the command that aborts the deploy of this row. */
+void rollout_print_abort(FILE *file, const Wire__Rollout *row);
 /* Prints a line for each pin, and for that of a deploy how to end it. */
 void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table);
 /* An object with the lists "paths" and "hosts". */

@@ -7,6 +7,7 @@
  * not conflict with it.
  */
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/clock.h"
@@ -14,7 +15,9 @@
 #include "fs/ctl/rollout/rollout.h"
 
 /* The session of a killed deploy ends within this time. */
-#define KILLED_MS (SESSION_TIMEOUT_MS_DEFAULT + 5000u)
+#define KILLED_MS (DEPLOY_SESSION_MS + 5000u)
+/* The time that `rollout only` and `rollout all` give a deploy to end. */
+#define BY_HAND_MS 15000u
 /* Pauses between two attempts if the table does not show the deploy. Each attempt is a log entry. */
 #define BLIND_PAUSES 10u
 
@@ -23,6 +26,7 @@ struct holder {
     uint64_t turn; /* UINT64_MAX before the first wait; 0 if the table does not show it */
     uint32_t stage;
     uint64_t until_ms;
+    uint64_t limit_ms; /* the progress of the deploy moves until_ms no further than this */
 };
 
 bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer *out)
@@ -73,11 +77,15 @@ static void meet(const struct ctl *ctl, const Wire__Rollout *row, uint64_t wait_
     bool is_new = turn != holder->turn;
 
     if (is_new || number != holder->stage || (stage != NULL && stage->is_baking)) {
-        *holder = (struct holder){turn, number, clock_monotonic_ms() + wait_ms + KILLED_MS};
+        holder->turn = turn;
+        holder->stage = number;
+        holder->until_ms = MIN(clock_monotonic_ms() + wait_ms + KILLED_MS, holder->limit_ms);
     }
     if (is_new && row != NULL) {
-        (void)fprintf(stderr, "quorumctl: %s: waiting for the deploy of %s by %s\n",
+        (void)fprintf(stderr,
+                      "quorumctl: %s: waiting for the deploy of %s by %s. To roll it back:\n",
                       ctl->command->name, ESCAPED(row->only_path), ESCAPED(row->deployer));
+        rollout_print_abort(stderr, row);
     }
 }
 
@@ -161,8 +169,10 @@ static enum err queue_up(struct ctl *ctl, uint64_t wait_ms, struct holder *holde
 enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_ms,
                             uint64_t *out_zxid)
 {
-    struct holder holder = {.turn = UINT64_MAX};
-    enum err err = op->deployer.len != 0 ? queue_up(ctl, wait_ms, &holder) : ERR_OK;
+    bool is_deploy = op->deployer.len != 0;
+    struct holder holder = {.turn = UINT64_MAX,
+                            .limit_ms = is_deploy ? UINT64_MAX : clock_monotonic_ms() + BY_HAND_MS};
+    enum err err = is_deploy ? queue_up(ctl, wait_ms, &holder) : ERR_OK;
 
     *out_zxid = 0;
     while (err == ERR_OK) {
@@ -189,7 +199,7 @@ enum ctl_exit rollout_pin_failed(const struct ctl *ctl, const char *argument, en
     if (err == ERR_BUSY) {
         return ctl_fail_because(ctl, argument, err,
                                 "a deploy is running at, above or below this path; wait for it, or "
-                                "interrupt it");
+                                "roll it back with 'quorumctl deploy --abort'");
     }
     return ctl_fail(ctl, argument, err);
 }

@@ -87,7 +87,7 @@ static void print_stage(const Wire__Stage *stage)
 {
     int64_t left_ms = (stage->end_ns - clock_realtime_ns()) / 1000000;
 
-    (void)printf("    Stage %u of %u%s", stage->number, stage->count,
+    (void)printf("    Stage %u/%u%s", stage->number, stage->count,
                  stage->is_baking ? ", baking" : "");
     if (left_ms > 0) {
         (void)printf("; %s left", rollout_duration_text((uint64_t)left_ms).text);
@@ -95,21 +95,27 @@ static void print_stage(const Wire__Stage *stage)
     (void)puts(".");
 }
 
-/* Says who deploys, and how to end what a killed deploy leaves. The pin has the state of `zxid`. */
-static void print_deploy(const Wire__Rollout *row, uint64_t zxid)
+/* Users paste this line into a shell, so the path is quoted. */
+void rollout_print_abort(FILE *file, const Wire__Rollout *row)
 {
     const char *path = row->only_path.len != 0 ? ESCAPED(row->only_path) : "PATH";
+    const char *quote = strpbrk(path, " !\"#$&'()*;<>?[\\]^`{|}~") != NULL ? "'" : "";
 
+    (void)fprintf(file, "    quorumctl deploy --abort %s", quote);
+    for (; *path != '\0'; path++) {
+        (void)fprintf(file, "%s%c", *path == '\'' ? "'\\'" : "", *path);
+    }
+    (void)fprintf(file, "%s\n", quote);
+}
+
+static void print_deploy(const Wire__Rollout *row)
+{
     if (row->stage != NULL && !row->is_abandoned) {
         print_stage(row->stage);
     }
-    (void)printf(
-        row->is_abandoned
-            ? "    The deploy by %s has not finished. The next deploy ends it, or:\n"
-            : "    The deploy by %s is running. If it was killed, the next deploy ends it, or:\n",
-        ESCAPED(row->deployer));
-    (void)printf("    quorumctl restore --at %" PRIu64 " %s && quorumctl rollout all %s\n", zxid,
-                 path, path);
+    (void)printf("    The deploy by %s %s. To roll it back:\n", ESCAPED(row->deployer),
+                 row->is_abandoned ? "has not finished" : "is running");
+    rollout_print_abort(stdout, row);
 }
 
 void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table)
@@ -137,7 +143,7 @@ void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table)
         }
         (void)putchar('\n');
         if (row->turn != 0) {
-            print_deploy(row, zxid);
+            print_deploy(row);
         }
     }
 }
@@ -184,7 +190,7 @@ void rollout_print_output(const Wire__HostReport *report)
 void rollout_print_refusal(struct ctl *ctl, const Wire__HostReport *report, uint64_t zxid)
 {
     print_word(report->host, 0);
-    (void)fputs(" refused ", stdout);
+    (void)fputs(" failed to apply ", stdout);
     print_word(report->path, 0);
     (void)printf(" at zxid %" PRIu64, zxid);
     if (report->exit_status != 0) { /* The exit status is 0 if no command ran. */
@@ -215,7 +221,7 @@ static void print_refusals(struct ctl *ctl, const struct rollout_table *table, b
         }
     }
     if (count > HOSTS_SHOWN && !is_long) {
-        (void)printf("%zu more hosts refused; --long shows all\n", count - HOSTS_SHOWN);
+        (void)printf("%zu more hosts failed; --long shows all\n", count - HOSTS_SHOWN);
     }
 }
 
@@ -262,7 +268,7 @@ static void print_stuck(const struct rollout_table *table, bool is_long)
         (void)fputs(count == 1 ? "\n" : "", stdout);
         print_word(report->host, 0);
         bool is_shallow = report->stuck == WIRE__STUCK__STUCK_SHALLOW;
-        (void)fputs(is_shallow ? " watches " : " has gone away since the change of ", stdout);
+        (void)fputs(is_shallow ? " watches " : " has gone offline since the change of ", stdout);
         print_word(report->path, 0);
         (void)puts(is_shallow ? " without -r, so it does not see the change" : "");
     }
@@ -289,14 +295,19 @@ static void print_service(const Wire__HostReport *report)
 
 static void print_services(const struct rollout_table *table, bool is_long)
 {
+    static const Wire__ServiceHealth worst_first[] = {WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY,
+                                                      WIRE__SERVICE_HEALTH__SERVICE_STOPPED,
+                                                      WIRE__SERVICE_HEALTH__SERVICE_WELL};
     size_t count = 0;
 
-    for (size_t i = 0; i < table->report_count; i++) {
-        const Wire__HostReport *report = table->reports[i];
-        if (has_service_trouble(report) && !report->is_away &&
-            (++count <= HOSTS_SHOWN || is_long)) {
-            (void)fputs(count == 1 ? "\n" : "", stdout);
-            print_service(report);
+    for (size_t kind = 0; kind < sizeof worst_first / sizeof worst_first[0]; kind++) {
+        for (size_t i = 0; i < table->report_count; i++) {
+            const Wire__HostReport *report = table->reports[i];
+            if (report->health == worst_first[kind] && has_service_trouble(report) &&
+                !report->is_away && (++count <= HOSTS_SHOWN || is_long)) {
+                (void)fputs(count == 1 ? "\n" : "", stdout);
+                print_service(report);
+            }
         }
     }
     if (count > HOSTS_SHOWN && !is_long) {

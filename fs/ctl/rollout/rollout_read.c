@@ -53,9 +53,12 @@ void rollout_pause(struct ctl *ctl, const struct rollout_table *table)
     }
 }
 
-bool rollout_open(struct ctl *ctl, const char *argument, bool session, uint32_t level)
+bool rollout_open(struct ctl *ctl, const char *argument, uint32_t session_ms, uint32_t level)
 {
-    if (!ctl_open(ctl, argument, session)) {
+    const struct client_options options = {.session = session_ms != 0, .timeout_ms = session_ms};
+
+    if (ctl_end(ctl, argument, ctl_path(ctl, argument, &ctl->path)) != CTL_OK ||
+        !ctl_connect_as(ctl, &options)) {
         return false;
     }
     enum err err = ctl_require_level(ctl, level);
@@ -68,7 +71,7 @@ bool rollout_open(struct ctl *ctl, const char *argument, bool session, uint32_t 
         err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
     }
     if (err == ERR_OK) {
-        err = resolve_now(ctl, resolve_default(ctl), /* changes */ session, &ctl->path);
+        err = resolve_now(ctl, resolve_default(ctl), /* changes */ options.session, &ctl->path);
     }
     return ctl_end(ctl, argument, err) == CTL_OK;
 }

@@ -38,14 +38,14 @@ static const struct {
 } outcomes[] = {
     [UNDO_RESTORED] = {"restored", NULL},
     [UNDO_CHANGED] = {"changed", "it has changed since the wait began"},
-    [UNDO_IS_UNDO] = {"already_undone", "the refused change is itself an undo"},
-    [UNDO_UNKNOWN] = {"no_good_state", "no earlier state has ever worked on the refusing hosts"},
+    [UNDO_IS_UNDO] = {"already_undone", "the failed change is itself a rollback"},
+    [UNDO_UNKNOWN] = {"no_good_state", "no earlier version has ever worked on the failed hosts"},
     [UNDO_ACCEPTED] = {"accepted",
                        "most hosts run it, and the others were failing or behind before it"},
-    [UNDO_SAME] = {"same", "it already equals the last state that worked"},
+    [UNDO_SAME] = {"same", "it already equals the last version that worked"},
     [UNDO_KEPT] = {"accepted", "most hosts run it, and its deploy has kept it"},
     [UNDO_DEPLOYING] = {"deploying", "a deploy is running, and decides that itself"},
-    [UNDO_EXPIRED] = {"failed", "the history no longer has the last state that worked"},
+    [UNDO_EXPIRED] = {"failed", "the history no longer has the last version that worked"},
     [UNDO_FAILED] = {"failed", "the restore has failed"},
 };
 
@@ -189,10 +189,10 @@ static void print_outcome(struct ctl *ctl, const struct undo *undo)
     const char *path = ESCAPED(name);
 
     if (undo->outcome == UNDO_RESTORED) {
-        (void)printf("Undone: %s is back at the state of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",
+        (void)printf("Rolled back: %s has the version of zxid %" PRIu64 ", as zxid %" PRIu64 ".\n",
                      path, rollout_change_name(ctl, name, request->at_zxid), request->zxid);
     } else {
-        (void)printf("Not undone: %s: %s.\n", path, outcomes[undo->outcome].why);
+        (void)printf("Not rolled back: %s: %s.\n", path, outcomes[undo->outcome].why);
     }
 }
 

@@ -24,6 +24,24 @@ static bool has_hosts(const Wire__Rollout *row)
     return running_hosts(row) + row->refused + row->waiting + row->pinned + row->away != 0;
 }
 
+void rollout_discount_unproven(struct rollout_table *table, bool knows_unproven)
+{
+    for (size_t i = 0, at = 0; i < table->row_count; i++) {
+        Wire__Rollout *row = table->rows[i];
+        for (; at < table->report_count && ctl_is_equal(table->reports[at]->path, row->path);
+             at++) {
+            const Wire__HostReport *report = table->reports[at];
+            if (report->state == WIRE__HOST_STATE__HOST_APPLIED && running_hosts(row) != 0 &&
+                report->health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY &&
+                (report->unproven || !knows_unproven)) {
+                row->applied--;
+                row->waiting++;
+                row->stuck++;
+            }
+        }
+    }
+}
+
 struct rollout_counts rollout_count(const struct rollout_table *table)
 {
     struct rollout_counts counts = {.applied = 0};

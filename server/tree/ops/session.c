@@ -238,6 +238,7 @@ enum err tree_session_close(struct apply *apply, const void *message)
             PLANT(LOCKS_STAY, false, tree_locks_drop(apply, op->session, keeps_locks)) || is_more;
         row_remove(tree, key_of_nonce(session.opened_by));
         report_end_session(tree, op->session, op->by_client);
+        pins_end_session(apply, op->session);
         apply->out->session_closed = true;
     }
     if (is_more) {

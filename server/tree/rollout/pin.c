@@ -8,6 +8,7 @@
  *   2. The directory of a pin has a history.
  *   3. The zxid of a pin changes only if an operation asks for that; new patterns only change the hosts that it applies to.
  *   4. While the session of a deploy lasts, no other pin of the same history is at, above or below its pin.
+ *   5. From FEATURE_LIVE_STAGES on, the entry that ends that session also closes the pin, which then admits no host.
  *
  * A row has pin_fields and the patterns. For a deploy there follow a NUL, turn_fields and the deployer. A stage
  * comes before turn_fields, as STAGE_MARK, stage_fields and the scouts.
@@ -18,6 +19,7 @@
 
 #include <xxhash.h>
 
+#include "common/base/plant.h"
 #include "common/node/path.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/rollout/watched.h"
@@ -31,6 +33,9 @@
 #define SCOUTS_BYTES_MAX (8 * STAGE_SCOUTS_MAX)
 #define LEFT_MS_MAX      HISTORY_KEEP_MS_MAX /* so that the end of a stage cannot overflow */
 
+/* Patterns that match no host. */
+static const struct node_name nobody = {.len = 1, .bytes = (const uint8_t *)","};
+
 static const struct row_field pin_fields[] = {
     ROW_FIELD(pin, zxid, 8), ROW_FIELD(pin, time_ns, 8), ROW_FIELD(pin, key, 8), {0}};
 static const struct row_field turn_fields[] = {
@@ -38,7 +43,7 @@ static const struct row_field turn_fields[] = {
 static const struct row_field stage_fields[] = {ROW_FIELD(pin_stage, rank, 8),
                                                 ROW_FIELD(pin_stage, number, 4),
                                                 ROW_FIELD(pin_stage, count, 4),
-                                                ROW_FIELD(pin_stage, is_baking, 1),
+                                                ROW_FIELD(pin_stage, flags, 1),
                                                 ROW_FIELD(pin_stage, end_ns, 8),
                                                 ROW_FIELD(pin_stage, scouts.len, 2),
                                                 {0}};
@@ -104,6 +109,14 @@ static struct row_key key_of_pin(const struct watched_path *at)
     struct row_key key = {.len = 2, .bytes = {'Y', 'p'}, .name = at->path};
 
     key_append(&key, at->dir, 8);
+    return key;
+}
+
+static struct row_key key_of_abort(uint64_t session)
+{
+    struct row_key key = {.len = 2, .bytes = {'Y', 'a'}};
+
+    key_append(&key, session, 8);
     return key;
 }
 
@@ -295,6 +308,12 @@ bool pin_admits(const struct pin *pin, const char *host)
     return stage_admits(&pin->stage, pin_rank(name_of((const uint8_t *)host, strlen(host))));
 }
 
+static void pin_close(struct pin *pin)
+{
+    pin->only = nobody;
+    pin->stage = (struct pin_stage){.count = 0};
+}
+
 /* ---- conditions ---- */
 
 bool pin_is_held(struct tree *tree, const struct pin *pin)
@@ -356,18 +375,24 @@ enum err pin_check(const struct apply *apply, const Wire__CheckOp *op)
 }
 
 /* Refuses an operation that would disturb a deploy, and a deploy that other pins would disturb. */
-static enum err check_others(struct tree *tree, const struct pins *pins,
+static enum err check_others(const struct apply *apply, const struct pins *pins,
                              const struct watched_path *at, const Wire__RolloutOp *op)
 {
     const struct pin *own = pin_at(pins, at);
     enum err err = ERR_OK;
 
+    if (op->same_session) {
+        return own != NULL && own->session == apply->session ? ERR_OK : ERR_LOCK_LOST;
+    }
+    if (op->aborts && (own == NULL || own->turn == 0)) {
+        return ERR_LOCK_LOST;
+    }
     for (size_t i = 0; op->turn == 0 && i < pins->count; i++) {
         const struct pin *pin = &pins->pin[i];
-        if (!overlaps(pin, at)) {
+        if (!overlaps(pin, at) || (op->aborts && pin == own)) {
             continue;
         }
-        if (pin_is_held(tree, pin)) {
+        if (pin_is_held(apply->tree, pin)) {
             return ERR_BUSY;
         }
         if (op->deployer.len != 0 && (pin != own || pin->turn == 0)) {
@@ -395,6 +420,7 @@ bool rollout_is_valid(const void *message)
     return address_is_valid(op->at) && op->only.len <= PIN_PATTERNS_BYTES_MAX &&
            (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL) &&
            op->deployer.len <= DEPLOYER_BYTES_MAX && has_valid_stage(op) &&
+           (!op->aborts || op->deployer.len != 0) && (!op->same_session || op->turn != 0) &&
            (op->deployer.len == 0 || (op->only.len != 0 && op->turn == 0 && !op->advances));
 }
 
@@ -403,7 +429,7 @@ bool rollout_grows(const void *message)
 {
     const Wire__RolloutOp *op = message;
 
-    return op->only.len != 0 && op->turn == 0;
+    return op->only.len != 0 && op->turn == 0 && !op->aborts;
 }
 
 /* True if there is room for one more pin. There is also a limit per history, so that one directory cannot use up all
@@ -442,7 +468,8 @@ static struct pin_stage next_stage(const struct apply *apply, const struct pin *
     return (struct pin_stage){.rank = stage->rank,
                               .number = stage->number,
                               .count = stage->count,
-                              .is_baking = stage->is_baking,
+                              .flags = (uint8_t)((stage->is_baking ? STAGE_IS_BAKING : 0) |
+                                                 (stage->is_repair ? STAGE_IS_REPAIR : 0)),
                               .end_ns = end_ns,
                               .scouts = name_of(room, 8 * stage->n_scouts)};
 }
@@ -483,7 +510,8 @@ static enum pin_change change_of(const struct pin *old, const struct pin *pin,
     if (old == NULL) {
         return PIN_BEGUN;
     }
-    bool is_widened = op->turn != 0 && !op->advances && name_equals(old->only, pin->only) &&
+    bool keeps_patterns = name_equals(old->only, pin->only) || name_equals(old->only, nobody);
+    bool is_widened = op->turn != 0 && !op->advances && keeps_patterns &&
                       stage_is_within(&old->stage, &pin->stage);
     return is_widened ? PIN_WIDENED : PIN_CHANGED;
 }
@@ -494,6 +522,14 @@ static void tell_hosts(struct apply *apply, const struct watched_path *at,
     watched_note_pin(apply, at);
     apply->out->pin_path = tree_event_name(apply->tree, name_from_wire(op->at->path));
     apply->out->pin_change = change;
+}
+
+/* The pin might be gone before the aborted deploy looks at it, so the name stays with that deploy's session. */
+static void note_abort(struct tree *tree, const struct pin *old, const Wire__RolloutOp *op)
+{
+    if (pin_is_held(tree, old)) {
+        row_put(tree, key_of_abort(old->session), op->deployer.data, op->deployer.len);
+    }
 }
 
 static enum err change_pin(struct apply *apply, const struct pins *pins,
@@ -516,10 +552,15 @@ static enum err change_pin(struct apply *apply, const struct pins *pins,
     uint8_t room[SCOUTS_BYTES_MAX];
     struct pin pin = next_pin(apply, at, old, op);
     pin.stage = next_stage(apply, old, op, room);
+    if (old != NULL && op->aborts) {
+        note_abort(tree, old, op);
+        pin_close(&pin);
+    }
     pin_store(tree, &pin);
     enum pin_change change = change_of(old, &pin, op);
     /* An operation that only says how far the deploy is concerns no host. */
-    if (change != PIN_WIDENED || !stage_is_within(&pin.stage, &old->stage)) {
+    if (change != PIN_WIDENED || !name_equals(old->only, pin.only) ||
+        !stage_is_within(&pin.stage, &old->stage)) {
         tell_hosts(apply, at, op, change);
     }
     return ERR_OK;
@@ -536,7 +577,7 @@ enum err tree_rollout(struct apply *apply, const void *message)
         return err;
     }
     pins_load(apply->tree, &pins);
-    err = check_others(apply->tree, &pins, &at, op);
+    err = check_others(apply, &pins, &at, op);
     if (err == ERR_OK) {
         err = check_conditions(apply->tree, &pins, &at, op->turn, op->change_zxid);
     }
@@ -545,4 +586,54 @@ enum err tree_rollout(struct apply *apply, const void *message)
     }
     buffer_done(&pins.rows);
     return err;
+}
+
+/* ---- the end of a deploy ---- */
+
+struct node_name pin_aborted_by(struct tree *tree, uint64_t session)
+{
+    const struct buffer *row = row_read(tree, key_of_abort(session));
+
+    return row != NULL ? name_of(row->data, row->len) : (struct node_name){.len = 0};
+}
+
+/* An entry names only one path to the hosts. So the root stands for the second pin of a session. */
+static void tell_of_closing(struct apply *apply, const struct watched_path *at)
+{
+    struct buffer path = {0};
+
+    if (apply->out->pin_path.len == 0 &&
+        (at->dir == ROOT_INO || tree_path(apply->tree, at->dir, &path) == ERR_OK)) {
+        append(&path, at->path.bytes, at->path.len);
+    }
+    if (path.len == 0 || path.len > PATH_BYTES_MAX) {
+        buffer_clear(&path);
+        append(&path, "/", 1);
+    }
+    watched_note_pin(apply, at);
+    apply->out->pin_path = tree_event_name(apply->tree, name_of(path.data, path.len));
+    apply->out->pin_change = PIN_CHANGED;
+    buffer_done(&path);
+}
+
+void pins_end_session(struct apply *apply, uint64_t session)
+{
+    struct tree *tree = apply->tree;
+    struct pins pins = {.count = 0};
+
+    if (PLANT(STAGE_OUTLIVES_DEPLOY, true, tree->feature_level < FEATURE_LIVE_STAGES)) {
+        return;
+    }
+    if (pin_aborted_by(tree, session).len != 0) {
+        row_remove(tree, key_of_abort(session));
+    }
+    pins_load(tree, &pins);
+    for (struct pin *pin = pins.pin; pin < pins.pin + pins.count; pin++) {
+        if (pin->turn != 0 && pin->session == session) {
+            pin_close(pin);
+            pin_store(tree, pin);
+            tell_of_closing(apply, &pin->at);
+        }
+    }
+    buffer_done(&pins.rows);
 }

@@ -16,12 +16,15 @@ struct watched_path {
     struct node_name path; /* relative: empty, or with a slash before each name */
 };
 
+#define STAGE_IS_BAKING 0x01u
+#define STAGE_IS_REPAIR 0x02u
+
 /* As in wire.proto. All zero if the pin has no stage. */
 struct pin_stage {
     uint64_t rank;
     uint32_t number;
     uint32_t count;
-    bool is_baking;
+    uint8_t flags;
     int64_t end_ns;
     struct node_name scouts; /* be64 ranks */
 };
@@ -56,6 +59,10 @@ bool pin_is_held(struct tree *tree, const struct pin *pin);
 /* Checks the conditions `change_zxid` and `turn` of a RolloutOp, which a CheckOp has too. Fails with ERR_SUPERSEDED,
  * ERR_LOCK_LOST, or an error of watched_path_find. */
 enum err pin_check(const struct apply *apply, const Wire__CheckOp *op);
+/* Call when a session ends. Closes the pins of its deploys, so that their hosts return to the pinned state. */
+void pins_end_session(struct apply *apply, uint64_t session);
+/* Returns who has aborted the session's deploy, or an empty name. It is valid until the next read of a row. */
+struct node_name pin_aborted_by(struct tree *tree, uint64_t session);
 /* Removes the pins of a history that has ended. */
 void pins_drop(struct tree *tree, uint64_t dir);
 /* True if a pin forbids this directory to gain, lose or switch its history setting. Always false below
@@ -106,6 +113,12 @@ struct report {
     Wire__ServiceHealth health;
     bool edited;
     bool left_in_order;
+    /* The remaining fields are 0 below FEATURE_LIVE_STAGES. They are those of a HostReport. */
+    bool checks_health;
+    bool crashed;
+    bool unproven;
+    uint64_t joined_zxid;
+    uint64_t vacant_zxid;
 };
 
 /* Some reports, ascending by session. Must start zeroed; the owner frees `rows`. */

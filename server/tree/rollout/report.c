@@ -25,9 +25,11 @@
 #define DIR_PREFIX_BYTES 10u /* 'Y' 'n' be64(directory) */
 #define FIELDS_BYTES     60u /* size of report_fields */
 #define LATER_BYTES      28u /* size of later_fields and the flags */
+#define EXTRA_BYTES      19u /* size of extra_fields */
 #define SWEEP_KEY        ((struct row_key){.len = 2, .bytes = "Ys"})
 
-/* A row holds report_fields, from FEATURE_ROLLOUTS on later_fields and a byte of flags, and then the host, the path and the output. */
+/* A row holds report_fields, from FEATURE_ROLLOUTS on later_fields and a byte of flags, with FLAG_EXTRA
+ * extra_fields, and then the host, the path and the output. */
 static const struct row_field report_fields[] = {
     ROW_FIELD(report, at.dir, 8),      ROW_FIELD(report, key, 8),
     ROW_FIELD(report, zxid, 8),        ROW_FIELD(report, running_zxid, 8),
@@ -47,11 +49,18 @@ static const struct row_field later_fields[] = {
     {0},
 };
 
+static const struct row_field extra_fields[] = {
+    ROW_FIELD(report, joined_zxid, 8),   ROW_FIELD(report, vacant_zxid, 8),
+    ROW_FIELD(report, checks_health, 1), ROW_FIELD(report, crashed, 1),
+    ROW_FIELD(report, unproven, 1),      {0},
+};
+
 #define FLAG_UNDOES        0x01u
 #define FLAG_UNHEALTHY     0x02u
 #define FLAG_STOPPED       0x04u
 #define FLAG_EDITED        0x08u
 #define FLAG_LEFT_IN_ORDER 0x10u
+#define FLAG_EXTRA         0x20u /* the row was written at FEATURE_LIVE_STAGES */
 
 /* The content of the 'Y' 's' row: the number of reports, and the position of the sweep that removes old reports. */
 struct sweep {
@@ -150,12 +159,16 @@ static void flags_decode(uint8_t flags, struct report *out)
 
 static void report_store(struct tree *tree, const struct report *report)
 {
-    uint8_t row[FIELDS_BYTES + LATER_BYTES + NAME_BYTES + REPORT_OUTPUT_BYTES_MAX];
+    uint8_t row[FIELDS_BYTES + LATER_BYTES + EXTRA_BYTES + NAME_BYTES + REPORT_OUTPUT_BYTES_MAX];
     uint8_t *end = fields_encode(report_fields, report, row);
 
     if (has_later_format(tree)) {
         end = fields_encode(later_fields, report, end);
         *end++ = flags_encode(report);
+    }
+    if (tree->feature_level >= FEATURE_LIVE_STAGES) {
+        end[-1] |= FLAG_EXTRA;
+        end = fields_encode(extra_fields, report, end);
     }
     end = put_name(put_name(put_name(end, report->host), report->at.path), report->output);
     row_put(tree, key_of_kind('r', report->session), row, (size_t)(end - row));
@@ -196,6 +209,11 @@ static void batch_add(struct report_batch *batch, uint64_t session, struct node_
     if (is_later) {
         fields_decode(later_fields, row.bytes + FIELDS_BYTES, LATER_BYTES - 1, report);
         flags_decode(row.bytes[names - 1], report);
+    }
+    if (is_later && (row.bytes[names - 1] & FLAG_EXTRA) != 0) {
+        CHECK_OP(row.len, >, names + EXTRA_BYTES);
+        fields_decode(extra_fields, row.bytes + names, EXTRA_BYTES, report);
+        names += EXTRA_BYTES;
     }
     CHECK_OP(row.len, >=, names + report->host.len + report->at.path.len);
     report->output.len = row.len - names - report->host.len - report->at.path.len;
@@ -470,6 +488,7 @@ static void carry_over(struct tree *tree, struct report *report, const struct re
     struct watched watched;
 
     (void)watched_get(tree, &report->at, &watched);
+    report->joined_zxid = before->joined_zxid;
     report->earlier_zxid =
         before->running_zxid < watched.zxid ? before->running_zxid : before->earlier_zxid;
     report->refused_earlier = before->zxid != 0 && before->zxid < watched.zxid
@@ -492,6 +511,7 @@ static void take_place(struct tree *tree, struct report *report, struct sweep *s
         return;
     }
     if (batch->count != 0) {
+        report->joined_zxid = batch->report[0].joined_zxid;
         report_remove(tree, &batch->report[0], sweep);
     }
     reports_find(tree, report, batch);
@@ -531,6 +551,10 @@ enum err tree_report(struct apply *apply, const void *message)
         .sent_zxid = apply->zxid,
         .health = op->health,
         .edited = op->edited,
+        .checks_health = op->checks_health,
+        .crashed = op->crashed,
+        .unproven = op->unproven,
+        .joined_zxid = apply->zxid,
     };
     enum err err = watched_path_find(apply, op->at, ACCESS_READ, &report.at);
 
@@ -576,6 +600,16 @@ static bool has_successor(struct tree *tree, const struct report *report)
     return is_found;
 }
 
+/* An autoscaler may start the new host before it stops the old one. So a host counts as new if it has joined since the
+ * newest change, unless the leaving host has done so too. */
+static uint64_t vacant_since(struct tree *tree, const struct report *report)
+{
+    struct watched watched;
+    bool is_older = watched_get(tree, &report->at, &watched) && report->joined_zxid < watched.zxid;
+
+    return is_older ? watched.zxid : tree->index;
+}
+
 void report_end_session(struct tree *tree, uint64_t session, bool is_in_order)
 {
     if (!has_later_format(tree) || row_read(tree, key_of_kind('r', session)) == NULL) {
@@ -591,6 +625,7 @@ void report_end_session(struct tree *tree, uint64_t session, bool is_in_order)
     } else {
         report->left_zxid = tree->index;
         report->left_in_order = is_in_order;
+        report->vacant_zxid = vacant_since(tree, report);
         report_store(tree, report);
     }
     buffer_done(&batch.rows);

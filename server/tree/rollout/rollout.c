@@ -53,6 +53,7 @@ struct page {
     struct node_name path; /* the path that the read asks for */
     bool is_deploy;        /* the reader has the turn of a deploy at that path */
     bool may_deploy;       /* it has that turn, or is about to take it */
+    struct node_name aborted_by;
     size_t work;
     struct obstack memory; /* holds the groups, the reports and their names */
     struct pins pins;
@@ -271,7 +272,9 @@ static void show_pin(struct page *page, struct group *group)
     }
     if (pin->stage.number != 0) {
         group->stage = *WIRE(Stage, stage, .number = pin->stage.number, .count = pin->stage.count,
-                             .is_baking = pin->stage.is_baking, .end_ns = pin->stage.end_ns);
+                             .is_baking = (pin->stage.flags & STAGE_IS_BAKING) != 0,
+                             .is_repair = (pin->stage.flags & STAGE_IS_REPAIR) != 0,
+                             .end_ns = pin->stage.end_ns);
         group->rollout.stage = &group->stage;
     }
     page->work += (path.len + pin->only.len + pin->deployer.len) / WORK_BYTES;
@@ -326,6 +329,7 @@ static void examine(struct page *page, struct group *group)
     group->rollout.path = group->is_readable ? to_wire(group->path) : wire_bytes(NULL, 0);
     group->rollout.zxid = newest_change(page, group, &history, dir_len);
     group->rollout.pin_change_zxid = group->watched.pin_zxid;
+    group->rollout.aborted_by = to_wire(page->aborted_by);
     group->since_zxid = history.since_zxid;
     find_pins(page, group);
     if (group->pin_count != 0) {
@@ -444,6 +448,21 @@ static bool is_forgotten(const struct group *group, const struct report *report)
     return report->zxid < group->watched.zxid && report->zxid < group->since_zxid;
 }
 
+/* Adds the fields by which a reader tells the hosts apart. */
+static void identify(const struct page *page, const struct report *report, Wire__HostReport *listed)
+{
+    if (listed->host.len != 0 || page->may_deploy) {
+        listed->session = report->session;
+        listed->rank = pin_rank(report->host);
+    }
+    if (page->may_deploy) {
+        listed->sent_zxid = report->sent_zxid;
+        listed->key = report->key;
+        listed->joined_zxid = report->joined_zxid;
+        listed->vacant_zxid = report->vacant_zxid != 0 ? report->vacant_zxid : report->left_zxid;
+    }
+}
+
 static void list_report(struct page *page, struct group *group, const struct report *report,
                         struct standing standing)
 {
@@ -457,10 +476,7 @@ static void list_report(struct page *page, struct group *group, const struct rep
     if (shows_name(page, group, report)) {
         listed->host = to_wire(copy_name(page, report->host));
     }
-    if (listed->host.len != 0 || page->may_deploy) {
-        listed->session = report->session;
-        listed->rank = pin_rank(report->host);
-    }
+    identify(page, report, listed);
     listed->state = standing.state;
     listed->stuck = standing.stuck;
     listed->zxid = report->zxid;
@@ -473,6 +489,9 @@ static void list_report(struct page *page, struct group *group, const struct rep
     listed->time_ns = report->time_ns;
     listed->health = report->health;
     listed->edited = report->edited;
+    listed->checks_health = report->checks_health;
+    listed->crashed = report->crashed;
+    listed->unproven = report->unproven;
     listed->is_away = standing.is_away;
     listed->left_in_order = report->left_in_order;
     listed->output_hidden = has_output && may_quote && !shows_output(page, group, report);
@@ -641,6 +660,9 @@ static struct page *page_new(struct tree *tree, const Wire__RolloutRead *read,
     page->may_deploy = page->is_deploy ||
                        (read->for_deploy && !reader->is_read_only &&
                         watched_path_check(tree, page->path, &reader->who, ACCESS_WRITE) == ERR_OK);
+    if (read->for_deploy && !page->is_deploy) {
+        page->aborted_by = copy_name(page, pin_aborted_by(tree, reader->session));
+    }
     return page;
 }
 

@@ -46,6 +46,7 @@
  *     'Y' 'w' be64(ino) path               the newest change of a watched path (rollout/watched.c)
  *     'Y' 's'                              be64(number of reports) be64(cursor of their removal)
  *     'Y' 'p' be64(ino) path               a pin (rollout/pin.c)
+ *     'Y' 'a' be64(session)                who has aborted the session's deploy (rollout/pin.c)
  *     'Z' be64(id)                         be64(data length) of a removed node whose 'D' rows are still
  *                                          kept (nodes/data.c); not part of the replicated state
  *     'M' 's', 'M' 'm'                     state of the tree, newest members entry

@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Names the hosts of a deploy to the user.
+ */
+#include "common/base/version.h"
+#include "fs/ctl/deploy/deploy.h"
+
+#define NAMED_MAX 20u /* exceptions in the whole text; the JSON has all */
+
+static const struct {
+    const char *name;
+    const char *text; /* NULL if such a host is no exception */
+} standings[STANDINGS] = {
+    [STANDING_IGNORED] = {"ignored", NULL},
+    [STANDING_ABSENT] = {"absent", "is offline"},
+    [STANDING_OUTSIDE] = {"outside", NULL},
+    [STANDING_PENDING] = {"pending", NULL},
+    [STANDING_WELL] = {"well", NULL},
+    [STANDING_STOPPED] = {"stopped", "has its service stopped"},
+    [STANDING_LEFT] = {"left", "has shut down"},
+    [STANDING_REFUSED] = {"refused", "has failed"},
+    [STANDING_UNHEALTHY] = {"unhealthy", "is unhealthy"},
+    [STANDING_LOST] = {"lost", "has gone offline"},
+    [STANDING_SLOW] = {"slow", "has not answered"},
+    [STANDING_SHALLOW] = {"shallow", "watches without -r, so it does not see the change"},
+    [STANDING_HELD] = {"held", "is held back by another pin"},
+};
+
+/* The order in which exceptions are named. */
+enum weight {
+    WEIGHT_BROKEN,
+    WEIGHT_HARMED,
+    WEIGHT_NOT_WELL,
+    WEIGHT_STOPPED,
+    WEIGHT_OTHER,
+    WEIGHTS,
+};
+
+const char *deploy_host_name(const struct fleet_host *host)
+{
+    return host->report->host.len != 0 ? ESCAPED(host->report->host) : "-";
+}
+
+/* ---- JSON ---- */
+
+static json_t *host_json(const struct deploy *deploy, const struct fleet_host *host)
+{
+    json_t *object =
+        OBJECT_ADD(rollout_report_json(host->report), FLAG("was_well", host->was_well));
+
+    if (deploy->options->is_dry_run) {
+        return OBJECT_ADD(object, FIELD_IF(host->planned_stage != 0, "stage", host->planned_stage));
+    }
+    return OBJECT_ADD(object, FIELD("standing", standings[host->standing].name));
+}
+
+void deploy_add_fleet(const struct deploy *deploy, json_t *object)
+{
+    const struct fleet *fleet = &deploy->machine.fleet;
+    json_t *hosts = json_array();
+
+    for (size_t i = 0; i < fleet->host_count; i++) {
+        const struct fleet_host *host = &fleet->hosts[i];
+        if (host->standing != STANDING_IGNORED ||
+            !fleet_is_above(fleet, deploy->table.rows[host->row])) {
+            (void)json_array_append_new(hosts, host_json(deploy, host));
+        }
+    }
+    OBJECT_ADD(object, FIELD("paths", rollout_paths_json(&deploy->table)), FIELD("hosts", hosts),
+               FIELD("absent", fleet_count_away(fleet)));
+}
+
+/* ---- exceptions ---- */
+
+static enum weight weight_of(const struct fleet_host *host)
+{
+    bool is_new = host->was_well || host->is_canary;
+
+    if (host->standing == STANDING_REFUSED || host->standing == STANDING_UNHEALTHY) {
+        return is_new ? WEIGHT_BROKEN : WEIGHT_NOT_WELL;
+    }
+    if (host->standing > STANDING_UNHEALTHY) {
+        return is_new ? WEIGHT_HARMED : WEIGHT_NOT_WELL;
+    }
+    if (host->standing == STANDING_STOPPED) {
+        return is_new ? WEIGHT_HARMED : WEIGHT_STOPPED;
+    }
+    return host->is_canary && host->standing != STANDING_ABSENT ? WEIGHT_HARMED : WEIGHT_OTHER;
+}
+
+static void print_exception(const struct deploy *deploy, const struct fleet_host *host)
+{
+    const Wire__HostReport *report = host->report;
+
+    if (host->standing == STANDING_REFUSED) {
+        rollout_print_refusal(deploy->ctl, report,
+                              rollout_change_name(deploy->ctl, report->path, report->zxid));
+    } else {
+        uint64_t zxid = rollout_change_name(deploy->ctl, report->path, report->running_zxid);
+        (void)printf("%s %s, and ", deploy_host_name(host), standings[host->standing].text);
+        if (zxid != 0) {
+            (void)printf("last ran zxid %" PRIu64 " of %s\n", zxid, ESCAPED(report->path));
+        } else {
+            (void)printf("has never run %s\n", ESCAPED(report->path));
+        }
+        if (host->standing == STANDING_UNHEALTHY ||
+            (host->standing == STANDING_SLOW && !report->refused)) {
+            rollout_print_output(report);
+        }
+    }
+    if (host->standing >= STANDING_REFUSED && !host->was_well) {
+        (void)puts("    (this host was not healthy before the deploy either)");
+        if (host->standing == STANDING_REFUSED) {
+            (void)puts("    (once it is fixed, reload its agent, so that it tries again)");
+        }
+    }
+}
+
+void deploy_print_exceptions(struct deploy *deploy)
+{
+    const struct fleet *fleet = &deploy->machine.fleet;
+    uint64_t unnamed = 0;
+
+    for (enum weight weight = WEIGHT_BROKEN; weight < WEIGHTS; weight++) {
+        for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
+             host++) {
+            /* Hosts that are away explain a failure only as canaries, and are named after the undo. */
+            bool can_wait = host->standing == STANDING_ABSENT && !host->is_canary &&
+                            deploy->machine.stage != 0 &&
+                            deploy->machine.verdict.outcome != STAGE_PASSES;
+            if (standings[host->standing].text == NULL || weight_of(host) != weight || can_wait) {
+                continue;
+            }
+            if (deploy->named_count < NAMED_MAX) {
+                deploy->named_count++;
+                print_exception(deploy, host);
+            } else {
+                unnamed++;
+            }
+        }
+    }
+    if (unnamed != 0) {
+        (void)printf("%" PRIu64 " more %s not named; --json lists all.\n", unnamed,
+                     unnamed == 1 ? "host is" : "hosts are");
+    }
+}
+
+/* ---- before the change ---- */
+
+void deploy_print_hosts(const struct deploy *deploy)
+{
+    const struct fleet *fleet = &deploy->machine.fleet;
+
+    if (deploy->json != NULL) {
+        deploy_add_fleet(deploy, deploy->json);
+        return;
+    }
+    for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
+         host++) {
+        (void)printf("%s watches %s", deploy_host_name(host), ESCAPED(host->report->path));
+        if (fleet_is_away(host->report)) {
+            (void)fputs(", but is offline", stdout);
+        } else if (host->is_canary) {
+            (void)fputs(", as a canary", stdout);
+        } else if (deploy->options->policy.share_count != 0 && host->planned_stage != 0) {
+            (void)printf(", in stage %u", host->planned_stage);
+        }
+        (void)puts(host->planned_stage != 0 && !host->was_well ? ", and is not healthy" : "");
+    }
+    rollout_print_pins(deploy->ctl, &deploy->table);
+}
+
+static void warn_of_edits(const struct deploy *deploy)
+{
+    const struct fleet *fleet = &deploy->machine.fleet;
+    size_t count = 0;
+
+    for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
+         host++) {
+        const Wire__HostReport *report = host->report;
+        if (!report->edited || host->standing == STANDING_IGNORED || ++count > NAMED_MAX) {
+            continue;
+        }
+        bool names_files = host->was_well && report->output.len != 0;
+        (void)fprintf(stderr,
+                      "quorumctl: deploy: warning: %s has local edits, which any change of %s "
+                      "overwrites%s%s\n",
+                      deploy_host_name(host), ESCAPED(report->path), names_files ? ": " : "",
+                      names_files ? ESCAPED(report->output) : "");
+    }
+    if (count > NAMED_MAX) {
+        (void)fprintf(stderr,
+                      "quorumctl: deploy: warning: %zu hosts in all have local edits; --dry-run "
+                      "--json lists them\n",
+                      count);
+    }
+}
+
+static void warn_of_unchecked(const struct deploy *deploy)
+{
+    const struct fleet *fleet = &deploy->machine.fleet;
+    const struct fleet_host *example = NULL;
+    uint64_t count = 0;
+
+    for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
+         host++) {
+        if (host->standing >= STANDING_OUTSIDE && !host->report->checks_health) {
+            count++;
+            if (example == NULL || host->is_canary > example->is_canary) {
+                example = host;
+            }
+        }
+    }
+    if (deploy->json != NULL) {
+        OBJECT_ADD(deploy->json, FIELD("without_health_check", count));
+    }
+    if (example != NULL) {
+        (void)fprintf(
+            stderr,
+            "quorumctl: deploy: warning: %" PRIu64 " of %" PRIu64
+            " hosts report no health check, such as %s%s, so the bake might miss their failure; "
+            "set 'health' or 'service', and upgrade agents older than 0.5.0\n",
+            count, fleet_count_online(fleet), example->is_canary ? "the canary " : "",
+            deploy_host_name(example));
+    }
+}
+
+void deploy_warn_of_hosts(const struct deploy *deploy)
+{
+    warn_of_edits(deploy);
+    if (deploy->options->policy.bake_ms != 0 &&
+        deploy->machine.feature_level >= FEATURE_LIVE_STAGES) {
+        warn_of_unchecked(deploy);
+    }
+}
+
+void deploy_print_missing(const struct deploy *deploy, enum deploy_result result)
+{
+    const struct deploy_options *options = deploy->options;
+    const struct fleet *fleet = &deploy->machine.fleet;
+    uint64_t known = fleet_count_known(fleet);
+
+    if (result == DEPLOY_TOO_FEW) {
+        (void)ctl_fail_because(
+            deploy->ctl, options->argument, ERR_NO_WATCHER,
+            "only %" PRIu64 " of %" PRIu64 " known hosts are online, and --require needs %" PRIu64
+            "; nothing was changed; 'quorumctl rollout status --long' lists the hosts",
+            fleet_count_online(fleet), known, share_rounded_up(options->policy.required, known));
+    } else if (result == DEPLOY_NO_HOSTS) {
+        (void)ctl_fail_because(deploy->ctl, options->argument, ERR_NO_WATCHER,
+                               "no running host watches this path or a path below it; check the "
+                               "path, or give --no-hosts");
+    } else {
+        ProtobufCBinaryData pattern = policy_missing_canary(fleet);
+        (void)ctl_fail_because(deploy->ctl, options->argument, ERR_INVALID,
+                               "the canary '%s' matches no running host; 'quorumctl rollout "
+                               "status --long' lists the hosts",
+                               ESCAPED(pattern));
+    }
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes the deploy lock of a path, which is also its pin (RolloutOp).
+ */
+#include <pwd.h>
+#include <unistd.h>
+
+#include "fs/ctl/deploy/deploy.h"
+
+/* Formats "USER@HOST (pid N)" and the text of -m. */
+static ProtobufCBinaryData name_deployer(const char *note, char text[static DEPLOYER_BYTES_MAX])
+{
+    const struct passwd *user = getpwuid(geteuid());
+    char host[HOST_NAME_MAX + 1] = "";
+    char uid[16];
+
+    (void)gethostname(host, sizeof host - 1);
+    (void)snprintf(uid, sizeof uid, "%u", (unsigned)geteuid());
+    (void)snprintf(text, DEPLOYER_BYTES_MAX, "%.64s@%s (pid %ld%s%s)",
+                   user != NULL ? user->pw_name : uid, host, (long)getpid(),
+                   note != NULL ? ": " : "", note != NULL ? note : "");
+    return wire_text(text);
+}
+
+/* Returns the state of the pin if a deploy with our key has set that state, or else 0. A deploy that has only taken the
+ * pin over has a newer turn. The table must be from before our own turn. */
+static uint64_t own_pin_zxid(const struct deploy *deploy)
+{
+    const Wire__Rollout *row = rollout_table_find(&deploy->table, deploy_path(deploy));
+    bool is_own =
+        row != NULL && !ctl_is_equal(row->deployer, wire_text("-")) && row->turn <= row->only_zxid;
+
+    return is_own ? row->only_zxid : 0;
+}
+
+/* Returns a row with the pin of a deploy, preferably of this very path, or NULL. */
+static const Wire__Rollout *find_deploy(const struct deploy *deploy)
+{
+    for (size_t i = 0; i < deploy->table.row_count; i++) {
+        if (deploy->table.rows[i]->turn != 0) {
+            return deploy->table.rows[i];
+        }
+    }
+    return NULL;
+}
+
+/* An abort does not queue. Older replicas let it take only the lock of a dead deploy. */
+static enum err seize(struct deploy *deploy, Wire__RolloutOp *op, uint64_t *out_turn)
+{
+    const Wire__Rollout *row = find_deploy(deploy);
+    Wire__Answer *answer = NULL;
+
+    if (row == NULL || !ctl_is_equal(row->only_path, deploy_path(deploy))) {
+        return ERR_LOCK_LOST;
+    }
+    enum err err = ctl_ask(deploy->ctl, REQUEST_OP(ROLLOUT, rollout, op), &answer);
+    *out_turn = err == ERR_OK ? answer->zxid : 0;
+    ctl_free(answer);
+    return err == ERR_BUSY && !op->aborts ? ERR_OLD_REPLICAS : err;
+}
+
+static void explain(const struct deploy *deploy, enum err err)
+{
+    const struct ctl *ctl = deploy->ctl;
+    const char *argument = deploy->options->argument;
+    const Wire__Rollout *row = find_deploy(deploy);
+    bool is_elsewhere = row != NULL && !ctl_is_equal(row->only_path, deploy_path(deploy));
+
+    if (is_elsewhere && (err == ERR_LOCK_LOST || (err == ERR_PINNED && row->is_abandoned))) {
+        (void)ctl_fail_because(
+            ctl, argument, ERR_PINNED,
+            "the deploy of a path above or below this one has not finished; abort that");
+        rollout_print_abort(stderr, row);
+    } else if (err == ERR_LOCK_LOST) {
+        (void)ctl_fail_because(
+            ctl, argument, ERR_INVALID,
+            "there is no deploy to abort; 'quorumctl deploy --at' rolls back a finished one");
+    } else if (err == ERR_OLD_REPLICAS) {
+        (void)ctl_fail_because(
+            ctl, argument, err,
+            "the deploy is running; interrupt its process, or upgrade all replicas first");
+    } else if (err == ERR_PINNED) {
+        (void)ctl_fail_because(ctl, argument, err,
+                               "hosts are pinned at, above or below this path; 'quorumctl rollout "
+                               "status' shows the pin, and 'quorumctl rollout all' ends it");
+    } else {
+        (void)rollout_pin_failed(ctl, argument, err);
+    }
+}
+
+enum deploy_result deploy_lock(struct deploy *deploy, uint64_t *out_turn)
+{
+    const struct deploy_options *options = deploy->options;
+    char deployer[DEPLOYER_BYTES_MAX];
+    Wire__RolloutOp op = *machine_lock_op(&deploy->machine, name_deployer(options->note, deployer));
+
+    op.at = AT_TARGET(deploy->ctl);
+    deploy->own_pin_zxid = own_pin_zxid(deploy);
+    enum err err = options->policy.aborts
+                       ? seize(deploy, &op, out_turn)
+                       : rollout_change_pin(deploy->ctl, &op, options->policy.wait_ms, out_turn);
+    if (err == ERR_OK || err == ERR_CANCELED) {
+        return err == ERR_OK ? DEPLOY_DONE : DEPLOY_INTERRUPTED;
+    }
+    explain(deploy, err);
+    return err == ERR_BUSY ? DEPLOY_INCOMPLETE : DEPLOY_FAILED;
+}

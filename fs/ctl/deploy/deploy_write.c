@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The transactions of a deploy: its change, its rollback, and the rollback of an unfinished deploy.
+ */
+#include <sys/param.h>
+
+#include "fs/ctl/deploy/deploy.h"
+#include "fs/ctl/restore/restore_past.h"
+
+/* The transaction fails if the deploy has lost its lock, or if somebody else has changed the path. */
+#define CONDITION(deploy)                                                                   \
+    WIRE(CheckOp, check_op, .at = AT_TARGET((deploy)->ctl), .turn = (deploy)->machine.turn, \
+         .change_zxid = (deploy)->machine.state_zxid)
+
+/* For plan_options.renew. After a change that is not excluded, the transaction fails. */
+static uint64_t renew_condition(void *arg)
+{
+    struct deploy *deploy = arg;
+
+    (void)deploy_catch_up(deploy);
+    return deploy->machine.state_zxid;
+}
+
+/* Completes the request and runs it. */
+static enum err restore(struct deploy *deploy, struct restore_request *request)
+{
+    request->path = (const char *)deploy->ctl->path.data;
+    request->condition = request->is_dry_run ? NULL : CONDITION(deploy);
+    request->arg = deploy;
+    enum ctl_exit code = restore_past_path(deploy->ctl, request);
+    request->condition = NULL;
+    if (code != CTL_OK) {
+        deploy->has_printed_error = true;
+        return request->err != ERR_OK ? request->err : ERR_INTERNAL;
+    }
+    return ERR_OK;
+}
+
+/* ---- the change ---- */
+
+static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
+{
+    const struct deploy_options *options = deploy->options;
+    const struct plan_options how = {
+        .program = DEPLOY_PROGRAM, .note = options->note, .renew = renew_condition, .arg = deploy};
+
+    if (deploy->folder == NULL) {
+        struct restore_request request = {.at_zxid = options->moment.zxid,
+                                          .options = how,
+                                          .excludes = options->excludes,
+                                          .is_dry_run = options->is_dry_run,
+                                          .guard = deploy_check_content,
+                                          .done = deploy_print_changes};
+        enum err err = restore(deploy, &request);
+        *out_zxid = request.zxid;
+        return err;
+    }
+    enum err err = options->is_dry_run
+                       ? put_send(deploy->folder, NULL, NULL, out_zxid)
+                       : put_send(deploy->folder, &how, CONDITION(deploy), out_zxid);
+    deploy->has_printed_error = err != ERR_OK;
+    if (err == ERR_OK) {
+        put_warn(deploy->folder);
+        deploy_print_changes(deploy, put_plan(deploy->folder), *out_zxid);
+    }
+    return err;
+}
+
+enum err deploy_change(struct deploy *deploy, uint64_t *out_zxid)
+{
+    enum err err = ERR_OK;
+    unsigned tries = 1;
+
+    deploy->is_base_current = !deploy->machine.is_untested;
+    do {
+        err = try_change(deploy, out_zxid);
+    } while (deploy_may_retry(deploy, err, &tries));
+    return err;
+}
+
+/* ---- rollbacks ---- */
+
+/* If the path has that version already, and only then, this succeeds even after the changes of others. */
+static enum err roll_back_to(struct deploy *deploy, struct restore_request *request)
+{
+    uint64_t seen_zxid = client_zxid_seen(deploy->ctl->client);
+
+    request->options.program = ROLLOUT_UNDO_PROGRAM;
+    request->may_remove = true;
+    enum err err = restore(deploy, request);
+    if (err == ERR_OK && request->zxid == 0) {
+        deploy->machine.state_zxid = seen_zxid;
+    }
+    return err;
+}
+
+/* The history might have dropped the entry of the pin. Each state before the deploy's change is as good. */
+static uint64_t state_before(const struct deploy *deploy)
+{
+    uint64_t oldest = rollout_oldest_zxid(deploy->ctl, deploy_path(deploy));
+    bool is_as_good = deploy->is_base_current && oldest < deploy->machine.change_zxid;
+
+    return is_as_good ? MAX(deploy->machine.base_zxid, oldest) : deploy->machine.base_zxid;
+}
+
+enum err deploy_roll_back(struct deploy *deploy, uint64_t *out_zxid)
+{
+    char note[64];
+    struct restore_request request = {
+        .at_zxid = state_before(deploy),
+        .options = {.note = note, .renew = renew_condition, .arg = deploy},
+        .excludes = deploy->options->excludes};
+    unsigned tries = 1;
+
+    (void)snprintf(note, sizeof note, "rolls back the deploy of zxid %" PRIu64,
+                   deploy->machine.change_zxid);
+    enum err err = roll_back_to(deploy, &request);
+    if (err == ERR_SUPERSEDED) {
+        /* The undo service might just have restored that version. */
+        do {
+            err = roll_back_to(deploy, &request);
+        } while (deploy_may_retry(deploy, err, &tries));
+    }
+    *out_zxid = request.zxid;
+    return err;
+}
+
+enum err deploy_clear(struct deploy *deploy, uint64_t *out_zxid)
+{
+    const struct deploy_options *options = deploy->options;
+    uint64_t base_zxid = deploy->machine.base_zxid;
+
+    if (rollout_oldest_zxid(deploy->ctl, deploy_path(deploy)) > base_zxid) {
+        return ERR_HISTORY_EXPIRED;
+    }
+    struct omap *kept = omap_new();
+    struct restore_request request = {
+        .at_zxid = base_zxid, .options.note = "rolls back an unfinished deploy", .kept = kept};
+    bool has_own_key = deploy->own_pin_zxid == base_zxid || deploy->is_base_current;
+    enum err err = kept != NULL ? deploy_find_kept(deploy, has_own_key, kept) : ERR_MEMORY;
+    if (options->policy.aborts && options->note != NULL) {
+        request.options.note = options->note;
+    }
+    if (err == ERR_OK) {
+        err = roll_back_to(deploy, &request);
+    }
+    omap_free(kept);
+    *out_zxid = request.zxid;
+    return err;
+}

@@ -1,0 +1,268 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides whether a stage passes. See fleet.h.
+ *
+ * A stage needs two things: few enough hosts have failed, and some host proves that the change works. Both must hold for
+ * the fleet and for each changed path, because a large service must not hide the loss of a small one.
+ */
+#include <sys/param.h>
+
+#include "common/base/plant.h"
+#include "common/node/path.h"
+#include "fs/ctl/deploy/fleet.h"
+
+/* What the hosts of one path show. */
+struct tally {
+    uint64_t counts[STANDINGS];
+    uint64_t reached;
+    uint64_t harmed;     /* were healthy, and have failed */
+    uint64_t lacking;    /* these, and the online hosts that have failed again */
+    uint64_t lost_early; /* a part of `harmed`: lost before they began to apply the change */
+    uint64_t silent;     /* were healthy, and are pending */
+    uint64_t services;   /* reached hosts whose service was not stopped before */
+    uint64_t stops;      /* were healthy, and their service has stopped */
+    uint64_t failing;    /* online hosts that were failing before */
+    uint64_t healed;     /* a part of `failing`: healthy now, or still to answer */
+    uint64_t well_ms;    /* the longest of any host */
+    bool has_tried;
+    bool has_fault; /* of a harmed host */
+    bool has_witness_outside;
+};
+
+/* How the hosts are counted. */
+struct terms {
+    bool is_canary_stage;
+    bool excuses_lost;  /* the change heals more hosts than were lost before they got it */
+    bool fails_pending; /* assume that no pending host answers */
+};
+
+/* ---- counting ---- */
+
+static bool is_fault(enum standing standing)
+{
+    return standing == STANDING_REFUSED || standing == STANDING_UNHEALTHY;
+}
+
+static void tally_host(struct tally *tally, const struct fleet_host *host)
+{
+    enum standing standing = host->standing;
+    bool has_failed = standing >= STANDING_REFUSED;
+
+    tally->counts[standing]++;
+    tally->reached += standing >= STANDING_PENDING;
+    tally->services += standing >= STANDING_PENDING && host->before != BEFORE_STOPPED;
+    tally->lacking += has_failed && (host->was_well || standing != STANDING_LOST);
+    tally->well_ms = MAX(tally->well_ms, host->well_ms);
+    tally->has_tried = tally->has_tried || (host->has_tried && standing > STANDING_PENDING);
+    if (host->was_well) {
+        tally->harmed += has_failed;
+        tally->lost_early += standing == STANDING_LOST && !host->has_begun;
+        tally->silent += standing == STANDING_PENDING;
+        tally->stops += standing == STANDING_STOPPED;
+        tally->has_fault = tally->has_fault || is_fault(standing);
+        tally->has_witness_outside = tally->has_witness_outside || standing == STANDING_OUTSIDE;
+    } else if (host->before == BEFORE_FAILING && standing >= STANDING_OUTSIDE) {
+        tally->failing++;
+        tally->healed += standing <= STANDING_WELL;
+    }
+}
+
+static struct tally tally_of(const struct fleet *fleet, const struct fleet_group *group)
+{
+    struct tally tally = {.reached = 0};
+
+    for (size_t i = 0; i < group->count; i++) {
+        tally_host(&tally, &group->hosts[i]);
+    }
+    /* An operator stops a few services. If most of them stop, the change has done that. */
+    if (PLANT(STOPS_IGNORED, false, 2 * tally.stops > tally.services) &&
+        fleet_is_concerned(fleet, group->row)) {
+        tally.harmed += tally.stops;
+        tally.lacking += tally.stops;
+        tally.has_fault = true;
+    }
+    return tally;
+}
+
+static struct fleet_score score_of(const struct fleet *fleet, const struct tally *tally,
+                                   struct terms terms)
+{
+    struct fleet_score score = {.reached = tally->reached,
+                                .tolerated = share_rounded_down(fleet->tolerance, tally->reached),
+                                .harmed = tally->harmed,
+                                .lacking = tally->lacking};
+    uint64_t survivors = tally->counts[STANDING_WELL];
+
+    if (terms.excuses_lost) {
+        score.harmed -= tally->lost_early;
+    }
+    if (terms.fails_pending) {
+        score.harmed += tally->silent;
+    } else {
+        survivors += tally->counts[STANDING_PENDING];
+    }
+    if (survivors == 0) {
+        score.tolerated = 0;
+    }
+    return score;
+}
+
+/* ---- harm ---- */
+
+static const struct fleet_host *find_failed_canary(const struct fleet *fleet, struct terms terms)
+{
+    const struct fleet_host *found = NULL;
+
+    for (const struct fleet_host *host = fleet->hosts; host < fleet->hosts + fleet->host_count;
+         host++) {
+        enum standing standing = host->standing;
+        bool gives_no_proof =
+            standing == STANDING_STOPPED || (standing == STANDING_LEFT && !host->has_tried);
+        bool fails = standing >= STANDING_REFUSED || (terms.is_canary_stage && gives_no_proof) ||
+                     (terms.fails_pending && standing == STANDING_PENDING);
+        if (host->is_canary && fails && (found == NULL || !is_fault(found->standing)) &&
+            fleet_is_concerned(fleet, fleet->table->rows[host->row])) {
+            found = host;
+        }
+    }
+    return found;
+}
+
+/* The switch of a link moves hosts to another path as they answer, so that path is complete only at the end. */
+static bool is_judged_alone(const struct fleet *fleet, const Wire__Rollout *row,
+                            const struct tally *tally)
+{
+    if (PLANT(PATHS_JUDGED_TOGETHER, true, false)) {
+        return false;
+    }
+    if (fleet->change.switches_link) {
+        return tally->has_tried && fleet->counts[STANDING_PENDING] == 0;
+    }
+    return fleet_is_changed(fleet, row);
+}
+
+static struct fleet_verdict judge_harm(const struct fleet *fleet, struct terms terms)
+{
+    struct fleet_verdict verdict = {.outcome = STAGE_PASSES, .proven_ms = UINT64_MAX};
+    struct fleet_score *sum = &verdict.score;
+
+    verdict.failed_canary = find_failed_canary(fleet, terms);
+    verdict.has_fault = verdict.failed_canary != NULL && is_fault(verdict.failed_canary->standing);
+    for (struct fleet_group group = {0}; fleet_next_group(fleet, &group);) {
+        const struct tally tally = tally_of(fleet, &group);
+        const struct fleet_score score = score_of(fleet, &tally, terms);
+        bool is_alone = is_judged_alone(fleet, group.row, &tally);
+        sum->reached += score.reached;
+        sum->harmed += score.harmed;
+        sum->lacking += score.lacking;
+        verdict.has_fault = verdict.has_fault || tally.has_fault;
+        verdict.is_partial = verdict.is_partial || (is_alone && score.lacking > score.tolerated);
+        if (is_alone && score.harmed > score.tolerated) {
+            verdict.failed_path = group.row;
+            verdict.path_score = score;
+        }
+    }
+    sum->tolerated = share_rounded_down(fleet->tolerance, sum->reached);
+    verdict.is_partial = verdict.is_partial || sum->lacking > sum->tolerated;
+    if (verdict.failed_canary != NULL || verdict.failed_path != NULL ||
+        sum->harmed > sum->tolerated) {
+        verdict.outcome = STAGE_HARMS;
+    }
+    return verdict;
+}
+
+/* ---- proof ---- */
+
+static bool is_within(ProtobufCBinaryData path, ProtobufCBinaryData top)
+{
+    return path_is_within(path.data, path.len, top.data, top.len);
+}
+
+/* True if a host that watches a path above or below the row's has tried the change. */
+static bool is_tried_nearby(const struct fleet *fleet, const Wire__Rollout *row)
+{
+    for (struct fleet_group other = {0}; fleet_next_group(fleet, &other);) {
+        if ((is_within(row->path, other.row->path) || is_within(other.row->path, row->path)) &&
+            fleet_is_changed(fleet, other.row) && tally_of(fleet, &other).has_tried) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Requires a host for each changed path, and a healthy one if the path has any. */
+static void check_paths(const struct fleet *fleet, bool is_canary_stage,
+                        struct fleet_verdict *verdict)
+{
+    for (struct fleet_group group = {0}; fleet_next_group(fleet, &group);) {
+        const struct tally tally = tally_of(fleet, &group);
+        if (!fleet_is_changed(fleet, group.row) || fleet_is_above(fleet, group.row) ||
+            tally.counts[STANDING_IGNORED] == group.count) {
+            continue;
+        }
+        /* A stage has a limited number of scouts, so a path might have to wait for a later one. */
+        bool comes_later = !is_canary_stage && tally.counts[STANDING_OUTSIDE] != 0;
+        bool is_untried = !tally.has_tried && !comes_later && !is_tried_nearby(fleet, group.row);
+        if (tally.counts[STANDING_WELL] != 0) {
+            verdict->proven_ms = MIN(verdict->proven_ms, tally.well_ms);
+        } else if (is_untried || (tally.reached != 0 && tally.has_witness_outside)) {
+            verdict->outcome = STAGE_UNPROVEN;
+            verdict->failed_path = group.row;
+            verdict->may_grow = comes_later;
+            return;
+        }
+    }
+}
+
+/* `all` has the hosts that the change concerns. */
+static void check_proof(const struct fleet *fleet, const struct tally *all, bool is_canary_stage,
+                        struct fleet_verdict *verdict)
+{
+    bool is_watched =
+        all->reached + all->counts[STANDING_OUTSIDE] + all->counts[STANDING_ABSENT] != 0;
+    bool has_fault = all->counts[STANDING_REFUSED] + all->counts[STANDING_UNHEALTHY] != 0;
+    bool is_unharmed = !is_canary_stage && verdict->score.harmed == 0;
+    /* An excused host has taken the place of one that the change might heal. */
+    bool has_hope =
+        all->has_witness_outside || (all->lost_early != 0 && all->healed != 0 && !has_fault);
+    /* If no service runs, the checks of the stopped hosts are all the proof that there can be. */
+    bool is_checked = is_unharmed && !has_hope && all->counts[STANDING_STOPPED] != 0 && !has_fault;
+
+    verdict->has_fault = has_fault && all->counts[STANDING_WELL] == 0;
+    if (all->counts[STANDING_WELL] != 0) {
+        verdict->proven_ms = all->well_ms;
+    } else if (is_watched && !is_checked) {
+        verdict->outcome = STAGE_UNPROVEN;
+        verdict->may_grow = is_unharmed && has_hope;
+    }
+    check_paths(fleet, is_canary_stage, verdict);
+}
+
+/* ---- the verdict ---- */
+
+struct fleet_verdict fleet_judge(const struct fleet *fleet, bool is_canary_stage)
+{
+    struct tally concerned = {.reached = 0};
+    struct tally others = {.reached = 0};
+
+    for (struct fleet_group group = {0}; fleet_next_group(fleet, &group);) {
+        struct tally *tally = fleet_is_concerned(fleet, group.row) ? &concerned : &others;
+        for (size_t i = 0; i < group.count; i++) {
+            tally_host(tally, &group.hosts[i]);
+        }
+    }
+    struct terms terms = {.is_canary_stage = is_canary_stage,
+                          .excuses_lost =
+                              PLANT(DEAD_HOST_STOPS_REPAIR, false,
+                                    concerned.healed > concerned.lost_early + others.lost_early)};
+    struct fleet_verdict verdict = judge_harm(fleet, terms);
+    verdict.is_repair = concerned.failing > 1;
+    if (verdict.outcome == STAGE_PASSES && fleet->counts[STANDING_PENDING] != 0) {
+        terms.fails_pending = true;
+        verdict.outcome = STAGE_WAITS;
+        verdict.can_spare_pending = judge_harm(fleet, terms).outcome == STAGE_PASSES;
+    } else if (verdict.outcome == STAGE_PASSES && fleet->needs_proof) {
+        check_proof(fleet, &concerned, is_canary_stage, &verdict);
+    }
+    return verdict;
+}

@@ -1,0 +1,616 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state machine of a deploy. See machine.h.
+ *
+ * Invariants:
+ *   1. Each transaction, and each release of hosts, names the turn and state_zxid. So the replicas refuse it if another
+ *      deploy has taken over, or if somebody else has changed the path, however late the request arrives.
+ *   2. While is_untested is set, the pin stays at the last good version. The replicas close it when the session ends, so
+ *      the machine may exit at any point. Below FEATURE_LIVE_STAGES, the last stage advances the pin instead.
+ *   3. Only the session that has watched a stage widens or commits it. After that session, the hosts have rolled back.
+ *   4. The action depends only on the state, so the machine can repeat it after an outage.
+ */
+#include "fs/ctl/deploy/machine.h"
+
+#include "common/base/plant.h"
+#include "common/base/version.h"
+#include "fs/ctl/rollout/rollout.h"
+
+/* The wait for hosts that are at work on an earlier change ends if none has finished for this time. */
+#define SETTLE_MS 3000u
+/* If the leader answers this late, reports might not have reached it either. An election takes less. */
+#define OUTAGE_MS 3000u
+#define RETRY_MS  500u
+/* Attempts to roll back an unfinished deploy while others keep changing the path. */
+#define CLEARS_MAX 10u
+
+#define POLL_MS        100u
+#define PAGES_PER_POLL 4u /* a larger table is polled less often */
+/* The first polls of a stage come sooner, if the table is so small that they cost the replica little. */
+#define QUICK_POLL_MS     20u
+#define QUICK_POLLS_MAX   25u
+#define QUICK_REPORTS_MAX 100u
+
+static const enum machine_deed deeds[] = {
+    [MACHINE_LOCKING] = DO_PIN,    [MACHINE_SURVEYING] = DO_POLL,
+    [MACHINE_CLEARING] = DO_CLEAR, [MACHINE_REBASING] = DO_PIN,
+    [MACHINE_SETTLING] = DO_POLL,  [MACHINE_CHANGING] = DO_CHANGE,
+    [MACHINE_RELEASING] = DO_PIN,  [MACHINE_WATCHING] = DO_POLL,
+    [MACHINE_COMMITTING] = DO_PIN, [MACHINE_ROLLING_BACK] = DO_ROLL_BACK,
+    [MACHINE_RETURNING] = DO_POLL, [MACHINE_UNPINNING] = DO_PIN,
+    [MACHINE_RESUMING] = DO_PIN,   [MACHINE_INQUIRING] = DO_POLL,
+    [MACHINE_ENDED] = DO_EXIT,
+};
+
+static void tell(const struct machine *machine, enum machine_news news)
+{
+    machine->tell(machine->arg, news);
+}
+
+static bool is_last_stage(const struct machine *machine)
+{
+    return machine->stage == policy_stage_count(machine->policy);
+}
+
+/* True if the end of the session sends hosts back to the pinned version. */
+static bool is_stage_live(const struct machine *machine)
+{
+    return machine->feature_level >= FEATURE_LIVE_STAGES && machine->stage != 0 &&
+           machine->is_untested;
+}
+
+static bool has_failed(const struct machine *machine)
+{
+    return machine->result > DEPLOY_PARTIAL;
+}
+
+/* True if no change of this deploy is to come. */
+static bool is_ending(const struct machine *machine)
+{
+    return has_failed(machine) || machine->policy->aborts;
+}
+
+static bool is_outage(enum err err)
+{
+    return err == ERR_TIMEOUT || err == ERR_NO_LEADER || err == ERR_NOT_LEADER;
+}
+
+/* ---- actions ---- */
+
+static Wire__Stage *describe_stage(struct machine *machine)
+{
+    struct fleet_reach *reach = &machine->fleet.reach;
+    Wire__Stage *stage = &machine->op_stage;
+
+    *stage =
+        *WIRE(Stage, stage, .number = machine->stage, .count = policy_stage_count(machine->policy));
+    if (machine->stage != 0) {
+        stage->rank = reach->rank;
+        stage->scouts = reach->scouts;
+        stage->n_scouts = reach->scout_count;
+        stage->is_repair = is_stage_live(machine) && machine->verdict.is_repair;
+        stage->is_baking = machine->is_baking;
+        stage->left_ms =
+            machine->until_ms > machine->now_ms ? machine->until_ms - machine->now_ms : 0;
+    }
+    return machine->feature_level >= FEATURE_STAGES ? stage : NULL;
+}
+
+static ProtobufCBinaryData patterns_of_stage(const struct machine *machine)
+{
+    if (is_last_stage(machine)) {
+        return wire_text("*");
+    }
+    bool has_canaries = machine->stage != 0 && machine->fleet.canaries.len != 0;
+    return has_canaries ? machine->fleet.canaries : wire_text(PIN_NOBODY);
+}
+
+static Wire__RolloutOp *op_of_state(struct machine *machine)
+{
+    enum machine_state state = machine->state;
+    Wire__RolloutOp *op = &machine->op;
+
+    *op = *WIRE(RolloutOp, rollout_op, .turn = machine->turn);
+    if (state != MACHINE_COMMITTING && state != MACHINE_UNPINNING) {
+        op->only = patterns_of_stage(machine);
+        op->stage = describe_stage(machine);
+    }
+    if (state == MACHINE_RELEASING || state == MACHINE_COMMITTING) {
+        op->change_zxid = machine->state_zxid;
+        op->same_session = is_stage_live(machine);
+    }
+    if (state == MACHINE_RELEASING && is_last_stage(machine) && !machine->is_baking) {
+        op->advances = PLANT(LAST_STAGE_MOVES_PIN, true, !is_stage_live(machine));
+    } else if (state == MACHINE_REBASING) {
+        op->advances = !machine->is_untested;
+    }
+    return op;
+}
+
+static uint64_t poll_pause_ms(const struct machine *machine)
+{
+    const struct rollout_table *table = machine->fleet.table;
+
+    if (machine->poll_count == 0) {
+        return 0;
+    }
+    bool is_quick = machine->poll_count <= QUICK_POLLS_MAX &&
+                    table->report_count <= QUICK_REPORTS_MAX && table->pages.count <= 1;
+    return is_quick ? QUICK_POLL_MS : POLL_MS * (1 + table->pages.count / PAGES_PER_POLL);
+}
+
+/* ---- failures ---- */
+
+static enum deploy_result result_of(enum err err)
+{
+    if (err == ERR_SUPERSEDED || err == ERR_LOCK_LOST) {
+        return DEPLOY_SUPERSEDED;
+    }
+    return err == ERR_CANCELED ? DEPLOY_INTERRUPTED : DEPLOY_FAILED;
+}
+
+static enum machine_state leave(const struct machine *machine)
+{
+    return machine->is_untested ? MACHINE_ENDED : MACHINE_UNPINNING;
+}
+
+/* The first failure is the result of the deploy. */
+static void note_failure(struct machine *machine, enum deploy_result result)
+{
+    if (!has_failed(machine)) {
+        machine->result = result;
+    }
+    machine->stage = 0;
+}
+
+static enum machine_state fail(struct machine *machine, enum deploy_result result)
+{
+    note_failure(machine, result);
+    return machine->change_zxid != 0 ? MACHINE_ROLLING_BACK : leave(machine);
+}
+
+/* The rollback that follows succeeds only if the other writer has restored the path. */
+static enum machine_state give_way(struct machine *machine, enum deploy_result result)
+{
+    tell(machine, NEWS_SUPERSEDED);
+    /* All hosts may have the other writer's change by now, and the pin would take it from them. */
+    if (is_last_stage(machine)) {
+        machine->is_untested = false;
+    }
+    return fail(machine, result);
+}
+
+static enum machine_state resume(struct machine *machine, enum machine_state next)
+{
+    machine->resumed = next;
+    return MACHINE_RESUMING;
+}
+
+static enum machine_state after_lost_session(struct machine *machine)
+{
+    if (machine->state == MACHINE_RESUMING || machine->state == MACHINE_INQUIRING) {
+        return machine->state;
+    }
+    if (machine->state == MACHINE_CHANGING) {
+        /* Only the history knows whether the transaction was applied. */
+        note_failure(machine, DEPLOY_CUT_OFF);
+        machine->is_untested = true;
+        return resume(machine, MACHINE_CLEARING);
+    }
+    return resume(machine, is_stage_live(machine) ? fail(machine, DEPLOY_CUT_OFF) : machine->state);
+}
+
+/* After an error that no further attempt can fix. */
+static enum machine_state give_up(struct machine *machine)
+{
+    enum machine_state state = machine->state;
+    enum deploy_result result = result_of(machine->err);
+
+    if (result == DEPLOY_FAILED) {
+        tell(machine, NEWS_ERROR);
+    }
+    if (state == MACHINE_ROLLING_BACK) {
+        tell(machine, NEWS_NOT_ROLLED_BACK);
+    } else if (state == MACHINE_RETURNING) {
+        machine->rollback_result = result;
+        tell(machine, NEWS_RETURNED);
+    }
+    if (is_outage(machine->err) || state == MACHINE_UNPINNING || state == MACHINE_INQUIRING) {
+        note_failure(machine, result);
+        return MACHINE_ENDED;
+    }
+    if (has_failed(machine)) {
+        return leave(machine);
+    }
+    if (state == MACHINE_SURVEYING) {
+        note_failure(machine, result);
+        return state; /* Only the table tells whether the pin may go. */
+    }
+    return result == DEPLOY_SUPERSEDED ? give_way(machine, result) : fail(machine, result);
+}
+
+static enum machine_state after_error(struct machine *machine, enum err err)
+{
+    enum machine_state state = machine->state;
+
+    machine->err = err;
+    if (is_outage(err) && machine->now_ms < machine->contact_ms + MACHINE_CONTACT_MS) {
+        return state == MACHINE_CHANGING ? after_lost_session(machine) : state;
+    }
+    if (err == ERR_SESSION_EXPIRED || (err == ERR_LOCK_LOST && is_stage_live(machine))) {
+        return after_lost_session(machine);
+    }
+    if (err == ERR_LOCK_LOST) {
+        machine->turn = 0;
+        return MACHINE_INQUIRING;
+    }
+    /* The answer to RESUMING gives the next attempt a newer condition. */
+    if (state == MACHINE_CLEARING && err == ERR_SUPERSEDED && ++machine->clear_count < CLEARS_MAX) {
+        return resume(machine, state);
+    }
+    /* Without the version to restore, the hosts stay pinned until their stages. */
+    if (state == MACHINE_CLEARING && err == ERR_HISTORY_EXPIRED && !is_ending(machine)) {
+        return MACHINE_REBASING;
+    }
+    return give_up(machine);
+}
+
+static enum machine_state after_resume(struct machine *machine, uint64_t zxid)
+{
+    machine->sent_result = DEPLOY_FAILED;
+    if (machine->resumed == MACHINE_CLEARING) {
+        machine->state_zxid = zxid;
+    }
+    return machine->resumed;
+}
+
+static enum machine_state after_lost_lock(struct machine *machine,
+                                          const struct machine_event *event)
+{
+    const struct rollout_table *table = event->table;
+    const Wire__Rollout *row = rollout_table_find(table, machine->fleet.path);
+    bool is_held_back = row != NULL && row->only_zxid != 0 && row->only_zxid < machine->state_zxid;
+
+    machine->turn = 0;
+    if (table->row_count != 0 && table->rows[0]->aborted_by.len != 0) {
+        machine->aborted_by = table->rows[0]->aborted_by;
+        machine->result = DEPLOY_ABORTED;
+    } else if (machine->sent_result != DEPLOY_FAILED && !event->is_superseded && !is_held_back) {
+        /* The deploy has removed the pin itself, and only the answer was lost. */
+        machine->result = machine->sent_result;
+        return MACHINE_ENDED;
+    }
+    note_failure(machine, DEPLOY_SUPERSEDED);
+    tell(machine, NEWS_LOCK_LOST);
+    return MACHINE_ENDED;
+}
+
+/* ---- before the change ---- */
+
+/* True if the number of hosts that the deploy waits for has not fallen for this time. */
+static bool has_stalled(struct machine *machine, uint64_t awaited, uint64_t for_ms)
+{
+    if (awaited < machine->fewest_awaited) {
+        machine->fewest_awaited = awaited;
+        machine->grace_ms = machine->now_ms;
+    }
+    return machine->now_ms >= machine->grace_ms + for_ms;
+}
+
+static enum machine_state settle(struct machine *machine)
+{
+    uint64_t behind = fleet_count_behind(&machine->fleet);
+
+    if (behind != 0 && !has_stalled(machine, behind, SETTLE_MS)) {
+        return MACHINE_SETTLING;
+    }
+    tell(machine, NEWS_BEGINS);
+    return MACHINE_CHANGING;
+}
+
+static enum machine_state after_survey(struct machine *machine, const Wire__Rollout *row)
+{
+    /* The pin is older than the lock if an earlier deploy has left it. */
+    machine->base_zxid = row->only_zxid;
+    machine->is_untested = row->only_zxid != machine->turn;
+    machine->fleet.needs_proof = fleet_count_online(&machine->fleet) != 0;
+    if (has_failed(machine)) {
+        return leave(machine);
+    }
+    machine->result = policy_check_hosts(machine->policy, &machine->fleet);
+    if (has_failed(machine)) {
+        tell(machine, NEWS_HOSTS_MISSING);
+        return leave(machine);
+    }
+    return machine->is_untested || machine->policy->aborts ? MACHINE_CLEARING : settle(machine);
+}
+
+/* ---- stages ---- */
+
+static void begin_wait(struct machine *machine)
+{
+    machine->is_baking = false;
+    machine->until_ms = machine->policy->has_limit ? machine->now_ms + machine->policy->wait_ms : 0;
+}
+
+static enum machine_state begin_stage(struct machine *machine, uint32_t stage)
+{
+    enum err err = policy_widen(machine->policy, stage, &machine->fleet);
+
+    machine->stage = stage;
+    begin_wait(machine);
+    return err == ERR_OK ? MACHINE_RELEASING : after_error(machine, err);
+}
+
+static enum machine_state after_release(struct machine *machine, uint64_t zxid)
+{
+    machine->fleet.reach.zxid = zxid;
+    machine->fleet.reach.all_zxid = machine->state_zxid;
+    if (machine->op.advances) {
+        machine->is_untested = false;
+    }
+    return MACHINE_WATCHING;
+}
+
+/* Stops waiting for the silent hosts once the deploy has been able to do without them for a while. */
+static void spare_silent_hosts(struct machine *machine)
+{
+    if (PLANT(HUNG_HOST_AWAITED, true, !machine->verdict.can_spare_pending)) {
+        machine->grace_ms = 0;
+    } else if (machine->grace_ms == 0) {
+        machine->grace_ms = machine->now_ms;
+    } else if (machine->now_ms >= machine->grace_ms + FLEET_GRACE_MS) {
+        machine->fleet.overdue_ms = machine->grace_ms;
+        machine->grace_ms = 0;
+    }
+}
+
+static enum machine_state end_stage(struct machine *machine)
+{
+    const struct fleet_verdict *verdict = &machine->verdict;
+
+    if (verdict->outcome != STAGE_PASSES) {
+        machine->result = verdict->has_fault ? DEPLOY_REFUSED : DEPLOY_INCOMPLETE;
+    } else if (is_last_stage(machine) && verdict->is_partial) {
+        machine->result = DEPLOY_PARTIAL;
+    }
+    tell(machine, NEWS_STAGE_ENDED);
+    if (has_failed(machine)) {
+        return fail(machine, machine->result);
+    }
+    if (!is_last_stage(machine)) {
+        return begin_stage(machine, machine->stage + 1);
+    }
+    machine->sent_result = machine->result;
+    return MACHINE_COMMITTING;
+}
+
+static enum machine_state watch(struct machine *machine, const struct machine_event *event)
+{
+    const struct fleet_verdict *verdict = &machine->verdict;
+    uint64_t bake_ms = machine->policy->bake_ms;
+
+    if (event->is_superseded) {
+        return give_way(machine, event->is_rolled_back ? DEPLOY_REFUSED : DEPLOY_SUPERSEDED);
+    }
+    spare_silent_hosts(machine);
+    if (verdict->may_grow) {
+        return begin_stage(machine, machine->stage); /* Each such round gains a host. */
+    }
+    bool bakes = verdict->outcome == STAGE_PASSES && bake_ms != 0;
+    if (bakes && !machine->is_baking) {
+        machine->is_baking = true;
+        machine->until_ms = machine->now_ms + bake_ms;
+        return machine->feature_level >= FEATURE_STAGES ? MACHINE_RELEASING : MACHINE_WATCHING;
+    }
+    /* A host that has come late proves nothing until it has baked too. */
+    bool is_baked = event->synced_ms >= machine->until_ms && verdict->proven_ms >= bake_ms;
+    if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
+        tell(machine, NEWS_PROGRESS);
+        return MACHINE_WATCHING;
+    }
+    return end_stage(machine);
+}
+
+/* Time in which no report could arrive proves nothing, neither for the change nor against a silent host. */
+static void discount_outage(struct machine *machine)
+{
+    if (machine->stage != 0 && machine->is_baking) {
+        tell(machine, NEWS_BAKE_RESTARTS);
+    }
+    begin_wait(machine);
+    fleet_restart_clocks(&machine->fleet);
+    machine->fewest_awaited = UINT64_MAX;
+    machine->grace_ms = 0;
+}
+
+/* ---- the rollback ---- */
+
+static enum machine_state after_restore(struct machine *machine)
+{
+    machine->is_untested = false;
+    if (is_ending(machine)) {
+        tell(machine, NEWS_ROLLED_BACK);
+    } else if (machine->rollback_zxid != 0) {
+        tell(machine, NEWS_CLEARED);
+    }
+    machine->base_zxid = machine->state_zxid;
+    return MACHINE_REBASING;
+}
+
+static enum machine_state begin_return(struct machine *machine)
+{
+    begin_wait(machine);
+    machine->fleet.reach.is_all = true;
+    machine->fleet.reach.all_zxid = machine->state_zxid;
+    fleet_restart_clocks(&machine->fleet);
+    fleet_forget_crashes(&machine->fleet);
+    return MACHINE_RETURNING;
+}
+
+static enum deploy_result result_of_return(const uint64_t counts[static STANDINGS])
+{
+    if (counts[STANDING_REFUSED] + counts[STANDING_UNHEALTHY] != 0) {
+        return DEPLOY_REFUSED;
+    }
+    uint64_t silent = counts[STANDING_SLOW] + counts[STANDING_SHALLOW] + counts[STANDING_HELD];
+    return silent != 0 ? DEPLOY_INCOMPLETE : DEPLOY_DONE;
+}
+
+/* A hung host must not keep the lock from the deploy that brings the fix. */
+static enum machine_state await_return(struct machine *machine)
+{
+    uint64_t pending = machine->fleet.counts[STANDING_PENDING];
+
+    if (pending != 0) {
+        if (has_stalled(machine, pending, FLEET_GRACE_MS)) {
+            machine->fleet.overdue_ms = machine->now_ms;
+        }
+        tell(machine, NEWS_PROGRESS);
+        return MACHINE_RETURNING;
+    }
+    machine->rollback_result = result_of_return(machine->fleet.counts);
+    if (!has_failed(machine) && machine->rollback_result != DEPLOY_DONE) {
+        machine->result = DEPLOY_PARTIAL;
+    }
+    tell(machine, NEWS_RETURNED);
+    return MACHINE_UNPINNING;
+}
+
+/* ---- events ---- */
+
+static enum machine_state after_poll(struct machine *machine, const struct machine_event *event)
+{
+    struct fleet *fleet = &machine->fleet;
+    const Wire__Rollout *row = rollout_table_find(event->table, fleet->path);
+    bool is_before = machine->state == MACHINE_SURVEYING || machine->state == MACHINE_SETTLING;
+
+    if (row == NULL || row->turn != machine->turn || machine->turn == 0) {
+        return after_lost_lock(machine, event);
+    }
+    if (row->is_abandoned) {
+        return after_lost_session(machine);
+    }
+    enum err err = is_before ? fleet_survey(fleet, event->table)
+                             : fleet_look(fleet, event->table, machine->now_ms);
+    if (err != ERR_OK) {
+        return after_error(machine, err);
+    }
+    machine->poll_count++;
+    machine->verdict = fleet_judge(fleet, policy_is_canary_stage(machine->policy, machine->stage));
+    if (is_before) {
+        return machine->state == MACHINE_SURVEYING ? after_survey(machine, row) : settle(machine);
+    }
+    return machine->state == MACHINE_WATCHING ? watch(machine, event) : await_return(machine);
+}
+
+static enum machine_state after_success(struct machine *machine, const struct machine_event *event)
+{
+    switch (machine->state) {
+    case MACHINE_LOCKING:
+        machine->turn = machine->fleet.turn = machine->state_zxid = event->zxid;
+        machine->is_untested = true;
+        return MACHINE_SURVEYING;
+    case MACHINE_SURVEYING:
+    case MACHINE_SETTLING:
+    case MACHINE_WATCHING:
+    case MACHINE_RETURNING:
+    case MACHINE_INQUIRING:
+        return after_poll(machine, event);
+    case MACHINE_CLEARING:
+    case MACHINE_ROLLING_BACK:
+        return after_restore(machine);
+    case MACHINE_REBASING:
+        return is_ending(machine) ? begin_return(machine) : MACHINE_SETTLING;
+    case MACHINE_CHANGING:
+        /* If nothing is new, no host needs to be held back. */
+        return begin_stage(machine, machine->is_untested ? 1 : policy_stage_count(machine->policy));
+    case MACHINE_RELEASING:
+        return after_release(machine, event->zxid);
+    case MACHINE_RESUMING:
+        return after_resume(machine, event->zxid);
+    case MACHINE_COMMITTING:
+    case MACHINE_UNPINNING:
+        machine->turn = 0;
+        break;
+    case MACHINE_ENDED:
+        break;
+    }
+    return MACHINE_ENDED;
+}
+
+static void note_transaction(struct machine *machine, uint64_t zxid)
+{
+    enum machine_deed deed = deeds[machine->state];
+
+    if (deed == DO_CHANGE) {
+        machine->change_zxid = machine->state_zxid = zxid;
+        machine->rollback_zxid = 0;
+        machine->is_untested = true;
+    } else if (deed == DO_ROLL_BACK || deed == DO_CLEAR) {
+        machine->rollback_zxid = machine->state_zxid = zxid;
+    }
+}
+
+static void note_contact(struct machine *machine, const struct machine_event *event)
+{
+    uint64_t answered_ms = event->table != NULL ? event->synced_ms : event->now_ms;
+    bool is_late = answered_ms > machine->contact_ms + poll_pause_ms(machine) + OUTAGE_MS;
+
+    if (PLANT(OUTAGE_BAKES, false, is_late)) {
+        discount_outage(machine);
+    }
+    machine->contact_ms = event->now_ms;
+}
+
+void machine_init(struct machine *machine, ProtobufCBinaryData path)
+{
+    const struct deploy_policy *policy = machine->policy;
+
+    machine->sent_result = DEPLOY_FAILED;
+    machine->fleet =
+        (struct fleet){.path = path,
+                       .canaries = wire_bytes(policy->canaries.data, policy->canaries.len),
+                       .tolerance = policy->tolerance,
+                       .has_limit = policy->has_limit,
+                       .wait_ms = policy->wait_ms,
+                       .knows_leaving = machine->feature_level >= FEATURE_STAGES};
+}
+
+void machine_done(struct machine *machine)
+{
+    omap_free(machine->fleet.change.paths);
+    fleet_done(&machine->fleet);
+}
+
+Wire__RolloutOp *machine_lock_op(struct machine *machine, ProtobufCBinaryData deployer)
+{
+    Wire__RolloutOp *op = op_of_state(machine);
+
+    op->deployer = deployer;
+    op->aborts = machine->policy->aborts && machine->feature_level >= FEATURE_LIVE_STAGES;
+    return op;
+}
+
+struct machine_action machine_step(struct machine *machine, const struct machine_event *event)
+{
+    machine->now_ms = event->now_ms;
+    if (event->zxid != 0) {
+        note_transaction(machine, event->zxid);
+    }
+    if (!is_outage(event->err) && event->err != ERR_CANCELED && event->err != ERR_SESSION_EXPIRED) {
+        note_contact(machine, event);
+    }
+    enum machine_state next =
+        event->err == ERR_OK ? after_success(machine, event) : after_error(machine, event->err);
+    if (next != machine->state) {
+        machine->state = next;
+        machine->poll_count = 0;
+        machine->fewest_awaited = UINT64_MAX;
+        machine->grace_ms = 0;
+    }
+    return (struct machine_action){.deed = deeds[next],
+                                   .pause_ms =
+                                       is_outage(event->err) ? RETRY_MS : poll_pause_ms(machine),
+                                   .op = deeds[next] == DO_PIN ? op_of_state(machine) : NULL};
+}

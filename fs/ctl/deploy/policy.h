@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * What the options of a deploy mean for a fleet. No function here does I/O.
+ */
+#pragma once
+
+#include "fs/ctl/deploy/fleet.h"
+
+enum deploy_result {
+    DEPLOY_DONE,
+    DEPLOY_PARTIAL, /* kept, although more hosts lack it than the user tolerates */
+    DEPLOY_REFUSED,
+    DEPLOY_INCOMPLETE,
+    DEPLOY_TOO_FEW, /* --require is not met */
+    DEPLOY_NO_HOSTS,
+    DEPLOY_NO_CANARY,  /* a pattern matches no online host */
+    DEPLOY_CUT_OFF,    /* the session has ended, and the stage with it */
+    DEPLOY_SUPERSEDED, /* somebody else has changed the path, or has taken the lock */
+    DEPLOY_ABORTED,
+    DEPLOY_INTERRUPTED,
+    DEPLOY_FAILED,
+};
+
+/* The options that decide how a change spreads. */
+struct deploy_policy {
+    struct buffer canaries; /* patterns as in a RolloutOp; empty: none */
+    size_t share_count;
+    struct share shares[SHARES_MAX]; /* the stages between the canaries and the rest */
+    struct share tolerance;
+    struct share required;
+    uint64_t bake_ms;
+    uint64_t wait_ms; /* the limit of each wait */
+    bool has_limit;   /* the user has chosen wait_ms */
+    bool allows_no_hosts;
+    bool aborts; /* only roll back another deploy */
+};
+
+static inline uint32_t policy_stage_count(const struct deploy_policy *policy)
+{
+    return (uint32_t)((policy->canaries.len != 0) + policy->share_count + 1);
+}
+
+static inline bool policy_is_canary_stage(const struct deploy_policy *policy, uint32_t stage)
+{
+    return stage == 1 && policy->canaries.len != 0;
+}
+
+/* Returns DEPLOY_DONE, DEPLOY_TOO_FEW, DEPLOY_NO_HOSTS or DEPLOY_NO_CANARY for the last look. */
+enum deploy_result policy_check_hosts(const struct deploy_policy *policy,
+                                      const struct fleet *fleet);
+
+/* Returns a pattern of the canaries that matches no online host, or an empty text. */
+ProtobufCBinaryData policy_missing_canary(const struct fleet *fleet);
+
+/* Widens fleet->reach to this stage. Fails with ERR_MEMORY. */
+enum err policy_widen(const struct deploy_policy *policy, uint32_t stage, struct fleet *fleet);
+
+/* For a dry run, after fleet_survey: sets fleet_host.planned_stage, as if all watched paths changed. */
+enum err policy_plan(const struct deploy_policy *policy, struct fleet *fleet);
