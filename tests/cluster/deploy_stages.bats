@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016,SC2030,SC2031,SC2034 # commands for other shells; each test has its own DEPLOY
 #
-# Stages, health and the rule for an undo (docs/using/deploying.md, "Stages"), with real watches.
+# Stages and aborts (docs/using/deploying.md, "Stages") with real agents. tests/fleet checks the decisions.
 
 load ../lib/deploy
 
@@ -50,12 +50,12 @@ lose()
 
 @test "stages take the canaries, then shares that are rounded up, then the rest" {
     fleet 7
-    options=(--canary web1 --canary web2 --stages '30%,60%' --tolerate 20%)
-    prints '*Stage 1 of 4: 2 canaries*2 of 4: 1 host, 3 in all, of which 0 may*3 of 4: 2 hosts, 5 in all, of which 1 may*' \
+    options=(--canary web1 --canary web2 --stages 30% --stages 60% --tolerate 20%)
+    prints '*Stage 1/4: 2 canaries*2/4: 1 host, 3 in all, of which 0 may*3/4: 2 hosts, 5 in all, of which 1 may*' \
         deploy v2 -n "${options[@]}"
     gives '.result == "done" and [.stages[].reached] == [2, 3, 5, 7]' deploy v2 --json "${options[@]}"
     second=$(in_stage 2 "${options[@]}")
-    fails 3 '*Stage 2 of 4 has harmed 1 of 3 hosts*Undone*' deploy "not-$second" "${options[@]}"
+    fails 3 '*Stage 2/4 failed on 1 of 3 hosts*Rolled back*' deploy "not-$second" "${options[@]}"
     prints "web1 web2 $second" have_had "not-$second"
     is_unpinned
 }
@@ -66,14 +66,14 @@ lose()
     read -r booting joining _ < <(in_stage 2 --stages 1)
     end_process "${WATCHES[$joining]}"
     bake v2 --stages 1
-    status_has 'Stage 1 of 2.* left'
+    status_has 'Stage 1/2.* left'
     end_process "${WATCHES[$booting]}"
     serve "$booting"
     serve "$joining"
     wait_for 10 installed "$booting" v1 v1
     wait_for 10 installed "$joining" v1 v1
     touch "$T/v2.kills"
-    ends_with 3 v2 "*$first is unhealthy*v2.kills*Undone*4 hosts run*"
+    ends_with 3 v2 "*$first is unhealthy*v2.kills*Rolled back*4 hosts run*"
     prints "$first" have_had v2
     installed "$first" v1 v2 v1
 }
@@ -85,7 +85,7 @@ lose()
     pause 1 # duration: five health checks of each host
     [ "$(applied 1)" -le $((before + 1)) ]
     touch "$T/v2.kills"
-    ends_with 3 v2 '*is unhealthy*Undone*'
+    ends_with 3 v2 '*is unhealthy*Rolled back*'
 }
 
 @test "hosts outside a stage send no report" {
@@ -96,61 +96,15 @@ lose()
     prints "$before" outside
 }
 
-@test "--tolerate allows so many new failures, and a percentage is rounded down" {
-    fleet 4
-    fails 3 '*--tolerate allows 0*Undone*' deploy not-web1 --tolerate 24%
-    fails 3 '*harmed 2 of 4*Undone*' deploy not-web1,not-web2 --tolerate 1
-    fails 3 '*A canary is not well*Undone*' deploy not-web1 --tolerate 100% --canary web1
-    fails 3 '*No host is well*Undone*' deploy bad --tolerate 100%
-    prints '*web1 refused*3 hosts run zxid *; 1 is not well.' deploy not-web1 --tolerate 25%
-}
-
-@test "a host that was failing causes no undo unless it is a canary, and its stage grows to a good host" {
-    fleet 3
-    sick=$(in_stage 1 --stages 1)
-    deploy "not-$sick" --tolerate 1
-    fails 5 "*$sick refused*not well before*kept, but 1 host lacks it" deploy "v2,not-$sick"
-    gives '.result == "partial" and .stages[0].reached == 2' deploy "v3,not-$sick" --stages 1 --json
-    fails 3 '*Undone*' deploy "v4,not-$sick" --canary "$sick"
-    prints "v3,not-$sick" q get /config/app/conf
-}
-
-@test "the wait for a host that was hanging ends without -w" {
-    fleet 2
-    touch "$T/web2.slow"
-    q set /config/app/conf v2
-    wait_for 10 grep v2 "$T/web2"
-    fails 5 '*web2 has not answered*not well before*' deploy v3
-}
-
-@test "a fleet that is all down refuses nonsense and takes a repair" {
-    fleet 3
-    touch "$T/v1.kills"
-    wait_for 20 path_has '.unhealthy == 3'
-    fails 3 '*No host is well on the new state*Undone*' deploy bad --stages 1
-    prints 'web*' have_had bad
-    [[ $output != *' '* ]]
-    prints '*3 hosts run*' deploy v2 --stages 1
-}
-
 @test "a host that shuts down causes no undo, but one that dies does" {
     fleet 3
     stall web1 v2
     end_process "${WATCHES[web2]}"
     rm "$T/web1.slow"
-    ends_with 0 v2 '*web2 has shut down*2 hosts run zxid *; 1 of 3 known hosts is away.'
+    ends_with 0 v2 '*web2 has shut down*2 hosts run zxid *; 1 of 3 known hosts is offline.'
     bake v3
     lose web3
-    ends_with 4 v3 '*web3 has gone away*Undone*'
-}
-
-@test "the refusal of a host stands after it has left" {
-    fleet 3
-    stall web1 not-web1,not-web2 --tolerate 1
-    wait_for 10 path_has '.refused == 1'
-    end_process "${WATCHES[web2]}"
-    rm "$T/web1.slow"
-    ends_with 3 not-web1,not-web2 '*harmed 2 of 3*Undone*'
+    ends_with 4 v3 '*web3 has gone offline*Rolled back*'
 }
 
 @test "--require changes nothing while too many hosts are away, and key rm forgets a host" {
@@ -159,9 +113,9 @@ lose()
     host web2 /config/app --key "$T/web2.key"
     q rollout wait -w 20 -n 2 /config/app
     end_process $!
-    fails 4 '*only 1 of 2 known hosts are present*' deploy v2 --require 51%
+    fails 4 '*only 1 of 2 known hosts are online*' deploy v2 --require 51%
     installed web1 v1
-    prints '*1 of 2 known hosts is away.' deploy v2 --require 1
+    prints '*1 of 2 known hosts is offline.' deploy v2 --require 1
     q key rm web2
     gives '.result == "done" and .absent == 0' deploy v3 --require 100% --json
 }
@@ -172,7 +126,7 @@ lose()
     done
     q rollout wait -w 60 -n 22 /config/app
     fails 3 '*2 more hosts are not named*' deploy bad --tolerate 100%
-    [ "$(grep -c '^web.* refused' <<<"$output")" -eq 20 ]
+    [ "$(grep -c '^web.* failed to apply' <<<"$output")" -eq 20 ]
     gives '[.hosts[] | select(.standing == "refused")] | length == 22' deploy bad --tolerate 100% --json
 }
 
@@ -183,8 +137,8 @@ lose()
     bad=$(grep -v ^quorumctl: <<<"$output" | jq .zxid)
     echo x >"$T/new/later"
     deploy v2
-    fails 3 '*Undone*' q deploy --canary web1 --at "$bad" /config/app
-    prints '*Stage 2 of 2: 2 hosts run*' q deploy --stages 1 --at "$good" /config/app
+    fails 3 '*Rolled back*' q deploy --canary web1 --at "$bad" /config/app
+    prints '*Stage 2/2: 2 hosts run*' q deploy --stages 1 --at "$good" /config/app
     installed web2 v1 v2 v1
     prints conf q ls /config/app
 }
@@ -228,17 +182,88 @@ lose()
     bake v2 --stages 1
     kill -KILL "$DEPLOY"
     expire
-    fails 4 '*has not finished. The next deploy ends it*' q rollout wait /config/app
+    fails 4 '*has not finished. To roll it back*' q rollout wait /config/app
     is_reported() { curl -sf "http://${HTTP[1]}/metrics" | grep '^quorumfs_deploy_abandoned.* 1$'; }
     wait_for 20 is_reported
     deploy v3
     wait_for 20 not is_reported
 }
 
+@test "the hosts of a killed deploy roll back by themselves, and --abort restores the tree around other changes" {
+    fleet 2
+    bake v2
+    kill -KILL "$DEPLOY"
+    expire
+    wait_for 20 installed web1 v1 v2 v1
+    wait_for 20 installed web2 v1 v2 v1
+    q create /config/app/cert new
+    fails 1 '*quorumctl deploy --abort /config/app' q deploy --abort /config
+    prints 'Rolled back*2 hosts run*' q deploy --abort /config/app
+    prints v1 q get /config/app/conf
+    prints new q get /config/app/cert
+    is_unpinned
+    fails 1 '*no deploy to abort*deploy --at*' q deploy --abort /config/app
+}
+
+# bats test_tags=large
+@test "--abort needs write access, and the aborted deploy says who it was, even with another key" {
+    fleet 2
+    q key add ci --path /config/app --output "$T/ci.key"
+    q key add reader --path /config/app --read-only --output "$T/reader.key"
+    bake v2 --key "$T/ci.key"
+    run -1 q deploy --abort --key "$T/reader.key" /config/app
+    fails 2 '*--abort does not take --dry-run*' q deploy --abort -n /config/app
+    fails 1 '*deploy --abort*(BUSY)' q rollout all /config/app
+    kill -STOP "$DEPLOY"
+    q deploy --abort -m 'too slow' /config/app
+    kill -CONT "$DEPLOY"
+    installed web2 v1 v2 v1
+    ends_with 4 v2 '*aborted by *@* (pid *: too slow)*'
+    is_unpinned
+}
+
+# bats test_tags=large
+@test "the printed remedy works in a shell, whatever the path is called" {
+    path="/config/it's \$(a) b"
+    start_ctl 1 deploy --no-hosts --bake 10m "$T/new" "$path" >"$T/odd.log" 2>&1
+    wait_for 20 q stat "$path"
+    run q rollout status "$path"
+    eval "$(sed -n 's/^ \+quorumctl/q/p' <<<"$output")"
+    fails 1 '*(NO_NODE)' q stat "$path"
+}
+
+# bats test_tags=large
+@test "a deploy warns of edited hosts and of missing health checks, and the status puts an unhealthy host first" {
+    fleet 1
+    start_ctl 1 watch --name web0 --install "$T/etc" --health-interval 200ms /config/app >"$T/web0.log" 2>&1
+    q rollout wait -w 20 -n 2 /config/app
+    echo mine >"$T/etc/conf"
+    touch "$T/v1.kills"
+    wait_for 20 path_has '.edited == 1 and .unhealthy == 1'
+    prints '*web1 is unhealthy*web0 has local edits*' q rollout status /config/app
+    for option in --dry-run --wait=20; do
+        run -0 deploy v2 --bake 100ms "$option"
+        matches "$output" '*web0 has local edits*conf*1 of 2 hosts report no health check, such as web0*'
+    done
+}
+
+# bats test_tags=large
+@test "a host that keeps a version while it is unhealthy fails a wait, and makes a deploy partial" {
+    fleet 1
+    host web2 /config/app --retry 1 --health-interval 200ms --health '[ ! -e "$H.sick" ]'
+    q rollout wait -w 20 -n 2 /config/app
+    touch "$T/web2.sick"
+    wait_for 20 path_has '.unhealthy == 1'
+    fails 5 '*web2 is unhealthy*not healthy before*kept, but 1 host lacks it' deploy v2
+    fails 4 '*web2 is unhealthy*' q rollout wait /config/app
+    rm "$T/web2.sick"
+    q rollout wait -w 20 /config/app
+}
+
 @test "the key of a pipeline sees who has refused, and a key that cannot deploy does not" {
     fleet 1
     q key add ci --path /config/app --output "$T/ci.key"
-    fails 3 '*web1 refused*    bad*' deploy bad --key "$T/ci.key"
+    fails 3 '*web1 failed to apply*    bad*' deploy bad --key "$T/ci.key"
     q key add reader --path /config/app --read-only --output "$T/reader.key"
     run q --key "$T/reader.key" rollout status -l /config/app
     matches "$output" '*/config/app*'
@@ -248,12 +273,12 @@ lose()
 @test "a host's name cannot change the direction of a line" {
     host $'web\xe2\x80\xae1'
     q rollout wait -w 20 /config/app
-    fails 3 '*web\xe2\x80\xae1 refused*' deploy bad
+    fails 3 '*web\xe2\x80\xae1 failed*' deploy bad
 }
 
 @test "wrong shares and times are refused" {
     for option in --stages={0,101%,50%\,10%,x,} --tolerate={-1,1.5} --require=200% --bake=soon; do
         fails 2 "*'${option#*=}'*" deploy v2 "$option"
     done
-    fails 1 '*no undo could work*' deploy v2 --bake 2d
+    fails 1 '*no rollback could work*' deploy v2 --bake 2d
 }

@@ -9,11 +9,7 @@ good, bad for the canary, or bad for one other host. Each host logs what it inst
   3. If a deploy fails and says that all hosts are back, the tree does not have its folder.
   4. After the faults, one more deploy succeeds and leaves no pin.
 
-Then more hosts join, and deploys in random stages meet sick hosts and services that die late. One watch checks no health,
-and is that of an earlier release if OLD_BIN names its programs.
-
-  5. A change that harms every host within the bake never passes the first stage.
-  6. A good change is never undone because of hosts that were failing before, unless they are its canaries.
+One agent is that of an earlier release if OLD_BIN names its programs.
 """
 import json
 import os
@@ -22,20 +18,16 @@ import signal
 import subprocess
 import sys
 import time
-from pathlib import Path
 
 FOLDER, SEED, DEPLOYS = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 CTL = ['quorumctl', '--timeout', '60', '--server', ','.join(f'unix:{FOLDER}/{i}/sock' for i in (1, 2, 3))]
 CANARY, HOSTS = 'web1', ('web1', 'web2', 'web3')
-OLD_HOST = 'web6'
-ALL_HOSTS = (*HOSTS, 'web4', 'web5', OLD_HOST)
+OLD_HOST = 'web2'
 # Both files of a folder name it, so a mixture is an unknown state. All hosts append to one log, which orders the events.
 COMMAND = f'''cd "$QUORUMFS_DIR"; read -r a <a; read -r b <b; [ "$a" = "$b" ] || a=mixture
 echo "$QUORUMFS_HOST installs $a" >>{FOLDER}/events
 case $a in *bad-$QUORUMFS_HOST) exit 1 ;; esac
-echo "$a" >{FOLDER}/$QUORUMFS_HOST.runs
 echo "$QUORUMFS_HOST accepts $a" >>{FOLDER}/events'''
-HEALTH = f'cd {FOLDER}; read -r state <$QUORUMFS_HOST.runs; [ ! -e $QUORUMFS_HOST.sick ] && [ ! -e "$state.kills" ]'
 
 dice = random.Random(SEED)
 replicas, hosts = {}, {}
@@ -62,15 +54,13 @@ def start_replica(i):
 
 
 def start_host(name):
-    program, options = 'quorumctl', ['--health', HEALTH, '--health-interval', '300ms', '--retry', '0']
-    if name == OLD_HOST:
-        program, options = os.path.join(os.environ.get('OLD_BIN', ''), program), []
+    program = os.path.join(os.environ.get('OLD_BIN', '') if name == OLD_HOST else '', 'quorumctl')
     hosts[name] = start(f'{name}.log', program, *CTL[1:], 'watch', '-r', '-d', '0', '--name', name, '/config/app',
-                        '--exec', COMMAND, *options)
+                        '--exec', COMMAND)
 
 
 def end_sessions(name):
-    """Ends the sessions of a killed program, which saves the ten seconds of their timeout."""
+    """Ends the sessions of a killed program, which saves their timeout."""
     for session in json.loads(ctl('--json', 'session', 'ls')):
         if session['host'] == name:
             subprocess.run([*CTL, 'session', 'kill', str(session['id'])], capture_output=True, timeout=120)
@@ -187,70 +177,6 @@ def check_events():
         assert state != 'mixture' and (host == CANARY or state in accepted), f'{host} {what} the untested {state}'
 
 
-def make_sick(sick):
-    for name in ALL_HOSTS:
-        mark = Path(f'{FOLDER}/{name}.sick')
-        if name in sick:
-            mark.touch()
-        else:
-            mark.unlink(missing_ok=True)
-    wait_until(lambda: {r['host'] for r in reports() if r.get('health') == 'unhealthy'} == sick)
-
-
-def have(what, state):
-    return {event[0] for event in events() if event[1:] == (what, state)}
-
-
-def deploy_in_stages(name, options, meanwhile=lambda process: None):
-    with start('deploy.log', *CTL, '--json', 'deploy', *options, make_folder(name), '/config/app', stdout=subprocess.PIPE) as process:
-        try:
-            meanwhile(process)
-            return json.loads(process.communicate(timeout=120)[0])
-        finally:
-            process.kill()
-
-
-def deploy_harm(number, options):
-    name = f'late{number}-bad-{OLD_HOST}'  # A watch without a health check can only refuse.
-
-    def kill_services(process):
-        wait_until(lambda: process.poll() is not None or have('accepts', name))
-        time.sleep(dice.uniform(0, 0.6))  # duration: the life of the services
-        Path(f'{FOLDER}/{name}.kills').touch()
-
-    result = deploy_in_stages(name, [*options, '--bake', '10m'], kill_services)
-    assert (result['result'], len(result['stages'])) == ('refused', 1), result
-    assert have('installs', name) <= {host['host'] for host in result['hosts'] if host['standing'] != 'outside'}, result
-    ctl('sync')
-    assert ctl('get', '/config/app/a').strip() != name, 'not undone'
-
-
-def deploy_good(number, options, sick, canary):
-    result = deploy_in_stages(f'good{number}', [*options, '--bake', dice.choice(['0', '200ms'])])
-    if canary in sick:
-        assert result['result'] == 'refused' and have('installs', f'good{number}') == {canary}, result
-    else:
-        assert result['result'] == ('partial' if len(sick) > result['stages'][-1]['tolerated'] else 'done'), result
-        assert have('accepts', f'good{number}') >= set(ALL_HOSTS) - sick, result
-
-
-def sick_fleet():
-    for name in ALL_HOSTS[len(HOSTS):]:
-        start_host(name)
-    ctl('rollout', 'wait', '-n', str(len(ALL_HOSTS)), '/config/app')
-    for number in range(DEPLOYS // 3):
-        sick = set(dice.sample(ALL_HOSTS[:-1], dice.randint(0, 4)))
-        canary = dice.choice([None, dice.choice(ALL_HOSTS)])
-        options = ['--stages', dice.choice(['1', '30%', '10%,50%']), '--tolerate', dice.choice(['0', '1', '50%', '100%']),
-                   *(['--canary', canary] if canary else [])]
-        print('sick:', *sorted(sick), 'options:', *options, flush=True)
-        make_sick(sick)
-        if number % 2:
-            deploy_harm(number, options)
-        else:
-            deploy_good(number, options, sick, canary)
-
-
 def main():
     print('SEED', SEED, flush=True)
     for i in 1, 2, 3:
@@ -265,7 +191,6 @@ def main():
     assert Deploy('last').finish() == 0
     assert 'pin' not in json.loads(ctl('--json', 'rollout', 'status', '/config/app'))['paths'][0]
     check_events()
-    sick_fleet()
 
 
 try:

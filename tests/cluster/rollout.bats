@@ -130,8 +130,8 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     three_hosts
     ctl 1 set /config/app $'not-db3 \e[2J'
     run -3 wait_for_hosts
-    [[ $output == *$'\n'"db3 refused /config at zxid "*" (exit status 1) and runs zxid "*$'\n''    not-db3 \x1b[2J' ]]
-    fails 3 '*Undone: /config is back at the state of zxid *' ctl 1 rollout wait -n 1 --undo /config
+    [[ $output == *$'\n'"db3 failed to apply /config at zxid "*" (exit status 1) and runs zxid "*$'\n''    not-db3 \x1b[2J' ]]
+    fails 3 '*Rolled back: /config has the version of zxid *' ctl 1 rollout wait -n 1 --undo /config
     wait_for_hosts --undo
     runs good1 web1 db3
     ctl 1 log /config | grep 'quorumctl undo'
@@ -143,12 +143,12 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     wait_for_hosts
     ctl 1 rm /config/app
     run wait_for_hosts
-    [[ $output =~ "web1 refused /config/app at zxid "[0-9]+" and runs zxid "[0-9]+.*"the node does not exist" ]]
+    [[ $output =~ "web1 failed to apply /config/app at zxid "[0-9]+" and runs zxid "[0-9]+.*"the node does not exist" ]]
     ctl 1 --json rollout status /config | is_true '.hosts[0] | .state == "refused" and .exit_status == null'
     end_process "$watch"
     run -3 ctl 1 rollout status /config
     ctl 1 create /config/app good2
-    fails 4 '*all hosts are away*' ctl 1 rollout status /config
+    fails 4 '*all hosts are offline*' ctl 1 rollout status /config
 }
 
 @test "a wait on the parent fails while no host runs the change of one path" {
@@ -163,7 +163,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     ctl 1 set /config/app good2
     ctl 1 set /config/lb good3
     ctl 1 rollout wait -w 20 /config/lb
-    fails 4 '*rollout /config/app: all hosts are away*' ctl 1 rollout status /config
+    fails 4 '*rollout /config/app: all hosts are offline*' ctl 1 rollout status /config
 }
 
 @test "a host that the change kills fails the wait until it is back, even if another host has its name" {
@@ -172,7 +172,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     start_ctl 2 watch --name clone /config/app --exec true
     wait_for_hosts -n 2
     ctl 1 set /config/app deadly
-    fails 4 '*clone has gone away since the change of /config/app*' ctl 1 rollout wait /config
+    fails 4 '*clone has gone offline since the change of /config/app*' ctl 1 rollout wait /config
     ctl 1 --json rollout status /config | is_true '[.hosts[].stuck] == ["lost"]'
     start_ctl 1 watch --name clone /config/app --exec true
     wait_for_hosts -n 2
@@ -183,10 +183,10 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     ctl 1 set /config/app 'not-db3 good2'
     wait_for 10 has_counts 2 1 0 0 0
     ctl 1 set /config/app 'not-db3 good3'
-    fails 3 '*Not undone: /config: most hosts run it*' wait_for_hosts --undo
+    fails 3 '*Not rolled back: /config: most hosts run it*' wait_for_hosts --undo
     wait_for 10 has_counts 2 1 0 0 0
     ctl 1 set /config/app 'not-db3 not-web2'
-    fails 3 '*Undone: /config is back*' wait_for_hosts --undo
+    fails 3 '*Rolled back: /config has*' wait_for_hosts --undo
     [ "$(ctl 1 get /config/app)" = 'not-db3 good3' ]
 }
 
@@ -200,7 +200,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     wait_for_hosts -n 2
     host db3
     wait_for 10 has_counts 2 1 0 0 0
-    fails 3 '*Not undone: /config: most hosts run it*' wait_for_hosts --undo
+    fails 3 '*Not rolled back: /config: most hosts run it*' wait_for_hosts --undo
 }
 
 @test "only and all warn of a path that does not exist, and history warns when it ends pins" {
@@ -230,7 +230,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
 @test "an undo is not undone, and a host that never worked causes none" {
     ctl 1 set /config/app not-web1
     host web1
-    fails 3 '*Not undone: /config: no earlier state has ever worked on the refusing hosts.*' wait_for_hosts --undo
+    fails 3 '*Not rolled back: /config: no earlier version has ever worked on the failed hosts.*' wait_for_hosts --undo
     end_process "${WATCHES[web1]}"
 
     host web2
@@ -273,7 +273,7 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     ctl 1 set /config/app not-secret1
     wait_for 10 has_counts 1 1 0 0 0
     run -3 quorumctl "${keyed[@]}" rollout status --long /config
-    [[ $output == *$'\n'"mine "*applied*$'\n'"- refused /config"* && $output != *secret* ]]
+    [[ $output == *$'\n'"mine "*applied*$'\n'"- failed to apply /config"* && $output != *secret* ]]
     fails 1 '*KEY_READ_ONLY*' quorumctl "${keyed[@]}" rollout all /config
     fails 1 '*ACCESS*' quorumctl "${keyed[@]}" rollout status /
     ctl 1 key rm rollout

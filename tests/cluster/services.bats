@@ -152,7 +152,7 @@ teardown()
     q create /config/later
     q history --forget /config
     site three '' "listen $BUSY_PORT;"
-    fails 3 '*Address already in use*Undone*' deploy nginx --canary m2
+    fails 3 '*Address already in use*Rolled back*' deploy nginx --canary m2
     serves 'two m2' 80 -w ' %header{x-served-by}'
     site four
     deploy nginx --canary m2

@@ -78,7 +78,7 @@ site() { echo "server { listen 80; $1 }" >nginx/sites-available/default; }
     [ ! -e web5/etc/.git ]
     site 'sevrer_name example.org;'
     run -3 follow 'Each deploy' 1
-    [[ $output == *'web1 refused'*'"sevrer_name" in /etc/nginx/sites-enabled/default:1'*'Undone'*'5 hosts run'* ]]
+    [[ $output == *'web1 failed to apply'*'"sevrer_name" in /etc/nginx/sites-enabled/default:1'*'Rolled back'*'5 hosts run'* ]]
     all_answer v2
 
     site 'return 200 v3;'

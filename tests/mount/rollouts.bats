@@ -193,11 +193,11 @@ SCRIPT
 
     nginx_site v2 | tee "$T/good/sites/main.conf" >"$site"
     run -3 roll_out
-    [[ $output == *"web3 refused"*"Not undone"* ]]
+    [[ $output == *"web3 failed to apply"*"Not rolled back"* ]]
     wait_for 10 serves_text 1 v2
     nginx_site bad 'sevrer_name example.org;' >"$site"
     run -3 roll_out
-    [[ $output == *"sevrer_name"*"Undone"* ]]
+    [[ $output == *"sevrer_name"*"Rolled back"* ]]
     wait_for 20 two_run_and_one_refuses
     sync "$A"
     diff -r "$T/good" "$A/config/nginx"
@@ -209,7 +209,7 @@ SCRIPT
     kill -KILL "${WATCHERS[1]}"
     ctl 1 session kill "$(ctl 1 session ls | awk '/ web1/ && /quorumctl/ { print $1 }')"
     run -4 ctl 1 rollout wait /config/nginx
-    [[ $output == *"web1 has gone away since the change"* ]]
+    [[ $output == *"web1 has gone offline since the change"* ]]
     wait_for 10 serves_text 2 v3
     diff -r "$T/good" "$T/web1/etc/nginx"
 }

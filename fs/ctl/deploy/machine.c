@@ -279,6 +279,8 @@ static enum machine_state after_lost_lock(struct machine *machine,
         /* The deploy has removed the pin itself, and only the answer was lost. */
         machine->result = machine->sent_result;
         return MACHINE_ENDED;
+    } else if (machine->result == DEPLOY_CUT_OFF) {
+        machine->result = DEPLOY_SUPERSEDED;
     }
     note_failure(machine, DEPLOY_SUPERSEDED);
     tell(machine, NEWS_LOCK_LOST);
