@@ -44,7 +44,8 @@ to_test="$small lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyf
     samba samba-vfs-modules smbclient nfs-ganesha-vfs libnfs-dev
     $uml lintian rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
-    bind9 bind9-dnsutils dnsmasq-base haproxy gnupg ansible-core plocate"
+    bind9 bind9-dnsutils dnsmasq-base haproxy gnupg ansible-core plocate
+    apache2 postgresql sudo cpio netbase ssl-cert"
 to_soak="llvm debootstrap qemu-user qemu-system-x86 cpio"
 peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
     ceph-mon ceph-osd ceph-mds ceph-fuse"
@@ -107,10 +108,13 @@ done
 peer=/usr/local/lib/quorumfs-tests/zookeeper-3.9
 # The static busybox would replace the ordinary one, so it is unpacked too.
 busybox=/usr/local/lib/quorumfs-tests/busybox
-peer_missing='' kernel_missing='' busybox_missing=''
+# Postfix would replace this machine's mail server, so the tests install its package only in their containers.
+postfix=/usr/local/lib/quorumfs-tests/postfix
+postfix_missing='' peer_missing='' kernel_missing='' busybox_missing=''
 case ${1:-test} in
 test | soak | bench)
     [ -e "$peer/zookeeper.jar" ] || peer_missing=yes
+    ls "$postfix"/*.deb >/dev/null 2>&1 || postfix_missing=yes
     [ "$release" != bookworm ] || [ -e "$busybox" ] || busybox_missing=yes
     [ -z "$kernel" ] || [ -e "$kernel" ] || kernel_missing=yes
     ;;
@@ -124,7 +128,7 @@ sysroot_missing=
 if [ -n "$cross" ] && [ "$(cat "$QUORUMFS_SYSROOT/packages" 2>/dev/null)" != "$for_sysroot" ]; then
     sysroot_missing=yes
 fi
-if [ -z "$missing$peer_missing$kernel_missing$busybox_missing$etcd_missing$sysroot_missing" ]; then
+if [ -z "$missing$postfix_missing$peer_missing$kernel_missing$busybox_missing$etcd_missing$sysroot_missing" ]; then
     exit 0
 fi
 
@@ -160,6 +164,12 @@ if [ -n "$peer_missing" ]; then
     "$here/unpack.sh" --alone trixie "$(dpkg --print-architecture)" "$peer.package" libzookeeper-java
     mv "$peer.package/usr/share/java" "$peer"
     rm -rf "$peer.package"
+fi
+if [ -n "$postfix_missing" ]; then
+    echo "deps.sh: downloading the package of Postfix to $postfix" >&2
+    mkdir -p "$postfix"
+    download="apt-get download -qq postfix"
+    (cd "$postfix" && { $download 2>/dev/null || { apt-get update -qq && $download; }; }) >&2
 fi
 if [ -n "$kernel_missing" ]; then
     echo "deps.sh: unpacking Linux 6.1 of Debian 12 in $kernel" >&2

@@ -61,8 +61,13 @@ enum err servers_parse(const char *text, struct servers *out, struct buffer *err
 {
     out->count = 0;
     while (out->count < SERVERS_NAMED_MAX) {
+        text += strspn(text, " \t");
         size_t len = strcspn(text, ",");
-        enum err err = add(out, text, len, error);
+        size_t name_len = len;
+        while (name_len > 0 && strchr(" \t", text[name_len - 1]) != NULL) {
+            name_len--;
+        }
+        enum err err = add(out, text, name_len, error);
         if (err != ERR_OK) {
             servers_done(out);
             return err;

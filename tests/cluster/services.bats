@@ -181,7 +181,7 @@ teardown()
     serves three
 
     at 2 sed -i s/^EXEC/Exec/ $WATCHES/nginx
-    at 2 systemctl restart quorumfs-watch@nginx
+    run ! at 2 systemctl restart quorumfs-watch@nginx
     wait_for 20 at 2 systemctl is-failed quorumfs-watch@nginx
 }
 

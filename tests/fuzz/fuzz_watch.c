@@ -67,6 +67,10 @@ static void try_unit(const uint8_t *data, size_t size)
     unit_parse(&unit, (const char *)text.data);
     CHECK(unit.state != UNIT_RUNNING ||
           strstr((const char *)text.data, "ActiveState=active") != NULL);
+    unit_parse_socket(&unit, (const char *)text.data);
+    for (size_t i = 0; unit_find_instance((const char *)text.data, i, unit.name); i++) {
+        CHECK(strchr(unit.name, '@') != NULL && strpbrk(unit.name, " \n") == NULL);
+    }
     buffer_done(&text);
 }
 

@@ -133,6 +133,7 @@ static struct agent_action after_releasing(struct agent *agent)
     case AGENT_OUTCOME_SILENT:
         schedule_complete(&agent->schedule, random_splay_ms(agent));
         plan_boot_try(agent);
+        agent->canceled_checks = 0;
         is_complete = true;
         break;
     }

@@ -40,6 +40,9 @@ static struct agent_action fail(struct agent *agent)
         step_plan_back_off(agent);
         return step_finish(agent);
     }
+    if (agent->state != AGENT_FETCHING) {
+        agent->canceled_checks++;
+    }
     return step_finish_as(agent, AGENT_OUTCOME_REPEAT);
 }
 
@@ -142,11 +145,6 @@ static struct agent_action reload(struct agent *agent)
 
 /* ---- the check and the installation ---- */
 
-static void count_check(struct agent *agent)
-{
-    agent->canceled_checks = agent->event.result == AGENT_CANCELED ? agent->canceled_checks + 1 : 0;
-}
-
 struct agent_action step_after_reinstalling(struct agent *agent)
 {
     if (agent->event.result != AGENT_OK) {
@@ -158,7 +156,6 @@ struct agent_action step_after_reinstalling(struct agent *agent)
 
 struct agent_action step_after_rechecking(struct agent *agent)
 {
-    count_check(agent);
     if (agent->event.result != AGENT_OK) {
         return fail(agent);
     }
@@ -215,9 +212,6 @@ struct agent_action step_after_comparing(struct agent *agent)
 
 struct agent_action step_after_checking(struct agent *agent)
 {
-    if (agent->round.view == AGENT_VIEW_NEW || agent->event.result != AGENT_OK) {
-        count_check(agent);
-    }
     if (!step_has_check_ended(agent)) {
         return fail(agent);
     }

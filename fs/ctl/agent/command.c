@@ -8,6 +8,7 @@
 #include "common/host/systemd.h"
 #include "fs/ctl/agent/driver.h"
 #include "fs/ctl/local/install.h"
+#include "fs/ctl/watch/contact.h"
 
 static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *options)
 {
@@ -17,8 +18,10 @@ static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *opt
                                 .host =
                                     options->reloads && !options->may_undo ? options->host : NULL,
                                 .once = ctl->given['o']};
+    struct contact contact;
     enum ctl_exit code = CTL_OK;
 
+    contact_open(&contact, ctl, options->path, options->is_daemon);
     ctl_catch_signal(ctl, SIGTERM);
     ctl_catch_signal(ctl, SIGINT);
     if (options->reloads) {
@@ -30,6 +33,7 @@ static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *opt
         code = ctl_fail(ctl, (const char *)ctl->path.data, watching.err);
     }
     watching_end(&watching);
+    contact_close(&contact);
     return code;
 }
 
@@ -66,6 +70,7 @@ static enum ctl_exit run(struct ctl *ctl)
     enum ctl_exit code = CTL_USAGE;
 
     if (watch_options_take(ctl, &options)) {
+        failover_enable_for_service(ctl, options.state);
         /* A boot must not wait for the ensemble. */
         if (options.is_daemon) {
             systemd_notify("READY=1\nSTATUS=Connecting to the ensemble");

@@ -191,7 +191,7 @@ bool state_has_trouble(const struct state *state)
 
 /* ---- the private file ---- */
 
-/* Writes the data to a new private file. On failure, prints an error, leaves no file and returns false. */
+/* Writes the data to a new private file. On failure, sets local_errno, leaves no file and returns false. */
 static bool make_file(void *arg)
 {
     struct state *state = arg;
@@ -212,7 +212,6 @@ static bool make_file(void *arg)
     }
     if (!done) {
         state->local_errno = errno;
-        (void)fprintf(stderr, "quorumctl: watch: %s: %s\n", ctl_quote(name), strerror(errno));
         if (file >= 0) {
             (void)unlink(name);
         }

@@ -57,8 +57,8 @@ const char *state_root(const struct state *state);
 /* True if the host could not write the copy, for a reason that does not lie in the names of the directory. */
 bool state_has_trouble(const struct state *state);
 
-/* Writes the private file and sets the environment variables. `path` is for QUORUMFS_PATH. On failure, prints an
- * error and returns false. */
+/* Writes the private file and sets the environment variables. `path` is for QUORUMFS_PATH. On failure, sets
+ * local_errno and returns false. */
 bool state_export(const struct ctl *ctl, const char *path, struct state *state);
 
 /* Makes the environment name no private file or copy. */

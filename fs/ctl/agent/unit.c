@@ -154,7 +154,7 @@ bool unit_find_instance(const char *output, size_t index, char out[static UNIT_N
     }
     size_t len = (size_t)(suffix - id);
     for (const char *list = find_value(output, "PropagatesReloadTo"); next_name(&list, out);) {
-        if (strncmp(out, id, len) == 0 && out[len] == '@' && index-- == 0) {
+        if (strlen(out) > len && strncmp(out, id, len) == 0 && out[len] == '@' && index-- == 0) {
             return true;
         }
     }

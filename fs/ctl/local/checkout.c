@@ -17,20 +17,53 @@
 
 #include <xxhash.h>
 
+#include "common/base/text.h"
 #include "common/node/path.h"
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/rights.h"
+#include "fs/ctl/local/blocking.h"
 
 #define NS_PER_S 1000000000
+
+/* Work on local files, which runs off the loop. */
+struct job {
+    enum err (*step)(struct job *job);
+    struct subtree *subtree;
+    struct checkout *checkout;
+    const char *top;    /* where the subtree is written */
+    size_t next;        /* the node to write */
+    struct buffer data; /* of that node, if has_data is set */
+    bool has_data;
+    enum err err;
+};
+
+static bool call_step(void *arg)
+{
+    struct job *job = arg;
+
+    job->err = job->step(job);
+    return true;
+}
+
+static enum err run_step(struct job *job, enum err (*step)(struct job *job))
+{
+    job->step = step;
+    (void)blocking_call(job->subtree->ctl, call_step, job);
+    return job->err;
+}
 
 static enum err local_error(const struct ctl *ctl, const struct buffer *path,
                             struct checkout *checkout)
 {
-    int error = errno;
+    struct buffer name = {0}; /* ctl_escape is only for the loop's thread. */
 
-    checkout->local_errno = error;
-    (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name, ESCAPED(*path),
-                  strerror(error));
+    checkout->local_errno = errno;
+    if (text_escape(&name, path->data, path->len, /* blanks too */ false) == ERR_OK &&
+        buffer_append_u8(&name, '\0') == ERR_OK) {
+        (void)fprintf(stderr, "quorumctl: %s: %s: %s\n", ctl->command->name,
+                      (const char *)name.data, strerror(checkout->local_errno));
+    }
+    buffer_done(&name);
     return ERR_IO;
 }
 
@@ -97,43 +130,60 @@ static enum err write_node(const struct ctl *ctl, const struct subtree_node *nod
     return is_done ? ERR_OK : local_error(ctl, local, checkout);
 }
 
-static enum err write_nodes(struct subtree *subtree, const char *top, struct checkout *checkout)
+/* Stops at the first node whose data is not on this host. */
+static enum err write_fetched(struct job *job)
 {
+    const struct subtree *subtree = job->subtree;
     struct buffer local = {0};
-    struct buffer data = {0};
-    enum err err = fetch_missing(&checkout->fetch, subtree);
+    enum err err = ERR_OK;
 
-    for (size_t i = 0; err == ERR_OK && i < subtree->count; i++) {
-        const struct subtree_node *node = &subtree->nodes[i];
-        if (i != 0 && !subtree_is_dir(&subtree->nodes[node->parent])) {
+    for (; err == ERR_OK && job->next < subtree->count; job->next++) {
+        const struct subtree_node *node = &subtree->nodes[job->next];
+        if (job->next != 0 && !subtree_is_dir(&subtree->nodes[node->parent])) {
             err = ERR_NOT_DIR;
         } else if (is_copied(node)) {
-            (void)uv_run(&subtree->ctl->loop, UV_RUN_NOWAIT); /* keeps the session alive */
-            err = fetch_data(&checkout->fetch, subtree, node, &data);
-            err = err == ERR_NO_NODE || err == ERR_NOT_DIR ? ERR_BAD_VERSION : err;
-            if (err == ERR_OK) {
-                err = subtree_join(top, node->path, &local);
+            if (!job->has_data && !fetch_read(&job->checkout->fetch, node, &job->data)) {
+                break;
             }
+            job->has_data = false;
+            err = subtree_join(job->top, node->path, &local);
             if (err == ERR_OK) {
-                err = write_node(subtree->ctl, node, &data, &local, checkout);
+                err = write_node(subtree->ctl, node, &job->data, &local, job->checkout);
             }
         }
     }
     buffer_done(&local);
-    buffer_done(&data);
+    return err;
+}
+
+static enum err write_nodes(struct job *job)
+{
+    struct subtree *subtree = job->subtree;
+    enum err err = fetch_missing(&job->checkout->fetch, subtree);
+
+    while (err == ERR_OK && (err = run_step(job, write_fetched)) == ERR_OK &&
+           job->next < subtree->count) {
+        err = subtree_data(subtree, &subtree->nodes[job->next], &job->data);
+        job->has_data = true;
+        if (err == ERR_NO_NODE || err == ERR_NOT_DIR) {
+            err = ERR_BAD_VERSION;
+        }
+    }
+    buffer_done(&job->data);
     return err;
 }
 
 /* Call this last, because each new child changes the mtime of its directory. */
-static enum err write_metadata(const struct subtree *subtree, const char *top,
-                               struct checkout *checkout)
+static enum err write_metadata(struct job *job)
 {
+    const struct subtree *subtree = job->subtree;
+    struct checkout *checkout = job->checkout;
     struct buffer local = {0};
     enum err err = ERR_OK;
 
     for (size_t i = subtree->count; err == ERR_OK && i-- > 0;) {
         const struct subtree_node *node = &subtree->nodes[i];
-        err = subtree_join(top, node->path, &local);
+        err = subtree_join(job->top, node->path, &local);
         if (err == ERR_OK && is_copied(node) &&
             !set_metadata((const char *)local.data, node, /* is_data */ false, checkout)) {
             err = local_error(subtree->ctl, &local, checkout);
@@ -429,13 +479,14 @@ static bool is_complete(const struct subtree *past)
 /* Writes a subtree to the path `local`. The recursion goes one level deeper for each history inside a history. */
 static enum err write_part(struct subtree *subtree, const char *local, struct checkout *checkout)
 {
-    enum err err = write_nodes(subtree, local, checkout);
+    struct job job = {.subtree = subtree, .checkout = checkout, .top = local};
+    enum err err = write_nodes(&job);
 
     if (err == ERR_OK && subtree->zxid != 0) {
         err = complete(subtree, local, checkout);
     }
     if (err == ERR_OK) {
-        err = write_metadata(subtree, local, checkout);
+        err = run_step(&job, write_metadata);
     }
     if (err == ERR_OK && subtree->zxid == 0 && subtree_is_dir(&subtree->nodes[0])) {
         err = verify(subtree);
@@ -443,18 +494,34 @@ static enum err write_part(struct subtree *subtree, const char *local, struct ch
     return err;
 }
 
+static enum err begin_copy(struct job *job)
+{
+    struct checkout *checkout = job->checkout;
+    enum err err = checkout_make_folder(job->subtree->ctl, checkout);
+
+    if (err == ERR_OK && !checkout->saves_space) {
+        fetch_begin(&checkout->fetch, checkout->workdir);
+    }
+    return err;
+}
+
+static enum err end_copy(struct job *job)
+{
+    int error = job->checkout->local_errno;
+
+    fetch_end(&job->checkout->fetch, /* removes_all */ error == ENOSPC || error == EDQUOT);
+    return ERR_OK;
+}
+
 static enum err write_copy(struct subtree *subtree, struct checkout *out)
 {
     const struct ctl *ctl = subtree->ctl;
-    enum err err = is_copied(&subtree->nodes[0]) ? checkout_make_folder(ctl, out) : ERR_INVALID;
+    struct job job = {.subtree = subtree, .checkout = out};
+    enum err err = is_copied(&subtree->nodes[0]) ? run_step(&job, begin_copy) : ERR_INVALID;
 
-    if (err == ERR_OK && !out->saves_space) {
-        fetch_begin(&out->fetch, out->workdir);
-    }
     if (err == ERR_OK) {
         err = write_part(subtree, (const char *)out->path.data, out);
-        fetch_end(&out->fetch,
-                  /* removes_all */ out->local_errno == ENOSPC || out->local_errno == EDQUOT);
+        (void)run_step(&job, end_copy);
     }
     if (err == ERR_OK && out->has_lost_acl) {
         (void)fprintf(stderr,

@@ -14,14 +14,14 @@ struct fetch {
     struct omap *needed; /* the names in `folder` that this copy uses */
 };
 
+/* All functions but fetch_missing block. */
 void fetch_begin(struct fetch *fetch, struct workdir *workdir);
 
-/* Downloads the data of the subtree that is not kept yet. Leaves the errors of single nodes to fetch_data. */
+/* Downloads the data of the subtree that is not kept yet. Leaves the errors of single nodes to the caller. */
 enum err fetch_missing(struct fetch *fetch, struct subtree *subtree);
 
-/* Like subtree_data. */
-enum err fetch_data(const struct fetch *fetch, struct subtree *subtree,
-                    const struct subtree_node *node, struct buffer *out);
+/* Sets `out` to the data of a node. Returns false if it is not kept. */
+bool fetch_read(const struct fetch *fetch, const struct subtree_node *node, struct buffer *out);
 
 /* Removes the data that the copy has not used, or all data. Zeroes the struct. */
 void fetch_end(struct fetch *fetch, bool removes_all);

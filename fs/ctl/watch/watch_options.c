@@ -4,6 +4,7 @@
  */
 #include "fs/ctl/watch/watch_options.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -165,10 +166,20 @@ static bool combine(struct ctl *ctl, struct watch_options *out)
 
 /* ---- the file ---- */
 
+/* The keys of quorumd.conf have underscores where options have hyphens. */
+static bool is_key_of(const char *key, const char *option)
+{
+    while (*key != '\0' && (*key == '_' ? '-' : tolower((unsigned char)*key)) == *option) {
+        key++;
+        option++;
+    }
+    return *key == '\0' && *option == '\0';
+}
+
 static const struct ctl_option *find_in(const struct ctl_option *options, const char *key)
 {
     for (; options->letter != 0; options++) {
-        if (options->letter != WATCH_FILE && strcasecmp(options->long_name, key) == 0) {
+        if (options->letter != WATCH_FILE && is_key_of(key, options->long_name)) {
             return options;
         }
     }

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the agent's state machine. A script lists the expected actions, each with its result after a colon unless that
+ * is a success. A star repeats an entry for as long as the machine repeats the action.
+ */
+#include "fs/ctl/agent/agent.h"
+#include "tests/lib/test.h"
+
+#define STEPS_MAX 1000u
+
+#define CHECKED     "probe prepare check await install "
+#define APPLIED     CHECKED "reload probe commit report "
+#define ROLLED_BACK "restore current previous reload "
+
+struct host {
+    struct agent agent;
+    struct agent_action action; /* under way */
+    struct agent_event world;   /* the base of each event */
+};
+
+static const char *const names[] = {
+    [AGENT_DO_WAIT] = "wait",
+    [AGENT_DO_FETCH] = "fetch",
+    [AGENT_DO_PREPARE] = "prepare",
+    [AGENT_DO_CHECK] = "check",
+    [AGENT_DO_CHECK_IN_PLACE] = "recheck",
+    [AGENT_DO_CHECK_CURRENT] = "current",
+    [AGENT_DO_AWAIT_UNIT] = "await",
+    [AGENT_DO_INSTALL] = "install",
+    [AGENT_DO_REINSTALL] = "reinstall",
+    [AGENT_DO_RELOAD] = "reload",
+    [AGENT_DO_PROBE] = "probe",
+    [AGENT_DO_COMMIT] = "commit",
+    [AGENT_DO_RESTORE] = "restore",
+    [AGENT_DO_PREPARE_PREVIOUS] = "previous",
+    [AGENT_DO_ABORT] = "abort",
+    [AGENT_DO_REPORT] = "report",
+    [AGENT_DO_REPORT_HEALTH] = "health",
+    [AGENT_DO_RELEASE] = "release",
+    [AGENT_DO_EXIT] = "exit",
+};
+
+static void answer(struct host *host, const char *result)
+{
+    enum agent_do kind = host->action.kind;
+
+    if (kind == AGENT_DO_WAIT || kind == AGENT_DO_PROBE) {
+        host->world.now_ms = host->action.at_ms;
+    }
+    if (kind == AGENT_DO_INSTALL || kind == AGENT_DO_COMMIT || kind == AGENT_DO_ABORT) {
+        host->world.has_transaction = kind == AGENT_DO_INSTALL;
+    }
+    struct agent_event event = host->world;
+    if (strcmp(result, "fails") == 0) {
+        event.result = AGENT_FAILED;
+        event.probe = PROBE_FAILED;
+        event.status = 1;
+    } else if (strcmp(result, "full") == 0) {
+        event.result = AGENT_TRANSIENT;
+    } else if (strcmp(result, "killed") == 0) {
+        event.result = AGENT_CANCELED;
+    } else if (strcmp(result, "dead") == 0) {
+        event.probe = PROBE_DEAD;
+    } else {
+        assert_string_equal(result, "");
+    }
+    host->action = agent_step(&host->agent, &event);
+}
+
+static void follow(struct host *host, const char *script)
+{
+    char word[32];
+
+    for (int len = 0; sscanf(script, "%31s%n", word, &len) == 1; script += len) {
+        bool repeats = word[0] == '*';
+        char *result = repeats ? word + 1 : word;
+        const char *name = strsep(&result, ":");
+        unsigned steps = 0;
+        do {
+            assert_string_equal(names[host->action.kind], name);
+            assert_true(steps++ < STEPS_MAX);
+            answer(host, result != NULL ? result : "");
+        } while (repeats && strcmp(names[host->action.kind], name) == 0);
+    }
+}
+
+/* Gives the tree this content, and follows the script after the fetch. */
+static void change(struct host *host, uint64_t content, const char *script)
+{
+    uint64_t zxid = host->world.version.zxid + 1;
+
+    host->world.version =
+        (struct agent_version){.zxid = zxid, .content = content, .id = zxid, .has_history = true};
+    agent_on_change(&host->agent, zxid, host->world.now_ms);
+    host->action = agent_step(&host->agent, &host->world);
+    follow(host, "fetch");
+    follow(host, script);
+}
+
+static void init(struct host *host)
+{
+    *host = (struct host){.world = {.now_ms = 1}};
+    agent_init(&host->agent, &(struct agent_config){.installs = true,
+                                                    .has_check = true,
+                                                    .has_unit = true,
+                                                    .has_health_check = true,
+                                                    .rolls_back = true,
+                                                    .health_interval_ms = 3600000});
+}
+
+/* The host then runs the content 1. */
+static void begin(struct host *host)
+{
+    init(host);
+    change(host, 1, APPLIED "release");
+}
+
+TEST(a_failed_check_installs_nothing_and_its_rollback_needs_no_reload)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, "probe prepare check:fails current report release");
+    assert_true(host.agent.report.is_refused);
+    change(&host, 1, "report release");
+    assert_false(host.agent.report.is_refused);
+    assert_int_equal(host.agent.report.running_zxid, 3);
+}
+
+TEST(a_version_that_made_the_host_unhealthy_is_not_tried_after_a_slow_recovery)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2,
+           CHECKED "reload *probe:fails " ROLLED_BACK "*probe:fails abort report release");
+    follow(&host, "wait probe health wait probe");
+    assert_true(host.agent.report.is_refused);
+}
+
+TEST(an_unhealthy_host_keeps_a_version_that_only_fails_the_health_check)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2,
+           "*probe:fails prepare check await install reload *probe:fails commit report release");
+    assert_true(host.agent.report.is_unproven && !host.agent.report.is_refused);
+    follow(&host, "wait probe health");
+    assert_false(host.agent.report.is_unproven);
+}
+
+TEST(an_unhealthy_host_rolls_back_a_version_that_kills_its_unit)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, "*probe:fails prepare check await install reload:dead " ROLLED_BACK);
+}
+
+TEST(a_rollback_stays_if_an_outage_begins_while_the_host_applies_it)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, APPLIED "release");
+    change(&host, 1,
+           CHECKED "reload *probe:fails " ROLLED_BACK "*probe:fails abort report release");
+    follow(&host,
+           "fetch probe:fails prepare check await install reload *probe:fails commit report");
+    assert_int_equal(host.agent.host.running_content, 1);
+}
+
+TEST(one_crash_or_two_failed_health_checks_make_a_host_unhealthy)
+{
+    struct host host;
+
+    begin(&host);
+    follow(&host, "wait probe:dead health");
+    assert_int_equal(host.agent.health.verdict, VERDICT_DEAD);
+    follow(&host, "wait probe health wait probe:fails health");
+    assert_int_equal(host.agent.health.verdict, VERDICT_HEALTHY);
+    follow(&host, "wait probe:fails health");
+    assert_int_equal(host.agent.health.verdict, VERDICT_FAILING);
+}
+
+TEST(a_check_that_sees_the_old_files_runs_again_in_the_transaction)
+{
+    struct host host;
+
+    begin(&host);
+    host.world.view = AGENT_VIEW_OLD;
+    change(&host, 2, CHECKED "recheck:fails restore current abort report release");
+    change(&host, 3, "probe prepare check:fails current report release");
+    assert_true(host.agent.report.is_refused);
+    change(&host, 4,
+           "probe prepare check:fails current:fails await install recheck reinstall reload probe "
+           "commit report");
+    assert_false(host.agent.report.is_refused);
+}
+
+TEST(a_killed_check_refuses_nothing_and_the_next_one_gets_more_time)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, "probe prepare");
+    uint64_t grace_ms = host.action.at_ms - host.world.now_ms;
+    follow(&host, "check:killed release wait fetch probe prepare");
+    assert_int_equal(host.action.at_ms - host.world.now_ms, 2 * grace_ms);
+    assert_false(host.agent.report.is_refused);
+}
+
+TEST(a_full_disk_refuses_nothing)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, "probe prepare check await install:full restore:full release wait");
+    assert_false(host.agent.report.is_refused);
+    follow(&host, "fetch restore prepare check await install reload probe commit report");
+}
+
+TEST(a_signal_reports_no_refusal_and_the_next_process_owes_the_reload)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, CHECKED);
+    host.world.is_stopping = true;
+    follow(&host, "reload:fails restore current previous reload:fails release restore previous "
+                  "reload:fails release");
+    assert_int_equal(host.action.kind, AGENT_DO_EXIT);
+    assert_true(host.world.has_transaction);
+
+    init(&host);
+    host.world.has_transaction = true;
+    host.action = agent_step(&host.agent, &host.world);
+    follow(&host, ROLLED_BACK "probe abort release fetch");
+}
