@@ -35,6 +35,7 @@
 #include "fs/mount/mirroring/mirroring.h"
 #include "fs/mount/modules.h"
 #include "fs/mount/nodes/inode.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/reload.h"
@@ -231,6 +232,7 @@ static void on_previous_session_ended(void *arg, enum err err, const Wire__Answe
 static void on_serving(void *arg)
 {
     struct life *life = arg;
+    name_cache_begin(&life->mount);
     if (life->phase != LIFE_MOUNT) {
         return; /* A signal or an error came first. */
     }
@@ -253,6 +255,7 @@ static void on_serving(void *arg)
 
 static void on_invalidated(void *arg)
 {
+    name_cache_progress(arg);
     order_progress(arg);
     replay_progress(arg);
 }

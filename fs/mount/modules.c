@@ -16,6 +16,7 @@
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/release.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/refill.h"
@@ -30,6 +31,7 @@
 static struct modules {
     struct order order;
     struct names names;
+    struct name_cache name_cache;
     struct prefetches prefetches;
     struct refills refills;
     struct removals removals;
@@ -49,8 +51,10 @@ enum err modules_new(struct mount *mount)
     modules =
         (struct modules){.publishes = {.refused = lease_refused, .published = replay_published},
                          .tasks = {.is_dead = lease_is_dead, .free_walk = retry_free_walk},
+                         .name_cache.recalled = replay_progress,
                          .view_nodes.generation = (uint32_t)clock_realtime_ns()};
     mount->order = &modules.order;
+    mount->name_cache = &modules.name_cache;
     mount->names = &modules.names;
     mount->prefetches = &modules.prefetches;
     mount->refills = &modules.refills;
@@ -94,6 +98,7 @@ void modules_free(struct mount *mount)
     retries_free(mount);
     inode_free_all(mount);
     view_nodes_done(mount->view_nodes);
+    name_cache_done(mount->name_cache);
     names_done(mount->names);
     uv_walk(mount->loop, close_handle, NULL);
     (void)close(mount->lease->fd);

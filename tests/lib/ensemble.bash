@@ -19,6 +19,9 @@ PATH=/usr/sbin:/usr/bin:/sbin:/bin:$PATH
 # BUSY_MS=0. SLOWNESS multiplies this and the timeouts of wait_for; run.sh sets it for sanitizers and emulators.
 export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 
+# NAME_CACHE=1 gives every mount the option name_cache, with a quiet time of 0.
+[ -z "${NAME_CACHE:-}" ] || export QUORUMFS_NAME_CACHE=eager
+
 # A descriptor that never has data: `read -t` on it sleeps without starting a process. It also marks the processes of
 # this test file, which inherit it.
 exec {IDLE}<> <(:)

@@ -484,6 +484,21 @@ void inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, s
     (void)push(parent_nodeid, false, name, len);
 }
 
+uint64_t inval_lent_name(struct inval *inval, uint64_t parent_nodeid, const char *name,
+                         bool expires)
+{
+    (void)inval;
+    (void)push(parent_nodeid, expires, name, strlen(name));
+    return env.pushed_count;
+}
+
+/* The lock of the directory is never free. */
+uint64_t inval_names_done(struct inval *inval)
+{
+    (void)inval;
+    return 0;
+}
+
 void inval_inode_forget(struct inval *inval, uint64_t nodeid)
 {
     (void)inval;

@@ -85,6 +85,9 @@ struct handover_retry {
     uint32_t purpose;
 };
 
+/* No name is lent while this many threads may not have consumed theirs. The head must fit into a page. */
+#define HANDOVER_BORROWERS_MAX 64u
+
 struct handover_head {
     uint32_t layout;
     uint32_t init_bytes;
@@ -104,6 +107,10 @@ struct handover_head {
     struct handover_position replayed;
     struct handover_retry retries[HANDOVER_RETRIES_MAX];
     uint64_t aliases; /* aliases of directories issued so far (ops_moved.c) */
+    /* The kernel may have lent names until this time (CLOCK_MONOTONIC), and until a second after these threads have run
+     * (name_cache.c). */
+    uint64_t lent_until_ms;
+    int32_t borrowers[HANDOVER_BORROWERS_MAX];
 };
 
 /* A new process reaches the replicas with this data if the key file, the name server or a named replica fails. */

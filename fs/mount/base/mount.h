@@ -67,6 +67,7 @@ struct mount {
     struct inval *inval;
     struct order *order;
     struct names *names;
+    struct name_cache *name_cache;
     struct prefetches *prefetches;
     struct refills *refills;
     struct removals *removals;
@@ -124,8 +125,9 @@ struct mount {
     struct mirror_status mirror_status;
 
     /* The kernel (device.c). */
-    uint64_t requests; /* not counting FORGET and INTERRUPT */
-    bool direct_maps;  /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
+    uint64_t requests;   /* not counting FORGET and INTERRUPT */
+    uint32_t fuse_minor; /* the version of the protocol */
+    bool direct_maps;    /* files opened with direct I/O can be mapped as shared (Linux 6.6) */
 };
 
 /* Returns the kernel's cache timeout for some state, in seconds. `promised` is true if the replica reports changes to

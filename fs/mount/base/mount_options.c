@@ -59,7 +59,7 @@ const char mount_options_help[] =
     "                         (default for mount points in /etc/fstab)\n"
     "  sync                   publish every write before it returns\n"
     "  versions=on|off        whether readers keep the old content of a file that is\n"
-    "                         emptied and written anew (default on)\n"
+    "                         emptied and rewritten (default on)\n"
     "  read=cached|pinned     accepted, without effect\n"
     "  inotify=full|off       whether inotify reports changes by other hosts\n"
     "                         (default full)\n"
@@ -70,6 +70,8 @@ const char mount_options_help[] =
     "  session_timeout=S      end the session after S seconds without contact\n"
     "                         (default 10)\n"
     "  cache=BYTES            memory for contents of closed files (default 64M)\n"
+    "  name_cache             let the kernel cache names that rarely change: cheaper\n"
+    "                         reads, which can pause for a second in an outage\n"
     "  mirror=DIR             keep the whole tree in memory and save it in DIR, so\n"
     "                         that the host can boot without a replica\n"
     "  mirror_private         also save files that not everybody may read\n"
@@ -331,6 +333,7 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
         {"fg", &out->background, false},
         {"protect", &out->protect, true},
         {"noprotect", &out->protect, false},
+        {"name_cache", &out->name_cache, true},
         {"nolock", &out->nolock, true},
         {"mirror_private", &out->mirror_private, true},
         {"sync", &out->sync, true},

@@ -34,6 +34,7 @@ struct mount_options {
     bool linearizable; /* each open and lookup is a read barrier */
     bool inotify_off;  /* changes made elsewhere are not replayed for watchers */
     bool versions_off; /* readers keep no old content when a file is replaced */
+    bool name_cache;   /* the kernel may cache quiet names */
     bool nolock;       /* flock and fcntl answer ENOLCK */
     bool background;   /* if the ensemble is away, let the caller go on, and mount later */
     bool protect;      /* make the directory beneath the mount immutable (mountpoint.h) */

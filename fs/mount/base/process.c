@@ -39,6 +39,7 @@
 
 /* The STAT_ values are positions of fields in /proc/PID/stat, counted from the program name. */
 #define STAT_FLAGS        7u
+#define STAT_USER_TIME    12u /* the system time follows */
 #define STAT_START        20u
 #define STAT_STACK        26u
 #define STAT_EXIT_CODE    50u
@@ -191,6 +192,42 @@ bool process_is_executing(pid_t tid)
 bool process_other_is_ending(pid_t tid)
 {
     return (read_stat(tid, STAT_FLAGS) & KERNEL_PF_EXITING) != 0;
+}
+
+struct progress_query {
+    pid_t tid;
+    struct thread_progress answer;
+};
+
+static void find_progress(void *arg)
+{
+    struct progress_query *query = arg;
+    char file[32];
+    char text[512];
+    (void)snprintf(file, sizeof file, "task/%d/stat", (int)query->tid);
+    char *field =
+        process_read_file(query->tid, file, text, sizeof text) ? strrchr(text, ')') : NULL;
+    if (field == NULL || strncmp(field, ") D", 3) == 0) {
+        return;
+    }
+    query->answer.state = strncmp(field, ") R", 3) == 0 ? THREAD_RUNNABLE : THREAD_RESTS;
+    for (unsigned i = 0; i < STAT_USER_TIME && field != NULL; i++) {
+        field = strchr(field + 1, ' ');
+    }
+    if (field != NULL) {
+        query->answer.ticks = strtoull(field, &field, 10);
+        query->answer.ticks += strtoull(field, NULL, 10);
+    }
+}
+
+struct thread_progress process_progress(pid_t tid)
+{
+    struct progress_query query = {.tid = tid, .answer.state = THREAD_BLOCKED};
+    if (getpgid(tid) < 0 && errno == ESRCH) {
+        return (struct thread_progress){.state = THREAD_RESTS};
+    }
+    (void)offload_run(find_progress, &query, sizeof query);
+    return query.answer;
 }
 
 bool process_is_killed(pid_t tid)

@@ -71,6 +71,18 @@ bool process_is_executing(pid_t tid);
 /* Like process_is_ending, for a thread that is not blocked on this mount. */
 bool process_other_is_ending(pid_t tid);
 
+struct thread_progress {
+    enum {
+        THREAD_RESTS,   /* it sleeps interruptibly, is stopped, or has exited */
+        THREAD_BLOCKED, /* it sleeps uninterruptibly, or /proc does not tell */
+        THREAD_RUNNABLE,
+    } state;
+    uint64_t ticks; /* its CPU time, in units of 10 ms */
+};
+
+/* Looks at a thread that is not blocked on this mount. */
+struct thread_progress process_progress(pid_t tid);
+
 /* Returns the start time of the process in ticks since boot. The pid and this time together identify a process
  * uniquely. Returns 0 if the process has exited or is not visible, or if reading /proc blocks. */
 uint64_t process_started(pid_t tgid);

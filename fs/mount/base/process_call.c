@@ -134,6 +134,11 @@ bool process_reads(pid_t tid)
     return number == SYS_read || number == SYS_readv;
 }
 
+bool process_lists(pid_t tid)
+{
+    return system_call_of(tid).number == SYS_getdents64;
+}
+
 bool process_opens(pid_t tid)
 {
     long number = system_call_of(tid).number;

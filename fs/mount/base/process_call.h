@@ -19,6 +19,8 @@ bool process_mounts(pid_t tid);
 bool process_reads(pid_t tid);
 /* Like process_reads, for openat(2). */
 bool process_opens(pid_t tid);
+/* Likewise for getdents64(2). */
+bool process_lists(pid_t tid);
 
 /* True if thread `tid` is blocked in a system call that changes attributes or the length by path. Returns `if_unknown`
  * without ptrace access. */

@@ -25,6 +25,7 @@
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/listing.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/refill.h"
@@ -66,6 +67,7 @@ static void name_changed(struct mount *mount, uint64_t ino, const Wire__Attr *at
     if (parent == NULL) {
         return;
     }
+    name_cache_note_change(mount, parent);
     stale_names(mount, parent);
     names_forget(mount, parent, name->data, name->len);
     stale_dir(mount, parent, false /* attr_only */);
@@ -262,6 +264,8 @@ static void note_rights(struct mount *mount, const Wire__Attr *attr)
     struct inode *inode = attr != NULL ? inode_find(mount, attr->ino) : NULL;
     if (inode != NULL && inode_may_lose_access(inode, attr)) {
         inode->rights_mark = mount->change_count;
+        /* The kernel goes by the old mode if a change overtakes its GETATTR, so a lookup must bring the new one. */
+        name_cache_recall(mount, inode->ino, RECALL_KEEPING);
     }
 }
 
@@ -270,6 +274,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     const struct replay_before before = replay_before(mount, event);
     opened_paths_note_event(mount, event);
     mount->change_count++;
+    name_cache_note_event(mount, event);
     note_rights(mount, event->attr);
     note_rights(mount, event->parent_attr);
     link_count_changed(mount, event);
@@ -403,6 +408,7 @@ void changes_restored(struct mount *mount)
 void changes_reclaim(struct mount *mount)
 {
     prefetches_drop(mount);
+    name_cache_note_reclaim(mount);
     if (mount->reclaim >= RECLAIM_RUNS) {
         mount->reclaim = RECLAIM_RUNS_AGAIN;
         return;

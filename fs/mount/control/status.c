@@ -11,6 +11,7 @@
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/watched.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/replay/replay.h"
 
 /* ---- status ---- */
@@ -97,6 +98,7 @@ void status_text(struct task *task)
         {"requests", mount->requests},
         {"calls", status.calls},
         {"read_only", mount->options->read_only},
+        {"name_cache", mount->name_cache->is_on},
     };
     struct buffer text = {0};
     enum err err = buffer_printf(&text, "state %s\nserver %s\n", state_of(mount, &status),

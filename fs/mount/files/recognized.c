@@ -10,6 +10,7 @@
 #include "common/base/logging.h"
 #include "fs/mount/base/process_call.h"
 #include "fs/mount/files/handle.h"
+#include "fs/mount/nodes/name_cache.h"
 
 void recognized_note_statfs(struct mount *mount, struct inode *dir, pid_t tid)
 {
@@ -21,6 +22,7 @@ void recognized_note_statfs(struct mount *mount, struct inode *dir, pid_t tid)
     }
     dir->record->is_layer = 1;
     mount->handover->head->has_layers = 1;
+    name_cache_check(mount);
 }
 
 bool recognized_is_in_layer(struct mount *mount, const struct inode *inode)

@@ -10,6 +10,7 @@
 #include "fs/mount/files/publish.h"
 #include "fs/mount/files/rights.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/name_cache.h"
 
 /* The value of st_blksize. It must not be much larger, because gdbm uses st_blksize as its page size. The four pages of
  * an empty gdbm database must fit into a file of 1 MiB. A smaller value would cause more requests, because Python
@@ -65,7 +66,10 @@ double shown_attr(const struct mount *mount, struct inode *inode, uint64_t nodei
     shown_stat(mount, inode, (nodeid & 1) != 0 ? FACE_DIR : FACE_FILE, out);
     if (kinode == NULL) {
         /* An alias gets no invalidations. A moving dentry must show the mount that a thread has reached it. */
-        return inode_is_alias(nodeid) || inode->dentry.is_moving ? 0.0 : timeout;
+        return inode_is_alias(nodeid) || inode->dentry.is_moving ||
+                       name_cache_gate(mount, inode) != GATE_OPEN
+                   ? 0.0
+                   : timeout;
     }
     if (kinode_is_current(kinode)) {
         timeout = kinode_has_only_readers(kinode) && kinode->is_outdated ? 0.0 : timeout;

@@ -44,6 +44,7 @@
 #define FUSE_2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* in flags2 */
 #define FUSE_2_HAS_RESEND           (1u << 7) /* in flags2 (Linux 6.9) */
 #define MINOR_WITH_EPOCH            44u       /* protocol version of Linux 6.16 */
+#define MINOR_OF_6_1                37u
 #define NOTIFY_INC_EPOCH            8
 #define SETATTR_KILL_SUIDGID        (1u << 11) /* FATTR_KILL_SUIDGID */
 
@@ -103,6 +104,7 @@ static void note_init(struct device *device, const struct fuse_in_header *header
     }
     device->init_unique = header->unique;
     device->init_flags = init->flags;
+    device->mount->fuse_minor = init->minor;
     if ((init->flags & FUSE_INIT_EXT) != 0 && body_len >= sizeof *init) {
         device->init_flags2 = init->flags2;
     }
@@ -111,6 +113,7 @@ static void note_init(struct device *device, const struct fuse_in_header *header
     const char *kernel = getenv("QUORUMFS_KERNEL");
     if (kernel != NULL && strcmp(kernel, "6.1") == 0) {
         device->init_flags2 &= ~(FUSE_2_DIRECT_IO_ALLOW_MMAP | FUSE_2_HAS_RESEND);
+        device->mount->fuse_minor = MIN(init->minor, MINOR_OF_6_1);
     }
     device->mount->direct_maps = (device->init_flags2 & FUSE_2_DIRECT_IO_ALLOW_MMAP) != 0;
 }

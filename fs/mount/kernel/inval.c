@@ -18,10 +18,12 @@
 #define FUSE_USE_VERSION 314
 #include <errno.h>
 #include <fuse_lowlevel.h>
+#include <linux/fuse.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/uio.h>
 
 #include <utlist.h>
 
@@ -58,7 +60,7 @@ struct item {
     uint64_t number; /* NO_NUMBER once no reply waits for this item */
     unsigned tries;
     uint64_t due_ms; /* time of the next attempt */
-    bool attr_only;
+    bool attr_only;  /* for a name: the dentry only expires */
     struct growth growth;
     size_t name_len; /* 0 if the item invalidates an inode rather than a name */
     struct item_key key;
@@ -172,12 +174,32 @@ static void extend(struct fuse_session *session, uint64_t nodeid, struct growth 
     }
 }
 
+/* Sends FUSE_EXPIRE_ONLY, whose function differs between the releases of libfuse. */
+static int expire(struct fuse_session *session, const struct item *item)
+{
+    struct {
+        struct fuse_out_header header;
+        uint64_t parent;
+        uint32_t name_len;
+        uint32_t expire_only;
+    } head = {.header = {.len = (uint32_t)(sizeof head + item->name_len + 1),
+                         .error = FUSE_NOTIFY_INVAL_ENTRY},
+              .parent = item->key.nodeid,
+              .name_len = (uint32_t)item->name_len,
+              .expire_only = 1};
+    const struct iovec parts[] = {{&head, sizeof head},
+                                  {(void *)(uintptr_t)item->key.name, item->name_len + 1}};
+    return writev(fuse_session_fd(session), parts, 2) < 0 ? -errno : 0;
+}
+
 /* Sends the invalidation to the kernel. Returns false if the kernel does not know the inode. A later attempt might then
  * succeed. */
 static bool notify(struct fuse_session *session, const struct item *item)
 {
     int result = 0;
-    if (item->name_len > 0) {
+    if (item->name_len > 0 && item->attr_only) {
+        result = expire(session, item);
+    } else if (item->name_len > 0) {
         result = fuse_lowlevel_notify_inval_entry(session, item->key.nodeid, item->key.name,
                                                   item->name_len);
     } else {
@@ -292,9 +314,8 @@ static enum err queue_put(struct queue *queue, const struct item *like, size_t c
     return err;
 }
 
-uint64_t inval_inodes_done(struct inval *inval)
+static uint64_t queue_done(struct queue *queue)
 {
-    struct queue *queue = &inval->inodes;
     CHECK(pthread_mutex_lock(&queue->mutex) == 0);
     uint64_t first = queue->items != NULL ? queue->items->number : queue->last_number + 1;
     if (queue->running != NULL) {
@@ -305,6 +326,16 @@ uint64_t inval_inodes_done(struct inval *inval)
     }
     CHECK(pthread_mutex_unlock(&queue->mutex) == 0);
     return first - 1;
+}
+
+uint64_t inval_inodes_done(struct inval *inval)
+{
+    return queue_done(&inval->inodes);
+}
+
+uint64_t inval_names_done(struct inval *inval)
+{
+    return queue_done(&inval->names);
 }
 
 /* Call with the mutex locked. Returns 0 if no item is running. */
@@ -389,6 +420,17 @@ void inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, s
     CHECK(len > 0 && len <= NAME_BYTES_SHOWN);
     memcpy(like.key.name, name, len);
     (void)queue_put(&inval->names, &like, NAMES_WAITING_MAX);
+}
+
+uint64_t inval_lent_name(struct inval *inval, uint64_t parent_nodeid, const char *name,
+                         bool expires)
+{
+    struct item like = {
+        .attr_only = expires, .name_len = strlen(name), .key = {.nodeid = parent_nodeid}};
+    CHECK(like.name_len > 0 && like.name_len <= NAME_BYTES_SHOWN);
+    memcpy(like.key.name, name, like.name_len);
+    return queue_put(&inval->names, &like, NAMES_WAITING_MAX) == ERR_OK ? inval->names.last_number
+                                                                        : 0;
 }
 
 void inval_inode_forget(struct inval *inval, uint64_t nodeid)

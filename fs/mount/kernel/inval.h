@@ -44,9 +44,15 @@ enum err inval_extend(struct inval *inval, uint64_t nodeid, const struct growth 
 /* Drops queued invalidations and retries of a nodeid that the kernel has forgotten. */
 void inval_inode_forget(struct inval *inval, uint64_t nodeid);
 
-/* Makes the kernel drop a dentry soon, and so release its inode. No result depends on that, because the kernel looks up
- * a name at each use. So nothing happens if the queue is full. */
+/* Makes the kernel drop a dentry soon, and so release its inode. No result depends on that, so
+ * nothing happens if the queue is full. */
 void inval_name(struct inval *inval, uint64_t parent_nodeid, const void *name, size_t len);
+
+/* Like inval_name. With `expires`, the dentry stays and is looked up at its next use (Linux 6.2). Returns 0 if the queue is
+ * full. Otherwise the invalidation has taken effect once inval_names_done() has reached the result. */
+uint64_t inval_lent_name(struct inval *inval, uint64_t parent_nodeid, const char *name,
+                         bool expires);
+uint64_t inval_names_done(struct inval *inval);
 
 /* Inode invalidations are numbered. inval_inodes_queued() returns the number of the latest invalidation. All
  * invalidations up to number inval_inodes_done() have taken effect. */

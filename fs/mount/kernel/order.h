@@ -2,7 +2,7 @@
  *
  * Delays replies until earlier invalidations are done. The kernel gets the result of an operation only after its caches
  * are invalidated for every change with a smaller zxid. Otherwise `mkdir lock && cat state` could read an old
- * `state`. Names need no invalidation, because the kernel caches none (nodes/names.h).
+ * `state`. No reply waits for the invalidation of a name (nodes/name_cache.h).
  *
  * An invalidation locks each page of a file, and first writes the page back to us if a mapping has changed it. During
  * some requests the kernel keeps pages locked, or delays their writeback, until it has our answer. Such an answer must

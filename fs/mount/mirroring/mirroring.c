@@ -32,6 +32,7 @@
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/changes/copy_switch.h"
 #include "fs/mount/mirror/copy_follow.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/replay/replay.h"
 
 #define OFF_MS  10000u /* between attempts of a mirror that is off */
@@ -196,6 +197,7 @@ static void leave_copy(struct mirror *mirror)
     if (mount->is_offline) {
         mount->is_offline = false;
         mount->names_callers = mount_status(mount).no_root;
+        name_cache_check(mount);
         /* Without digests, a restore since the last save would go unnoticed. */
         changes_restored(mount);
     }

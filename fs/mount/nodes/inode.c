@@ -18,6 +18,7 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/content.h"
 #include "fs/mount/nodes/listing.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
 
@@ -155,11 +156,15 @@ bool inode_may_lose_access(const struct inode *inode, const Wire__Attr *attr)
 
 static void update_attr(struct mount *mount, struct inode *inode, const Wire__Attr *attr)
 {
+    if (inode->attr.azxid != attr->azxid) {
+        name_cache_note_change(mount, inode);
+    }
     if (inode->attr.mzxid != attr->mzxid) {
         versions_note_commit(mount, inode, attr);
         kinodes_outdate(inode);
     }
     if (inode_face(&inode->attr) != inode_face(attr) && inode_has_lookups(inode)) {
+        name_cache_recall(mount, inode->ino, RECALL_DROPPING);
         /* The listing of the node's directory now shows another file type. */
         stale_dir(mount, inode_find(mount, attr->parent), false /* attr_only */);
     }

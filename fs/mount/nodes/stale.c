@@ -6,6 +6,7 @@
 
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/listing.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 
 void stale_dir(struct mount *mount, const struct inode *inode, bool attr_only)
@@ -35,6 +36,7 @@ void stale_data(struct mount *mount, struct inode *inode, const struct growth *g
 void stale_all(struct mount *mount, struct inode *inode)
 {
     mount->change_count++;
+    name_cache_note_gap(mount, inode);
     stale_names(mount, inode);
     names_forget_all(inode);
     inode->names.lost_mark = mount->change_count;

@@ -21,6 +21,7 @@
 #include "common/base/check.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/nodes/fetch.h"
+#include "fs/mount/nodes/name_cache.h"
 
 /* The hash of a version whose bytes are unknown. content_hash never returns it, because its results are odd. */
 #define HASH_OF_NO_CONTENT 2u
@@ -59,6 +60,7 @@ static void version_keep(struct mount *mount, struct inode *inode, struct kinode
     struct content *content = like->content;
     uint64_t bytes = content != NULL ? content->len : like->bytes;
     CHECK(kinode_is_current(kinode) && kinode_has_only_readers(kinode));
+    name_cache_recall_kinode(mount, inode->ino, kinode->nodeid);
     version_set(mount, kinode,
                 (struct version){.is_old = true,
                                  .content = content,

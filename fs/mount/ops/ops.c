@@ -12,6 +12,7 @@
 #include "fs/mount/files/stat.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"
 #include "fs/mount/past/view_node.h"
@@ -203,11 +204,37 @@ void ops_fill_entry(struct named_task *named, uint64_t nodeid, struct fuse_entry
     ops_reference_entry(named->task.mount, named->task.inode, nodeid, out);
 }
 
+/* Returns how long the kernel may keep the name. The mount must see all lookups of workers and of repeated calls. */
+static double lend_name(const struct named_task *named, const struct fuse_entry_param *entry)
+{
+    const struct task *task = &named->task;
+    struct mount *mount = task->mount;
+    if (!named->is_lookup || (!mount->name_cache->is_on && !name_cache_is_recalling(mount))) {
+        return 0.0;
+    }
+    const struct walk *walk = retry_find_walk(mount, ops_tid(task));
+    if (walk == NULL || walk->attempt != ATTEMPT_FIRST) {
+        name_cache_withhold(mount, task->inode);
+    }
+    const struct name_offer offer = {
+        .dir = named->parent,
+        .name = named->name,
+        .node = task->inode,
+        .nodeid = entry->ino,
+        .tid = ops_tid(task),
+        .may_lend = entry->attr_timeout > 0.0 && !inode_is_alias(named->parent_nodeid) &&
+                    task->inode->replays == NULL &&
+                    !replay_is_pending(mount, named->parent->ino, named->name) &&
+                    !replay_is_worker(mount, ops_tid(task))};
+    return name_cache_lend(mount, &offer);
+}
+
 void ops_reply_nodeid(struct named_task *named, uint64_t nodeid)
 {
     struct task *task = &named->task;
     struct fuse_entry_param entry;
     ops_fill_entry(named, nodeid, &entry);
+    entry.entry_timeout = lend_name(named, &entry);
     if (fuse_reply_entry(task->req, &entry) != 0) {
         /* The caller has been killed: the kernel did not count this lookup. */
         ops_forget_nodeid(task->mount, nodeid, 1);

@@ -38,6 +38,7 @@ struct named_task {
     bool no_node; /* the name is known not to exist */
     /* Another change of the directory may have followed the task's own, so the name must not be cached. */
     bool may_have_changed;
+    bool is_lookup;  /* the request is the LOOKUP of an ordinary name */
     bool is_learned; /* ops_learn_name has run */
     bool is_data;    /* the name is DATA_NAME, and task.inode == parent */
     /* ops_data.c: the next step, once the directory's attributes are known */

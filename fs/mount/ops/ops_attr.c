@@ -15,6 +15,7 @@
 #include "fs/mount/files/writer.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/owner.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/tasks/path_check.h"
@@ -28,6 +29,7 @@ struct attr_task {
     int valid;         /* SETATTR: FUSE_SET_ATTR_* */
     bool is_touch;     /* SETATTR: the request looks like part of a touch(1) (note_touch). */
     uint64_t began_ms; /* GETATTR: when `stat` was filled */
+    uint64_t closings; /* GETATTR: for name_cache_open_gate */
 };
 
 /* ---- getattr ---- */
@@ -185,6 +187,63 @@ static void getattr_after_rights(fuse_req_t req, struct inode *inode, uint64_t n
     }
 }
 
+/* The root's attributes are served from memory even during an outage, so that `df` does not block. */
+static bool are_attrs_known(const struct mount *mount, const struct inode *inode)
+{
+    return inode->promised || inode->gone ||
+           (inode->ino == mount->root_ino && mount->events_missing);
+}
+
+static void pass_gate(struct task *task)
+{
+    if (are_attrs_known(task->mount, task->inode)) {
+        getattr_reply(task);
+    } else {
+        task_look_up(task, task->inode->ino, "", 0, getattr_done);
+    }
+}
+
+static void await_gate(struct task *task);
+
+static void open_gate(struct task *task)
+{
+    name_cache_open_gate(task->mount, task->inode, ((struct attr_task *)(void *)task)->closings);
+    await_gate(task);
+}
+
+static void await_gate(struct task *task)
+{
+    switch (name_cache_gate(task->mount, task->inode)) {
+    case GATE_OPEN:
+        pass_gate(task);
+        break;
+    case GATE_AWAITS_NAMES:
+        task_pause(task, await_gate);
+        break;
+    case GATE_AWAITS_INODES:
+        ((struct attr_task *)(void *)task)->closings = task->mount->name_cache->closings;
+        task_reply(task, open_gate);
+        break;
+    }
+}
+
+/* Returns true if the request waits at the directory's gate (name_cache.h), or has been answered. */
+static bool stops_at_gate(fuse_req_t req, struct inode *dir, uint64_t nodeid)
+{
+    enum gate_state state = name_cache_gate(task_mount(req), dir);
+    if (state == GATE_OPEN || (state == GATE_AWAITS_NAMES &&
+                               retry_holds_lock(task_mount(req), fuse_req_ctx(req)->pid, dir))) {
+        return false;
+    }
+    struct attr_task *get = task_new(req, dir, sizeof *get);
+    if (get != NULL) {
+        get->nodeid = nodeid;
+        get->task.outlasts_outage = true; /* A cached read must not fail with EINTR. */
+        await_gate(&get->task);
+    }
+    return true;
+}
+
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct mount *mount = task_mount(req);
@@ -197,6 +256,10 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         return;
     }
     struct kinode *kinode = kinode_find(inode, nodeid);
+    name_cache_note_request(mount, fuse_req_ctx(req)->pid);
+    if (kinode == NULL && stops_at_gate(req, inode, nodeid)) {
+        return;
+    }
     if (kinode != NULL) {
         reader_note_getattr(inode, kinode, handle, fuse_req_ctx(req)->pid);
     }
@@ -208,9 +271,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         getattr_after_rights(req, inode, nodeid);
         return;
     }
-    /* The root's attributes are served from memory even during an outage, so that `df` does not block. */
-    bool root_in_outage = inode->ino == mount->root_ino && mount->events_missing;
-    bool is_known = inode->promised || inode->gone || root_in_outage;
+    bool is_known = are_attrs_known(mount, inode);
     bool waits =
         kinode != NULL && (getattr_must_wait(mount, inode, kinode, handle) ||
                            awaits_appends(req, inode, kinode, publish_length(inode, NULL)));

@@ -17,6 +17,7 @@
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/owner.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/tasks/path_check.h"
@@ -178,6 +179,9 @@ static void moved(struct task *task, enum err err, const Wire__Answer *answer)
     const struct inode *removed = child_of(from, name);
     lifetime_removed(mount, removed != NULL ? removed->ino : 0);
     (void)ops_take_answer(task, answer);
+    name_cache_note_rename(mount, (const struct inode *[]){dir, dir},
+                           (const char *[]){rename->from.name, rename->to_name},
+                           false /* exchanges */);
     ops_name_changed(mount, dir, name, strlen(name));
     stale_data_name(mount, dir);
     stale_inode(mount, dir, false /* attr_only */);

@@ -16,6 +16,7 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/stale.h"
@@ -198,6 +199,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
         return;
     }
     struct mount *mount = named->task.mount;
+    named->is_lookup = true;
+    name_cache_note_request(mount, ops_tid(&named->task));
     if (mount->options->linearizable) {
         task_barrier(&named->task, lookup_send);
     } else if (lookup_known(named)) {

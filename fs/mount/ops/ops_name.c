@@ -13,6 +13,7 @@
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/release.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/tasks/path_check.h"
 
@@ -108,6 +109,7 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
         return;
     }
     uint64_t removed_ino = answer != NULL ? answer->removed_ino : 0;
+    name_cache_note_removal(task->mount, named->parent, named->name);
     lifetime_removed(task->mount, removed_ino);
     notify_other_kinodes(task->mount, left != NULL ? left : inode_find(task->mount, removed_ino),
                          REPLAY_UNLINK);
@@ -256,6 +258,8 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         inode_ref(inode);
     }
     bool exchange = (rename->flags & RENAME_EXCHANGE) != 0;
+    name_cache_note_rename(mount, (const struct inode *[]){from->parent, rename->to_parent},
+                           (const char *[]){from->name, rename->to_name}, exchange);
     if (!exchange) {
         note_replaced(rename, answer);
     }

@@ -496,7 +496,7 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     open->task.fi = *fi;
     open->nodeid = nodeid;
-    open->attempt = retry_take(&open->task, KIND_OPEN, (const struct inode *[]){inode, NULL});
+    open->attempt = retry_take(&open->task, KIND_OPEN, &(struct walk_change){.ends = {inode}});
     open->mark = mount->change_count;
     open->began_ns = clock_monotonic_ns();
     if (may_change || content_current(inode) == NULL || inode->ahead.unread_bytes != 0) {

@@ -20,6 +20,7 @@
 #include "common/base/logging.h"
 #include "common/base/text.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/name_cache.h"
 
 #define LOOK_MAX 64u /* how many queued operations are searched for one that can start */
 
@@ -266,7 +267,8 @@ struct replay_op *replay_next(const struct replay *replay)
     struct replay_op *op = NULL;
     DL_FOREACH(replay->queue, op)
     {
-        if (++looked > LOOK_MAX) {
+        /* A worker waits at no gate, and must not use an outdated name. */
+        if (++looked > LOOK_MAX || name_cache_is_recalling(replay->mount)) {
             return NULL;
         }
         bool free_to_start = op->order == NULL && op->ticket <= done;
@@ -412,6 +414,13 @@ bool replay_will_move(const struct mount *mount, const struct inode *dir)
     return mount->replay != NULL && mount->replay->moves > 0 && dir->name != NULL &&
            inode_face(&dir->attr) == FACE_DIR &&
            pending_find(mount->replay, dir->attr.parent, dir->name, strlen(dir->name)) != NULL;
+}
+
+bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name)
+{
+    const struct replay *replay = mount->replay;
+    return replay != NULL && (replay->source != REPLAY_LIVE ||
+                              pending_find(replay, parent, name, strlen(name)) != NULL);
 }
 
 bool replay_will_open(const struct mount *mount, const struct inode *file)

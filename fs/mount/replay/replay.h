@@ -110,6 +110,9 @@ void replay_published(struct mount *mount, struct inode *file);
  * some other operation on the directory's name is being replayed. */
 bool replay_will_move(const struct mount *mount, const struct inode *dir);
 
+/* True if a replay will change this name, or if missed changes are still to be replayed. */
+bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name);
+
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);
 

@@ -219,7 +219,7 @@ static void barrier_passed(struct task *task)
 static bool begin(struct task *task, const struct walk_change *change)
 {
     uintptr_t kind = task->fi.flags != 0 ? KIND_OPEN : (uintptr_t)change->then;
-    bool is_first = retry_take(task, kind, change->ends) == ATTEMPT_FIRST;
+    bool is_first = retry_take(task, kind, change) == ATTEMPT_FIRST;
     struct walk *walk = task->walk;
     if (walk == NULL) {
         return false;

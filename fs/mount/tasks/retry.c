@@ -13,6 +13,7 @@
 #include <sys/param.h>
 
 #include "fs/mount/base/process_call.h"
+#include "fs/mount/nodes/name_cache.h"
 
 /* A walk is dropped if its thread has made no lookup for this long, or to make room. */
 #define WALK_MS   10000u
@@ -156,15 +157,20 @@ static bool is_closed_to(const struct task *task, const struct inode *node)
     return uid != 0 && uid != node->attr.uid && (node->attr.mode & (S_IWGRP | S_IWOTH)) == 0;
 }
 
-static void note_name(struct walk *walk, uint64_t dir, uint64_t name)
+static void forget_name(struct walk *walk, uint64_t dir, uint64_t name)
 {
-    walk->shape.name = name;
-    walk->repeats += name == walk->asked.name ? 1 : 0;
     for (size_t i = 0; i < walk->count; i++) {
         if (walk->steps[i].dir == dir && walk->steps[i].name == name) {
             walk->steps[i].name = 0;
         }
     }
+}
+
+static void note_name(struct walk *walk, uint64_t dir, uint64_t name)
+{
+    walk->shape.name = name;
+    walk->repeats += name == walk->asked.name ? 1 : 0;
+    forget_name(walk, dir, name);
 }
 
 void retry_note_lookup(const struct task *task, const struct inode *dir, const char *name)
@@ -175,10 +181,18 @@ void retry_note_lookup(const struct task *task, const struct inode *dir, const c
         return;
     }
     notice_later_call(walk);
+    if (walk->has_missed && walk->missed_dir != dir->ino &&
+        name_cache_find_node(task->mount, dir->ino) != NULL) {
+        end_second_try(walk); /* The next system call has come here without a lookup. */
+    }
     note_name(walk, dir->ino, hash_of(name));
     walk->mark = task->mark;
     if (found == NULL) {
         walk->has_missed = true;
+        walk->missed_dir = dir->ino;
+        walk->missed_call = name_cache_gate(task->mount, dir) == GATE_AWAITS_NAMES
+                                ? process_call_hash(walk->tid)
+                                : 0;
         return;
     }
     /* A second try can end without a request, for example with ENOENT. The next system call is a first try again. */
@@ -259,6 +273,19 @@ void retry_fail_lookup(struct task *task, const struct inode *dir)
         walk->has_missed = !may_retry;
     }
     task_fail_in_order(task, may_retry ? ERR_STALE : ERR_NO_NODE);
+}
+
+bool retry_holds_lock(struct mount *mount, pid_t tid, const struct inode *dir)
+{
+    struct walk *walk = retry_find_walk(mount, tid);
+    if (walk == NULL || !walk->has_missed || walk->missed_dir != dir->ino ||
+        walk->missed_call == 0) {
+        return process_lists(tid);
+    }
+    /* mkdir(2) and the like check the directory's mode once more after they have found the name free. */
+    bool is_same_call = walk->missed_call == process_call_hash(tid);
+    walk->missed_call = 0;
+    return is_same_call && process_makes_name(tid);
 }
 
 enum purpose retry_look_up(struct mount *mount, pid_t tid)
@@ -342,9 +369,9 @@ static void add_cached_path(struct mount *mount, struct walk *walk, const struct
          node != NULL && node->ino != mount->root_ino && !node->gone && depth < WALK_STEPS_MAX;
          depth++) {
         const struct walk_step *known = find_node(walk, node->ino);
-        add_step(walk, known != NULL
-                           ? *known
-                           : step_to(node, node->attr.parent, node->name, mount->change_count));
+        const struct lent_name *lent = name_cache_find_node(mount, node->ino);
+        uint64_t mark = lent != NULL ? MAX(lent->mark, walk->path.mark) : mount->change_count;
+        add_step(walk, known != NULL ? *known : step_to(node, node->attr.parent, node->name, mark));
         node = inode_parent(mount, node);
     }
 }
@@ -374,20 +401,121 @@ static struct walk *walk_of_unseen(struct task *task, uintptr_t kind,
     return walk;
 }
 
-enum attempt retry_take(struct task *task, uintptr_t kind, const struct inode *const ends[2])
+/* ---- names that the kernel has used without a lookup (name_cache.h) ---- */
+
+static void add_lent(struct walk *walk, const struct lent_name *lent)
 {
-    struct walk *walk = retry_find_walk(task->mount, tid_of(task));
-    task->path = (struct path_age){.mark = task->mount->change_count};
+    /* A second try has seen the changes for which the first one failed. */
+    uint64_t mark = MAX(lent->mark, walk->attempt > ATTEMPT_UNASKED ? walk->path.mark : 0);
+    add_step(walk, (struct walk_step){.ino = lent->ino,
+                                      .mark = mark,
+                                      .dir = lent->dir,
+                                      .name = hash_of(lent->name),
+                                      .uid = lent->uid});
+}
+
+/* Adds the lent names that lead to `node`, which may be NULL. */
+static void add_lent_path(struct mount *mount, struct walk *walk, const struct inode *node)
+{
+    for (unsigned depth = 0; node != NULL && depth < WALK_STEPS_MAX - 2; depth++) {
+        const struct lent_name *lent = name_cache_find_node(mount, node->ino);
+        const struct walk_step *known = find_node(walk, node->ino);
+        if (lent != NULL && (known == NULL || known->mark < lent->mark)) {
+            add_lent(walk, lent);
+        } else if (known != NULL) {
+            add_step(walk, *known); /* New steps push out the oldest. */
+        }
+        node = inode_parent(mount, node);
+    }
+}
+
+/* Returns the last name of one of the request's paths if the kernel may have used it without a lookup, or else NULL. */
+static const struct lent_name *find_lent_end(const struct task *task,
+                                             const struct walk_change *change, size_t i)
+{
+    const struct walk *walk = task->walk;
+    const struct lent_name *lent = NULL;
+    const struct walk_step *known = NULL;
+    if (change->names[i] != NULL) {
+        if (walk->has_missed && walk->missed_dir == change->ends[i]->ino &&
+            walk->shape.name == hash_of(change->names[i])) {
+            return NULL;
+        }
+        lent = name_cache_find_name(task->mount, change->ends[i]->ino, change->names[i]);
+        known = retry_find_step(walk, change->ends[i]->ino, change->names[i]);
+    } else if (i == 0 && change->ends[0] == task->inode) {
+        lent = name_cache_find_node(task->mount, task->inode->ino);
+        /* A lookup of the node by this call would be the walk's last one. */
+        known = !walk->has_missed && stands_in(walk, task->inode)
+                    ? find_node(walk, task->inode->ino)
+                    : NULL;
+    }
+    if (lent == NULL || known == NULL) {
+        return lent;
+    }
+    return lent->lent_ms > walk->used_ms || lent->mark > known->mark ? lent : NULL;
+}
+
+/* Adds the steps that the kernel may have taken without a lookup. Returns true if a last name is among them. */
+static bool add_lent_steps(struct task *task, const struct walk_change *change)
+{
+    struct walk *walk = task->walk;
+    const struct lent_name *lasts[] = {find_lent_end(task, change, 0),
+                                       find_lent_end(task, change, 1)};
+    const struct walk before = *walk;
+    if (lasts[0] != NULL && change->ends[1] == NULL) {
+        if (walk->has_missed || walk->attempt == ATTEMPT_UNASKED) {
+            end_second_try(walk);
+        }
+        walk->has_missed = false;
+        walk->shape.name = hash_of(lasts[0]->name);
+    }
+    for (size_t i = 0; i < before.count; i++) {
+        if (before.steps[i].is_symlink) {
+            add_lent_path(task->mount, walk, inode_find(task->mount, before.steps[i].dir));
+        }
+    }
+    add_lent_path(task->mount, walk, change->ends[0]);
+    add_lent_path(task->mount, walk, change->ends[1]);
+    const struct walk_step *newest =
+        before.count > 0 ? find_node(walk, before.steps[before.count - 1].ino) : NULL;
+    if (newest != NULL) {
+        add_step(walk, *newest);
+    }
+    for (size_t i = 0; i < 2; i++) {
+        if (lasts[i] != NULL) {
+            forget_name(walk, lasts[i]->dir, hash_of(lasts[i]->name));
+            add_lent(walk, lasts[i]);
+        }
+    }
+    return lasts[0] != NULL || lasts[1] != NULL;
+}
+
+enum attempt retry_take(struct task *task, uintptr_t kind, const struct walk_change *change)
+{
+    struct mount *mount = task->mount;
+    const struct inode *const *ends = change->ends;
+    name_cache_note_request(mount, tid_of(task));
+    bool has_loans = mount->name_cache->by_node != NULL;
+    struct walk *walk = retry_find_walk(mount, tid_of(task));
+    task->path = (struct path_age){.mark = mount->change_count};
+    if (walk == NULL && has_loans && tid_of(task) != 0 &&
+        (walk = use_walk(mount, tid_of(task))) != NULL) {
+        walk->mark = mount->change_count;
+    }
     if (walk == NULL) {
         task->walk = tid_of(task) == 0 ? walk_of_unseen(task, kind, ends) : NULL;
         return ATTEMPT_FIRST;
     }
-    HASH_DEL(task->mount->tasks->walks, walk);
+    HASH_DEL(mount->tasks->walks, walk);
     task->walk = walk;
     notice_later_call(walk);
+    bool lacks_lookup = has_loans && add_lent_steps(task, change);
     walk->shape.kind = kind;
     walk->shape.namesakes = count_namesakes(task, ends[0]) + count_namesakes(task, ends[1]);
+    /* A second try looks up even lent names. */
     walk->is_doubtful =
+        (lacks_lookup && walk->attempt != ATTEMPT_FIRST) ||
         is_doubtful(walk, kind != KIND_OPEN && task->inode != ends[0], ends[1] != NULL ? 2 : 1);
     if (walk->attempt > ATTEMPT_UNASKED && !walk->is_doubtful) {
         task->path = walk->path;
@@ -413,7 +541,7 @@ void retry_drop_outdated(const struct task *task)
     struct walk *shared = tid_of(task) == 0 ? find_walk(task->mount, 0) : NULL;
     if (shared != NULL) {
         drop_steps(task->mount, shared, UINT64_MAX, true /* outdated_too */);
-        shared->mark = task->mount->change_count;
+        shared->mark = shared->path.mark = task->mount->change_count;
     }
 }
 

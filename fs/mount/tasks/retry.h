@@ -75,8 +75,10 @@ struct walk {
     bool may_be_denied;      /* the kernel may end the second try with EACCES */
     bool is_doubtful;
     struct walk_change change;
-    uint64_t mark;   /* mount->change_count at the last lookup */
-    bool has_missed; /* the last lookup has found no node */
+    uint64_t mark;        /* mount->change_count at the last lookup */
+    bool has_missed;      /* the last lookup has found no node */
+    uint64_t missed_dir;  /* the directory of that lookup */
+    uint64_t missed_call; /* its process_call_hash if that gate was closed (name_cache.h), or 0 */
     uint64_t
         offered; /* a moved directory that the thread has not entered yet (ops_moved.c), or 0 */
     uint64_t offered_parent; /* the nodeid in which the thread has found it */
@@ -123,14 +125,19 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step);
  * will make. Their lookups get ENOENT, and path_check_names asks for the second try. */
 void retry_fail_lookup(struct task *task, const struct inode *dir);
 
+/* True if the thread of a GETATTR holds the directory's lock, and will use no further name. At a closed gate it would wait
+ * for an invalidation that waits for this lock. False if that is unknown; the wait then ends with the loan. */
+bool retry_holds_lock(struct mount *mount, pid_t tid, const struct inode *dir);
+
 /* Returns the purpose for which the thread looks up a file: that of its second try, or else FOR_ANYTHING. */
 enum purpose retry_look_up(struct mount *mount, pid_t tid);
 
 /* ---- the request at the end of a walk ---- */
 
 /* Moves the walk of the calling thread to task->walk, and sets task->path. Returns which try the request is. An unseen
- * thread gets the shared lookups, and the cached paths to `ends`, whose second node may be NULL. */
-enum attempt retry_take(struct task *task, uintptr_t kind, const struct inode *const ends[2]);
+ * thread gets the shared lookups, and the cached paths to the ends of the change. Every thread gets the lent names
+ * (name_cache.h) that it may have used. Only `ends` and `names` of the change count. */
+enum attempt retry_take(struct task *task, uintptr_t kind, const struct walk_change *change);
 
 /* If the task is of an unseen thread, keeps the changes that it has noticed from counting against later requests. */
 void retry_drop_outdated(const struct task *task);

@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The option name_cache: lends quiet names to the kernel for a second, so that it need not look them up
+ * (docs/decisions.md, "The name cache"). Without the option, no function here has an effect.
+ *
+ * Recalling a name needs the lock of its directory, for which no reply may wait. But the kernel checks a directory's mode
+ * before it uses a name in it, and that mode can be invalidated without a lock. So each directory has a "gate":
+ *
+ *     kernel                    mount
+ *     LOOKUP dir, f        ->   lends the name
+ *                               hears that f was replaced; closes the gate by invalidating the attributes of dir
+ *     GETATTR dir          ->   waits until the name is invalidated, or its loan has run out
+ *     LOOKUP dir, f        ->   answers with the new file
+ */
+#pragma once
+
+#include "fs/mount/base/handover.h"
+#include "fs/mount/base/timer.h"
+#include "fs/mount/nodes/inode.h"
+
+/* Call when the kernel's INIT is done. Logs why the cache stays off, and waits out the loans of the previous process. */
+void name_cache_begin(struct mount *mount);
+
+/* Turns the cache off if it has become unsafe. Call when the mount has found an overlay, or learned its key's limits. */
+void name_cache_check(struct mount *mount);
+
+/* ---- lending ---- */
+
+/* The reply to a LOOKUP. */
+struct name_offer {
+    const struct inode *dir;
+    const char *name;
+    struct inode *node;
+    uint64_t nodeid;
+    pid_t tid;
+    bool may_lend; /* the caller knows no reason against a loan */
+};
+
+/* Call for each LOOKUP that has found a node. Returns how long the kernel may keep the name, in seconds. */
+double name_cache_lend(struct mount *mount, const struct name_offer *offer);
+
+/* Call for a request for which thread `tid` waits. It proves that the thread has consumed its earlier replies. */
+void name_cache_note_request(struct mount *mount, pid_t tid);
+
+/* Keeps the node's name from being lent for a while, because the mount must see its next lookups. */
+void name_cache_withhold(struct mount *mount, struct inode *node);
+
+/* What a thread has relied on if it has used a lent name. Valid until the next call that changes the cache. */
+struct lent_name {
+    uint64_t ino;
+    uint64_t dir;
+    const char *name;
+    uint32_t uid;
+    uint64_t mark;    /* mount->change_count when the name was last lent */
+    uint64_t lent_ms; /* the loop time of that */
+};
+
+/* These return NULL unless the kernel may have used the name without a lookup in the last seconds. */
+const struct lent_name *name_cache_find_node(const struct mount *mount, uint64_t ino);
+const struct lent_name *name_cache_find_name(const struct mount *mount, uint64_t dir,
+                                             const char *name);
+
+/* ---- changes ---- */
+
+enum recall {
+    RECALL_KEEPING, /* the dentry should stay, for its mounts, working directories and open files */
+    RECALL_DROPPING, /* the next lookup would drop the dentry anyway */
+};
+
+/* Makes the kernel look up the node's name before its next use. */
+void name_cache_recall(struct mount *mount, uint64_t ino, enum recall how);
+
+/* Likewise, but only if the name leads to this kernel inode. */
+void name_cache_recall_kinode(struct mount *mount, uint64_t ino, uint64_t nodeid);
+
+/* Recalls the node's name and all names in it, because the mount has missed changes. */
+void name_cache_note_gap(struct mount *mount, const struct inode *node);
+
+/* Call when attributes or data change. A path to the node then waits for the invalidations, as a lookup would. */
+void name_cache_note_change(struct mount *mount, struct inode *node);
+
+/* Likewise for all lent names, when a reclaim begins. */
+void name_cache_note_reclaim(struct mount *mount);
+
+/* Call before an event is applied. */
+void name_cache_note_event(struct mount *mount, const Wire__Event *event);
+
+/* Call before the reply to a request that has removed a name, or has renamed names[0] in dirs[0] to names[1] in dirs[1]. */
+void name_cache_note_removal(struct mount *mount, const struct inode *dir, const char *name);
+void name_cache_note_rename(struct mount *mount, const struct inode *const dirs[2],
+                            const char *const names[2], bool exchanges);
+
+/* Call when invalidations have finished. */
+void name_cache_progress(struct mount *mount);
+
+/* True while the kernel may have an outdated name anywhere. */
+bool name_cache_is_recalling(const struct mount *mount);
+
+/* ---- gates ---- */
+
+enum gate_state {
+    GATE_OPEN,
+    GATE_AWAITS_NAMES, /* ask again later */
+    GATE_AWAITS_INODES, /* wait as the reply to a lookup does (order.h), and then call name_cache_open_gate */
+};
+
+/* Unless the gate is open, the kernel must not cache the directory's attributes, and its GETATTR must wait. */
+enum gate_state name_cache_gate(const struct mount *mount, const struct inode *dir);
+
+/* `closings` is the value of mount->name_cache->closings from before the wait. A later closing stays in effect. */
+void name_cache_open_gate(struct mount *mount, const struct inode *dir, uint64_t closings);
+
+/*  (none) --> LENT --its node or name changes--> RECALLED --invalidated, or run out--> ENDED --> (none)
+ *              | ^                                                                     |  ^
+ *              | +---------------------------- lent again ----------------------------+  |
+ *              +------------------------------- run out ---------------------------------+  */
+enum loan_state {
+    LOAN_LENT,
+    LOAN_RECALLED,
+    LOAN_ENDED,
+    LOAN_STATES,
+};
+
+/* mount->name_cache. */
+struct name_cache {
+    bool is_on;
+    uint64_t quiet_ms;
+    bool are_all_closed; /* the kernel may have lent names in unknown places */
+    uint64_t closings;   /* how often a gate was closed */
+    struct loan *by_node;
+    struct loan *by_name;
+    struct loan *lists[LOAN_STATES]; /* LENT and ENDED are sorted by until_ms */
+    struct gate *gates;
+    /* Threads that may not have consumed a reply with a loan. Their ids are in the handover, at the same index. */
+    struct borrower {
+        struct loan *loan; /* NULL if the previous process made it */
+        uint64_t since_ms;
+        uint64_t enough_ticks; /* the CPU time that proves progress; 0 before the first look */
+    } borrowers[HANDOVER_BORROWERS_MAX];
+    size_t borrower_count;
+    struct timer timer;
+    void (*recalled)(
+        struct mount *mount); /* called when recalls have ended by time; set by modules.c */
+};
+
+void name_cache_done(struct name_cache *cache);
