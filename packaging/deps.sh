@@ -58,7 +58,7 @@ small) packages="$tools $to_build $small" ;;
 package) packages="$tools $to_build $to_package" ;;
 test) packages="$tools $to_build $to_package $to_test" ;;
 soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
-bench) packages="$tools $to_build $to_package $to_test php-cli" ;;
+bench) packages="$tools $to_build $to_package $to_test php-cli bindfs" ;;
 peers) packages="$tools $to_build $peers" ;;
 *)
     echo "deps.sh: '$1' is not one of run, build, unit, small, package, test, soak, bench, peers" >&2

@@ -22,6 +22,8 @@
 # The kind `sanitized` repeats `unit` and `raft` with the build that `make check` names in QUORUMFS_SAN_UNIT. Only its
 # failures count.
 #
+# The kind `name_cache` repeats some mount tests with NAME_CACHE=1, as `FILE+name_cache`.
+#
 # The kind `kernel` runs some mount tests on Debian 12's kernel.
 #
 # The kind `mixed` is not part of `make check`, because it needs a second build (tests/mixed/ensemble.bats).
@@ -32,7 +34,7 @@ cd "$(dirname "$0")/.." || exit 1
 
 : "${BUILD:=build/release}"
 # A bats test belongs to `make test` unless it has the tag `large`.
-small_kinds='unit raft fuzz sim' bats_kinds='promises cluster mount' large_kinds='sanitized kernel clients tidy'
+small_kinds='unit raft fuzz sim' bats_kinds='promises cluster mount' large_kinds='sanitized kernel name_cache clients tidy'
 case ${1:-} in
 --small) kinds="$small_kinds $bats_kinds" TIER='!large' ;;
 --large) kinds="$large_kinds $bats_kinds" TIER=large ;;
@@ -74,11 +76,16 @@ limit_of()
 # tier_of FILE: prints the tag that selects the tests of this run, if any. All tests of clients are large.
 tier_of() { [ "${1#tests/clients/}" != "$1" ] || echo "$TIER"; }
 
-# select_tests FILE[+timed]: sets `source`, `tags` and the environment for tests/bats.bash.
+# select_tests FILE[+timed|+name_cache]: sets `source`, `tags` and the environment for tests/bats.bash.
 select_tests()
 {
     source=${1%+timed}
     case $1 in
+    *+name_cache)
+        source=${1%+*} tags='!timed'
+        export NAME_CACHE=1
+        return
+        ;;
     *+timed)
         tags=timed
         [ -z "${SOAK:-}" ] || [ -n "${SLOWNESS:-}" ] || export BUSY_MS=0
@@ -223,6 +230,11 @@ files_of()
         ;;
     cluster) bats_files tests/*.bats tests/cluster/*.bats ;;
     clients | mixed | mount | promises) bats_files tests/"$1"/*.bats ;;
+    name_cache)
+        for source in tests/mount/order.bats tests/mount/paths.bats tests/mount/inotify.bats; do
+            [ ! -e "$source" ] || echo "$source+name_cache"
+        done
+        ;;
     kernel) [ -n "${QUORUMFS_SAN:-}" ] || [ "$(uname -m)" != x86_64 ] || echo tests/kernel/debian.sh ;;
     tidy) [ -n "${QUORUMFS_SAN:-}" ] || echo tests/tidy.sh ;;
     *) echo "run.sh: no such kind of test: $1" >&2 ;;
@@ -276,7 +288,7 @@ files_of_all()
 run_files() { tr '\n' '\0' | xargs -0 -r -n 1 -P "$1" "$0" --file "$results"; }
 
 # skip_files NAME REASON: notes the tests of the bats files on standard input as skipped.
-skip_files() { sed 's/+timed$//' | sort -u | xargs -r grep -h '^@test ' | sed "s|.*|$2|" >"$results/$1.skips"; }
+skip_files() { sed 's/+[a-z_]*$//' | sort -u | xargs -r grep -h '^@test ' | sed "s|.*|$2|" >"$results/$1.skips"; }
 
 # Prints each reason for a skip once. In CI, it counts the unexpected ones as failures.
 tell_skips()
@@ -296,7 +308,7 @@ long=
 short=
 for kind in $kinds; do
     case $kind${CANNOT_MOUNT:+!} in
-    mount! | promises!) files_of_all "$kind" | skip_files "$kind" "$CANNOT_MOUNT" ;;
+    mount! | promises! | name_cache!) files_of_all "$kind" | skip_files "$kind" "$CANNOT_MOUNT" ;;
     unit* | raft* | sanitized* | fuzz*) short="$short $kind" ;;
     *) long="$long $kind" ;;
     esac

@@ -24,6 +24,8 @@ faults       make soak-faults
 bits         BITS=200 ONLY=bad_bits make cluster-tests
 promises     make soak-promises
 sanitizers   make SAN=address,undefined mount-tests && make SAN=address,undefined soak-promises SECONDS=300
+name-cache   export NAME_CACHE=1 && make mount-tests && make soak-promises && make SAN=address,undefined soak-promises SECONDS=60
+names-old    export NAME_CACHE=1 && ONLY=kernel/debian make check && tests/kernel/debian11.sh
 upgrade      tests/upgrade.sh
 packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bats
 release      tests/bats.bash tests/release/reproducible.bats

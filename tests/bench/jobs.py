@@ -11,7 +11,7 @@ from jobs_clients import (CLOSE, EPHEMERAL, ETCD, LIBC, OURS, SEQUENTIAL, SYSTEM
                           cpu_of, create, etcdctl, mount, multi, quorumctl, row, run, running, sync_mounts, wait_until)
 from jobs_events import IN_CLOSE_WRITE, by_etcd_watch, by_inotify, by_zookeeper_watch, new_file, rename_over, rewrite
 from jobs_locks import command, contend, etcd_lock, flock, mkdir, play, recipe, wear
-from jobs_readers import compare_readers
+from jobs_readers import compare_readers, compare_writers
 
 AGE = int(os.environ.get('AGE', 1000000))
 WATCHES = 50
@@ -89,9 +89,13 @@ def spread(system, job, watch_on, change):
 
 
 def deploys():
-    """One change until 50 watches have run a command; etcd copies no files, and collects no results"""
+    """One change until 50 watches have run a command; only a deploy also copies files and collects results"""
     spread(OURS, 'deploy, 20 files', site_watch, lambda _: deploy())
     spread(OURS, 'deploy --canary', site_watch, lambda _: deploy('--canary', 'host0'))
+    run(*quorumctl(0), 'create', '/site', '0')
+    spread(OURS, 'quorumctl set, quorumctl watch',
+           lambda host, script: (*quorumctl(host), 'watch', '-d', '0', '/site', '--exec', script),
+           lambda number: run(*quorumctl(0), 'set', '/site', str(number + 1)))
     if ETCD:
         first = Etcd(0).ask('kv/put', key=b64('site'))['header']['revision']
         spread(ETCD, 'etcdctl put, etcdctl watch',
@@ -133,8 +137,13 @@ def saves():
 
 
 def readers():
-    """Programs that read cached files of another user; cpu includes the program"""
+    """Programs that read cached files of another user; CPU time of the program and the filesystem"""
     compare_readers()
+
+
+def writers():
+    """Changes on mounts without and with name_cache; medians of rounds that alternate"""
+    compare_writers()
 
 
 def wear_sessions(count):
@@ -202,7 +211,7 @@ def prepare():
 
 
 def main(names):
-    usual = [locks, commands, events, deploys, transactions, worn, saves, readers]
+    usual = [locks, commands, events, deploys, transactions, worn, saves, readers, writers]
     parts = {part.__name__: part for part in [*usual, aged]}
     if not set(names) <= set(parts):
         sys.exit(f'jobs.sh: the parts are {", ".join(parts)}')

@@ -1,14 +1,14 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-#   jobs.sh [locks] [commands] [events] [deploys] [transactions] [worn] [saves] [readers]
+#   jobs.sh [locks] [commands] [events] [deploys] [transactions] [worn] [saves] [readers] [writers]
 #   jobs.sh aged
 #
 # Measures the jobs of a coordination service on quorumfs, Apache ZooKeeper and etcd in one run; jobs.py describes the
 # parts. Each system has three servers that sync every write, and only quorumfs encrypts between them. Needs root and
 # `packaging/deps.sh bench`. Part of `make bench`.
 #
-# Defaults: ROUND=3 (seconds of a round of locks), CONTENDERS=6, AGE=1000000 (for `aged`), PEERS='zookeeper etcd'.
+# Defaults: ROUND=3 (seconds of a round of locks or reads), CONTENDERS=6, AGE=1000000 (for `aged`), PEERS='zookeeper etcd'.
 set -eu
 
 cd "$(dirname "$0")/../.."

@@ -31,7 +31,7 @@ for module in /*.ko; do /busybox insmod \$module; done
 exec /busybox switch_root /root /bin/bash $work/guest
 INIT
 cat >"$work/guest" <<GUEST
-export PATH=/usr/sbin:/usr/bin HOME=/mnt TMPDIR=/mnt SLOWNESS=10 PROMISE_SECONDS=${PROMISE_SECONDS:-60}
+export PATH=/usr/sbin:/usr/bin HOME=/mnt TMPDIR=/mnt SLOWNESS=10 PROMISE_SECONDS=${PROMISE_SECONDS:-60} NAME_CACHE=${NAME_CACHE:-}
 export QUORUMFS_BIN="$PWD/build/static/bin" QUORUMFS_TESTS="$PWD/build/release/tests"
 mount -t proc proc /proc
 mount -t sysfs sys /sys

@@ -31,6 +31,11 @@ play()
 }
 
 # bats test_tags=large
+@test "they hold with the option name_cache" {
+    QUORUMFS_NAME_CACHE=eager PROMISE_SECONDS=20 play
+}
+
+# bats test_tags=large
 @test "they hold with the system calls of RHEL 8" {
     KERNEL=rhel8 PROMISE_SECONDS=20 play
 }

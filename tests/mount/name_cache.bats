@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# The option name_cache (docs/reference/filesystem.md, "The name cache"). $B has it, with a quiet time of 0. With
+# NAME_CACHE=1, all other tests run that way too.
+
+load ../lib/mounts
+
+: "${REPLICAS:=1}"
+
+setup()
+{
+    unset QUORUMFS_NAME_CACHE
+    join_replicas
+    export_folders
+    mount_tree a
+    QUORUMFS_NAME_CACHE=eager mount_tree b
+}
+
+PRELUDE='
+def is_lent(path, mount=B):
+    before = figure(mount, "requests")
+    for _ in range(100):
+        os.stat(f"{mount}/{path}")
+    return figure(mount, "requests") - before < 50
+
+def lend(top):
+    """Makes TOP/d/f, which B has cached, and the longer TOP/next/f."""
+    for name, text in ("d", b"old"), ("next", b"newer"):
+        os.makedirs(f"{A}/{top}/{name}")
+        write(f"{A}/{top}/{name}/f", text)
+        os.chmod(f"{A}/{top}/{name}/f", 0o666)
+    sync(B)
+    wait_until(is_lent, f"{top}/d/f")
+
+def size(path):
+    return None if error_of(os.stat, path) else os.stat(path).st_size
+'
+
+changes_show_after_barrier()
+{
+    python <<'PYTHON'
+for top, (change, wanted) in enumerate([
+        (lambda: os.rename('next/f', 'd/f'), 5), (lambda: exchange('next', 'd'), 5), (lambda: write('d/f', b'newer'), 5),
+        (lambda: write('d/f', b'++', 'a'), 5), (lambda: os.unlink('d/f'), None), (lambda: os.rename('d', 'x'), None)]):
+    lend(top)
+    os.chdir(f'{A}/{top}')
+    with open(f'{B}/{top}/d/f', 'rb') as held:
+        change()
+        sync(B)
+        assert size(f'{B}/{top}/d/f') == wanted, top
+        assert held.read(3) == b'old'
+PYTHON
+}
+
+# bats test_tags=uml
+@test "a cached name costs no request, and shows each change after a barrier" {
+    changes_show_after_barrier
+}
+
+# bats test_tags=large
+@test "that holds on a kernel that cannot expire a name" {
+    umount "$B"
+    QUORUMFS_KERNEL=6.1 QUORUMFS_NAME_CACHE=eager mount_tree b
+    changes_show_after_barrier
+}
+
+# bats test_tags=large
+@test "a name is cached only with the option, and only after three quiet seconds" {
+    OPTIONS='-o name_cache' mount_tree c
+    python <<'PYTHON'
+begin = time.monotonic()
+write(f'{T}/c/f', b'x')
+wait_until(is_lent, 'f', f'{T}/c')
+assert time.monotonic() - begin > 2.9
+assert not is_lent('f', A)
+PYTHON
+}
+
+# bats test_tags=large
+@test "a change by a cached path heeds a replaced directory and revoked permissions without a barrier" {
+    python <<'PYTHON'
+for top in range(10):
+    lend(top)
+    if top % 2:
+        exchange(f'{A}/{top}/next', f'{A}/{top}/d')
+        os.chmod(f'{B}/{top}/d/f', 0o600)
+        sync(A)
+        assert os.stat(f'{A}/{top}/d/f').st_mode & 0o777 == 0o600
+    else:
+        os.chmod(f'{A}/{top}', 0o700)
+        os.seteuid(1000)
+        fails(errno.EACCES, write, f'{B}/{top}/d/f', b'x')
+        os.seteuid(0)
+PYTHON
+}
+
+# bats test_tags=large
+@test "a cached name that this host has moved shows another host's change" {
+    python <<'PYTHON'
+lend('t')
+os.rename(f'{B}/t/d/f', f'{B}/t/g')
+sync(A)
+os.rename(f'{A}/t/next/f', f'{A}/t/g')
+sync(B)
+assert size(f'{B}/t/g') == 5
+PYTHON
+}
+
+# bats test_tags=large
+@test "the next mount program waits out the names that the previous one has lent" {
+    python "${MOUNT_PIDS[b]}" <<'PYTHON'
+lend('t')
+os.kill(int(sys.argv[1]), 1)  # SIGHUP
+wait_until(lambda: size(f'{B}/t/d/f') and not os.path.exists(f'/proc/{sys.argv[1]}'))
+exchange(f'{A}/t/next', f'{A}/t/d')
+sync(B)
+assert size(f'{B}/t/d/f') == 5
+wait_until(is_lent, 't/d/f')
+PYTHON
+}
+
+# bats test_tags=large
+@test "a mount on which the cache would be unsafe works without it, and says why" {
+    OPTIONS='-o name_cache,consistency=linearizable' mount_tree c
+    is_figure "$T/c" name_cache 0
+    grep 'name_cache_off.*linearizable' "$T/c.log"
+    QUORUMFS_NAME_CACHE=eager mount_with_key squashed --no-root
+    is_figure "$T/squashed" name_cache 0
+    grep 'name_cache_off.*no-root' "$T/squashed.log"
+    is_figure "$B" name_cache 1
+    mkdir "$B/one" "$B/two"
+    mount_other overlay -t overlay -o "lowerdir=$B/one:$B/two" overlay
+    is_figure "$B" name_cache 0
+    grep 'name_cache_off.*overlay' "$T/b.log"
+}
