@@ -21,7 +21,7 @@ old-kernel   QUORUMFS_KERNEL=6.1 ONLY="mapped exercise reading followers locks" 
 linux-5.10   tests/kernel/debian11.sh
 static       make static && OTHER_QUORUMD=$PWD/build/static/bin/quorumd make mixed-tests
 faults       make soak-faults
-bits         BITS=200 ONLY=bad_bits make cluster-tests
+bits         BITS=200 SEED=$(date +%s) ONLY=cluster/bad_ make cluster-tests
 promises     make soak-promises
 sanitizers   make SAN=address,undefined mount-tests && make SAN=address,undefined soak-promises SECONDS=300
 name-cache   export NAME_CACHE=1 && make mount-tests && make soak-promises && make SAN=address,undefined soak-promises SECONDS=60

@@ -126,6 +126,15 @@ bool parse_is_loopback(const char *host)
     return strcmp(host, "::1") == 0 || strcmp(host, "localhost") == 0;
 }
 
+bool parse_is_loopback_address(const char *address)
+{
+    char host[256];
+    uint16_t port = 0;
+
+    return parse_address(address, /* default_port */ 0, host, sizeof host, &port) == ERR_OK &&
+           parse_is_loopback(host);
+}
+
 bool parse_is_key_name(const void *text, size_t len)
 {
     const char *at = text;

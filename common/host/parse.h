@@ -38,6 +38,8 @@ enum err parse_address(const char *text, uint16_t default_port, char *host, size
 /* True if `host` is a loopback address. `host` comes from parse_address. A host name that merely begins with "127" does
  * not count, because such a name can resolve to any address. */
 bool parse_is_loopback(const char *host);
+/* The same for HOST:PORT. */
+bool parse_is_loopback_address(const char *address);
 
 /* True if this is a valid key name: 1 to KEY_NAME_BYTES_MAX ASCII letters, digits and .-_@ */
 bool parse_is_key_name(const void *text, size_t len);

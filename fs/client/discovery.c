@@ -49,12 +49,9 @@ static uint64_t after_pause_ms(const struct client *client, uint64_t pause_ms)
 static bool is_loopback(ProtobufCBinaryData address)
 {
     char text[SERVER_HOST_BYTES];
-    char host[SERVER_HOST_BYTES];
-    uint16_t port = 0;
 
     text_plain(text, sizeof text, address.data, address.len);
-    return parse_address(text, /* default_port */ 0, host, sizeof host, &port) == ERR_OK &&
-           parse_is_loopback(host);
+    return parse_is_loopback_address(text);
 }
 
 static bool has_unknown_address(const Wire__Answer *answer)

@@ -70,11 +70,21 @@ groups:
           description: Files keep correct times while a majority of the clocks agrees. Run a time service.
       - alert: QuorumfsDataDamaged
         # A repair can end before anybody looks, but the disk remains suspect.
-        expr: max by (job, namespace, ensemble, member) (max_over_time(quorumfs_member_risk{reason="damaged"}[1h])) == 1
+        expr: >-
+          max by (job, namespace, ensemble, member) (max_over_time(quorumfs_member_risk{reason="damaged"}[1h])) == 1
+          or time() - max by (job, namespace, ensemble, member) (quorumfs_last_damage_seconds > 0) < 86400
         labels: {severity: critical}
         annotations:
-          summary: Member {{ $labels.member }} has had damaged data within the last hour
+          summary: Member {{ $labels.member }} has had damaged data within the last day
           description: Check its disk. `quorumctl status` shows whether it has repaired itself.
+      - alert: QuorumfsScrubOverdue
+        # A new member has had no scrub, and gets its first one within a day.
+        expr: time() - max by (job, namespace, ensemble, member) (quorumfs_last_scrub_seconds) > 86400
+        for: 2d
+        labels: {severity: warning}
+        annotations:
+          summary: No scrub of member {{ $labels.member }} has passed for days
+          description: Damage on its disk would go unnoticed. Run `quorumctl verify`.
       - alert: QuorumfsDataDiffers
         expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="differs"}) == 1
         for: 1m

@@ -114,11 +114,18 @@ struct scrub {
     uint64_t index;
     uint64_t rows;
     uint64_t hash;
+    bool is_cached;
+};
+
+/* Unix times, or 0 for never. They survive restarts and repairs. */
+struct disk_times {
+    uint64_t damaged_s;
+    uint64_t scrubbed_s; /* of the last scrub that found no damage */
 };
 
 #define WIRE_SCRUB(from)                                                                  \
     WIRE(Scrub, scrub, .state = (from).state, .index = (from).index, .rows = (from).rows, \
-         .hash = (from).hash)
+         .hash = (from).hash, .is_cached = (from).is_cached)
 
 #define PEER_HAS_OTHER_KEY "it has a different key" /* a result of peer_trouble */
 
@@ -176,6 +183,7 @@ struct replica_env {
      * NULL. */
     void (*scrub_begin)(void *context, uint64_t index);
     struct scrub (*scrub_get)(void *context);
+    const struct disk_times *disk_times; /* may be NULL */
     /* Returns the validity of the certificates for ZooKeeper clients. May be NULL. */
     struct validity (*certificates)(void *context);
     /* Called when the ensemble has formed. The environment must take three steps in order. First it durably appends log
@@ -273,8 +281,9 @@ struct replica_options {
 
 /* The remote side of a client connection, as the environment sees it. */
 struct client_origin {
-    bool trusted; /* the client uses the unix socket, and has uid 0 or this daemon's uid */
-    uint32_t uid; /* SO_PEERCRED; 65534 over TCP without a certificate */
+    bool trusted;  /* the client uses the unix socket, and has uid 0 or this daemon's uid */
+    bool is_local; /* the client runs on this host */
+    uint32_t uid;  /* SO_PEERCRED; 65534 over TCP without a certificate */
     uint32_t gid;
     uint32_t *groups; /* the supplementary groups of an untrusted user; owned by the connection */
     size_t group_count;

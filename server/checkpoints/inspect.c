@@ -29,14 +29,13 @@ static enum err call_reader(void *arg)
     return reader->read(reader->arg, reader->tree, &reader->kv);
 }
 
-enum err inspect_store(const char *folder,
-                       enum err (*read)(void *arg, struct tree *tree, const struct kv *kv),
-                       void *arg)
+static enum err inspect(const struct store_options *options,
+                        enum err (*read)(void *arg, struct tree *tree, const struct kv *kv),
+                        void *arg)
 {
     struct store *store = NULL;
     struct buffer error = {0};
-    enum err err =
-        store_open(&(struct store_options){.folder = folder, .read_only = true}, &store, &error);
+    enum err err = store_open(options, &store, &error);
 
     if (err != ERR_OK) {
         log_warn("store", "not_opened", "reason=\"%.*s\"", (int)error.len,
@@ -53,6 +52,13 @@ enum err inspect_store(const char *folder,
     tree_free(reader.tree);
     (void)store_close(store);
     return err;
+}
+
+enum err inspect_store(const char *folder,
+                       enum err (*read)(void *arg, struct tree *tree, const struct kv *kv),
+                       void *arg)
+{
+    return inspect(&(struct store_options){.folder = folder, .read_only = true}, read, arg);
 }
 
 struct scan {
@@ -90,5 +96,8 @@ static enum err hash_rows(void *arg, struct tree *tree, const struct kv *kv)
 
 enum err inspect_all_rows(const char *folder, struct inspection *inspection)
 {
-    return inspect_store(folder, hash_rows, inspection);
+    const struct store_options options = {
+        .folder = folder, .read_only = true, .is_direct = inspection->is_direct};
+
+    return inspect(&options, hash_rows, inspection);
 }

@@ -20,6 +20,7 @@ enum err inspect_store(const char *folder,
 struct inspection {
     uint64_t index; /* the applied index that the store must have */
     bool is_gentle; /* leaves most of the disk and the processor to others */
+    bool is_direct; /* reads the disk instead of the page cache */
     atomic_bool stop;
     _Atomic uint64_t rows; /* read so far */
     uint64_t hash;         /* the result: equal for replicas with equal rows */

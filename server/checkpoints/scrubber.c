@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A scrub reads a checkpoint instead of the open store. So it sees one state while the replica goes on, bypasses
- * RocksDB's caches, and verifies the MANIFEST too.
+ * RocksDB's caches, and verifies the MANIFEST too. It reads with O_DIRECT, and evicts nothing: the page cache may hold
+ * the last good copy.
  */
 #include "server/checkpoints/scrubber.h"
 
@@ -11,12 +12,15 @@
 
 #include "common/base/check.h"
 #include "common/base/disk.h"
+#include "common/base/disk_read.h"
 #include "common/base/logging.h"
 #include "server/checkpoints/inspect.h"
 
 struct scrubber {
     uv_loop_t *loop;
     struct store *store;
+    struct scrubber_env env;
+    bool allows_direct;
     char folder[SAVE_PATH_BYTES];
     Wire__ScrubState state;
     bool awaits_checkpoint;
@@ -24,14 +28,20 @@ struct scrubber {
     struct inspection inspection;
     uv_work_t work;
     enum err err;
+    bool has_damaged_file;
 };
 
-struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *data)
+struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *data,
+                              const struct scrubber_env *env)
 {
+    char file[SAVE_PATH_BYTES];
     struct scrubber *scrubber = malloc(sizeof *scrubber);
 
     if (scrubber != NULL) {
-        *scrubber = (struct scrubber){.loop = loop, .store = store, .work.data = scrubber};
+        *scrubber =
+            (struct scrubber){.loop = loop, .store = store, .env = *env, .work.data = scrubber};
+        (void)snprintf(file, sizeof file, "%s/store/CURRENT", data);
+        scrubber->allows_direct = disk_allows_direct(file);
         (void)snprintf(scrubber->folder, sizeof scrubber->folder, "%s/scrubbing", data);
         (void)disk_remove_folder(scrubber->folder);
     }
@@ -57,7 +67,13 @@ void scrubber_begin(struct scrubber *scrubber, uint64_t index)
         return;
     }
     scrubber->state = WIRE__SCRUB_STATE__SCRUB_RUNNING;
-    scrubber->inspection = (struct inspection){.index = index, .is_gentle = true};
+    scrubber->inspection = (struct inspection){
+        .index = index, .is_gentle = true, .is_direct = scrubber->allows_direct};
+    if (!scrubber->allows_direct) {
+        log_warn("store", "scrub_cached",
+                 "reason=\"the filesystem has no O_DIRECT, so the page cache can hide damage on "
+                 "the disk\"");
+    }
     scrubber->was_damaged = store_is_damaged(scrubber->store);
     enum err err = store_checkpoint_start(scrubber->store, scrubber->folder);
     scrubber->awaits_checkpoint = err == ERR_OK;
@@ -72,6 +88,10 @@ static void inspect(uv_work_t *work)
 
     scrubber->err = inspect_all_rows(scrubber->folder, &scrubber->inspection);
     (void)disk_remove_folder(scrubber->folder);
+    scrubber->has_damaged_file =
+        scrubber->err == ERR_OK &&
+        scrubber->env.has_damaged_file(scrubber->env.context, scrubber->inspection.index,
+                                       &scrubber->inspection.stop);
 }
 
 static void on_inspected(uv_work_t *work, int status)
@@ -79,7 +99,11 @@ static void on_inspected(uv_work_t *work, int status)
     struct scrubber *scrubber = work->data;
 
     (void)status;
-    end(scrubber, scrubber->err);
+    if (scrubber->err == ERR_OK && !scrubber->inspection.stop) {
+        scrubber->env.ended(scrubber->env.context, scrubber->inspection.index,
+                            scrubber->has_damaged_file);
+    }
+    end(scrubber, scrubber->has_damaged_file ? ERR_IO : scrubber->err);
 }
 
 bool scrubber_checkpointed(struct scrubber *scrubber, enum err err)
@@ -103,7 +127,8 @@ struct scrub scrubber_get(const struct scrubber *scrubber)
     return (struct scrub){.state = scrubber->state,
                           .index = scrubber->inspection.index,
                           .rows = scrubber->inspection.rows,
-                          .hash = has_hash ? scrubber->inspection.hash : 0};
+                          .hash = has_hash ? scrubber->inspection.hash : 0,
+                          .is_cached = !scrubber->allows_direct};
 }
 
 void scrubber_stop(struct scrubber *scrubber)

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include <stdatomic.h>
 #include <uv.h>
 
 #include "server/base/env.h"
@@ -11,8 +12,18 @@
 
 struct scrubber;
 
+/* Lets a scrub cover the other files that a restart needs. */
+struct scrubber_env {
+    void *context;
+    /* Called on libuv's pool after all rows were found intact. `index` is that of the scrub. */
+    bool (*has_damaged_file)(void *context, uint64_t index, atomic_bool *stop);
+    /* Called with that result, unless the scrub was stopped. */
+    void (*ended)(void *context, uint64_t index, bool has_damaged_file);
+};
+
 /* `data` is the data folder. Returns NULL if out of memory. */
-struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *data);
+struct scrubber *scrubber_new(uv_loop_t *loop, struct store *store, const char *data,
+                              const struct scrubber_env *env);
 
 /* Begins a scrub, unless one is running. The store's applied index must be `index`. Its end tells the store whether it
  * is damaged. */

@@ -173,7 +173,8 @@ struct snapshots *snapshots_new(const char *data, void (*complete)(void *arg), v
 }
 
 enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct replica *replica,
-                        struct store *store, struct peer_conns *peers)
+                        struct store *store, struct peer_conns *peers,
+                        const struct scrubber_env *scrubs)
 {
     const struct snapshot_sender_env env = {
         .context = snapshots,
@@ -189,7 +190,7 @@ enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct rep
     snapshots->sender = snapshot_sender_new(loop, peers, snapshots->data, BYTES_PER_S, &env);
     snapshots->receiver = snapshot_receiver_new(loop, peers, snapshots->data, &receiver_env);
     snapshots->saver = saver_new(loop, store, snapshots->data, replica_ensemble(replica));
-    snapshots->scrubber = scrubber_new(loop, store, snapshots->data);
+    snapshots->scrubber = scrubber_new(loop, store, snapshots->data, scrubs);
     return snapshots->scrubber != NULL && snapshots->sender != NULL &&
                    snapshots->receiver != NULL && snapshots->saver != NULL
                ? ERR_OK

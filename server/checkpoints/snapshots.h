@@ -14,6 +14,7 @@
 #include "server/replica.h"
 #include "server/store/store.h"
 
+struct scrubber_env;
 struct snapshots;
 
 /* `data` is the data folder. `complete` is called once, when a received snapshot is ready to be installed by a restart.
@@ -25,7 +26,8 @@ struct bulk_events snapshots_events(struct snapshots *snapshots);
 
 /* Completes the setup. Call before the loop runs. */
 enum err snapshots_open(struct snapshots *snapshots, uv_loop_t *loop, struct replica *replica,
-                        struct store *store, struct peer_conns *peers);
+                        struct store *store, struct peer_conns *peers,
+                        const struct scrubber_env *scrubs);
 
 /* ---- struct replica_env ---- */
 void snapshots_wanted(struct snapshots *snapshots, uint64_t replica);

@@ -21,7 +21,6 @@
 #include "server/clients/proposal.h"
 #include "server/clients/session.h"
 #include "server/clients/writer.h"
-#include "server/ensemble/rebuild.h"
 #include "server/ensemble/space.h"
 #include "server/ensemble/upkeep.h"
 #include "server/tree/tree_space.h"
@@ -112,14 +111,6 @@ static bool lacks_room(const struct replica *replica, const Wire__Op *op,
             weight->growth_bytes + replica->clients->shares.growth_bytes > room);
 }
 
-/* True for a recursive removal on a damaged store. It needs rows that the client has not read, and a replica cannot get
- * past an entry that needs a damaged row. */
-static bool may_meet_damage(const struct replica *replica, const Wire__Op *op)
-{
-    return op->body_case == WIRE__OP__BODY_REMOVE && op->remove->recursive &&
-           rebuild_is_damaged(replica, replica->identity.id);
-}
-
 static enum err check(struct replica *replica, const Wire__Op *op, const struct weight *weight)
 {
     uint32_t level = tree_feature_level(replica->tree);
@@ -135,9 +126,6 @@ static enum err check(struct replica *replica, const Wire__Op *op, const struct 
     }
     if (is_too_large_for_memory(replica, op)) {
         return ERR_LIMIT;
-    }
-    if (may_meet_damage(replica, op)) {
-        return ERR_CORRUPT;
     }
     return lacks_room(replica, op, weight) ? ERR_DISK_LOW : ERR_OK;
 }

@@ -55,15 +55,6 @@ static const char *clients_of(const struct replica *replica, const struct raft_m
     return server != NULL ? server->clients : "";
 }
 
-static bool is_loopback(const char *clients)
-{
-    char host[ADDRESS_BYTES_MAX + 1];
-    uint16_t port = 0;
-
-    return parse_address(clients, /* default_port */ 0, host, sizeof host, &port) == ERR_OK &&
-           parse_is_loopback(host);
-}
-
 /* Removes the loopback addresses, because a remote client would look for those replicas on its own host. If all
  * addresses are loopback addresses, nothing is removed. */
 static void forget_loopback(struct quorum_servers *servers)
@@ -72,10 +63,10 @@ static void forget_loopback(struct quorum_servers *servers)
 
     for (size_t i = 0; i < servers->count; i++) {
         const char *clients = servers->server[i].clients;
-        has_other = has_other || (clients[0] != '\0' && !is_loopback(clients));
+        has_other = has_other || (clients[0] != '\0' && !parse_is_loopback_address(clients));
     }
     for (size_t i = 0; i < servers->count && has_other; i++) {
-        if (is_loopback(servers->server[i].clients)) {
+        if (parse_is_loopback_address(servers->server[i].clients)) {
             servers->server[i].clients[0] = '\0';
         }
     }

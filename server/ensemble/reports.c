@@ -237,8 +237,9 @@ static void take_progress(const struct replica *replica, const Wire__Report *rep
 /* `wire` is NULL in a report of an older release. */
 static struct scrub scrub_of(const Wire__Scrub *wire)
 {
-    return wire != NULL ? (struct scrub){wire->state, wire->index, wire->rows, wire->hash}
-                        : (struct scrub){.index = 0};
+    return wire != NULL
+               ? (struct scrub){wire->state, wire->index, wire->rows, wire->hash, wire->is_cached}
+               : (struct scrub){.index = 0};
 }
 
 enum err reports_take(const struct replica *replica, struct peer *from, const Wire__Report *report)

@@ -180,6 +180,7 @@ static void turn(uv_prepare_t *prepare)
     }
     daemon->hub.is_suspended = replica_is_notifying(daemon->replica);
     uint64_t deadline = MIN(peers_due_ms, replica_due_ms);
+    daemon_disk_turn(daemon);
     snapshots_turn(daemon->snapshots, now_ms);
     if (now_ms >= daemon->sweep_ms || client_conns_need_sweep(daemon->clients)) {
         client_conns_sweep(daemon->clients, now_ms);
@@ -273,8 +274,10 @@ static enum err open_peers(struct daemon *daemon)
         snapshots_start(daemon->snapshots, daemon->data.log_state.first_index - 1,
                         daemon->data.intact_term);
     }
+    daemon_disk_open(daemon);
+    const struct scrubber_env scrubs = daemon_disk_scrubs(daemon);
     return snapshots_open(daemon->snapshots, &daemon->loop, daemon->replica, daemon->data.store,
-                          daemon->peers);
+                          daemon->peers, &scrubs);
 }
 
 static enum err open_replica(struct daemon *daemon)
@@ -426,6 +429,7 @@ static void close_all(struct daemon *daemon)
     if (daemon->log_thread != NULL) {
         log_thread_stop(daemon->log_thread);
     }
+    daemon_disk_close(daemon);
     data_close(&daemon->data);
     if (daemon->restart == RESTART_DROP) {
         data_drop_store(&daemon->data);

@@ -250,6 +250,7 @@ struct replica_env daemon_env(struct daemon *daemon)
         .save = env_save,
         .scrub_begin = env_scrub_begin,
         .scrub_get = env_scrub_get,
+        .disk_times = &daemon->disk.times,
         .store_is_full = env_store_is_full,
         .store_poll = env_store_poll,
         .disk_use = env_disk_use,

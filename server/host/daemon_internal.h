@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "server/checkpoints/scrubber.h"
 #include "server/checkpoints/snapshots.h"
 #include "server/host/data.h"
 #include "server/host/health_log.h"
@@ -21,10 +22,17 @@ enum restart { /* why the replica starts anew within this process */
     RESTART_DROP,    /* the store must make room for a snapshot */
 };
 
+struct daemon_disk {
+    struct disk_times times;
+    bool was_damaged;      /* the store, in the previous iteration of the loop */
+    uint64_t repair_index; /* of a scrub that has found another file damaged, or 0 */
+};
+
 struct daemon {
     const char *path; /* path of the configuration; NULL: none */
     struct config *config;
     struct data data;
+    struct daemon_disk disk;
     struct handshake_self self;
     int lock_fd;
     uv_loop_t loop;
@@ -65,6 +73,15 @@ struct daemon {
 
 void daemon_leave(struct daemon *daemon);
 void daemon_restart(struct daemon *daemon, enum restart why);
+
+/* ---- daemon_disk.c ---- */
+
+/* Call after data_open. */
+void daemon_disk_open(struct daemon *daemon);
+void daemon_disk_turn(struct daemon *daemon);
+struct scrubber_env daemon_disk_scrubs(struct daemon *daemon);
+/* Replaces the files that a scrub has found damaged. Call between the end of the log thread and data_close. */
+void daemon_disk_close(struct daemon *daemon);
 
 /* ---- daemon_env.c ---- */
 

@@ -31,6 +31,7 @@
 
 #include "common/base/check.h"
 #include "common/base/disk.h"
+#include "common/base/disk_read.h"
 #include "common/host/parse.h"
 
 #define FILE_BYTES     16384u /* more than any identity needs */
@@ -360,12 +361,12 @@ static enum err read_identity(int fd, const char *path, struct replica_identity 
                               struct buffer *error)
 {
     char text[FILE_BYTES + 1] = "";
-    ssize_t len = read(fd, text, FILE_BYTES);
+    ssize_t len = disk_pread(fd, text, FILE_BYTES, 0);
 
-    if (len < 0) {
+    if (len < 0 && errno != EIO) {
         return failed(error, "read", path, errno);
     }
-    if (!parse_identity(text, (size_t)len, out)) {
+    if (len < 0 || !parse_identity(text, (size_t)len, out)) {
         return EXPLAIN(error, ERR_CORRUPT,
                        "%s is damaged: this replica may have forgotten a vote, so it must not "
                        "start; move the data folder away and start again, and the other replicas "
@@ -484,6 +485,16 @@ static enum err read_own(const char *data, uint64_t id, struct replica_identity 
                        path.text, out->id, id);
     }
     return err;
+}
+
+bool identity_is_damaged(const char *data, uint64_t id)
+{
+    struct replica_identity identity;
+    struct buffer error = {0};
+    enum err err = read_own(data, id, &identity, &error);
+
+    buffer_done(&error);
+    return err == ERR_CORRUPT || disk_differs_from_cache(data_path(data, "identity").text);
 }
 
 enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,

@@ -73,3 +73,6 @@ enum err identity_clear_diverged(const char *data, struct buffer *error);
 /* Replaces DATA/identity durably. */
 enum err identity_save(const char *data, const struct replica_identity *identity,
                        struct buffer *error);
+
+/* True if DATA/identity is damaged on the disk or in the page cache. Any thread may call this. */
+bool identity_is_damaged(const char *data, uint64_t id);

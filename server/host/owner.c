@@ -26,9 +26,11 @@
 
 /* The names that a replica creates in its data folder. A file with any other name might belong to an unrelated
  * program. */
-static const char *const replica_names[] = {
-    "identity", "identity.new",      "lock",       "log",    "diverged", "store", "store.old",
-    "incoming", "incoming.complete", "checkpoint", "saving", "saved"};
+static const char *const replica_names[] = {"identity",    "identity.new", "lock",
+                                            "log",         "diverged",     "store",
+                                            "store.old",   "incoming",     "incoming.complete",
+                                            "checkpoint",  "saving",       "saved",
+                                            "last-damage", "last-scrub"};
 
 /* The state is global because the callback of nftw gets no argument. */
 static struct {

@@ -18,6 +18,7 @@
 #include "common/base/logging.h"
 #include "common/base/version.h"
 #include "server/base/newest_members.h"
+#include "server/checkpoints/inspect.h"
 #include "server/host/data.h"
 #include "server/tree/tree.h"
 
@@ -35,6 +36,7 @@ struct survivor {
     struct tree *tree;
     struct newest_members newest;
     struct lineage lineage;
+    uint64_t blocked_index; /* the first entry that needs a damaged row, or 0 */
 };
 
 /* ---- opening ---- */
@@ -192,6 +194,94 @@ static const struct raft_member *find_self(const struct survivor *survivor)
                : NULL;
 }
 
+/* ---- applying the log ---- */
+
+/* A damaged row ends a trial by a longjmp, so this struct owns the entries. */
+struct replay {
+    struct log *log;
+    struct tree *tree;
+    struct store *store; /* NULL in a trial, whose changes stay in memory */
+    uint64_t last_index;
+    uint64_t index; /* of the entry that is being applied, or 0 */
+    struct raft_entry *entries[READ_COUNT];
+    size_t count;
+};
+
+static void drop_entries(struct replay *replay)
+{
+    while (replay->count > 0) {
+        raft_entry_unref(replay->entries[--replay->count]);
+    }
+}
+
+static enum err apply_entry(const struct replay *replay, const struct raft_entry *entry)
+{
+    const struct tree_entry tree_entry = {.index = entry->index,
+                                          .term = entry->term,
+                                          .time_ns = entry->time_ns,
+                                          .command = entry->type == RAFT_ENTRY_COMMAND,
+                                          .data = entry->data,
+                                          .len = entry->len};
+    struct tree_result result;
+
+    if (tree_feature_level(replay->tree) > FEATURE_LEVEL_MAX) {
+        return ERR_UNSUPPORTED;
+    }
+    if (entry->type == RAFT_ENTRY_MEMBERS) {
+        tree_members_set(replay->tree, entry->index, entry->data, entry->len);
+    }
+    while (!tree_apply(replay->tree, &tree_entry, &result)) {
+        /* A large entry takes several calls. */
+    }
+    return replay->store == NULL || data_await_store(replay->store) ? ERR_OK : ERR_NO_SPACE;
+}
+
+static enum err apply_log(struct replay *replay)
+{
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && tree_applied_index(replay->tree) < replay->last_index) {
+        uint64_t applied = tree_applied_index(replay->tree);
+        err = log_read(replay->log, applied + 1, READ_BYTES,
+                       (size_t)MIN(READ_COUNT, replay->last_index - applied), replay->entries,
+                       &replay->count);
+        for (size_t i = 0; i < replay->count && err == ERR_OK; i++) {
+            replay->index = replay->entries[i]->index;
+            err = apply_entry(replay, replay->entries[i]);
+        }
+        replay->index = 0;
+        drop_entries(replay);
+    }
+    return err;
+}
+
+static enum err try_log(void *arg, struct tree *tree, const struct kv *kv)
+{
+    struct replay *replay = arg;
+
+    (void)kv;
+    replay->tree = tree;
+    return apply_log(replay);
+}
+
+/* Applies the log to a tree that is thrown away, because a damaged row leaves an entry half applied. */
+static uint64_t find_blocked_entry(const struct data *data)
+{
+    struct replay replay = {.log = data->log, .last_index = data->log_state.last_index};
+
+    if (store_is_damaged(data->store)) {
+        (void)inspect_store(data_path(data->folder, "store").text, try_log, &replay);
+        drop_entries(&replay);
+    }
+    return replay.index;
+}
+
+static uint64_t last_kept_index(const struct survivor *survivor)
+{
+    return survivor->blocked_index != 0 ? survivor->blocked_index - 1
+                                        : survivor->data.log_state.last_index;
+}
+
 /* ---- the report ---- */
 
 static void print_ensemble(struct buffer *text, const char *before, const struct survivor *survivor)
@@ -254,7 +344,7 @@ static void describe_consequences(struct buffer *text, const struct survivor *su
         "All entries up to %" PRIu64
         " will count as committed; later entries of other members are lost.\n"
         "The other members will be refused: never start them again with their old data folders.\n",
-        MAX(survivor->data.log_state.last_index, tree_applied_index(survivor->tree)));
+        MAX(last_kept_index(survivor), tree_applied_index(survivor->tree)));
 }
 
 /* ---- the recovery ---- */
@@ -296,48 +386,6 @@ static enum err append_members(struct survivor *survivor)
                                term, time_ns);
 }
 
-static enum err apply_entry(struct survivor *survivor, const struct raft_entry *entry)
-{
-    const struct tree_entry tree_entry = {.index = entry->index,
-                                          .term = entry->term,
-                                          .time_ns = entry->time_ns,
-                                          .command = entry->type == RAFT_ENTRY_COMMAND,
-                                          .data = entry->data,
-                                          .len = entry->len};
-    struct tree_result result;
-
-    if (tree_feature_level(survivor->tree) > FEATURE_LEVEL_MAX) {
-        return ERR_UNSUPPORTED;
-    }
-    if (entry->type == RAFT_ENTRY_MEMBERS) {
-        tree_members_set(survivor->tree, entry->index, entry->data, entry->len);
-    }
-    while (!tree_apply(survivor->tree, &tree_entry, &result)) {
-        /* A large entry takes several calls. */
-    }
-    return data_await_store(survivor->data.store) ? ERR_OK : ERR_NO_SPACE;
-}
-
-static enum err apply_log(struct survivor *survivor)
-{
-    enum err err = ERR_OK;
-
-    while (err == ERR_OK &&
-           tree_applied_index(survivor->tree) < survivor->data.log_state.last_index) {
-        struct raft_entry *entries[READ_COUNT];
-        size_t count = 0;
-        err = log_read(survivor->data.log, tree_applied_index(survivor->tree) + 1, READ_BYTES,
-                       READ_COUNT, entries, &count);
-        for (size_t i = 0; i < count; i++) {
-            if (err == ERR_OK) {
-                err = apply_entry(survivor, entries[i]);
-            }
-            raft_entry_unref(entries[i]);
-        }
-    }
-    return err;
-}
-
 /* Returns the microseconds since 1970. No ensemble makes a million entries in each second, so that is above the indexes
  * of all earlier ensembles, even of those that were restored from the same file. It stays below 2^53, as JSON needs. */
 static uint64_t unused_index(const struct tree *tree)
@@ -359,7 +407,10 @@ static uint64_t unused_index(const struct tree *tree)
 static enum err begin_anew(struct survivor *survivor, struct buffer *error)
 {
     struct data *data = &survivor->data;
-    enum err err = apply_log(survivor);
+    enum err err = apply_log(&(struct replay){.log = data->log,
+                                              .tree = survivor->tree,
+                                              .store = data->store,
+                                              .last_index = last_kept_index(survivor)});
 
     if (err != ERR_OK) {
         return err;
@@ -413,12 +464,20 @@ static enum err decide(struct survivor *survivor, bool yes, enum recover_result 
      * an old copy, from before the ensemble gained members, and recovery must give it a new ensemble of its own. */
     bool is_alone = newest_members_is_alone(&survivor->newest, &data->log_state, &data->identity) &&
                     !data_has(data->folder, "diverged") && !data->log_state.gave_up &&
-                    !is_log_superseded(survivor);
+                    !is_log_superseded(survivor) && survivor->blocked_index == 0;
 
     describe_survivor(text, survivor);
     if (data->log_state.gave_up) {
         (void)buffer_printf(
             text, "The log was damaged: everything after its last intact entry is lost.\n");
+    }
+    if (survivor->blocked_index != 0) {
+        (void)buffer_printf(
+            text,
+            "Entry %" PRIu64 " needs a damaged row. Recovery discards the entries %" PRIu64
+            " to %" PRIu64 ", which may include acknowledged changes.\n"
+            "The store stays damaged: copy the intact files, and then restore a backup.\n",
+            survivor->blocked_index, survivor->blocked_index, data->log_state.last_index);
     }
     if (is_alone) {
         *out = RECOVER_NOT_NEEDED;
@@ -444,6 +503,7 @@ static enum err recover(struct survivor survivor, bool yes, enum recover_result 
         err = find_members(&survivor, error);
     }
     if (err == ERR_OK) {
+        survivor.blocked_index = find_blocked_entry(&survivor.data);
         err = decide(&survivor, yes, out, text, error);
     }
     tree_free(survivor.tree);

@@ -17,7 +17,7 @@
  * majority, and running the command again completes the recovery.
  *
  * A replica refuses to start with a damaged log, and recovery is also the way to repair such a log. Step 2 then ends at
- * the point of damage.
+ * the point of damage. It also ends before an entry that needs a damaged row of the store.
  */
 #pragma once
 

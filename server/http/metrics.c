@@ -222,6 +222,23 @@ static void put_health(struct output *out, const struct health *health)
     }
 }
 
+static void put_disk_times(struct output *out, const struct replica *replica)
+{
+    const struct disk_times *times = replica->env.disk_times;
+
+    if (times == NULL) {
+        return;
+    }
+    head(out, "last_damage_seconds", "gauge",
+         "Unix time at which this replica last found corrupt or unreadable data; 0: never");
+    PRINT(out, "quorumfs_last_damage_seconds{member=\"%" PRIu64 "\"} %" PRIu64 "\n",
+          replica->identity.id, times->damaged_s);
+    head(out, "last_scrub_seconds", "gauge",
+         "Unix time of this replica's last scrub that found all data intact; 0: never");
+    PRINT(out, "quorumfs_last_scrub_seconds{member=\"%" PRIu64 "\"} %" PRIu64 "\n",
+          replica->identity.id, times->scrubbed_s);
+}
+
 enum err answer_metrics(const struct question *question, struct answer *answer)
 {
     struct replica *replica = question->replica;
@@ -231,6 +248,7 @@ enum err answer_metrics(const struct question *question, struct answer *answer)
     health_evaluate(replica, &health);
     put_replica(&out, replica, &health);
     put_process(&out, replica);
+    put_disk_times(&out, replica);
     put_latencies(&out, &replica->stats);
     note(&out, histories_metrics(replica, out.text));
     note(&out, rollout_survey_metrics(question->survey, out.text));

@@ -90,6 +90,7 @@ struct log_state {
     uint64_t commit_index; /* the entries up to this one were committed; later ones may be too */
     uint64_t torn_bytes;   /* size of a torn last group that was dropped; only for logging */
     bool gave_up;          /* damaged entries were removed, as options.give_up_damaged asks */
+    bool is_salvaged;      /* the log was opened with options.salvage */
     bool vote_is_lost;     /* the vote record is missing or damaged: term and vote are 0 */
     /* If entries were lost, this is the last index that was once durable. Otherwise it is 0. */
     uint64_t lost_index;
@@ -163,6 +164,13 @@ enum err log_read(struct log *log, uint64_t index, size_t bytes_max, size_t coun
 /* Looks up the term of an entry in the log, or of the entry just before the first. Fails with ERR_NO_NODE for any other
  * index. The rules for threads are those of log_read. */
 enum err log_term(struct log *log, uint64_t index, uint64_t *out_term);
+
+/* Reads the vote record and the entries up to `last_index`, which must be committed, through `io`. True if a checksum
+ * fails or a sector is unreadable. Any thread may call this; it delays no other call. */
+bool log_is_damaged(struct log *log, const struct log_io *io, uint64_t last_index);
+
+/* Writes the {term, vote} record from memory to a new file. The log must be closed next. */
+enum err log_renew_vote(struct log *log);
 
 /* Returns the last durable index, or the first index minus 1 if the log is empty. Any thread may call this. */
 uint64_t log_last_index(struct log *log);

@@ -73,7 +73,8 @@ enum err log_end_open(struct log *log)
         /* Ignore a damaged or unreadable sector and trust the log, because we assume that a disk fails in only one
          * place at a time. */
         if (err == ERR_IO) {
-            err = ERR_OK;
+            /* A write to a part of an unreadable block would fail. */
+            err = log_file_truncate(&log->end_file, 0);
         } else if (err == ERR_OK && log_slot_decode(sector, END_MAGIC, &slot)) {
             log->end = (struct log_position){.index = slot.word[0], .term = slot.word[1]};
             log->members_index = slot.word[2];

@@ -74,6 +74,15 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
 
 /* ---- the log ---- */
 
+struct log_vote {
+    uint64_t counter;
+    uint64_t term;
+    uint64_t vote;
+};
+
+/* True if a slot of the vote record is damaged. (log_vote.c) */
+bool log_vote_is_damaged(struct log_disk *disk);
+
 /* Invariants:
  *   1. segments[0] exists. Each further segment begins right after the last index of the previous one.
  *   2. The last segment is the tail, and is open as tail_file. No other segment is written to.
@@ -90,7 +99,7 @@ struct log {
     struct log_file tail_file;
     /* Closed if the vote record was lost. The next vote then creates a new file. */
     struct log_file vote_file;
-    uint64_t vote_counter; /* counter of the newest vote record */
+    struct log_vote vote; /* the newest record */
     struct log_file end_file;
     struct log_position end; /* content of the file `end`; time_ns is not used */
     /* upper bound on the index of any entry that changes the members, even a lost entry */

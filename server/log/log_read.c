@@ -6,10 +6,13 @@
  * A reader never shares a descriptor with the writer and never reads past a durable end, so the data cannot change
  * under it. Only the removal of whole files must exclude readers (log_cut.c takes read_lock).
  */
+#include <errno.h>
 #include <fcntl.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/disk_read.h"
 #include "server/log/log_internal.h"
 
 /* The size of one read. It is large, so that an append message for a follower needs few system calls. */
@@ -33,6 +36,31 @@ enum err log_window_open(struct log_window *window, uint64_t segment)
     return log_file_open(&window->disk, log_segment_name(segment).text, O_RDONLY, &window->file);
 }
 
+static bool is_unreadable(const struct log_file *file, enum err err)
+{
+    return err == ERR_IO && file->disk->failure.errno_value == EIO;
+}
+
+/* Makes an unreadable sector look like one with a bad checksum, so that one set of rules covers both. */
+static enum err read_sectors(struct log_file *file, uint8_t *to, size_t len, uint64_t offset)
+{
+    enum err err = log_file_read(file, to, len, offset);
+
+    if (!is_unreadable(file, err)) {
+        return err;
+    }
+    for (size_t at = 0; at < len; at += LOG_SECTOR_BYTES) {
+        size_t part = MIN(len - at, LOG_SECTOR_BYTES);
+        err = log_file_read(file, to + at, part, offset + at);
+        if (is_unreadable(file, err)) {
+            memset(to + at, DISK_UNREADABLE_BYTE, part);
+        } else if (err != ERR_OK) {
+            return err;
+        }
+    }
+    return ERR_OK;
+}
+
 enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, uint64_t end,
                         const uint8_t **out)
 {
@@ -46,7 +74,7 @@ enum err log_window_get(struct log_window *window, uint64_t offset, size_t len, 
         if (buffer_reserve(bytes, wanted) == NULL) {
             return ERR_MEMORY;
         }
-        enum err err = log_file_read(&window->file, bytes->data, wanted, offset);
+        enum err err = read_sectors(&window->file, bytes->data, wanted, offset);
         if (err != ERR_OK) {
             return err;
         }
@@ -85,6 +113,7 @@ static enum err locate(struct log *log, uint64_t index, struct log_extent *out)
 struct walk {
     uint64_t index; /* index of the next entry wanted */
     bool is_done;
+    bool only_verifies;
     struct raft_entry **entries; /* NULL if only the position of one entry is wanted */
     size_t count;
     size_t count_max;
@@ -94,6 +123,10 @@ struct walk {
 
 static enum err take_entry(struct walk *walk, const struct log_entry_view *view)
 {
+    if (walk->only_verifies) {
+        walk->index++;
+        return ERR_OK;
+    }
     if (walk->entries == NULL || (walk->count > 0 && view->len > walk->bytes_left)) {
         walk->position = view->at;
         walk->is_done = true;
@@ -265,4 +298,58 @@ uint64_t log_index_of_bytes(struct log *log, uint64_t bytes)
     }
     CHECK(pthread_mutex_unlock(&log->lock) == 0);
     return index;
+}
+
+/* ---- verifying ---- */
+
+static enum err verify_header(struct log_window *window, const struct log_extent *extent)
+{
+    const uint8_t *bytes = NULL;
+    struct log_header header;
+    enum err err = log_window_open(window, extent->segment);
+
+    if (err == ERR_OK) {
+        err = log_window_get(window, 0, LOG_SECTOR_BYTES, extent->end, &bytes);
+    }
+    return err == ERR_OK && !log_header_decode(bytes, &header) ? ERR_CORRUPT : err;
+}
+
+static uint64_t first_index(struct log *log)
+{
+    CHECK(pthread_mutex_lock(&log->lock) == 0);
+    uint64_t index = log->before.index + 1;
+    CHECK(pthread_mutex_unlock(&log->lock) == 0);
+    return index;
+}
+
+static enum err verify_extent(struct log *log, struct log_window *window, struct walk *walk)
+{
+    struct log_extent extent;
+    enum err err = locate(log, walk->index, &extent);
+
+    if (err == ERR_OK && walk->index == extent.segment) {
+        err = verify_header(window, &extent);
+    }
+    if (err == ERR_OK) {
+        err = walk_extent(window, walk, &extent);
+    }
+    if (walk->index < first_index(log)) { /* A compaction has removed the segment. */
+        walk->index = first_index(log);
+        return ERR_OK;
+    }
+    return err;
+}
+
+bool log_is_damaged(struct log *log, const struct log_io *io, uint64_t last_index)
+{
+    struct log_window window = {.disk = {.io = io, .folder = log->folder}};
+    struct walk walk = {.index = first_index(log), .only_verifies = true};
+    enum err err = ERR_OK;
+
+    while (err == ERR_OK && walk.index <= last_index) {
+        err = verify_extent(log, &window, &walk);
+    }
+    log_window_close(&window);
+    buffer_done(&window.bytes);
+    return err == ERR_CORRUPT || log_vote_is_damaged(&window.disk);
 }

@@ -534,6 +534,7 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
         } while (log_make_room(log, &err));
     }
     state->torn_bytes = recovery.torn_bytes;
+    state->is_salvaged = options->salvage != NULL;
     state->gave_up = recovery.gave_up;
     buffer_done(&listing.segments);
     return err;

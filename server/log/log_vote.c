@@ -16,6 +16,7 @@
  *      from the next start.
  *   5. The first slot always has the newest record, because releases up to feature level 14 read only two slots.
  */
+#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 
@@ -32,20 +33,14 @@
 #define OUTER_SLOTS    (SLOT_BIT(0) | SLOT_BIT(SLOTS - 1))
 #define ALL_SLOTS      (SLOT_BIT(SLOTS) - 1)
 
-struct record {
-    uint64_t counter;
-    uint64_t term;
-    uint64_t vote;
-};
-
-static void encode(uint8_t sector[static LOG_SECTOR_BYTES], const struct record *record)
+static void encode(uint8_t sector[static LOG_SECTOR_BYTES], const struct log_vote *record)
 {
     log_slot_encode(sector, VOTE_MAGIC,
                     (struct log_slot){{record->counter, record->term, record->vote}});
 }
 
 /* Reads the newest intact slot. *out_whole is true if there is one. */
-static enum err read_record(struct log_file *file, struct record *out, bool *out_whole)
+static enum err read_record(struct log_file *file, struct log_vote *out, bool *out_whole)
 {
     uint64_t size = 0;
     enum err err = log_file_size(file, &size);
@@ -58,7 +53,7 @@ static enum err read_record(struct log_file *file, struct record *out, bool *out
             err = ERR_OK; /* a sector that cannot be read is a damaged one */
         } else if (err == ERR_OK && log_slot_decode(sector, VOTE_MAGIC, &slot) &&
                    (!*out_whole || slot.word[0] > out->counter)) {
-            *out = (struct record){slot.word[0], slot.word[1], slot.word[2]};
+            *out = (struct log_vote){slot.word[0], slot.word[1], slot.word[2]};
             *out_whole = true;
         }
     }
@@ -66,7 +61,7 @@ static enum err read_record(struct log_file *file, struct record *out, bool *out
 }
 
 /* Writes the record to a set of slots, and syncs the file. */
-static enum err write_slots(struct log *log, const struct record *record, unsigned slots)
+static enum err write_slots(struct log *log, const struct log_vote *record, unsigned slots)
 {
     uint8_t sector[LOG_SECTOR_BYTES];
     enum err err = ERR_OK;
@@ -81,12 +76,12 @@ static enum err write_slots(struct log *log, const struct record *record, unsign
         err = log_file_sync(&log->vote_file);
     }
     if (err == ERR_OK) {
-        log->vote_counter = record->counter;
+        log->vote = *record;
     }
     return err;
 }
 
-static unsigned slots_of(const struct record *record)
+static unsigned slots_of(const struct log_vote *record)
 {
     unsigned slots =
         PLANT(VOTE_ALL_SLOTS, ALL_SLOTS, OUTER_SLOTS | SLOT_BIT(1 + record->counter % 2));
@@ -95,7 +90,7 @@ static unsigned slots_of(const struct record *record)
 }
 
 /* Writes all slots to a new file and renames it durably. */
-static enum err rewrite_file(struct log *log, const struct record *record)
+static enum err rewrite_file(struct log *log, const struct log_vote *record)
 {
     uint8_t slots[SLOTS][LOG_SECTOR_BYTES];
     enum err err =
@@ -113,12 +108,12 @@ static enum err rewrite_file(struct log *log, const struct record *record)
     if (err != ERR_OK) {
         log_file_close(&log->vote_file);
     }
-    log->vote_counter = record->counter;
+    log->vote = *record;
     return err;
 }
 
 /* Rewrites the slots in place. Each has its own sync, because it is unknown which of the others are durable. */
-static enum err rewrite_slots(struct log *log, const struct record *record)
+static enum err rewrite_slots(struct log *log, const struct log_vote *record)
 {
     enum err err = log_file_open(&log->disk, VOTE_NAME, O_RDWR, &log->vote_file);
 
@@ -143,9 +138,9 @@ static void note_name(void *arg, const char *name)
 }
 
 /* Rewrites the record with the same term and vote, but a new counter. */
-static enum err renew(struct log *log, const struct record *record, bool has_file)
+static enum err renew(struct log *log, const struct log_vote *record, bool has_file)
 {
-    const struct record next = {record->counter + 1, record->term, record->vote};
+    const struct log_vote next = {record->counter + 1, record->term, record->vote};
     enum err err = ERR_OK;
 
     do {
@@ -156,7 +151,7 @@ static enum err renew(struct log *log, const struct record *record, bool has_fil
 
 enum err log_vote_open(struct log *log, struct log_state *state)
 {
-    struct record record = {0};
+    struct log_vote record = {0};
     struct found found = {0};
     bool is_whole = false;
     enum err err = log_disk_list(&log->disk, note_name, &found);
@@ -176,7 +171,7 @@ enum err log_vote_open(struct log *log, struct log_state *state)
 
 enum err log_save_term(struct log *log, uint64_t term, uint64_t vote)
 {
-    struct record record = {log->vote_counter + 1, term, vote};
+    struct log_vote record = {log->vote.counter + 1, term, vote};
     enum err err = ERR_OK;
 
     if (log->failed) {
@@ -188,4 +183,41 @@ enum err log_save_term(struct log *log, uint64_t term, uint64_t vote)
     } while (log_make_room(log, &err));
     log->failed = err != ERR_OK && err != ERR_NO_SPACE;
     return err;
+}
+
+static bool is_slot_damaged(struct log_file *file, size_t number)
+{
+    uint8_t sector[LOG_SECTOR_BYTES];
+    struct log_slot slot;
+
+    if (log_file_read(file, sector, sizeof(sector), number * LOG_SECTOR_BYTES) != ERR_OK) {
+        return file->disk->failure.errno_value == EIO;
+    }
+    return !log_slot_decode(sector, VOTE_MAGIC, &slot);
+}
+
+bool log_vote_is_damaged(struct log_disk *disk)
+{
+    struct log_file file = {.disk = NULL};
+    bool is_damaged = false;
+
+    if (log_file_open(disk, VOTE_NAME, O_RDONLY, &file) != ERR_OK) {
+        return false;
+    }
+    for (size_t i = 0; i < SLOTS && !is_damaged; i++) {
+        if (is_slot_damaged(&file, i)) {
+            is_damaged = is_slot_damaged(&file, i); /* The first read may have met a write. */
+        }
+    }
+    log_file_close(&file);
+    return is_damaged;
+}
+
+enum err log_renew_vote(struct log *log)
+{
+    if (log->vote_file.disk == NULL) { /* invariant 4 */
+        return ERR_OK;
+    }
+    log_file_close(&log->vote_file);
+    return renew(log, &log->vote, /* has_file */ true);
 }

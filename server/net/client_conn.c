@@ -482,6 +482,7 @@ void client_conns_accept(void *arg, int fd)
         refuse(TAILQ_FIRST(&conns->silent), "idle while there are too many connections");
         is_full = false;
     }
+    conn->origin.is_local = is_from_here(conn);
     conn->client = is_full ? NULL : client_opened(conns->replica, conn, &conn->origin);
     if (conn->client == NULL) {
         refuse(conn, "too many connections");

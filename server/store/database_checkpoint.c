@@ -22,6 +22,7 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
+#include "common/base/disk_read.h"
 #include "common/base/limits.h"
 #include "common/base/logging.h"
 #include "server/store/database_internal.h"
@@ -47,7 +48,8 @@ static enum err take_error(char *error, const char *step, const char *folder)
     return err;
 }
 
-/* Copies the current content of a file. Like the functions that follow, returns 0, or -1 with errno. */
+/* Copies the current content of a file. Like the functions that follow, returns 0, or -1 with errno. EBADMSG
+ * means that the file is unreadable. */
 static int copy_file(int from_folder, int to_folder, const char *name)
 {
     uint8_t bytes[64 * KIB];
@@ -55,8 +57,11 @@ static int copy_file(int from_folder, int to_folder, const char *name)
     int to = openat(to_folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     int result = from >= 0 && to >= 0 ? 0 : -1;
 
-    for (ssize_t len = 1; result == 0 && len > 0;) {
-        len = read(from, bytes, sizeof(bytes));
+    for (ssize_t at = 0, len = 1; result == 0 && len > 0; at += len) {
+        len = disk_pread(from, bytes, sizeof(bytes), at);
+        if (len < 0 && errno == EIO) {
+            errno = EBADMSG;
+        }
         result = len < 0 ? -1 : disk_write_all(to, bytes, (size_t)len);
     }
     return disk_close(from, result == 0 ? close(to) : disk_close(to, result));
@@ -100,8 +105,8 @@ static int fill(struct database *database, const char *folder)
     }
     int to = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int result = to < 0 ? -1 : copy_manifest(from, to);
-    if (result != 0 && errno == ENOENT) {
-        database_note_damage(database, "CURRENT names no MANIFEST");
+    if (result != 0 && (errno == ENOENT || errno == EBADMSG)) {
+        database_note_damage(database, "CURRENT names no readable MANIFEST");
     }
     if (result == 0) {
         result = disk_for_each(database->folder, link_table, &to);

@@ -311,7 +311,8 @@ static void row_give_up(void *context)
         store->give_up();
     }
     store_die("read_failed",
-              "a row that is needed is damaged; restore a backup with 'quorumd --restore'");
+              "a row that is needed is damaged; restore a backup with 'quorumd --restore', or "
+              "discard the changes that need the row with 'quorumd --recover-alone'");
 }
 
 struct kv store_kv(struct store *store)

@@ -26,6 +26,7 @@ struct store_options {
     const char *folder;       /* made if missing */
     const char *log_folder;   /* only measured, for store_disk_use; may be NULL */
     bool read_only;           /* the folder must exist, and writes are discarded */
+    bool is_direct;           /* tables and blobs are read with O_DIRECT */
     uint64_t replica_id;      /* replicas with different ids flush at different places of the log */
     size_t block_cache_bytes; /* 0: 16 MiB */
     size_t row_cache_bytes;   /* 0: 1 MiB */

@@ -432,8 +432,7 @@ static void closed(struct replica *replica, struct client *client)
 static void send_away(struct replica *replica, struct client *client)
 {
     if (!zk_of(client)->is_ending) {
-        zk_client_end(replica, client,
-                      client->is_drained ? "the replica stops" : "no leader confirms the session");
+        zk_client_end(replica, client, "no leader confirms the session");
     }
 }
 

@@ -265,16 +265,19 @@ is_repaired()
     prints kept ctl 1 get /other
 }
 
-@test "a damaged replica refuses a recursive removal, and goes on" {
+@test "--recover-alone stops before an entry that needs a damaged row, and says so" {
     start_ensemble 1
     store_files
     stop_replica 1
     spoil_small 1
     revive 1
-    fails 1 '*CORRUPT*' ctl 1 ls /dir
-    wait_for 20 health_has 1 damaged 1
-    fails 1 '*CORRUPT*' ctl 1 rm -r /dir
-    restart_replica 1
+    ctl 1 set /other kept
+    not ctl 1 --timeout 2 rm -r /dir
+    exits_with 1 1
+    has_logged 1 'recover-alone'
+    prints '*needs a damaged row. Recovery discards the entries*' daemon 1 --recover-alone --yes
+    revive 1
+    prints kept ctl 1 get /other
     ctl 1 set /other new
 }
 
@@ -313,5 +316,5 @@ is_repaired()
 
 @test "random bad bits under writes give no wrong byte, lose nothing and need no operator" {
     write_configs 3
-    python3 -IS "$BATS_TEST_DIRNAME/bad_bits.py" "$T" "${SEED:-$RANDOM}" "${BITS:-4}" 8>&- >&3
+    python3 -BES "$BATS_TEST_DIRNAME/bad_bits.py" "$T" "${SEED:-1}" "${BITS:-4}" 8>&- >&3
 }

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""bad_bits.py FOLDER SEED BITS: flips random bits in the data folders of three replicas, on one at a time, under writes.
+"""bad_bits.py FOLDER SEED BITS [KIND...]: damages the data folders of three replicas, one at a time, under writes.
 
+Without a KIND of bad_disk.py, it flips random bits through the page cache.
 The replica runs on, is killed, or is stopped in order. Then all files are read through it, and the ensemble must become
-intact again. A replica that ends is started again, as by systemd. Only a damaged identity may need an operator.
+intact again. A replica that ends is started again, as by systemd. An operator may be needed only for the
+damage that docs/known-faults.md lists.
 """
 import collections
+import os
 import random
 import re
 import shutil
@@ -15,7 +18,10 @@ import threading
 import time
 from pathlib import Path
 
+import bad_disk
+
 FOLDER, SEED, BITS = Path(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3])
+FAILURES = sys.argv[4:]
 ALL = 1, 2, 3
 FILES = 12
 dice = random.Random(SEED)
@@ -34,9 +40,15 @@ def content(number, version):
     return b'%d ' % version + random.Random(f'{number} {version}').randbytes([100, 3000, 20000][number % 3])
 
 
+def data_of(i):
+    return FOLDER / (f'disk{i}/data' if FAILURES else f'{i}/data')
+
+
 def start(i):
+    preload = {'LD_PRELOAD': f'{FOLDER}/sector.so', 'SECTOR': f'{FOLDER}/{i}/sector'} if FAILURES else {}
     with open(FOLDER / f'{i}/log', 'a') as log:
-        replicas[i] = subprocess.Popen(['quorumd', '--config', FOLDER / f'{i}/conf'], stdout=log, stderr=log)
+        replicas[i] = subprocess.Popen(['quorumd', '--config', FOLDER / f'{i}/conf'], stdout=log, stderr=log,
+                                       env={**os.environ, **preload})
 
 
 def keep_writing():
@@ -47,9 +59,9 @@ def keep_writing():
         acknowledged[number] += 1
 
 
-def flip(i):
+def flip(i, failure):
     """Returns the kind of the file. Each kind is as likely as the others, but tables, blobs and segments count thrice."""
-    data, kinds = FOLDER / f'{i}/data', collections.defaultdict(list)
+    data, kinds = data_of(i), collections.defaultdict(list)
     for path in sorted([*data.glob('*'), *data.glob('log/*'), *data.glob('store/*')]):
         kinds[re.sub(r'\d+', 'N', str(path.relative_to(data)))].append(path)
     while True:
@@ -58,7 +70,12 @@ def flip(i):
             with open(dice.choice(kinds[kind]), 'r+b') as file:
                 if used := file.read().rstrip(b'\0'):
                     at = file.seek(dice.randrange(len(used)))
-                    file.write(bytes([used[at] ^ 1 << dice.randrange(8)]))
+                    if failure:
+                        bad_disk.damage(FOLDER, failure, i, file, at)
+                    else:
+                        file.write(bytes([used[at] ^ 1 << dice.randrange(8)]))
+                    if failure and dice.random() < 0.5:
+                        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
                     return kind
         except (FileNotFoundError, IsADirectoryError):
             continue
@@ -93,19 +110,19 @@ def strike(i):
     if ending:
         replicas[i].send_signal(ending)
         replicas[i].wait()
-    kind = flip(i)
+    failure = dice.choice(FAILURES or [None])
+    kind = flip(i, failure)
     counts[kind] += 1
-    if not ending and kind == 'identity':  # Only a start reads it.
-        replicas[i].kill()
-        replicas[i].wait()
     if replicas[i].poll() is not None:
         start(i)
     read_all(i, [0] * FILES, may_fail=True)
     if not heals(i):
-        assert kind == 'identity', f'replica {i} needs an operator after a bad bit in {kind}'
-        counts['operator'] += 1
+        said = (FOLDER / f'{i}/log').read_text().splitlines()[-1]
+        is_known = kind == 'identity' or 'a damaged last group' in said or (failure, kind) == ('unreadable', 'log/vote')
+        assert ending and is_known, f'replica {i} needs an operator after damage to {kind}: {said}'
+        counts[f'operator for {kind}'] += 1
         replicas[i].wait()
-        shutil.rmtree(FOLDER / f'{i}/data')
+        shutil.rmtree(data_of(i))
         start(i)
         assert heals(i)
     oldest = list(acknowledged)

@@ -224,3 +224,19 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     wipe 1
     fails 2 '*--join needs peer_listen*' daemon 1 --join
 }
+
+# bats test_tags=large
+@test "a wiped replica catches up while a member that has moved leads" {
+    start_ensemble 3
+    ctl 1 create /conf v1
+    address=127.0.0.1:$(free_ports 1)
+    stop_replica 1
+    sed -i "s/^1 = .*/1 = $address/" "$T"/[123]/conf
+    configure 1 priority 100
+    start_replica 1
+    ctl 3 members move 1 "$address"
+    wait_for 60 prints 1 leader_by 3
+    wipe 2
+    revive 2
+    holds /conf v1 2
+}

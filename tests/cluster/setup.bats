@@ -136,3 +136,14 @@ has_leader() { on_host "$1" quorumctl --timeout 2 status; }
 
     fails 1 '*exists and names another id or other members*' on_host 1 quorumctl setup 10.77.0.1 10.77.0.2 </dev/null
 }
+
+@test "root waits for the socket of its replica, and setup refuses the data of an earlier one" {
+    prints '*quorumctl key add*' on_host 1 quorumctl setup 10.77.0.1
+    wait_for 20 has_leader 1
+    on_host 1 rm /run/quorumfs/quorumd.sock
+    fails 1 '*no such socket*' on_host 1 quorumctl --timeout 1 ls /
+    on_host 1 sed -i 's/^socket = .*/socket = none/' /etc/quorumfs/quorumd.conf
+    on_host 1 quorumctl ls /
+    on_host 1 rm /etc/quorumfs/quorumd.conf
+    fails 1 '*/var/lib/quorumfs has the data of an earlier setup*' on_host 1 quorumctl setup 10.77.0.1 10.77.0.2
+}

@@ -89,6 +89,11 @@ start_hosts()
     wait_for 20 refusals 2
     shows m/app/conf old
     shows installed old
+    : >"$T/a.log"
+    kill -9 "${MOUNT_PIDS[a]}" # The next process gets the same state as after a reload.
+    wait_for 20 grep 'event=refused .*another ensemble' "$T/a.log"
+    not grep event=session_attached "$T/a.log"
+    kill_mount a
 }
 
 @test "a snapshot that does not name its ensemble takes over with the id from a mount" {

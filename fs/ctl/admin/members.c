@@ -98,6 +98,7 @@ struct wanted {
     uint64_t leader_before;
     uint64_t leader;   /* for a transfer: the leader at the last check; 0 during an election */
     bool was_accepted; /* a leader has accepted the request before */
+    uint64_t term;     /* in which the request was last made */
     uint64_t until_ms;
 };
 
@@ -209,6 +210,32 @@ static enum err explain(struct ctl *ctl, const struct wanted *wanted, enum err e
     return err;
 }
 
+/* Returns 0 if the replica knows no leader. */
+static uint64_t ask_term(struct ctl *ctl)
+{
+    Wire__Answer *answer = NULL;
+    bool has_leader = ctl_ask(ctl, REQUEST_STATUS(), &answer) == ERR_OK && answer->status != NULL &&
+                      answer->status->leader != 0;
+    uint64_t term = has_leader ? answer->status->term : 0;
+
+    ctl_free(answer);
+    return term;
+}
+
+/* A leader accepts a change before it is committed, so the change can be lost with that leader. A new leader that has
+ * the change refuses the repetition. */
+static void repeat_for_new_leader(struct ctl *ctl, struct wanted *wanted)
+{
+    uint64_t term = ask_term(ctl);
+
+    if (term > wanted->term) {
+        enum err err = ctl_ask(ctl, REQUEST_MEMBERS_CHANGE(&wanted->message), NULL);
+        if (!is_transient(err) && err != ERR_MEMBER_AWAY && err != ERR_TIMEOUT) {
+            wanted->term = term;
+        }
+    }
+}
+
 /* Waits until the change is complete. Returns false if `until_ms` or the deadline of --wait comes first. An election
  * may outlast `until_ms`, because it takes seconds on slow disks. */
 static bool await_completion(struct ctl *ctl, struct wanted *wanted, uint64_t until_ms)
@@ -218,14 +245,17 @@ static bool await_completion(struct ctl *ctl, struct wanted *wanted, uint64_t un
         if ((now_ms >= until_ms && wanted->leader != 0) || now_ms >= wanted->until_ms) {
             return false;
         }
+        if (wanted->message.action != WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER &&
+            !removes_connected_replica(wanted)) {
+            repeat_for_new_leader(ctl, wanted);
+        }
         ctl_pause(ctl);
     }
     return true;
 }
 
 /* Requests the change and waits until it is complete. The leader abandons a transfer of leadership that takes too long,
- * so such a transfer is requested again. Other changes need no retry, because the ensemble resumes them
- * automatically. */
+ * so such a transfer is requested again. */
 static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
 {
     bool is_transfer = wanted->message.action == WIRE__MEMBERS_ACTION__MEMBERS_TRANSFER;
@@ -233,6 +263,7 @@ static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
 
     for (unsigned tries = 1;; tries++) {
         if (err == ERR_OK) {
+            wanted->term = ask_term(ctl);
             err = request_change(ctl, wanted);
         }
         if (err != ERR_OK) {

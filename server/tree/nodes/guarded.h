@@ -8,8 +8,8 @@
 
 #include "server/tree/tree.h"
 
-/* Returns the result of work(arg), or ERR_CORRUPT. A damaged row ends `work` by a longjmp. So `work` must apply no entry,
- * and must own no memory that its caller cannot free. */
+/* Returns the result of work(arg), or ERR_CORRUPT. A damaged row ends `work` by a longjmp. So `work` must own no memory
+ * that its caller cannot free. If `work` was applying an entry, the tree and its unsaved rows must be thrown away. */
 enum err tree_try(struct tree *tree, enum err (*work)(void *arg), void *arg);
 
 enum err tree_try_lookup(struct tree *tree, const struct tree_address *at,

@@ -6,6 +6,7 @@
  * link: -Wl,--wrap=inspect_all_rows
  */
 #include "server/checkpoints/inspect.h"
+#include "server/checkpoints/scrubber.h"
 #include "server/checkpoints/snapshots.h"
 #include "server/store/snapshot.h"
 #include "tests/lib/store_fixture.h"
@@ -112,7 +113,8 @@ static int setup(UNUSED void **state)
     store_fixture_init_at(&local, temp_path("store"));
     store_fixture_open(&local);
     assert_int_equal(uv_loop_init(&loop), 0);
-    assert_ok(snapshots_open(snapshots, &loop, /* replica */ NULL, local.store, /* peers */ NULL));
+    assert_ok(snapshots_open(snapshots, &loop, /* replica */ NULL, local.store, /* peers */ NULL,
+                             &(struct scrubber_env){0}));
     snapshots_start(snapshots, /* compacted_index */ 0, /* intact_term */ 0);
     events = snapshots_events(snapshots);
     return 0;
