@@ -30,7 +30,7 @@ files()
     for example in packaging/quorumd.conf.example packaging/examples/*; do
         echo "$example share/doc/quorumfs/examples/${example##*/}"
     done
-    for page in docs/*.md docs/*/*; do # the man pages refer to these
+    for page in README.md docs/*.md docs/*/*; do # the man pages refer to these
         echo "$page share/doc/quorumfs/$page"
     done
     for file in licences/*; do # only the static programs contain libraries
@@ -62,13 +62,29 @@ umask 022
 # Lists the installed files, so that another version can remove them. Packages have a list of their own.
 list=$DESTDIR$PREFIX/share/quorumfs/installed-files
 
+# copy FROM TO: adapts the links of a page to the installed layout. A link to a file that packages compress, split off or
+# lack becomes text.
+copy()
+{
+    shown=$(printf '%s' "$PREFIX" | sed 's/[#&\\]/\\&/g')
+    case $1 in
+    *.md) sed -E 's#\]\(((\.\./)*)packaging/watches\)#](\1../../quorumfs/watches)#g
+        s#\]\(((\.\./)*)packaging/(watches/[^)]*\.conf)\)#](\1../../quorumfs/\3)#g
+        s#\[([^][]*)\]\((\.\./)*packaging/(monitoring[^)]*)\)#\1 ('"$shown"'/share/quorumfs/\3)#g
+        s#\[([^][]*)\]\((\.\./)*packaging/(examples/?([^)]*)|(quorumd.conf.example))\)#\1 ('"$shown"'/share/doc/quorumfs/examples/\4\5)#g
+        s#\[([^][]*)\]\((\.\./)*(packaging/|tests/|LICENSE)[^)]*\)#\1#g' "$1" >"$2" ;;
+    packaging/man/*) sed "s#/usr/share/\(doc/\)*quorumfs#$shown/share/\1quorumfs#g" "$1" >"$2" ;;
+    *) cp "$1" "$2" ;;
+    esac
+}
+
 # put FROM TO: a rename puts the file in place, because a mount may start its program at any moment.
 put()
 {
     mode=644
     [ ! -x "$1" ] || mode=755
     mkdir -p "${2%/*}"
-    { cp "$1" "$2.new" && chmod "$mode" "$2.new" && { [ -n "$DESTDIR" ] || sync "$2.new"; }; } || { rm -f "$2.new" && exit 1; }
+    { copy "$1" "$2.new" && chmod "$mode" "$2.new" && { [ -n "$DESTDIR" ] || sync "$2.new"; }; } || { rm -f "$2.new" && exit 1; }
     mv -f "$2.new" "$2"
 }
 

@@ -75,7 +75,7 @@ harmful_rocksdb()
 
 unsuited()
 {
-    echo "This system's libraries do not suit ($1), so the build runs in a Debian 12 below build/." >&2
+    echo "This system's libraries are incompatible ($1), so the build runs in a Debian 12 below build/." >&2
     exit 3
 }
 

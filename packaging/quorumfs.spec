@@ -99,6 +99,7 @@ systemd-sysusers quorumfs-server.conf
 %{_mandir}/man8/quorumfs.8*
 %{_datadir}/bash-completion/completions/quorumctl.bash
 %{_datadir}/bash-completion/completions/quorumfs.bash
+%{_datadir}/doc/%{name}/README.md
 %{_datadir}/doc/%{name}/docs
 %{_datadir}/doc/%{name}/examples
 

@@ -31,9 +31,10 @@ version=$(packaging/archive.sh "$work/out")
 tar -C "$work" -xf "$work/out/quorumfs-$version.tar.gz" --no-same-owner --no-same-permissions
 source=$work/quorumfs-$version
 
-# make and dpkg obey many variables, so the build gets an empty environment.
+# make and dpkg obey many variables, so the build gets an empty environment. The download comes first, because a
+# mirror may lack a source.
 env -i PATH="$PATH" LC_ALL=C.UTF-8 TZ=UTC SOURCE_DATE_EPOCH="$(git show --no-patch --no-show-signature --format=%ct)" \
-    REPRODUCIBLE=1 make -C "$source" deb static-packages FORMATS='tar deb rpm sources' ${QUORUMFS_CROSS:+"ARCH=$QUORUMFS_CROSS"}
+    REPRODUCIBLE=1 make -C "$source" static-sources deb static-packages ${QUORUMFS_CROSS:+"ARCH=$QUORUMFS_CROSS"}
 
 if [ -z "${QUORUMFS_CROSS:-}" ]; then
     for program in "$source"/build/release/bin/* "$source"/build/static/bin/*; do
@@ -44,7 +45,7 @@ for package in "$source"/build/deb/*.deb "$source"/build/static*/dist/*.deb; do
     must_be_release "${package##*/}" "$(dpkg-deb --field "$package" Version)"
     mv "$package" "$work/out"
 done
-mv "$source"/build/static*/dist/* "$work/out"
+mv "$source"/build/static*/dist/* "$source"/build/static*/sources/* "$work/out"
 if cmp -s "$folder/quorumfs-$version.tar.gz" "$work/out/quorumfs-$version.tar.gz"; then
     for file in "$folder"/quorumfs*; do
         [ -e "$work/out/${file##*/}" ] || cp "$file" "$work/out"

@@ -6,6 +6,9 @@
 # Runs a command in a Debian system of that release, on any Linux, as root. debootstrap makes the system in the folder
 # ROOT, where it stays for the next run. These sources have the same path inside, but their folder `build` is
 # BUILD-FOLDER. Processes and mounts end with the command. DEBIAN_MIRROR names another mirror.
+#
+# Without CAP_SYS_ADMIN, the command runs in a plain chroot on a copy of the sources. That has no /proc, so it is enough
+# to build, but not to test.
 set -eu
 cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin:/sbin
@@ -60,13 +63,6 @@ enter='
     done
     mount -t proc proc "$root/proc"
     mount -t tmpfs -o mode=755 tmpfs "$root/run"
-    for file in /etc/hosts /etc/resolv.conf; do
-        [ ! -e "$file" ] || cat "$file" >"$root$file"
-    done
-    for name in $(env | sed -n "s/^\(\(QUORUMFS\|PKG_CONFIG\|LD\|LC\)_[A-Z_]*\)=.*/\1/p"); do
-        unset "$name"
-    done
-    unset BUILD CC MAKEFLAGS MAKELEVEL ROCKSDB TMPDIR
     cd "$root"
     has_pivoted=yes
     pivot_root . mnt 2>/dev/null || has_pivoted=
@@ -78,18 +74,43 @@ enter='
         \"\$@\"
         exit" "$sources" "$@"'
 
+# BUILD-FOLDER becomes a link into the root.
+run_in_chroot()
+{
+    mkdir -p "$root$PWD"
+    if [ ! -L "$build" ]; then
+        rm -rf "${root:?}$PWD/build"
+        mv "$build" "$root$PWD/build"
+        ln -s "$root$PWD/build" "$build"
+    fi
+    for name in ./*.md LICENSE Makefile common docs fs packaging server tests; do
+        rm -rf "${root:?}$PWD/$name"
+        cp -a "$name" "$root$PWD"
+    done
+    # shellcheck disable=SC2016 # to be expanded by the inner shell
+    exec chroot "$root" /usr/bin/env PATH=/usr/sbin:/usr/bin HOME=/root LANG=C.UTF-8 sh -ec 'cd "$0"; exec "$@"' "$PWD" "$@"
+}
+
 [ "$(id -u)" -eq 0 ] || fail "only root can run a Debian $1 on this system"
 command -v unshare >/dev/null || packaging/get.sh unshare util-linux
 # In a chroot, the propagation of / cannot be changed.
 own_mounts='unshare --mount'
 $own_mounts true 2>/dev/null || own_mounts='unshare --mount --propagation unchanged'
-$own_mounts true || fail "cannot make a mount namespace; a container needs --cap-add SYS_ADMIN"
+$own_mounts true 2>/dev/null || own_mounts=
 kill_child=$(unshare --help 2>&1 | grep -o -e --kill-child | head -n 1)
 
 mkdir -p "$(dirname "$2")" "$3" build
 release=$1 root=$(cd "$(dirname "$2")" && pwd)/$(basename "$2") build=$(cd "$3" && pwd)
 shift 3
 [ -e "$root" ] || make_root
+for file in /etc/hosts /etc/resolv.conf; do
+    [ ! -e "$file" ] || cat "$file" >"$root$file"
+done
+for name in $(env | sed -n 's/^\(\(QUORUMFS\|PKG_CONFIG\|LD\|LC\)_[A-Z_]*\)=.*/\1/p'); do
+    unset "$name"
+done
+unset BUILD CC MAKEFLAGS MAKELEVEL ROCKSDB TMPDIR
+[ -n "$own_mounts" ] || run_in_chroot "$@"
 history=$(cd "$(git rev-parse --git-common-dir 2>/dev/null || echo /none)" 2>/dev/null && pwd) || history=
 # shellcheck disable=SC2086 # words are wanted
 exec $own_mounts --pid --fork $kill_child sh -ec "$enter" - "$root" "$build" "$history" "$@"

@@ -127,28 +127,99 @@ for id in 1 2 3; do
 done
 is_founding=
 
-for mount in a b; do
-    if is_mounted "$mount" && ! is_running "$mount"; then
-        umount -l "$RUN/$mount" # its program was killed
+ctl() { "$QUORUMFS_BIN/quorumctl" --server "$(servers 1 2 3)" "$@" >/dev/null; }
+
+# The user who has called sudo gets the tree and the demo's directory. Only root can turn on the history that deploys need.
+owner=$(id -u):$(id -g)
+[ "$(id -u)" -ne 0 ] || owner=${SUDO_UID:-0}:${SUDO_GID:-0}
+if ctl create --dir /fleet 2>/dev/null; then
+    wait_until 1 ctl history --keep 30d /fleet
+fi
+
+# Prints what this system lacks for a mount, if anything.
+missing_for_mount()
+{
+    if [ ! -c /dev/fuse ] || ! (: <>/dev/fuse) 2>/dev/null; then
+        echo 'access to /dev/fuse'
+    elif [ "$(id -u)" -ne 0 ]; then
+        command -v fusermount3 >/dev/null || echo 'root, or the program fusermount3'
+    elif ! { mount -t tmpfs probe "$RUN/probe" && umount "$RUN/probe"; } 2>/dev/null; then
+        echo 'permission to mount (CAP_SYS_ADMIN)'
     fi
-    mkdir -p "$RUN/$mount"
-done
-is_running a || start a "$QUORUMFS_BIN/quorumfs" -f "$(servers 1 2 3)" "$RUN/a"
-is_running b || start b "$QUORUMFS_BIN/quorumfs" -f "$(servers 2 3 1)" "$RUN/b"
-wait_until a is_mounted a
-wait_until b is_mounted b
+}
+
+start_mounts()
+{
+    for mount in a b; do
+        if is_mounted "$mount" && ! is_running "$mount"; then
+            umount -l "$RUN/$mount" # its program was killed
+        fi
+        mkdir -p "$RUN/$mount"
+    done
+    is_running a || start a "$QUORUMFS_BIN/quorumfs" -f "$(servers 1 2 3)" "$RUN/a"
+    is_running b || start b "$QUORUMFS_BIN/quorumfs" -f "$(servers 2 3 1)" "$RUN/b"
+    wait_until a is_mounted a
+    wait_until b is_mounted b
+    if [ -n "$sudo" ]; then
+        chown "$owner" "$RUN" "$RUN/a"
+        [ ! -d "$RUN/a/fleet" ] || chown -h "$owner" "$RUN/a/fleet"
+    fi
+}
 
 QUORUMCTL=$shown/bin/quorumctl
-cat <<TEXT
-Three replicas (client ports $PORT, $((PORT + 1)), $((PORT + 2))) and two mounts of one tree are ready. Try:
+ready="Three replicas (client ports $PORT, $((PORT + 1)), $((PORT + 2)))"
+sudo=
+[ "${owner%:*}" -eq "$(id -u)" ] || sudo='sudo '
+
+print_with_mounts()
+{
+    cat <<TEXT
+$ready and two mounts of one tree are ready.
+Share a file, take a lock (the second mkdir fails), and lose a replica:
 
     echo v1 > $shown/a/conf; sync $shown/b; cat $shown/b/conf
-    mkdir $shown/a/lock && mkdir $shown/b/lock          # only the first one gets it
+    mkdir $shown/a/lock && mkdir $shown/b/lock
     $QUORUMCTL --server 127.0.0.1:$PORT members
     $QUORUMCTL --mount $shown/a ls /
-    kill -9 "\$(cat $shown/1/pid)"; echo v2 > $shown/a/conf; sync $shown/b; cat $shown/b/conf
+    ${sudo}kill -9 "\$(cat $shown/1/pid)"; echo v2 > $shown/a/conf; sync $shown/b; cat $shown/b/conf
+TEXT
+}
 
-A page that shows the state: http://127.0.0.1:$((PORT + 711))/
-The programs are in $shown/bin, and the logs in $shown/*/log.
-$down ends all of it and keeps the data.
+print_without_mounts()
+{
+    one="$sudo$QUORUMCTL --server unix:$(quoted "$RUN")/1/sock" two="$sudo$QUORUMCTL --server unix:$(quoted "$RUN")/2/sock"
+    cat <<TEXT
+Nothing is mounted, because a mount needs $1. Give a container --device /dev/fuse --cap-add SYS_ADMIN.
+$ready are ready, and quorumctl needs no mount. Share a file:
+
+    $one create /conf v1
+    $two sync && $two get /conf; echo
+
+Run a job under a lock:
+
+    $one lock -w 10 /lock -- echo 'I have the lock'
+
+Deploy a directory to an agent, which installs it and runs for ten minutes:
+
+    ${sudo}mkdir -p $shown/repo; echo 'port 80' | ${sudo}tee $shown/repo/conf
+    $one deploy --no-hosts $shown/repo /fleet/app
+    ${sudo}timeout 600 ${two#"$sudo"} watch --install $shown/etc /fleet/app > /dev/null 2>&1 &
+    $one rollout wait -w 30 /fleet/app && cat $shown/etc/conf
+TEXT
+}
+
+mkdir -p "$RUN/probe"
+missing=$(missing_for_mount)
+rmdir "$RUN/probe"
+if [ -n "$missing" ]; then
+    print_without_mounts "$missing"
+else
+    start_mounts
+    print_with_mounts
+fi
+cat <<TEXT
+
+The status page: http://127.0.0.1:$((PORT + 711))/
+The binaries are in $shown/bin, and the logs in $shown/*/log.
+$sudo$down stops the demo and keeps its data.
 TEXT

@@ -91,12 +91,19 @@ linker = $(if $(filter $(BUILD)/tests/%,$@),$(lld))
 lld_options := -Wl,--threads=1,-O0,--build-id=none
 lld := $(if $(QUORUMFS_CROSS),,$(if $(shell command -v ld.lld),-fuse-ld=lld $(lld_options)))
 
+# With LIBRARY_ROOT, binaries that are built in a chroot run outside of it (packaging/debian12.sh).
+ifdef LIBRARY_ROOT
+root_libraries := /usr/lib/$(shell $(CC) -dumpmachine)
+from_root := -Wl,--disable-new-dtags,-rpath,$(LIBRARY_ROOT)$(root_libraries) \
+	-Wl,--dynamic-linker,$(LIBRARY_ROOT)$(wildcard $(root_libraries)/ld-linux-*)
+endif
+
 # link(libraries): objects and archives come from the prerequisites. A test can add linker flags with a comment line
 # in its source: ` * link: -Wl,--wrap=malloc`.
 more_flags = $$(sed -n 's/^ \* link: //p' $(patsubst $(BUILD)/%,%.c,$@) 2>/dev/null)
 define link
 	@mkdir -p $(@D)
-	$(call say,LD,$@) $(CC) $(LD_FLAGS) $(linker) $(2) -o $@ $(filter %.o,$^) \
+	$(call say,LD,$@) $(CC) $(LD_FLAGS) $(linker) $(from_root) $(2) -o $@ $(filter %.o,$^) \
 		-Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(1)
 endef
 

@@ -3,7 +3,7 @@
 # Links the static programs. The objects of a folder `static` come before the libraries, so the linker skips a module
 # that has the same functions.
 
-.PHONY: static static-programs static-packages
+.PHONY: static static-programs static-packages static-sources
 
 # on_debian12(level, commands): installs the dependencies of that level and runs the commands, here if this is a Debian 12
 # with its own libraries. Otherwise it makes the same target in a Debian 12 below build.
@@ -18,7 +18,11 @@ static: ## build programs that run on any Linux into build/static/bin (ARCH=arm6
 
 static-packages: ## pack those as an archive, a deb and an RPM into build/static/dist
 	$(call on_debian12,package,$(parallel) static-programs && rm -rf $(STATIC)/dist && \
-		packaging/static/pack.sh $(STATIC)/bin $(STATIC)/dist $(FORMATS))
+		packaging/static/pack.sh $(STATIC)/bin $(STATIC)/dist)
+
+# Downloads the sources of the LGPL libraries, which a release must ship.
+static-sources:
+	$(call on_debian12,package,packaging/static/pack.sh $(STATIC)/bin $(STATIC)/sources sources)
 
 static-programs: $(STATIC_PROGRAMS)
 

@@ -7,7 +7,7 @@
 # the sources of their LGPL libraries. The bytes depend only on the files and on SOURCE_DATE_EPOCH.
 set -eu
 umask 022
-programs=$(realpath "$1") folder=$(realpath -m "$2")
+programs=$(realpath -m "$1") folder=$(realpath -m "$2")
 shift 2
 cd "$(dirname "$0")/../.."
 here=packaging/static
@@ -29,14 +29,18 @@ make_uniform()
 # The archive has the layout of the sources, so that install.sh and the links of the manual work in both.
 name=quorumfs-$version-linux-$architecture
 archive=$work/$name
-mkdir -p "$archive/bin" "$archive/packaging"
-cp "$programs"/quorumd "$programs"/quorumfs "$programs"/quorumctl "$archive/bin"
-cp -r ./*.md LICENSE docs "$here/install.sh" "$here/demo.sh" "$archive"
-for each in completion demo examples install.sh man monitoring quorumd.conf.example quorumfs-generator systemd watches; do
-    [ ! -e "packaging/$each" ] || cp -r "packaging/$each" "$archive/packaging"
-done
-"$here/linked.sh" licences "$archive/licences"
-make_uniform "$archive"
+
+collect()
+{
+    mkdir -p "$archive/bin" "$archive/packaging"
+    cp "$programs"/quorumd "$programs"/quorumfs "$programs"/quorumctl "$archive/bin"
+    cp -r ./*.md LICENSE docs "$here/install.sh" "$here/demo.sh" "$archive"
+    for each in completion demo examples install.sh man monitoring quorumd.conf.example quorumfs-generator systemd watches; do
+        [ ! -e "packaging/$each" ] || cp -r "packaging/$each" "$archive/packaging"
+    done
+    "$here/linked.sh" licences "$archive/licences"
+    make_uniform "$archive"
+}
 
 make_tar() { tar -C "$work" -cf "$folder/$1.tar" --sort=name --owner=0 --group=0 --numeric-owner --format=gnu "$1"; }
 
@@ -124,6 +128,7 @@ SPEC
 }
 
 [ $# -ne 0 ] || set -- tar deb rpm
+[ "$*" = sources ] || collect
 for format; do
     "pack_$format"
 done

@@ -82,7 +82,8 @@ is_repaired()
             # shellcheck disable=SC2086 # a pattern
             damage "$kind" 1 '' "$T"/disk1/data/$file
             wait_for 60 ctl 1 verify # The replica is offline during the repair.
-            has_logged 1 event=file_damaged
+            # The flush of a scrub appends to the MANIFEST, which writes its last block again.
+            [[ $file == */MANIFEST* ]] || has_logged 1 event=file_damaged
             reboot_disk 1
             not has_logged 1 event=log_damaged
             holds /large "$LARGE" 1
@@ -91,12 +92,7 @@ is_repaired()
 }
 
 @test "verify says if it cannot read past the page cache" {
-    needs_root
-    write_configs 1
-    mkdir "$T/1/data"
-    mount -t ramfs ram "$T/1/data"
-    DISKS+=("$T/1/data")
-    start_replicas
+    NO_DIRECT=1 start_ensemble 1
     fails 0 '*member 1 has no O_DIRECT*' ctl 1 verify
 }
 

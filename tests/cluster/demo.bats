@@ -11,6 +11,7 @@ setup()
 {
     [ -z "${QUORUMFS_SAN:-}" ] || skip "sanitizers are slow"
     needs_root
+    unset SUDO_UID SUDO_GID
     unset RUN # Never use the developer's own ensemble.
     ensemble_setup
     export RUN="$T/with blank"
@@ -78,50 +79,69 @@ down() { "$BATS_TEST_DIRNAME/../../packaging/demo/down.sh" 3>&- 8>&-; }
     [ -d "$RUN/b/lock" ]
 }
 
-# examples_hold PAGE COUNT: runs the lines in the page's blocks of shell that use the demo, at least COUNT, and compares
-# the output of each with its comment. A here-document up to END belongs to its line.
+# examples_hold PAGE COUNT: runs the page's blocks of shell that use the demo, at least COUNT, in one shell. Each must
+# print the block of text that follows it, in which `...` stands for more. A block without one must succeed silently.
 examples_hold()
 {
-    local i steps comment printed
-    mapfile -t -d $'\f' steps < <(awk '/^```/ { if (block ~ /run\/(a|b|bin)/ && block !~ /^make/) printf "%s", block; block = ""; is_shell = /sh$/; next }
-        /END$/ { in_document = /<</ }
-        is_shell { block = block $0 (in_document ? "\n" : "\f") }' "$BATS_TEST_DIRNAME/../../$1" |
-        sed "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/g")
-    [ "${#steps[@]}" -ge "$2" ]
+    local i count expected printed
     run -0 up
-    mkdir "$T/examples"
+    mkdir -m 777 "$T/examples"
     ln -s "$RUN" "$T/examples/run"
     cd "$T/examples" || return 1
-    for i in "${!steps[@]}"; do
-        printf '{ %s\n} >output.%s 2>&1 || : >failed.%s\n' "${steps[i]}" "$i" "$i" >>commands
-    done
-    LC_ALL=C PATH=$PATH:/usr/share/zookeeper/bin timeout 120 "${ON_KERNEL[@]}" bash commands 3>&- 8>&-
-    for i in "${!steps[@]}"; do
-        comment=$(sed -n 's/ *\.\.\. */*/g; s/.*  # *//p' <<<"${steps[i]}")
+    count=$(sed "s/127.0.0.1:2182/127.0.0.1:$((PORT + 1))/g" "$BATS_TEST_DIRNAME/../../$1" | awk '
+        /^```./ { kind = substr($0, 4); block = ""; next }
+        /^```$/ && kind == "sh" && (is_used = block ~ /run\/(a|b|bin)/) {
+            count++
+            printf "{ %s} >output.%d 2>&1 || : >failed.%d\n", block, count, count >"commands"
+            printf "" >"expected." count
+        }
+        /^```$/ && kind == "text" && is_used { printf "%s", block >"expected." count; is_used = 0 }
+        { block = block $0 "\n" }
+        END { print count }')
+    [ "$count" -ge "$2" ]
+    not grep ' # ' commands # zsh would pass a comment on as arguments.
+    LC_ALL=C PATH=$PATH:/usr/share/zookeeper/bin timeout 200 "${ON_KERNEL[@]}" "${AS_USER[@]}" bash commands 3>&- 8>&-
+    for ((i = 1; i <= count; i++)); do
+        expected=$(tr -s '[:space:]' ' ' <"expected.$i" | sed 's/^ //; s/ $//; s/ *\.\.\. */*/g')
         printed=$(tr -s '[:space:]' ' ' <"output.$i" | sed 's/^ //; s/ $//')
-        echo "${steps[i]} printed: $printed"
-        # shellcheck disable=SC2053 # The comment is a pattern.
-        [[ $printed == $comment ]]
-        [[ -n $comment || ! -e failed.$i ]]
+        matches "$printed" "$expected"
+        [[ -n $expected || ! -e failed.$i ]]
     done
 }
 
-@test "each example of the README prints what its comment says" {
-    examples_hold README.md 12
-}
-
-@test "the examples of the README hold with the system calls of RHEL 8" {
-    ON_KERNEL=("$QUORUMFS_TESTS/mount/older_kernel" rhel8)
-    examples_hold README.md 12
-}
-
-@test "the examples of the README hold with the system calls of Linux 5.4" {
-    ON_KERNEL=("$QUORUMFS_TESTS/mount/older_kernel" 5.4)
-    examples_hold README.md 12
+@test "without permission to mount, make up keeps the replicas, and prints commands that work" {
+    ON_KERNEL=(setpriv --bounding-set -sys_admin)
+    prints 'Nothing is mounted*CAP_SYS_ADMIN*' up
+    { sed -n 's/^    //p' <<<"$output"; echo 'kill $!'; } >"$T/commands"
+    prints '*v1*I have the lock*port 80' sh -e "$T/commands"
 }
 
 # bats test_tags=large
-@test "each line of the tour prints what its comment says" {
+@test "after sudo make up, the calling user can run the examples of the README" {
+    chmod 755 "$T"
+    cp -r "$QUORUMFS_BIN" "$T/bin"
+    AS_USER=(setpriv --reuid 4321 --regid 4321 --clear-groups)
+    SUDO_UID=4321 SUDO_GID=4321 QUORUMFS_BIN=$T/bin examples_hold README.md 4
+}
+
+@test "each example of the README prints what the page says" {
+    examples_hold README.md 4
+}
+
+# bats test_tags=large
+@test "the examples of the README hold with the system calls of RHEL 8" {
+    ON_KERNEL=("$QUORUMFS_TESTS/mount/older_kernel" rhel8)
+    examples_hold README.md 4
+}
+
+# bats test_tags=large
+@test "the examples of the README hold with the system calls of Linux 5.4" {
+    ON_KERNEL=("$QUORUMFS_TESTS/mount/older_kernel" 5.4)
+    examples_hold README.md 4
+}
+
+# bats test_tags=large
+@test "each line of the tour prints what the page says" {
     examples_hold docs/using/tour.md 25
     wait_for 5 test ! -e run/b/locks/job # the node is removed when its shell exits
 }

@@ -28,6 +28,15 @@ __attribute__((constructor)) static void map_sector(void)
     close(fd);
 }
 
+int open64(const char *path, int flags, ...)
+{
+    if ((flags & O_DIRECT) && getenv("NO_DIRECT") != NULL) {
+        errno = EINVAL;
+        return -1;
+    }
+    return syscall(SYS_openat, AT_FDCWD, path, flags, 0600);
+}
+
 static long failure(int fd, size_t len, off_t at)
 {
     struct stat file;

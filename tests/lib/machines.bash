@@ -16,7 +16,7 @@ mount_copy()
     on_host mount -t overlay -o "lowerdir=$2,upperdir=/mnt/$1.files,workdir=/mnt/$1.work" overlay "/mnt/$1"
 }
 
-# The machines get the packages in $DEBS, by default those of this build.
+# The machines get the packages in $DEBS, by default those of this build. With DEBS=none they get none.
 start_machine_host()
 {
     start_container_host
@@ -27,12 +27,12 @@ start_machine_host()
     on_host setfattr -n trusted.overlay.opaque -v y /mnt/base.files/{tmp,run,mnt,var/tmp,var/log/journal}
     mount_copy base /
     on_host mkdir /mnt/base/debs
-    on_host cp "$DEBS"/quorumfs*_*.deb /mnt/base/debs
+    [ "$DEBS" = none ] || on_host cp "$DEBS"/quorumfs*_*.deb /mnt/base/debs
     # No unit of this machine may start. The masked ones only cost time.
     in_copy /mnt/base <<'SCRIPT'
 rm -rf /etc/quorumfs /var/lib/quorumfs* /usr/local/*/quorum* /etc/systemd/system/*.wants
 mount -t proc proc /proc
-dpkg --force-unsafe-io --no-triggers -i /debs/*.deb
+find /debs -name '*.deb' -exec dpkg --force-unsafe-io --no-triggers -i {} +
 umount /proc
 : >/etc/fstab
 echo 0123456789abcdef0123456789abcdef >/etc/machine-id
@@ -44,12 +44,13 @@ SCRIPT
     on_host umount /mnt/base
 }
 
+# new_machine N [PODMAN-OPTION...]
 new_machine()
 {
     mount_copy "$1" /mnt/base.files:/
     podman create --name "m$1" --hostname "m$1" --network site --ip "10.78.0.$1" --mac-address "02:00:00:00:00:0$1" \
         --systemd always --device /dev/fuse --cap-add SYS_ADMIN,LINUX_IMMUTABLE,AUDIT_WRITE \
-        --security-opt apparmor=unconfined --security-opt seccomp=unconfined --rootfs "/mnt/$1" /lib/systemd/systemd
+        --security-opt apparmor=unconfined --security-opt seccomp=unconfined "${@:2}" --rootfs "/mnt/$1" /lib/systemd/systemd
 }
 
 # on_disk N: runs the script on standard input on the disk of a machine that is off.
@@ -60,7 +61,7 @@ at()
 {
     # shellcheck disable=SC2016 # to be expanded by the inner shell
     on_host sh -c 'read -r pid <"$0"; exec nsenter --target "$pid" --mount --net --pid --uts --root --wd "$@"' \
-        "/mnt/$1.pid" env -i PATH=/usr/sbin:/usr/bin "${@:2}"
+        "/mnt/$1.pid" env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin "${@:2}"
 }
 
 # boot N...: starts the machines, and does not wait for their services.

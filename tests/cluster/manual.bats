@@ -1,0 +1,17 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# Properties of the manual as a whole.
+
+load ../lib/cluster
+
+@test "each link of the installed manual leads to a file, and the index has each page" {
+    DESTDIR=$T "$BATS_TEST_DIRNAME/../../packaging/install.sh" install
+    cd "$T/usr/local/share/doc/quorumfs" || return 1
+    grep -rEo --include='*.md' '\]\([^)#:]+[)#]' . | sed -E 's|[^/]*:\]\((.*).$|\1|' | sort -u >"$T/targets"
+    has_lines "$T/targets" 50
+    xargs ls -d <"$T/targets" >/dev/null
+    for page in docs/*/*.md; do
+        grep -qF "(${page#docs/})" docs/README.md || { echo "the index lacks $page" && false; }
+    done
+}
