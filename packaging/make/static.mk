@@ -18,7 +18,7 @@ static: ## build programs that run on any Linux into build/static/bin (ARCH=arm6
 
 static-packages: ## pack those as an archive, a deb and an RPM into build/static/dist
 	$(call on_debian12,package,$(parallel) static-programs && rm -rf $(STATIC)/dist && \
-		packaging/static/pack.sh $(STATIC)/bin $(STATIC)/dist)
+		packaging/static/pack.sh $(STATIC)/bin $(STATIC)/dist $(FORMATS))
 
 # Downloads the sources of the LGPL libraries, which a release must ship.
 static-sources:

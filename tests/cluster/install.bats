@@ -83,7 +83,7 @@ rocksdb_of()
     [[ $output == *"has no lib/pkgconfig/rocksdb.pc"* ]]
 }
 
-@test "make up and make test say in one line that the libraries do not suit, and go on in Debian 12" {
+@test "make up and make test say in one line that the libraries are incompatible, and go on in Debian 12" {
     local target
     mkdir -p "$T/clone/tests"/{unit,raft}
     cp -r Makefile common packaging "$T/clone"
@@ -92,7 +92,7 @@ rocksdb_of()
     rocksdb_of 8.9.1
     for target in up:static test:test; do
         PKG_CONFIG_PATH=$T/lib/pkgconfig run -2 env -u MAKEFLAGS make -sC "$T/clone" "${target%:*}"
-        [[ ${lines[0]} == *"do not suit (RocksDB 8.9.1 can lose data"*"Debian 12"* ]]
+        [[ ${lines[0]} == *"are incompatible (RocksDB 8.9.1 can lose data"*"Debian 12"* ]]
         [ "${lines[1]}" = "in Debian 12: ${target#*:}" ]
     done
 }
