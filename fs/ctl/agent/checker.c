@@ -252,8 +252,11 @@ enum agent_result checker_run_current(struct checker *checker, struct state *sta
 
     if (read_current(checker, state, &current)) {
         context_log(context, "running the check on the current version");
-        install->is_file = current.copy.is_file;
-        result = run_on_other(checker, state, &current, checker->previews, cancel_ms);
+        result = host_files_admit_other(checker->files, &current);
+        if (result == AGENT_OK) {
+            result = run_on_other(checker, state, &current, checker->previews, cancel_ms);
+        }
+        install_resume(install);
         install->is_file = state->copy.is_file;
     } else {
         result = context_lack_room(context, errno);

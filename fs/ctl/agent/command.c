@@ -7,6 +7,7 @@
 
 #include "common/host/systemd.h"
 #include "fs/ctl/agent/driver.h"
+#include "fs/ctl/agent/dry_run.h"
 #include "fs/ctl/local/install.h"
 #include "fs/ctl/watch/contact.h"
 
@@ -24,7 +25,9 @@ static enum ctl_exit watch_path(struct ctl *ctl, const struct watch_options *opt
     contact_open(&contact, ctl, options->path, options->is_daemon);
     ctl_catch_signal(ctl, SIGTERM);
     ctl_catch_signal(ctl, SIGINT);
-    if (options->reloads) {
+    if (ctl->given[WATCH_DRY_RUN]) {
+        code = dry_run(ctl, options);
+    } else if (options->reloads) {
         code = driver_run(&watching, options);
     } else {
         code = watching_print(&watching, options->since_zxid);
@@ -49,9 +52,10 @@ static bool connect_for(struct ctl *ctl, const char *path)
 static enum ctl_exit fail_to_connect(struct ctl *ctl, const struct watch_options *options)
 {
     struct workdir workdir;
-    struct install install = {.workdir = &workdir, .place = options->install};
+    struct install install = {
+        .workdir = &workdir, .place = options->install, .rules = &options->rules};
 
-    if (options->install == NULL) {
+    if (options->install == NULL || ctl->given[WATCH_DRY_RUN]) {
         return ctl_failed(ctl);
     }
     if (workdir_open(&workdir, options->state) && install_open(&install, options->path) &&
@@ -105,6 +109,13 @@ const struct command command_watch = {
             "      --install DIR      instead of printing, put the files into DIR; implies -r\n"
             "                         and --back. If PATH is a file, name a file\n"
             "      --delete           also remove the files in DIR that were never installed\n"
+            "      --permissions WHO  'host' keeps the owners and modes in DIR; 'tree' (the\n"
+            "                         default) installs those of the tree\n"
+            "      --owner USER[:GROUP]\n"
+            "                         give the installed files this local owner; implies\n"
+            "                         --permissions host\n"
+            "      --exclude PATTERN  leave these names to the host; may be repeated\n"
+            "      --dry-run          only list what --install would do to each file\n"
             "      --service UNIT     reload this systemd unit, or start it if it has failed;\n"
             "                         with --exec, that command reloads it\n"
             "      --health CMD       CMD must pass after each change, within --retry or 10 s\n"
@@ -153,10 +164,15 @@ const struct command command_watch = {
                 {WATCH_FILE, "file", true},
                 {WATCH_INSTALL, "install", true},
                 {WATCH_DELETE, "delete", false},
+                {WATCH_PERMISSIONS, "permissions", true},
+                {WATCH_OWNER, "owner", true},
+                {WATCH_EXCLUDE, "exclude", true},
+                {WATCH_DRY_RUN, "dry-run", false},
                 {WATCH_SERVICE, "service", true},
                 {WATCH_HEALTH, "health", true},
                 {WATCH_HEALTH_INTERVAL, "health-interval", true},
                 {WATCH_STATE, "state", true}},
+    .many = {WATCH_EXCLUDE},
     .arguments_max = 1,
     .run = run,
 };

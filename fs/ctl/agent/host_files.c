@@ -92,7 +92,14 @@ static bool run(struct host_files *files, bool (*function)(void *arg), struct jo
 
 static bool run_step(struct host_files *files, bool (*step)(struct install *install))
 {
-    return run(files, do_step, &(struct job){.step = step});
+    struct buffer *notes = &files->install.notes;
+    bool is_done = run(files, do_step, &(struct job){.step = step});
+
+    for (size_t at = 0; at < notes->len; at += strlen((const char *)notes->data + at) + 1) {
+        context_log(files->context, "%s", (const char *)notes->data + at);
+    }
+    buffer_clear(notes);
+    return is_done;
 }
 
 static bool is_transient(int error)
@@ -114,7 +121,7 @@ bool host_files_open(struct host_files *files, struct context *context)
 
     *files = (struct host_files){
         .context = context,
-        .install = {.workdir = workdir, .place = options->install, .deletes = options->deletes},
+        .install = {.workdir = workdir, .place = options->install, .rules = &options->rules},
         .kept = {.ctl = context->ctl, .workdir = workdir, .name = options->path}};
     if (!workdir_open(workdir, options->state)) {
         context_log(context, "cannot use the directory %s: %s; give this agent a private 'state'",
@@ -131,6 +138,17 @@ bool host_files_open(struct host_files *files, struct context *context)
     return true;
 }
 
+static enum agent_result prepare(struct host_files *files, const struct state *state,
+                                 bool (*step)(struct install *install))
+{
+    struct install *install = &files->install;
+
+    install->source = state_root(state);
+    install->is_file = state->copy.is_file;
+    return run_step(files, step) ? AGENT_OK
+                                 : host_files_fail(files, install->failed, install->error);
+}
+
 enum agent_result host_files_admit(struct host_files *files, struct state *state)
 {
     struct job job = {.state = state};
@@ -139,16 +157,19 @@ enum agent_result host_files_admit(struct host_files *files, struct state *state
         return context_fail(files->context, AGENT_FAILED, "cannot install at %s: %s",
                             files->install.place, job.obstacle);
     }
-    files->install.is_file = state->copy.is_file;
-    return AGENT_OK;
+    return prepare(files, state, install_prepare);
+}
+
+enum agent_result host_files_admit_other(struct host_files *files, const struct state *state)
+{
+    return prepare(files, state, install_prepare_other);
 }
 
 enum agent_result host_files_fail(struct host_files *files, const char *file, int error)
 {
     return context_fail(files->context,
                         is_transient(error) || error == ENOENT ? AGENT_TRANSIENT : AGENT_FAILED,
-                        "cannot install %s: %s%s", file, strerror(error),
-                        error == ENOTSUP ? "; its filesystem needs ACLs" : "");
+                        "cannot install %s: %s", file, install_explain(error));
 }
 
 enum agent_result host_files_install(struct host_files *files, struct state *state,

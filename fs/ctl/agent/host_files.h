@@ -19,8 +19,12 @@ struct host_files {
  * Call host_files_close in any case. */
 bool host_files_open(struct host_files *files, struct context *context);
 
-/* Fails with AGENT_FAILED if the state can never be installed at this place. */
+/* Gives the state's copy the permissions that will be installed. Fails with AGENT_TRANSIENT, or with AGENT_FAILED if the
+ * state can never be installed at this place. */
 enum agent_result host_files_admit(struct host_files *files, struct state *state);
+
+/* The same for a state that is only checked. Call install_resume in any case. */
+enum agent_result host_files_admit_other(struct host_files *files, const struct state *state);
 
 /* Records an errno as the reason why a file cannot be installed. Returns AGENT_TRANSIENT or AGENT_FAILED. */
 enum agent_result host_files_fail(struct host_files *files, const char *file, int error);

@@ -198,9 +198,8 @@ bool rights_change_group(struct rights *rights, uint32_t gid)
     return rights_class_bits(rights) != before;
 }
 
-/* Narrows the rights for a copy that cannot have an ACL. A named user becomes a member of the group, or one of the
- * others. The members of a named group become others. */
-static void drop_acl(struct rights *rights)
+/* A named user becomes a member of the group, or one of the others. The members of a named group become others. */
+void rights_drop_acl(struct rights *rights)
 {
     unsigned group = masked_perms(rights, POSIX_ACL_OWNING_GROUP | POSIX_ACL_USER);
     unsigned other = rights->mode & masked_perms(rights, POSIX_ACL_USER | POSIX_ACL_GROUP);
@@ -283,7 +282,7 @@ static bool write_acl(const char *path, struct rights *rights, bool *out_lost_ac
         return true;
     }
     *out_lost_acl = *out_lost_acl || rights_has_acl(rights);
-    drop_acl(rights);
+    rights_drop_acl(rights);
     return chmod(path, rights->mode & ACCESSPERMS) == 0;
 }
 

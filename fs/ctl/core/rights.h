@@ -47,6 +47,9 @@ void rights_set_mode(struct rights *rights, uint32_t mode);
 /* Narrows the rights for a copy that has another group. Returns true if they have changed. */
 bool rights_change_group(struct rights *rights, uint32_t gid);
 
+/* Narrows the rights for a copy that cannot have an ACL. */
+void rights_drop_acl(struct rights *rights);
+
 /* Combines the rights of a source with the ACLs at the place of its copy. `old` is the node there, or NULL. default_acl
  * belongs to the directory, and may be empty. A source with an ACL of its own stays as it is. Otherwise:
  *   - A new node inherits the default ACL, as with open(2).

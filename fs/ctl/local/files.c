@@ -159,8 +159,8 @@ bool files_fingerprint(int root, const char *path, struct fingerprint *out)
     ssize_t len = 0;
 
     *out = (struct fingerprint){0};
-    if (!source_open(root, path, &source)) {
-        return errno == ENOENT;
+    if (root < 0 || !source_open(root, path, &source)) {
+        return root < 0 || errno == ENOENT;
     }
     mode_t mode = source.status.st_mode;
     /* A directory keeps its set-ID and sticky bits, so they make no difference. */
@@ -172,11 +172,55 @@ bool files_fingerprint(int root, const char *path, struct fingerprint *out)
         ssize_t acl_len = fgetxattr(source.fd, acl_names[i], bytes, POSIX_ACL_BYTES_MAX);
         hash = XXH3_64bits_withSeed(bytes, acl_len > 0 ? (size_t)acl_len : 0, hash);
     }
+    uint64_t content = XXH3_64bits_withSeed(source.target, strlen(source.target), mode & S_IFMT);
     while (S_ISREG(mode) && (len = read(source.fd, bytes, sizeof bytes)) > 0) {
+        content = XXH3_64bits_withSeed(bytes, (size_t)len, content);
         hash = XXH3_64bits_withSeed(bytes, (size_t)len, hash);
     }
-    *out = (struct fingerprint){.type = mode & S_IFMT, .hash = hash};
+    *out = (struct fingerprint){.type = mode & S_IFMT, .hash = hash, .content = content};
     return close_with(source.fd, len == 0);
+}
+
+bool files_are_same(struct fingerprint a, struct fingerprint b)
+{
+    return a.type == b.type && a.hash == b.hash;
+}
+
+/* ---- permissions ---- */
+
+/* Leaves its outputs alone if there is no such ACL. */
+static bool read_acl(int fd, const char *name, uint8_t *out, size_t *out_len)
+{
+    ssize_t len = fgetxattr(fd, name, out, POSIX_ACL_BYTES_MAX);
+
+    if (len > 0) {
+        *out_len = (size_t)len;
+    }
+    return len >= 0 || means_no_acl(errno);
+}
+
+static bool read_permissions(const struct source *source, struct permissions *out)
+{
+    const struct stat *status = &source->status;
+
+    *out = (struct permissions){.type = status->st_mode & S_IFMT,
+                                .rights = {.uid = status->st_uid, .gid = status->st_gid}};
+    rights_set_mode(&out->rights, status->st_mode & ALLPERMS);
+    return (source->fd < 0 ||
+            read_acl(source->fd, POSIX_ACL_ACCESS, out->rights.acl, &out->rights.acl_len)) &&
+           (!S_ISDIR(out->type) ||
+            read_acl(source->fd, POSIX_ACL_DEFAULT, out->default_acl, &out->default_acl_len));
+}
+
+bool files_get_permissions(int root, const char *path, struct permissions *out)
+{
+    struct source source;
+
+    if (root < 0 || !source_open(root, path, &source)) {
+        *out = (struct permissions){0};
+        return root < 0 || errno == ENOENT;
+    }
+    return close_with(source.fd, read_permissions(&source, out));
 }
 
 /* Only root may give a file away, and only to ids that its user namespace knows. */
@@ -185,43 +229,89 @@ static bool is_tolerable(int chown_result)
     return chown_result == 0 || errno == EPERM || errno == EINVAL;
 }
 
-static bool copy_acl(int from, int to, const char *name)
+static bool write_acl(int to, const char *name, const uint8_t *acl, size_t len)
 {
-    uint8_t acl[POSIX_ACL_BYTES_MAX];
-    ssize_t len = fgetxattr(from, name, acl, sizeof acl);
-
-    if (len >= 0) {
-        return fsetxattr(to, name, acl, (size_t)len, 0) == 0;
+    if (len != 0) {
+        return fsetxattr(to, name, acl, len, 0) == 0;
     }
-    return means_no_acl(errno) && (fremovexattr(to, name) == 0 || means_no_acl(errno));
+    return fremovexattr(to, name) == 0 || means_no_acl(errno);
 }
 
 /* The owner comes late, because root without CAP_FOWNER can change only its own files. */
-static bool copy_rights(const struct source *source, int to)
+static bool write_permissions(int to, const struct permissions *permissions)
 {
-    const struct stat *wanted = &source->status;
-    mode_t mode = wanted->st_mode & ALLPERMS;
+    const struct rights *wanted = &permissions->rights;
+    mode_t mode = wanted->mode;
     struct stat now;
 
-    if (!is_tolerable(fchown(to, (uid_t)-1, wanted->st_gid)) || fstat(to, &now) != 0) {
+    if (!is_tolerable(fchown(to, (uid_t)-1, wanted->gid)) || fstat(to, &now) != 0 ||
+        !write_acl(to, POSIX_ACL_ACCESS, wanted->acl,
+                   rights_has_acl(wanted) ? wanted->acl_len : 0)) {
         return false;
     }
-    for (size_t i = 0; i < count_acls(source); i++) {
-        if (!copy_acl(source->fd, to, acl_names[i])) {
-            return false;
-        }
+    if (S_ISDIR(now.st_mode) &&
+        !write_acl(to, POSIX_ACL_DEFAULT, permissions->default_acl, permissions->default_acl_len)) {
+        return false;
     }
-    if (now.st_gid != wanted->st_gid) {
+    if (now.st_gid != wanted->gid) {
         mode_t shared = mode & mode >> 3 & S_IRWXO;
         mode = (mode & S_IRWXU) | shared << 3 | shared;
     }
     if (fchmod(to, (mode & ACCESSPERMS) | (now.st_mode & (S_ISGID | S_ISVTX))) != 0) {
         return false;
     }
-    if (fchown(to, wanted->st_uid, (gid_t)-1) != 0) {
+    if (fchown(to, wanted->uid, (gid_t)-1) != 0) {
         return is_tolerable(-1);
     }
     return mode <= ACCESSPERMS || fchmod(to, mode) == 0;
+}
+
+bool files_set_permissions(int root, const char *path, const struct permissions *permissions,
+                           bool syncs)
+{
+    struct source file;
+
+    if (!source_open(root, path, &file)) {
+        return false;
+    }
+    if (file.fd < 0) {
+        return is_tolerable(fchownat(root, path + 1, permissions->rights.uid,
+                                     permissions->rights.gid, AT_SYMLINK_NOFOLLOW));
+    }
+    return close_with(file.fd, is_tolerable(fchown(file.fd, geteuid(), (gid_t)-1)) &&
+                                   write_permissions(file.fd, permissions) &&
+                                   (!syncs || fsync(file.fd) == 0));
+}
+
+/* ---- copies ---- */
+
+/* Other attributes, such as capabilities and signatures, vouch for the old content. */
+static bool is_label(const char *name)
+{
+    return strcmp(name, "security.selinux") == 0 || strncmp(name, "user.", strlen("user.")) == 0;
+}
+
+/* As with `cp -a`, it is no error if the filesystem or the policy does not allow the attribute. */
+static bool copy_label(int from, int to, const char *name)
+{
+    uint8_t value[XATTR_SIZE_MAX];
+    ssize_t len = fgetxattr(from, name, value, sizeof value);
+
+    return (len >= 0 && fsetxattr(to, name, value, (size_t)len, 0) == 0) || errno == ENODATA ||
+           errno == ENOTSUP || errno == EPERM || errno == EACCES || errno == EINVAL;
+}
+
+static bool copy_labels(int from, int to)
+{
+    char names[XATTR_LIST_MAX];
+    ssize_t len = from >= 0 ? flistxattr(from, names, sizeof names) : 0;
+
+    for (ssize_t at = 0; at < len; at += (ssize_t)strlen(names + at) + 1) {
+        if (is_label(names + at) && !copy_label(from, to, names + at)) {
+            return false;
+        }
+    }
+    return len >= 0 || errno == ENOTSUP;
 }
 
 static bool copy_data(int from, int to)
@@ -235,8 +325,10 @@ static bool copy_data(int from, int to)
     return len == 0;
 }
 
-static bool clone_source(const struct source *source, int to, const char *name, bool syncs)
+static bool clone_source(const struct source *source, int labelled, int to, const char *name,
+                         bool syncs)
 {
+    struct permissions permissions;
     const struct stat *status = &source->status;
     bool is_dir = S_ISDIR(status->st_mode);
 
@@ -251,19 +343,24 @@ static bool clone_source(const struct source *source, int to, const char *name, 
     }
     int fd = openat(to, name, is_dir ? OPEN_DIR : O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     return close_with(fd, fd >= 0 && (is_dir || copy_data(source->fd, fd)) &&
-                              copy_rights(source, fd) && (!syncs || fsync(fd) == 0));
+                              copy_labels(labelled, fd) && read_permissions(source, &permissions) &&
+                              write_permissions(fd, &permissions) && (!syncs || fsync(fd) == 0));
 }
 
-bool files_clone(int root, const char *path, int to, const char *name, bool syncs)
+bool files_clone(int root, int labels, const char *path, int to, const char *name, bool syncs)
 {
     struct source source;
+    struct source labelled = {.fd = -1};
 
-    return source_open(root, path, &source) &&
-           close_with(source.fd, clone_source(&source, to, name, syncs));
+    if (labels >= 0 && !source_open(labels, path, &labelled) && errno != ENOENT) {
+        return false;
+    }
+    bool is_done = source_open(root, path, &source) &&
+                   close_with(source.fd, clone_source(&source, labelled.fd, to, name, syncs));
+    return close_with(labelled.fd, is_done);
 }
 
-/* Creates and opens the parent of `path` below a private folder. */
-static int make_parent(const char *folder, const char *path, bool syncs)
+int files_make_parent(const char *folder, const char *path, bool syncs)
 {
     char name[PATH_MAX];
     size_t len = files_parent_len(path);
@@ -291,11 +388,11 @@ bool files_copy(int root, const char *path, const char *folder, bool syncs)
     if (!files_format(whole, "%s%s", folder, path) || !source_open(root, path, &source)) {
         return false;
     }
-    int dir = make_parent(folder, path, syncs);
+    int dir = files_make_parent(folder, path, syncs);
     if (dir >= 0 && unlink(whole) != 0 && errno == EISDIR && !S_ISDIR(source.status.st_mode)) {
         files_remove_all(whole);
     }
-    bool is_done = dir >= 0 && clone_source(&source, dir, files_name(path), syncs) &&
+    bool is_done = dir >= 0 && clone_source(&source, source.fd, dir, files_name(path), syncs) &&
                    (!syncs || fsync(dir) == 0);
     return close_with(source.fd, close_with(dir, is_done));
 }

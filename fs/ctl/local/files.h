@@ -12,11 +12,13 @@
 #include <sys/stat.h>
 
 #include "common/base/buffer.h"
+#include "fs/ctl/local/permissions.h"
 
 /* Equal for two files with the same type, data, mode, owner, group and ACLs. All zeros for a missing file. */
 struct fingerprint {
     uint64_t type; /* the S_IFMT bits */
     uint64_t hash;
+    uint64_t content; /* a hash of the type and the data alone; 0 if it is unknown */
 };
 
 enum walk_step {
@@ -43,11 +45,23 @@ int files_open_dir(int root, const char *path, size_t len);
 size_t files_parent_len(const char *path);
 const char *files_name(const char *path);
 
+/* These two succeed for a missing name, with the type 0. A root of -1 has no names. */
 bool files_fingerprint(int root, const char *path, struct fingerprint *out);
+bool files_get_permissions(int root, const char *path, struct permissions *out);
+
+bool files_are_same(struct fingerprint a, struct fingerprint b);
+
+/* For a private file. Narrows the mode if this user cannot set the group. */
+bool files_set_permissions(int root, const char *path, const struct permissions *permissions,
+                           bool syncs);
 
 /* Creates `name` in the directory `to` as a copy with a new time. A directory gets no content, and may exist already.
- * The caller must sync `to`. */
-bool files_clone(int root, const char *path, int to, const char *name, bool syncs);
+ * The SELinux label and the user.* attributes come from the same path below the root `labels`, which may be -1. The
+ * caller must sync `to`. */
+bool files_clone(int root, int labels, const char *path, int to, const char *name, bool syncs);
+
+/* Creates and opens the parent of `path` below a private folder. Removes what is in the way. */
+int files_make_parent(const char *folder, const char *path, bool syncs);
 
 /* Clones a file to the same path below a private folder. Creates the directories, and removes what is in the way. */
 bool files_copy(int root, const char *path, const char *folder, bool syncs);

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides which files an installation changes, and keeps its records. See install.h.
+ * Carries out the changes of an installation, and keeps its records. See install.h.
  *
  * Invariants:
  *   1. Before a file at the place changes, its former content is durable in UNDO, and then PENDING is durable.
  *   2. A transaction is open exactly while PENDING exists. It ends by a rename or an unlink, which need no free space.
- *   3. Content that has not come from the tree is also saved in REPLACED, and stays there.
+ *   3. Content that has not come from the tree is also saved permanently (originals.h).
  */
 #include "fs/ctl/local/install.h"
 
@@ -22,13 +22,19 @@
 
 #include "common/base/disk.h"
 #include "common/base/limits.h"
+#include "fs/ctl/local/changes.h"
+#include "fs/ctl/local/originals.h"
+#include "fs/ctl/local/placeholder.h"
 #include "fs/ctl/local/replace.h"
 
 /* Names in the private folder. */
-#define INSTALLED "installed"
-#define PENDING   "pending"
-#define UNDO      "undo"
-#define REPLACED  "replaced"
+#define INSTALLED       "installed"
+#define PENDING         "pending"
+#define UNDO            "undo"
+#define RETURNING       "returning"
+#define RETURNING_OTHER "returning.other"
+
+#define EMPTY_PATH ENOMEDIUM /* the error of check_path; no filesystem of a server gives it */
 
 #define CLOCK_STEP_S 2 /* two changes within this time may leave a file with the same times */
 
@@ -38,9 +44,8 @@ struct work {
     struct manifest *manifest;
     int place;
     int source;
-    int replaced;
+    int returning;
     char undo_folder[PATH_MAX];
-    char replaced_folder[PATH_MAX];
     struct buffer list;     /* array of struct replacement */
     struct manifest strays; /* owns the paths in `list` that `manifest` lacks */
 };
@@ -57,9 +62,9 @@ static bool fail_in_workdir(struct install *install)
     return fail(install, install->workdir->path, "");
 }
 
-static bool is_same(struct fingerprint a, struct fingerprint b)
+static const char *store_of(const struct install *install)
 {
-    return a.type == b.type && a.hash == b.hash;
+    return install->store != NULL ? install->store : install->workdir->path;
 }
 
 /* ---- both directions ---- */
@@ -69,13 +74,12 @@ static bool work_open(struct work *work, struct install *install, struct manifes
                       const char *source)
 {
     *work = (struct work){
-        .install = install, .manifest = manifest, .place = -1, .source = -1, .replaced = -1};
-    if (!workdir_path(install->workdir, UNDO, work->undo_folder) ||
-        !workdir_path(install->workdir, REPLACED, work->replaced_folder)) {
+        .install = install, .manifest = manifest, .place = -1, .source = -1, .returning = -1};
+    if (!workdir_path(install->workdir, UNDO, work->undo_folder)) {
         return fail_in_workdir(install);
     }
     /* If one of these two is missing, its first use fails with EBADF. */
-    work->replaced = files_open_root(work->replaced_folder);
+    work->returning = files_open_root(install->incoming.returning_dir);
     work->source = files_open_root(source != NULL ? source : work->undo_folder);
     work->place = files_make_root(manifest->root, 0755) ? files_open_root(manifest->root) : -1;
     return work->place >= 0 || fail(install, manifest->root, "");
@@ -85,13 +89,19 @@ static void work_close(struct work *work)
 {
     (void)disk_close(work->place, 0);
     (void)disk_close(work->source, 0);
-    (void)disk_close(work->replaced, 0);
+    (void)disk_close(work->returning, 0);
     buffer_done(&work->list);
     manifest_done(&work->strays);
 }
 
-static bool add_replacement(struct work *work, struct replacement replacement)
+/* A file keeps its labels. A saved one that has no successor brings its own, and a new one gets those of its directory. */
+static bool add_replacement(struct work *work, struct replacement replacement, bool is_saved)
 {
+    if (replacement.old_type == replacement.new_type) {
+        replacement.labels = replacement.new_type == S_IFREG ? work->place : -1;
+    } else {
+        replacement.labels = is_saved ? replacement.source : -1;
+    }
     return buffer_append(&work->list, &replacement, sizeof replacement) == ERR_OK ||
            fail_in_workdir(work->install);
 }
@@ -114,163 +124,117 @@ static bool carry_out(struct work *work)
     return failed == NULL || fail(work->install, manifest->root, failed->path);
 }
 
+static bool save_permanently(struct work *work, const char *path, uint64_t *out_copy)
+{
+    return originals_save(store_of(work->install), work->place, path, out_copy) ||
+           fail_in_workdir(work->install);
+}
+
 /* ---- the plan ---- */
 
-static enum walk_step add_wanted(void *arg, const char *path, const struct stat *status)
+/* A new path that is still empty is more likely a mistake than the wish to remove everything. */
+static bool check_path(struct install *install, const struct manifest *plan)
 {
-    const struct work *work = arg;
-    (void)status;
-
-    if (manifest_find(&work->install->ignored, path) != NULL) {
-        return WALK_SKIP;
-    }
-    struct manifest_entry *entry = manifest_add(work->manifest, path, OWNED);
-    return entry != NULL && files_fingerprint(work->source, path, &entry->after) ? WALK_ON
-                                                                                 : WALK_FAIL;
-}
-
-static enum walk_step add_unwanted(void *arg, const char *path, const struct stat *status)
-{
-    const struct work *work = arg;
-    (void)status;
-
-    if (strncmp(files_name(path), REPLACE_PREFIX, strlen(REPLACE_PREFIX)) == 0) {
-        return WALK_SKIP;
-    }
-    return manifest_find(work->manifest, path) != NULL ||
-                   manifest_add(work->manifest, path, OWNED_BY_HOST) != NULL
-               ? WALK_ON
-               : WALK_FAIL;
-}
-
-/* Adds the installed files that the source lacks. If the last change has taken a name over from the host, this change
- * may be the undo of a deploy, so the host gets its file back. */
-static bool add_dropped(struct work *work)
-{
-    const struct manifest *installed = &work->install->installed;
-
-    for (size_t i = 0; i < installed->count; i++) {
-        const struct manifest_entry *old = &installed->entries[i];
-        if (old->ownership == OWNED_BY_HOST || manifest_find(work->manifest, old->path) != NULL) {
-            continue;
-        }
-        struct manifest_entry *entry = manifest_add(work->manifest, old->path, OWNED_BY_HOST);
-        if (entry == NULL || (old->ownership == OWNED_NEWLY && work->replaced >= 0 &&
-                              !files_fingerprint(work->replaced, old->path, &entry->after))) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool list_files(struct work *work)
-{
-    struct install *install = work->install;
-    const char *top = install->is_file ? install->place + files_parent_len(install->place) : "";
-
-    if (!files_walk(install->source, top, add_wanted, work)) {
-        return fail(install, install->source, top);
-    }
-    manifest_sort(work->manifest);
-    if (!install->is_file && !(install->deletes ? files_walk(install->place, "", add_unwanted, work)
-                                                : add_dropped(work))) {
-        return fail(install, install->place, "");
-    }
-    manifest_sort(work->manifest);
-    return true;
-}
-
-static bool stat_dir(int root, const char *path, struct stat *out)
-{
-    int dir = files_open_dir(root, path, strlen(path));
-
-    return dir >= 0 && disk_close(dir, fstat(dir, out)) == 0;
-}
-
-/* True for a directory whose rights this user cannot change. */
-static bool is_dir_of_other(const struct work *work, const char *path)
-{
-    struct stat status;
-
-    return geteuid() != 0 && stat_dir(work->place, path, &status) && status.st_uid != geteuid();
-}
-
-static enum walk_step stop_at_unplanned(void *plan, const char *path, const struct stat *status)
-{
-    (void)status;
-
-    return manifest_find(plan, path) != NULL ? WALK_ON : WALK_FAIL;
-}
-
-/* True if the source's rights would let all users into a private directory that has files of the host. git stores no
- * rights for a directory, so the source's are often nobody's choice. */
-static bool would_expose(const struct work *work, const char *path)
-{
-    struct stat wanted;
-    struct stat now;
-
-    return stat_dir(work->source, path, &wanted) && (wanted.st_mode & S_IXOTH) != 0 &&
-           stat_dir(work->place, path, &now) && (now.st_mode & S_IXOTH) == 0 &&
-           !files_walk(work->manifest->root, path, stop_at_unplanned, work->manifest);
-}
-
-static bool save(struct work *work, const char *path, const char *folder)
-{
-    return files_copy(work->place, path, folder, /* syncs */ true) ||
-           fail(work->install, folder, path);
-}
-
-/* Looks at the file that is in place, and saves it if it must change. */
-static bool prepare(struct work *work, struct manifest_entry *entry)
-{
-    const struct manifest *installed = &work->install->installed;
-    const struct manifest_entry *old = manifest_find(installed, entry->path);
-    bool was_owned = old != NULL && old->ownership != OWNED_BY_HOST;
-
-    if (!files_fingerprint(work->place, entry->path, &entry->before)) {
-        return fail(work->install, work->manifest->root, entry->path);
-    }
-    if (entry->after.type == S_IFDIR && is_dir_of_other(work, entry->path)) {
-        entry->after = entry->before;
-    }
-    bool exists = entry->before.type != 0;
-    bool changes = !is_same(entry->before, entry->after);
-    bool is_from_tree = was_owned && is_same(entry->before, old->after);
-    bool is_given_back = entry->ownership == OWNED_BY_HOST && entry->after.type != 0;
-    if (exists && !was_owned && entry->ownership == OWNED && installed->count != 0) {
-        entry->ownership = OWNED_NEWLY;
-    }
-    /* The host keeps a newer file of its own, and its private directory. */
-    if (exists && !is_from_tree && (is_given_back || would_expose(work, entry->path))) {
-        entry->ownership = OWNED_BY_HOST;
-        entry->after = entry->before;
+    if (!install->incoming.is_empty || install->installed.watched == install->watched) {
         return true;
     }
-    if (exists && !is_from_tree && (changes || entry->ownership == OWNED_NEWLY) &&
-        !save(work, entry->path, work->replaced_folder)) {
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct manifest_entry *entry = &plan->entries[i];
+        if (entry->ownership == OWNED_BY_HOST && !files_are_same(entry->before, entry->after)) {
+            errno = EMPTY_PATH;
+            return fail(install, install->place, "");
+        }
+    }
+    return true;
+}
+
+/* Opens install->incoming, which the caller closes in any case. */
+static bool make_plan(struct install *install, struct manifest *out)
+{
+    struct incoming *incoming = &install->incoming;
+    const char *failed = incoming->top;
+
+    incoming->source = install->source;
+    out->watched = install->watched;
+    if (!incoming_open(incoming) || !changes_list(incoming, &install->ignored, out, &failed)) {
+        return fail(install, incoming->root, failed);
+    }
+    return check_path(install, out);
+}
+
+/* Keeps the host's permissions of a name that goes away, or of a directory that is taken over. */
+static bool remember_permissions(struct work *work, const struct manifest_entry *entry,
+                                 bool is_taken)
+{
+    struct install *install = work->install;
+    const struct manifest_entry *old = manifest_get(&install->installed, entry->path);
+    bool is_dir = entry->before.type == S_IFDIR;
+    bool goes = entry->before.type != 0 && entry->before.type != entry->after.type;
+    bool is_needed_again =
+        install->rules->keeps_permissions || (is_dir && old->takeover.type != S_IFDIR);
+    struct permissions now;
+
+    if (!(is_dir && is_taken) && !(goes && is_needed_again)) {
+        return true;
+    }
+    if (!files_get_permissions(work->place, entry->path, &now)) {
+        return fail(install, work->manifest->root, entry->path);
+    }
+    return !permissions_of_host(&now, old->share) ||
+           originals_remember(store_of(install), entry->path, &now) || fail_in_workdir(install);
+}
+
+/* Saves what the entry takes from the host, and what its rollback needs. */
+static bool prepare(struct work *work, struct manifest_entry *entry)
+{
+    struct install *install = work->install;
+    enum origin origin = changes_origin(&install->incoming, entry);
+    bool changes = !files_are_same(entry->before, entry->after);
+    bool is_taken = origin == ORIGIN_HOST && entry->ownership == OWNED;
+    bool is_lost = changes && (origin == ORIGIN_HOST || origin == ORIGIN_EDIT);
+    uint64_t copy = 0;
+
+    if (!remember_permissions(work, entry, is_taken) ||
+        ((is_taken || is_lost) && entry->before.type != S_IFDIR &&
+         !save_permanently(work, entry->path, &copy))) {
         return false;
     }
+    if (is_taken) {
+        entry->takeover.copy = copy;
+    }
+    if (!changes) {
+        return true;
+    }
+    if (entry->before.type != 0 &&
+        !files_copy(work->place, entry->path, work->undo_folder, /* syncs */ true)) {
+        return fail(install, work->undo_folder, entry->path);
+    }
+    if (!changes_log(&install->incoming, entry, copy, &install->notes)) {
+        return fail(install, work->manifest->root, entry->path);
+    }
+    bool returns = entry->ownership == OWNED_BY_HOST;
     const struct replacement replacement = {.path = entry->path,
                                             .old_type = entry->before.type,
                                             .new_type = entry->after.type,
-                                            .source =
-                                                is_given_back ? work->replaced : work->source};
-    return !changes || ((!exists || save(work, entry->path, work->undo_folder)) &&
-                        add_replacement(work, replacement));
+                                            .source = returns ? work->returning : work->source};
+    return add_replacement(work, replacement,
+                           /* is_saved */ returns && entry->after.type == S_IFREG);
 }
 
-/* True if the plan changes no file and no ownership. */
+/* True if the plan changes no file and no record. */
 static bool is_idle(const struct work *work)
 {
-    for (size_t i = 0; i < work->manifest->count; i++) {
-        const struct manifest_entry *entry = &work->manifest->entries[i];
-        const struct manifest_entry *old = manifest_find(&work->install->installed, entry->path);
-        if (old == NULL || !is_same(old->after, entry->after) ||
-            (old->ownership == OWNED_BY_HOST) != (entry->ownership == OWNED_BY_HOST)) {
-            return false;
-        }
+    const struct manifest *plan = work->manifest;
+    const struct manifest *installed = &work->install->installed;
+    bool is_same = work->list.len == 0 && plan->count == installed->count &&
+                   plan->watched == installed->watched &&
+                   plan->versions.serial == installed->versions.serial;
+
+    for (size_t i = 0; is_same && i < plan->count; i++) {
+        is_same = manifest_has_same_result(&plan->entries[i],
+                                           manifest_get(installed, plan->entries[i].path));
     }
-    return work->list.len == 0;
+    return is_same;
 }
 
 static bool plan_and_replace(struct work *work)
@@ -280,10 +244,11 @@ static bool plan_and_replace(struct work *work)
     char file[PATH_MAX];
 
     files_remove_all(work->undo_folder);
-    bool is_done = list_files(work);
+    bool is_done = make_plan(install, plan);
     for (size_t i = 0; is_done && i < plan->count; i++) {
         is_done = prepare(work, &plan->entries[i]);
     }
+    incoming_close(&install->incoming);
     install->changes = work->list.len / sizeof(struct replacement);
     if (!is_done || (!install->is_open && is_idle(work))) {
         return is_done;
@@ -307,12 +272,16 @@ static bool load(struct install *install, const char *name, struct manifest *out
     char file[PATH_MAX];
     struct buffer bytes = {0};
 
-    if (!workdir_path(install->workdir, name, file)) {
+    if (!files_format(file, "%s/%s", store_of(install), name)) {
         return fail_in_workdir(install);
     }
     bool is_done = (files_read_whole(file, &bytes) && manifest_parse(bytes.data, bytes.len, out)) ||
                    errno == ENOENT || fail(install, file, "");
     buffer_done(&bytes);
+    if (is_done && out->count != 0 && out->versions.serial == 0) {
+        return originals_import(store_of(install), out) ||
+               fail(install, store_of(install), "/replaced");
+    }
     return is_done;
 }
 
@@ -332,8 +301,13 @@ bool install_open(struct install *install, const char *name)
     (void)snprintf(install->staging, sizeof install->staging, REPLACE_PREFIX "%016" PRIx64,
                    XXH3_64bits_withSeed(name, strlen(name),
                                         XXH3_64bits(install->place, strlen(install->place))));
-    if (install->workdir->is_lasting && (!load(install, INSTALLED, &install->installed) ||
-                                         !load(install, PENDING, &install->pending))) {
+    install->watched = XXH3_64bits(name, strlen(name));
+    if (install->store == NULL) {
+        placeholder_remove(install->place);
+    }
+    if ((install->workdir->is_lasting || install->store != NULL) &&
+        (!load(install, INSTALLED, &install->installed) ||
+         !load(install, PENDING, &install->pending))) {
         return false;
     }
     if (!is_for(&install->installed, install->place)) {
@@ -343,17 +317,73 @@ bool install_open(struct install *install, const char *name)
     return true;
 }
 
-bool install_begin(struct install *install)
+static bool prepare_source(struct install *install, const char *returning_name)
 {
     size_t root_len = install->is_file ? files_parent_len(install->place) : strlen(install->place);
+    struct incoming *incoming = &install->incoming;
+
+    manifest_done(&install->ignored);
+    incoming_done(incoming);
+    *incoming = (struct incoming){.rules = install->rules,
+                                  .installed = &install->installed,
+                                  .store = store_of(install),
+                                  .source = install->source,
+                                  .top = install->place + root_len};
+    (void)files_format(incoming->root, "%.*s", root_len != 0 ? (int)root_len : 1, install->place);
+    if (strcmp(incoming->root, install->installed.root) != 0) {
+        manifest_done(&install->installed);
+    }
+    if (!workdir_path(install->workdir, returning_name, incoming->returning_dir)) {
+        return fail_in_workdir(install);
+    }
+    bool is_done = (incoming_open(incoming) && incoming_prepare(incoming)) ||
+                   fail(install, install->place, "");
+    incoming_close(incoming);
+    return is_done;
+}
+
+bool install_prepare(struct install *install)
+{
+    return prepare_source(install, RETURNING);
+}
+
+bool install_prepare_other(struct install *install)
+{
+    install->set_aside = install->incoming;
+    install->incoming = (struct incoming){0};
+    return prepare_source(install, RETURNING_OTHER);
+}
+
+void install_resume(struct install *install)
+{
+    incoming_done(&install->incoming);
+    install->incoming = install->set_aside;
+    install->set_aside = (struct incoming){0};
+}
+
+bool install_show(struct install *install, bool has_check)
+{
+    struct manifest plan = {0};
+    bool is_done = make_plan(install, &plan) &&
+                   (changes_show(&install->incoming, &plan, has_check, &install->notes) ||
+                    fail(install, install->place, ""));
+
+    incoming_close(&install->incoming);
+    manifest_done(&plan);
+    return is_done;
+}
+
+bool install_begin(struct install *install)
+{
+    size_t notes_len = install->notes.len;
     struct manifest plan = {0};
     struct work work;
 
-    (void)files_format(plan.root, "%.*s", root_len != 0 ? (int)root_len : 1, install->place);
-    if (strcmp(plan.root, install->installed.root) != 0) {
-        manifest_done(&install->installed);
-    }
+    memcpy(plan.root, install->incoming.root, sizeof plan.root);
     bool is_done = work_open(&work, install, &plan, install->source) && plan_and_replace(&work);
+    if (!is_done) {
+        install->notes.len = notes_len;
+    }
     work_close(&work);
     manifest_done(&plan);
     return is_done;
@@ -390,6 +420,25 @@ bool install_commit(struct install *install)
     return end(install, /* commits */ true);
 }
 
+/* Saves a file that the host has written since the transaction began. */
+static bool save_newer(struct work *work, const char *path, uint64_t type)
+{
+    struct install *install = work->install;
+    char saved[PATH_MAX];
+    uint64_t copy = 0;
+
+    if (type == 0 || type == S_IFDIR) {
+        return true;
+    }
+    if (!save_permanently(work, path, &copy)) {
+        return false;
+    }
+    (void)originals_locate(store_of(install), copy, saved);
+    (void)buffer_printf(&install->notes, "rolling back %s%s; the host's edit is saved as %s%s%c",
+                        work->manifest->root, path, saved, path, '\0');
+    return true;
+}
+
 static bool prepare_undo(struct work *work, const struct manifest_entry *entry)
 {
     struct fingerprint now;
@@ -397,17 +446,18 @@ static bool prepare_undo(struct work *work, const struct manifest_entry *entry)
     if (!files_fingerprint(work->place, entry->path, &now)) {
         return fail(work->install, work->manifest->root, entry->path);
     }
-    if (is_same(now, entry->before)) {
+    if (files_are_same(now, entry->before)) {
         return true;
     }
-    if (now.type != 0 && !is_same(now, entry->after) &&
-        !save(work, entry->path, work->replaced_folder)) {
+    if (!files_are_same(now, entry->after) && !save_newer(work, entry->path, now.type)) {
         return false;
     }
-    return add_replacement(work, (struct replacement){.path = entry->path,
-                                                      .old_type = now.type,
-                                                      .new_type = entry->before.type,
-                                                      .source = work->source});
+    return add_replacement(work,
+                           (struct replacement){.path = entry->path,
+                                                .old_type = now.type,
+                                                .new_type = entry->before.type,
+                                                .source = work->source},
+                           /* is_saved */ true);
 }
 
 static enum walk_step add_stray(void *arg, const char *path, const struct stat *status)
@@ -418,11 +468,11 @@ static enum walk_step add_stray(void *arg, const char *path, const struct stat *
         return WALK_ON;
     }
     const struct manifest_entry *entry = manifest_add(&work->strays, path, OWNED_BY_HOST);
-    if (entry == NULL || !save(work, path, work->replaced_folder)) {
+    if (entry == NULL || !save_newer(work, path, status->st_mode & S_IFMT)) {
         return errno == ENOENT ? WALK_SKIP : WALK_FAIL;
     }
     const struct replacement removal = {.path = entry->path, .old_type = status->st_mode & S_IFMT};
-    return add_replacement(work, removal) ? WALK_ON : WALK_FAIL;
+    return add_replacement(work, removal, /* is_saved */ false) ? WALK_ON : WALK_FAIL;
 }
 
 /* Saves and removes what others have put into a new directory, if a former file needs its name back. Call this after
@@ -446,7 +496,7 @@ bool install_undo(struct install *install)
     bool is_done = work_open(&work, install, &install->pending, NULL);
     for (size_t i = 0; is_done && i < install->pending.count; i++) {
         const struct manifest_entry *entry = &install->pending.entries[i];
-        is_done = is_same(entry->before, entry->after) || prepare_undo(&work, entry);
+        is_done = files_are_same(entry->before, entry->after) || prepare_undo(&work, entry);
     }
     for (size_t i = 0; is_done && i < install->pending.count; i++) {
         is_done = prepare_strays(&work, &install->pending.entries[i]);
@@ -462,28 +512,64 @@ bool install_undo(struct install *install)
 
 bool install_abort(struct install *install)
 {
+    /* The next installation would take a leftover directory for the host's own. */
+    if (install->installed.count == 0 && manifest_get(&install->pending, "")->share.is_created) {
+        (void)rmdir(install->pending.root);
+    }
     return end(install, /* commits */ false);
 }
 
 /* ---- questions ---- */
 
-bool install_keeps(struct install *install, const char *path, char out_folder[static PATH_MAX])
+bool install_keeps(const struct install *install, const char *path, uint64_t type)
 {
-    const struct manifest_entry *entry = manifest_find(&install->installed, path);
+    return incoming_excludes(&install->incoming, path, type) ||
+           (!install->rules->deletes && !manifest_owns(&install->installed, path));
+}
 
-    if (install->deletes || (entry != NULL && entry->ownership == OWNED)) {
+const char *install_explain(int error)
+{
+    if (error == EMPTY_PATH) {
+        return "'path' is new on this host and has no files, so nothing is removed; correct "
+               "'path', or deploy to it";
+    }
+    return error == ENOTSUP
+               ? "Operation not supported; its filesystem and that of 'state' need ACLs"
+               : strerror(error);
+}
+
+/* A chmod or chown is no edit if the next installation keeps it. */
+static bool is_edited(const struct host_rules *rules, int root, const struct manifest_entry *entry)
+{
+    struct fingerprint now;
+    struct permissions host;
+    struct permissions next;
+
+    if (!files_fingerprint(root, entry->path, &now)) {
+        return true;
+    }
+    if (files_are_same(now, entry->after)) {
         return false;
     }
-    return entry != NULL && entry->ownership == OWNED_NEWLY
-               ? workdir_path(install->workdir, REPLACED, out_folder)
-               : files_format(out_folder, "%s", install->place);
+    if (!rules->keeps_permissions || now.content != entry->after.content ||
+        !files_get_permissions(root, entry->path, &host) || host.type == 0) {
+        return true;
+    }
+    const struct permissions_case name = {.type = host.type,
+                                          .tree_mode = entry->tree_mode,
+                                          .host = &host,
+                                          .parent = &host,
+                                          .owner = rules->has_owner ? &rules->owner : NULL,
+                                          .is_rendered_over_original =
+                                              entry->is_rendered && entry->takeover.type != 0};
+    (void)permissions_choose(&name, &next);
+    return permissions_stamp(&next) != permissions_stamp(&host);
 }
 
 /* Reads the file only if its inode or its times have changed. */
-static void look_for_edit(int root, struct manifest_entry *entry)
+static void look_for_edit(const struct host_rules *rules, int root, struct manifest_entry *entry)
 {
     struct stat status;
-    struct fingerprint now;
     uint64_t stamp = 0;
 
     if (fstatat(root, entry->path + 1, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
@@ -491,8 +577,7 @@ static void look_for_edit(int root, struct manifest_entry *entry)
         stamp = XXH3_64bits_withSeed(&status.st_ctim, sizeof status.st_ctim, status.st_ino);
     }
     if (stamp == 0 || stamp != entry->stamp) {
-        entry->is_edited =
-            !files_fingerprint(root, entry->path, &now) || !is_same(now, entry->after);
+        entry->is_edited = is_edited(rules, root, entry);
         entry->stamp = stamp;
     }
 }
@@ -508,7 +593,7 @@ bool install_find_edits(struct install *install)
          !install->is_open && i < installed->count && names->len < REPORT_OUTPUT_BYTES_MAX; i++) {
         struct manifest_entry *entry = &installed->entries[i];
         if (entry->ownership != OWNED_BY_HOST && entry->path[0] != '\0') {
-            look_for_edit(root, entry);
+            look_for_edit(install->rules, root, entry);
         }
         if (entry->is_edited) {
             (void)buffer_printf(names, "%s%s%s", names->len != 0 ? ", " : "", installed->root,
@@ -523,5 +608,7 @@ void install_close(struct install *install)
     manifest_done(&install->installed);
     manifest_done(&install->pending);
     manifest_done(&install->ignored);
+    incoming_done(&install->incoming);
     buffer_done(&install->edited);
+    buffer_done(&install->notes);
 }

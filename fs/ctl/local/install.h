@@ -9,25 +9,32 @@
  */
 #pragma once
 
-#include "fs/ctl/local/manifest.h"
+#include "fs/ctl/local/incoming.h"
 #include "fs/ctl/local/workdir.h"
 
-/* The caller sets the first three fields and zeroes the rest. */
+/* The caller sets the first four fields and zeroes the rest. */
 struct install {
     struct workdir *workdir;
     const char *place; /* the folder or file on the host; absolute, without a slash at the end */
-    bool deletes;      /* also remove the host's own files */
+    const struct host_rules *rules;
+    const char
+        *store; /* NULL, except in a dry run: the agent's private directory, which is only read */
 
-    /* The input of install_begin: a folder with the new content. If the place is a file, this folder has its namesake. */
+    /* The input of install_prepare: a folder with the new content. If the place is a file, this folder has its namesake. */
     const char *source;
     bool is_file;
     struct manifest ignored; /* files in `source` that only stand for the host's own; sorted */
 
+    struct incoming incoming;
+    struct incoming set_aside; /* see install_prepare_other */
+    uint64_t watched;
     bool is_open;
     size_t changes;            /* the files that install_begin has set out to change */
     struct manifest installed; /* the last committed transaction */
     struct manifest pending;   /* the open one */
     struct buffer edited;      /* see install_find_edits */
+    struct buffer
+        notes; /* lines for the log, each with a zero byte; the caller prints and clears them */
     char staging[40];
     int error;             /* an errno */
     char failed[PATH_MAX]; /* the file at fault */
@@ -36,6 +43,17 @@ struct install {
 /* Loads what an earlier watch has left, which may be an open transaction. `name` tells this watch from others that use
  * the same folder. */
 bool install_open(struct install *install, const char *name);
+
+/* Makes the source ready for its check, and for install_begin or install_show. Call this once for each version; `source` may
+ * then change to a copy of the result. An open transaction must have been undone. */
+bool install_prepare(struct install *install);
+
+/* The same for a source that is only checked. Call install_resume in any case, to go on with the previous one. */
+bool install_prepare_other(struct install *install);
+void install_resume(struct install *install);
+
+/* Adds the lines of a dry run to `notes`. */
+bool install_show(struct install *install, bool has_check);
 
 /* Saves the files that differ, and replaces them. An open transaction must have been undone, and is continued. After a
  * failure the transaction may be open too. */
@@ -46,9 +64,12 @@ bool install_commit(struct install *install);
 bool install_undo(struct install *install);
 bool install_abort(struct install *install);
 
-/* True if this path below the place, a folder, survives a transaction whose source lacks it. Then sets `out_folder` to
- * the folder that has the surviving file. A directory that the watch owns survives only if it has such a file. */
-bool install_keeps(struct install *install, const char *path, char out_folder[static PATH_MAX]);
+/* True if the host's file at this path stays as it is, although the source lacks it. Any other directory stays only if it
+ * has such a file. */
+bool install_keeps(const struct install *install, const char *path, uint64_t type);
+
+/* Like strerror, with the remedy for the errors that have a special meaning here. */
+const char *install_explain(int error);
 
 /* Sets install->edited to the first names of the installed files that have changed on the host. */
 bool install_find_edits(struct install *install);

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * See manifest.h. The file has MAGIC and the root, and then for each entry its path and NUMBERS big-endian numbers. Each
- * text ends with a zero byte.
+ * See manifest.h. The file has texts, which end with a zero byte, and big-endian numbers of 64 bits:
+ *
+ *     MAGIC, root, watched, serial, count, count * (hash, serial), and for each entry: path, FIELDS numbers
+ *
+ * Format 1 has nothing between the root and the entries, and only FIELDS_1 numbers in each.
  */
 #include "fs/ctl/local/manifest.h"
 
@@ -13,8 +16,29 @@
 
 #include "common/base/disk.h"
 
-#define MAGIC   "quorumfs manifest 1"
-#define NUMBERS 5u
+#define MAGIC   "quorumfs manifest 2"
+#define MAGIC_1 "quorumfs manifest 1"
+
+enum entry_field {
+    FIELD_OWNERSHIP,
+    FIELD_BEFORE_TYPE,
+    FIELD_BEFORE_HASH,
+    FIELD_AFTER_TYPE,
+    FIELD_AFTER_HASH,
+    FIELDS_1,
+    FIELD_AFTER_CONTENT = FIELDS_1,
+    FIELD_ORIGINAL_TYPE,
+    FIELD_ORIGINAL_COPY,
+    FIELD_TAKEN_SERIAL,
+    FIELD_IS_BY_CHECK,
+    FIELD_STAMP,
+    FIELD_WITHHELD,
+    FIELD_IS_CLOSED,
+    FIELD_IS_CREATED,
+    FIELD_IS_RENDERED,
+    FIELD_TREE_MODE,
+    FIELDS,
+};
 
 struct manifest_entry *manifest_add(struct manifest *manifest, const char *path,
                                     enum ownership ownership)
@@ -55,7 +79,7 @@ void manifest_sort(struct manifest *manifest)
     manifest->sorted = manifest->count;
 }
 
-const struct manifest_entry *manifest_find(const struct manifest *manifest, const char *path)
+struct manifest_entry *manifest_find(const struct manifest *manifest, const char *path)
 {
     if (manifest->sorted == 0) {
         return NULL;
@@ -64,11 +88,73 @@ const struct manifest_entry *manifest_find(const struct manifest *manifest, cons
                    compare_with_entry);
 }
 
-bool manifest_owns(const struct manifest *manifest, const char *path)
+const struct manifest_entry *manifest_get(const struct manifest *manifest, const char *path)
 {
+    static const struct manifest_entry missing = {.ownership = OWNED_BY_HOST};
     const struct manifest_entry *entry = manifest_find(manifest, path);
 
-    return entry != NULL && entry->ownership != OWNED_BY_HOST;
+    return entry != NULL ? entry : &missing;
+}
+
+bool manifest_owns(const struct manifest *manifest, const char *path)
+{
+    return manifest_get(manifest, path)->ownership != OWNED_BY_HOST;
+}
+
+static void to_fields(const struct manifest_entry *entry, uint64_t out[static FIELDS])
+{
+    out[FIELD_OWNERSHIP] = entry->ownership;
+    out[FIELD_BEFORE_TYPE] = entry->before.type;
+    out[FIELD_BEFORE_HASH] = entry->before.hash;
+    out[FIELD_AFTER_TYPE] = entry->after.type;
+    out[FIELD_AFTER_HASH] = entry->after.hash;
+    out[FIELD_AFTER_CONTENT] = entry->after.content;
+    out[FIELD_ORIGINAL_TYPE] = entry->takeover.type;
+    out[FIELD_ORIGINAL_COPY] = entry->takeover.copy;
+    out[FIELD_TAKEN_SERIAL] = entry->takeover.serial;
+    out[FIELD_IS_BY_CHECK] = entry->takeover.is_by_check;
+    out[FIELD_STAMP] = entry->share.stamp;
+    out[FIELD_WITHHELD] = entry->share.withheld;
+    out[FIELD_IS_CLOSED] = entry->share.is_closed;
+    out[FIELD_IS_CREATED] = entry->share.is_created;
+    out[FIELD_IS_RENDERED] = entry->is_rendered;
+    out[FIELD_TREE_MODE] = entry->tree_mode;
+}
+
+static void from_fields(const uint64_t fields[static FIELDS], struct manifest_entry *out)
+{
+    out->before.type = fields[FIELD_BEFORE_TYPE];
+    out->before.hash = fields[FIELD_BEFORE_HASH];
+    out->after.type = fields[FIELD_AFTER_TYPE];
+    out->after.hash = fields[FIELD_AFTER_HASH];
+    out->after.content = fields[FIELD_AFTER_CONTENT];
+    out->takeover.type = fields[FIELD_ORIGINAL_TYPE];
+    out->takeover.copy = fields[FIELD_ORIGINAL_COPY];
+    out->takeover.serial = fields[FIELD_TAKEN_SERIAL];
+    out->takeover.is_by_check = fields[FIELD_IS_BY_CHECK] != 0;
+    out->share.stamp = fields[FIELD_STAMP];
+    out->share.withheld = fields[FIELD_WITHHELD] & S_IRWXO;
+    out->share.is_closed = fields[FIELD_IS_CLOSED] != 0;
+    out->share.is_created = fields[FIELD_IS_CREATED] != 0;
+    out->is_rendered = fields[FIELD_IS_RENDERED] != 0;
+    out->tree_mode = fields[FIELD_TREE_MODE] & ACCESSPERMS;
+}
+
+bool manifest_has_same_result(const struct manifest_entry *a, const struct manifest_entry *b)
+{
+    uint64_t of_a[FIELDS];
+    uint64_t of_b[FIELDS];
+
+    to_fields(a, of_a);
+    to_fields(b, of_b);
+    of_a[FIELD_BEFORE_TYPE] = b->before.type;
+    of_a[FIELD_BEFORE_HASH] = b->before.hash;
+    return memcmp(of_a, of_b, sizeof of_a) == 0;
+}
+
+static bool append_number(struct buffer *out, uint64_t number)
+{
+    return buffer_append_be64(out, number) == ERR_OK;
 }
 
 static bool append_text(struct buffer *out, const char *text)
@@ -78,15 +164,21 @@ static bool append_text(struct buffer *out, const char *text)
 
 static bool encode(const struct manifest *manifest, struct buffer *out)
 {
-    bool is_done = append_text(out, MAGIC) && append_text(out, manifest->root);
+    const struct versions *versions = &manifest->versions;
+    uint64_t fields[FIELDS];
+    bool is_done = append_text(out, MAGIC) && append_text(out, manifest->root) &&
+                   append_number(out, manifest->watched) && append_number(out, versions->serial) &&
+                   append_number(out, versions->count);
 
+    for (size_t i = 0; is_done && i < versions->count; i++) {
+        is_done = append_number(out, versions->known[i].hash) &&
+                  append_number(out, versions->known[i].serial);
+    }
     for (size_t i = 0; is_done && i < manifest->count; i++) {
-        const struct manifest_entry *entry = &manifest->entries[i];
-        const uint64_t numbers[NUMBERS] = {entry->ownership, entry->before.type, entry->before.hash,
-                                           entry->after.type, entry->after.hash};
-        is_done = append_text(out, entry->path);
-        for (size_t k = 0; is_done && k < NUMBERS; k++) {
-            is_done = buffer_append_be64(out, numbers[k]) == ERR_OK;
+        to_fields(&manifest->entries[i], fields);
+        is_done = append_text(out, manifest->entries[i].path);
+        for (size_t k = 0; is_done && k < FIELDS; k++) {
+            is_done = append_number(out, fields[k]);
         }
     }
     return is_done;
@@ -117,6 +209,29 @@ static const char *take_text(const uint8_t *bytes, size_t len, size_t *at)
     return text;
 }
 
+static bool take_number(const uint8_t *bytes, size_t len, size_t *at, uint64_t *out)
+{
+    if (len - *at < sizeof *out) {
+        return false;
+    }
+    *out = get_be64(bytes + *at);
+    *at += sizeof *out;
+    return true;
+}
+
+static bool take_versions(const uint8_t *bytes, size_t len, size_t *at, struct versions *out)
+{
+    uint64_t count = 0;
+    bool is_valid = take_number(bytes, len, at, &out->serial) &&
+                    take_number(bytes, len, at, &count) && count <= VERSIONS_MAX;
+
+    for (; is_valid && out->count < count; out->count++) {
+        is_valid = take_number(bytes, len, at, &out->known[out->count].hash) &&
+                   take_number(bytes, len, at, &out->known[out->count].serial);
+    }
+    return is_valid;
+}
+
 static bool is_below_root(const char *path)
 {
     while (*path == '/') {
@@ -129,31 +244,48 @@ static bool is_below_root(const char *path)
     return *path == '\0';
 }
 
+static bool take_entry(const uint8_t *bytes, size_t len, size_t *at, size_t field_count,
+                       struct manifest *out)
+{
+    uint64_t fields[FIELDS] = {0};
+    const char *path = take_text(bytes, len, at);
+    bool is_valid = path != NULL && is_below_root(path);
+
+    for (size_t i = 0; is_valid && i < field_count; i++) {
+        is_valid = take_number(bytes, len, at, &fields[i]);
+    }
+    if (!is_valid || fields[FIELD_OWNERSHIP] > OWNED_NEWLY) {
+        errno = EBADMSG;
+        return false;
+    }
+    struct manifest_entry *entry = manifest_add(out, path, (enum ownership)fields[FIELD_OWNERSHIP]);
+    if (entry != NULL) {
+        from_fields(fields, entry);
+    }
+    return entry != NULL;
+}
+
 bool manifest_parse(const uint8_t *bytes, size_t len, struct manifest *out)
 {
     size_t at = 0;
     const char *magic = take_text(bytes, len, &at);
     const char *root = take_text(bytes, len, &at);
+    bool is_valid = magic != NULL && root != NULL && files_format(out->root, "%s", root);
+    size_t field_count = FIELDS_1;
 
-    if (magic == NULL || root == NULL || strcmp(magic, MAGIC) != 0 ||
-        !files_format(out->root, "%s", root)) {
+    if (is_valid && strcmp(magic, MAGIC_1) != 0) {
+        field_count = FIELDS;
+        is_valid = strcmp(magic, MAGIC) == 0 && take_number(bytes, len, &at, &out->watched) &&
+                   take_versions(bytes, len, &at, &out->versions);
+    }
+    if (!is_valid) {
         errno = EBADMSG;
         return false;
     }
-    for (; at < len; at += NUMBERS * sizeof(uint64_t)) {
-        const char *path = take_text(bytes, len, &at);
-        const uint8_t *numbers = bytes + at;
-        if (path == NULL || !is_below_root(path) || len - at < NUMBERS * sizeof(uint64_t) ||
-            get_be64(numbers) > OWNED_NEWLY) {
-            errno = EBADMSG;
+    while (at < len) {
+        if (!take_entry(bytes, len, &at, field_count, out)) {
             return false;
         }
-        struct manifest_entry *entry = manifest_add(out, path, (enum ownership)get_be64(numbers));
-        if (entry == NULL) {
-            return false;
-        }
-        entry->before = (struct fingerprint){get_be64(numbers + 8), get_be64(numbers + 16)};
-        entry->after = (struct fingerprint){get_be64(numbers + 24), get_be64(numbers + 32)};
     }
     manifest_sort(out);
     return true;

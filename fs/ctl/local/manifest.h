@@ -6,11 +6,12 @@
 #pragma once
 
 #include "fs/ctl/local/files.h"
+#include "fs/ctl/local/takeover.h"
 
 enum ownership {
     OWNED_BY_HOST, /* the file is removed, or left or given back to the host */
     OWNED,
-    OWNED_NEWLY, /* this installation has taken the name over from the host */
+    OWNED_NEWLY, /* only in format 1: this installation has taken the name over */
 };
 
 struct manifest_entry {
@@ -18,7 +19,14 @@ struct manifest_entry {
     enum ownership ownership;
     struct fingerprint before;
     struct fingerprint after;
-    /* These two are not saved. is_edited is valid while the file's inode and times have the hash `stamp`. */
+    struct takeover takeover; /* outlasts the removal of the name */
+    struct tree_share share;
+    bool is_rendered; /* the check has made or changed the file */
+    uint32_t tree_mode;
+
+    /* The other fields are not saved. */
+    uint32_t shown_mode; /* the mode that the check has seen */
+    /* is_edited is valid while the file's inode and times have the hash `stamp`. */
     uint64_t stamp;
     bool is_edited;
 };
@@ -26,6 +34,8 @@ struct manifest_entry {
 /* Starts zeroed. */
 struct manifest {
     char root[PATH_MAX];
+    uint64_t watched; /* a hash of the path in the tree; 0 in format 1 */
+    struct versions versions;
     struct manifest_entry *entries;
     size_t count;
     /* so many entries at the start are in order, each directory before its content */
@@ -38,9 +48,13 @@ struct manifest_entry *manifest_add(struct manifest *manifest, const char *path,
                                     enum ownership ownership);
 void manifest_sort(struct manifest *manifest);
 
-/* These two search the sorted entries. */
-const struct manifest_entry *manifest_find(const struct manifest *manifest, const char *path);
+/* These search the sorted entries. manifest_get returns an entry of zeros for a missing path. */
+const struct manifest_entry *manifest_get(const struct manifest *manifest, const char *path);
+struct manifest_entry *manifest_find(const struct manifest *manifest, const char *path);
 bool manifest_owns(const struct manifest *manifest, const char *path);
+
+/* True if the next installation can take one entry for the other. */
+bool manifest_has_same_result(const struct manifest_entry *a, const struct manifest_entry *b);
 
 /* Replaces the file atomically. The caller must sync its folder. */
 bool manifest_save(const struct manifest *manifest, const char *file);

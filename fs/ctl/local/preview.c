@@ -15,6 +15,7 @@
 
 #include "common/base/disk.h"
 #include "common/base/limits.h"
+#include "fs/ctl/local/placeholder.h"
 
 /* A file or directory of the host that exceeds this is mounted, not copied. It may be a folder of uploads. */
 #define BORROWED_BYTES_MAX (4u * MIB)
@@ -62,8 +63,8 @@ static bool clone_from(const char *folder, const char *path, int copy)
 {
     int root = files_open_root(folder);
 
-    return root >= 0 &&
-           disk_close(root, files_clone(root, path, copy, path + 1, /* syncs */ false));
+    return root >= 0 && disk_close(root, files_clone(root, /* labels */ root, path, copy, path + 1,
+                                                     /* syncs */ false));
 }
 
 /* Clones a file or an empty directory of `folder` into the copy. With a NULL folder, makes a mount point. Borrows the
@@ -112,7 +113,7 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
 {
     const struct borrowing *from = arg;
     struct install *install = from->preview->install;
-    char folder[PATH_MAX];
+    const char *folder = install->place;
     uint64_t bytes = 0;
 
     if (has_dir(from, path)) {
@@ -121,11 +122,10 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
     if (errno != ENOENT) {
         return WALK_SKIP;
     }
-    if (!install_keeps(install, path, folder)) {
-        return install->deletes ? WALK_SKIP : WALK_ON;
+    if (!install_keeps(install, path, status->st_mode & S_IFMT)) {
+        return WALK_ON;
     }
-    bool copies =
-        manifest_owns(&install->installed, path) || files_walk(folder, path, weigh, &bytes);
+    bool copies = files_walk(folder, path, weigh, &bytes);
     if (!copies && errno == ENOENT && bytes == 0) {
         return WALK_SKIP;
     }
@@ -135,24 +135,35 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
     return copies && has_dir(from, path) ? WALK_ON : WALK_SKIP;
 }
 
+static bool borrow_originals(const struct borrowing *from)
+{
+    const struct incoming *incoming = &from->preview->install->incoming;
+
+    for (size_t i = 0; i < incoming->returning.count; i++) {
+        const struct manifest_entry *entry = &incoming->returning.entries[i];
+        if (!has_dir(from, entry->path) && errno == ENOENT &&
+            !borrow(from, incoming->returning_dir, entry->path, entry->after.type == S_IFDIR)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool preview_begin(void *arg)
 {
     struct preview *preview = arg;
     const struct install *install = preview->install;
-    char parent[PATH_MAX];
 
-    if (access(install->place, F_OK) != 0) {
-        preview->has_made_place =
-            files_format(parent, "%.*s", (int)files_parent_len(install->place), install->place) &&
-            files_make_root(parent, 0755) &&
-            make_mount_point(AT_FDCWD, install->place, !install->is_file);
-        return preview->has_made_place;
+    if (access(install->place, F_OK) != 0 && !placeholder_make(install->place, !install->is_file)) {
+        return false;
     }
     if (install->is_file) {
         return true;
     }
     struct borrowing from = {.preview = preview, .copy = files_open_root(preview->copy)};
-    return from.copy >= 0 && disk_close(from.copy, files_walk(install->place, "", visit, &from));
+    return from.copy >= 0 &&
+           disk_close(from.copy,
+                      borrow_originals(&from) && files_walk(install->place, "", visit, &from));
 }
 
 bool preview_enter(void *arg)
@@ -219,9 +230,7 @@ bool preview_end(void *arg)
         is_done = ignore_if_unchanged(copy, &preview->borrowed.entries[i], ignored);
     }
     manifest_sort(ignored);
-    if (preview->has_made_place) {
-        (void)remove(preview->install->place);
-    }
+    placeholder_remove(preview->install->place);
     manifest_done(&preview->borrowed);
     manifest_done(&preview->mounted);
     return disk_close(copy, is_done);

@@ -9,14 +9,13 @@
 
 #include "fs/ctl/local/install.h"
 
-/* The caller sets the first two fields and zeroes the rest. */
+/* The caller sets the first two fields and zeroes the rest. The copy has been through install_prepare. */
 struct preview {
     struct install *install;
     const char *copy;         /* the private folder or file */
     struct manifest borrowed; /* what was added to the copy */
-    struct manifest
-        mounted; /* the part of it that is too large, and has only a mount point there */
-    bool has_made_place;
+    /* the part of it that is too large, and has only a mount point there */
+    struct manifest mounted;
 };
 
 /* True if this process may make a mount namespace. */

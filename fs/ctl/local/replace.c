@@ -54,8 +54,9 @@ static bool stage(const struct run *run, struct replacement *entry)
         return disk_close(dir, false);
     }
     dir = enter(dir, run->staging);
-    return dir >= 0 && disk_close(dir, files_clone(entry->source, entry->path, dir, run->name,
-                                                   /* syncs */ true));
+    return dir >= 0 &&
+           disk_close(dir, files_clone(entry->source, entry->labels, entry->path, dir, run->name,
+                                       /* syncs */ true));
 }
 
 static bool remove_old(const struct run *run, struct replacement *entry)
@@ -86,8 +87,8 @@ static bool put_new(const struct run *run, struct replacement *entry)
         return false;
     }
     if (!is_staged(entry)) {
-        return disk_close(dir,
-                          files_clone(entry->source, entry->path, dir, name, /* syncs */ true));
+        return disk_close(dir, files_clone(entry->source, entry->labels, entry->path, dir, name,
+                                           /* syncs */ true));
     }
     int from = enter(files_open_dir(run->root, entry->path, entry->staged_len), run->staging);
     return disk_close(dir,

@@ -12,8 +12,6 @@
 #include "common/base/disk.h"
 #include "fs/ctl/core/ctl.h"
 
-/* The watch keeps to this subfolder of --state, so a mistaken --state harms no other files. */
-#define OWN_NAME  "watch"
 #define COPY_NAME "tmp"
 
 static bool exists(const struct workdir *workdir)
@@ -58,7 +56,7 @@ bool workdir_open(struct workdir *workdir, const char *state)
         return files_format(workdir->temporary, "%s", ctl_temporary_folder("/tmp"));
     }
     if (!files_make_root(state, S_IRWXU) || realpath(state, real) == NULL ||
-        !files_format(workdir->path, "%s/" OWN_NAME, real) ||
+        !files_format(workdir->path, "%s/" WORKDIR_NAME, real) ||
         !workdir_path(workdir, COPY_NAME, workdir->temporary)) {
         return false;
     }

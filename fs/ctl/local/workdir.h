@@ -6,6 +6,9 @@
 
 #include "fs/ctl/local/files.h"
 
+/* The agent keeps to this subdirectory of --state, so a mistaken --state harms no other files. */
+#define WORKDIR_NAME "watch"
+
 struct workdir {
     bool is_lasting;
     int fd;                   /* holds the lock; -1 while there is no folder */

@@ -5,10 +5,13 @@
 #include "fs/ctl/watch/watch_options.h"
 
 #include <ctype.h>
+#include <grp.h>
+#include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/host/parse.h"
 #include "fs/ctl/local/files.h"
 
 #define DEBOUNCE_MS_DEFAULT 100u
@@ -77,6 +80,77 @@ static bool take_place(const char *given, char out[static PATH_MAX])
            files_format(out, "%s%s%.*s", cwd, is_absolute ? "" : "/", (int)len, given);
 }
 
+/* `known` is the id that the host has for this name, or NULL. As for chown(1), a name comes before a number. */
+static bool take_id(const char *name, const uint32_t *known, uint32_t *out)
+{
+    uint64_t number = 0;
+
+    if (known == NULL && parse_u64(name, 0, PERMISSIONS_NO_ID - 1, &number) != ERR_OK) {
+        return false;
+    }
+    *out = known != NULL ? *known : (uint32_t)number;
+    return true;
+}
+
+static bool take_owner(const struct ctl *ctl, const char *given, struct owner *out)
+{
+    char name[LOGIN_NAME_MAX];
+    const char *colon = strchr(given, ':');
+
+    (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(given, ":"), given);
+    const struct passwd *user = getpwnam(name);
+    if (!take_id(name, user != NULL ? &user->pw_uid : NULL, &out->uid)) {
+        return REFUSE(ctl, "--owner takes USER[:GROUP], and this host has no user '%s'", name);
+    }
+    const struct group *group = colon != NULL ? getgrnam(colon + 1) : NULL;
+    out->gid = PERMISSIONS_NO_ID;
+    if (colon != NULL && !take_id(colon + 1, group != NULL ? &group->gr_gid : NULL, &out->gid)) {
+        return REFUSE(ctl, "--owner takes USER[:GROUP], and this host has no group '%s'",
+                      colon + 1);
+    }
+    return geteuid() == 0 || out->uid == geteuid() ||
+           REFUSE(ctl, "--owner: only root can give files to '%s'", name);
+}
+
+static bool take_rules(const struct ctl *ctl, struct host_rules *out)
+{
+    const char *permissions = ctl->value[WATCH_PERMISSIONS];
+    const char *owner = ctl->value[WATCH_OWNER];
+
+    out->deletes = ctl->given[WATCH_DELETE];
+    out->has_owner = owner != NULL;
+    out->keeps_permissions =
+        permissions != NULL ? strcasecmp(permissions, "host") == 0 : out->has_owner;
+    if (permissions != NULL && !out->keeps_permissions && strcasecmp(permissions, "tree") != 0) {
+        return REFUSE(ctl, "--permissions takes 'host' or 'tree'");
+    }
+    if (out->has_owner && !out->keeps_permissions) {
+        return REFUSE(ctl, "--owner requires --permissions host");
+    }
+    for (size_t i = ctl_values(ctl, WATCH_EXCLUDE, out->excludes); i-- > 0;) {
+        const char *pattern = out->excludes[i];
+        const char *comma = strchr(pattern, ',');
+        if (pattern[0] == '!' || (comma != NULL && (comma == pattern || comma[-1] != '\\'))) {
+            return REFUSE(ctl, "--exclude takes one pattern, without '!'; repeat it for more, and "
+                               "write '\\,' for a comma in a name");
+        }
+    }
+    return owner == NULL || take_owner(ctl, owner, &out->owner);
+}
+
+/* The host's full path would match nothing, and so protect nothing. */
+static bool excludes_full_path(const struct watch_options *options)
+{
+    size_t len = strlen(options->place);
+
+    for (const char *const *pattern = options->rules.excludes; *pattern != NULL; pattern++) {
+        if (strncmp(*pattern, options->place, len) == 0 && (*pattern)[len] == '/') {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Checks each value by itself. */
 static bool take_values(const struct ctl *ctl, struct watch_options *out)
 {
@@ -94,7 +168,8 @@ static bool take_values(const struct ctl *ctl, struct watch_options *out)
     if (service != NULL && (service[0] == '\0' || strpbrk(service, " \t,*?[") != NULL)) {
         return REFUSE(ctl, "--service takes the name of one systemd unit");
     }
-    return ctl_number(ctl, 's', 0, UINT64_MAX - 1, &out->since_zxid, "a zxid") &&
+    return take_rules(ctl, &out->rules) &&
+           ctl_number(ctl, 's', 0, UINT64_MAX - 1, &out->since_zxid, "a zxid") &&
            ctl_duration(ctl, value['d'], 1, 0, DEBOUNCE_MS_MAX, &out->debounce_ms) &&
            ctl_duration(ctl, value[WATCH_SPLAY], SECOND_MS, 0, OPTION_MS_MAX, &out->splay_ms) &&
            ctl_duration(ctl, value[WATCH_COMMAND_TIMEOUT], SECOND_MS, 1, OPTION_MS_MAX,
@@ -115,6 +190,13 @@ static const char *find_conflict(const struct ctl *ctl, const struct watch_optio
     }
     if (given[WATCH_DELETE] && !given[WATCH_INSTALL]) {
         return "--delete requires --install";
+    }
+    if ((given[WATCH_OWNER] || given[WATCH_EXCLUDE] || given[WATCH_DRY_RUN]) &&
+        !given[WATCH_INSTALL]) {
+        return "--owner, --exclude and --dry-run require --install";
+    }
+    if (excludes_full_path(options)) {
+        return "a pattern of --exclude begins below the directory of --install; leave that out";
     }
     if (given[WATCH_NO_COPY] && given[WATCH_INSTALL]) {
         return "--install needs the copy that --no-copy leaves out";
@@ -153,7 +235,6 @@ static bool combine(struct ctl *ctl, struct watch_options *out)
     out->state = ctl->given[WATCH_STATE] ? ctl->value[WATCH_STATE] : getenv(STATE_VARIABLE);
     out->install = installs ? out->place : NULL;
     out->reloads = installs || out->exec != NULL || out->service != NULL;
-    out->deletes = ctl->given[WATCH_DELETE];
     out->may_undo = ctl->given[WATCH_NO_COPY];
     out->copies = ctl->given['r'] && !out->may_undo;
     out->goes_back = ctl->given[WATCH_BACK] || installs;
@@ -179,7 +260,8 @@ static bool is_key_of(const char *key, const char *option)
 static const struct ctl_option *find_in(const struct ctl_option *options, const char *key)
 {
     for (; options->letter != 0; options++) {
-        if (options->letter != WATCH_FILE && is_key_of(key, options->long_name)) {
+        if (options->letter != WATCH_FILE && options->letter != WATCH_DRY_RUN &&
+            is_key_of(key, options->long_name)) {
             return options;
         }
     }
@@ -205,6 +287,16 @@ static bool take_connection(struct ctl *ctl, int key, const char *value)
     return key != KEY_TIMEOUT || ctl->timeout_given || ctl_take_timeout(ctl, value);
 }
 
+static bool add_exclude(struct ctl *ctl, const char *pattern)
+{
+    if (ctl->list_count == CTL_LIST_MAX) {
+        return REFUSE(ctl, "'exclude' is given more than %u times; use wildcards", CTL_LIST_MAX);
+    }
+    ctl->list_letters[ctl->list_count] = WATCH_EXCLUDE;
+    ctl->list[ctl->list_count++] = pattern;
+    return true;
+}
+
 /* `seen` is indexed like ctl->given. */
 static bool take_line(struct ctl *ctl, const struct ini_line *line, bool *seen)
 {
@@ -217,7 +309,7 @@ static bool take_line(struct ctl *ctl, const struct ini_line *line, bool *seen)
     }
     int id = (unsigned char)option->letter;
     bool is_true = strcasecmp(line->value, "true") == 0;
-    if (seen[id]) {
+    if (seen[id] && id != WATCH_EXCLUDE) {
         return REFUSE(ctl, "'%s' is given twice", line->key);
     }
     seen[id] = true;
@@ -235,7 +327,8 @@ static bool take_line(struct ctl *ctl, const struct ini_line *line, bool *seen)
         ctl->given[id] = option->has_value || is_true;
         ctl->value[id] = line->value;
     }
-    return take_connection(ctl, id, line->value);
+    return id == WATCH_EXCLUDE ? add_exclude(ctl, line->value)
+                               : take_connection(ctl, id, line->value);
 }
 
 static bool take_file(struct ctl *ctl, struct watch_options *out)

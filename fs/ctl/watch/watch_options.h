@@ -6,6 +6,7 @@
 
 #include "common/host/ini.h"
 #include "fs/ctl/core/ctl.h"
+#include "fs/ctl/local/incoming.h"
 
 /* The ids of the options that have no short form. */
 enum {
@@ -21,6 +22,10 @@ enum {
     WATCH_SERVICE,
     WATCH_HEALTH,
     WATCH_HEALTH_INTERVAL,
+    WATCH_PERMISSIONS,
+    WATCH_OWNER,
+    WATCH_EXCLUDE,
+    WATCH_DRY_RUN,
     WATCH_STATE,
 };
 
@@ -41,7 +46,7 @@ struct watch_options {
     uint64_t timeout_ms; /* --command-timeout; 0: none */
     uint64_t retry_ms;   /* 0: none */
     uint64_t health_interval_ms;
-    bool deletes;
+    struct host_rules rules;
     bool copies;    /* the commands get a copy of a directory */
     bool may_undo;  /* --no-copy: the command might be the undo service (reload_undoer.h) */
     bool goes_back; /* --back */

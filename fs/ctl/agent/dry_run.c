@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * See dry_run.h. It writes only to a temporary directory. It reads the agent's state without the lock, which a running
+ * agent holds; the agent replaces its records atomically.
+ */
+#include "fs/ctl/agent/dry_run.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/ctl/agent/state.h"
+#include "fs/ctl/core/resolve.h"
+#include "fs/ctl/local/install.h"
+
+/* As in quorumfs-watch@.service. */
+#define UNIT_FILES  "/etc/quorumfs/watches"
+#define UNIT_STATES "/var/lib/quorumfs-watch"
+
+/* Gets the agent's private directory. Returns false if it has none. */
+static bool find_store(const char *file, const char *state, char out[static PATH_MAX])
+{
+    char of_unit[PATH_MAX];
+    struct stat given;
+    struct stat found;
+
+    if (state != NULL) {
+        return files_format(out, "%s/" WORKDIR_NAME, state);
+    }
+    const char *name = file != NULL ? basename(file) : "";
+    const char *suffix = strrchr(name, '.');
+    return file != NULL && suffix != NULL && files_format(of_unit, UNIT_FILES "/%s", name) &&
+           stat(file, &given) == 0 && stat(of_unit, &found) == 0 && given.st_dev == found.st_dev &&
+           given.st_ino == found.st_ino &&
+           files_format(out, UNIT_STATES "/%.*s/" WORKDIR_NAME, (int)(suffix - name), name);
+}
+
+static enum err download(struct ctl *ctl, struct state *out)
+{
+    enum err err = resolve_now(ctl, FOLLOW_ALL, /* changes */ false, &ctl->path);
+
+    if (err == ERR_OK) {
+        err = state_read(ctl, 0, out);
+    }
+    if (err != ERR_OK) {
+        return err;
+    }
+    return state_copy(ctl, out, /* is_past */ false, /* has_new_times */ true);
+}
+
+static void print_lines(const struct ctl *ctl, const struct buffer *lines)
+{
+    for (size_t at = 0; at < lines->len;) {
+        const char *line = (const char *)lines->data + at;
+        if (ctl->json) {
+            ctl_json_print(OBJECT(FIELD("text", line)));
+        } else {
+            (void)puts(ctl_quote(line));
+        }
+        at += strlen(line) + 1;
+    }
+}
+
+static enum ctl_exit show(struct ctl *ctl, const struct watch_options *options,
+                          struct install *install)
+{
+    struct stat status;
+
+    if (stat(install->place, &status) == 0 && S_ISDIR(status.st_mode) == install->is_file) {
+        return ctl_fail_because(ctl, install->place, ERR_INVALID,
+                                "'install' and 'path' must both be directories, or both be files");
+    }
+    if (!install_open(install, options->path) || !install_prepare(install) ||
+        !install_show(install, options->check != NULL)) {
+        return ctl_fail_because(ctl, install->failed, ERR_IO, "%s",
+                                install_explain(install->error));
+    }
+    print_lines(ctl, &install->notes);
+    if (install->is_open) {
+        (void)fputs("quorumctl: watch: an installation is not finished, so its files look like the "
+                    "host's\n",
+                    stderr);
+    }
+    if (options->check != NULL) {
+        (void)fputs("quorumctl: watch: the check has not run; it may render further files\n",
+                    stderr);
+    }
+    return CTL_OK;
+}
+
+enum ctl_exit dry_run(struct ctl *ctl, const struct watch_options *options)
+{
+    char store[PATH_MAX];
+    struct workdir workdir;
+    struct state state = {
+        .ctl = ctl, .workdir = &workdir, .install_name = files_name(options->install)};
+    struct install install = {
+        .workdir = &workdir, .place = options->install, .rules = &options->rules, .store = store};
+    enum ctl_exit code = CTL_OK;
+
+    if (!workdir_open(&workdir, /* state */ NULL) ||
+        !(find_store(ctl->value[WATCH_FILE], options->state, store) ||
+          workdir_path(&workdir, "no-state", store))) {
+        code = ctl_fail_because(ctl, workdir.temporary, ERR_IO,
+                                "%s; set TMPDIR to a writable directory", strerror(errno));
+    } else {
+        code = ctl_end(ctl, options->path, download(ctl, &state));
+    }
+    if (code == CTL_OK) {
+        install.source = state_root(&state);
+        install.is_file = state.copy.is_file;
+        code = show(ctl, options, &install);
+    }
+    install_close(&install);
+    state_done(&state);
+    workdir_close(&workdir);
+    return code;
+}

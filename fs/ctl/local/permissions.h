@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides the permissions of an installed name (docs/using/host-files.md, "Permissions"). Does no I/O.
+ */
+#pragma once
+
+#include "fs/ctl/core/rights.h"
+
+#define PERMISSIONS_NO_ID UINT32_MAX
+
+struct permissions {
+    uint32_t type; /* the S_IFMT bits; 0 for a missing name, whose other fields mean nothing */
+    struct rights rights;
+    size_t default_acl_len;
+    uint8_t default_acl[POSIX_ACL_BYTES_MAX];
+};
+
+struct owner {
+    uint32_t uid;
+    uint32_t gid; /* may be PERMISSIONS_NO_ID */
+};
+
+/* The tree's part in the permissions of an installed name. A chmod, chown or setfacl on the host voids it, because the
+ * host has then chosen all of them. */
+struct tree_share {
+    uint64_t stamp;    /* permissions_stamp of what was installed */
+    uint32_t withheld; /* the host's bits for others, while the tree closes the name */
+    bool is_closed;    /* the tree closes the name to others */
+    bool is_created;   /* the name was new, so its whole mode is the tree's */
+};
+
+/* What `permissions = host` takes into account for one name. */
+struct permissions_case {
+    uint32_t type;
+    uint32_t tree_mode;
+    const struct permissions
+        *host; /* what the name has, or had last; counts only with the same type */
+    const struct permissions *parent;
+    const struct owner *owner; /* may be NULL */
+    struct tree_share share;   /* from the previous install */
+    bool holds_host_files;     /* matters only if share.is_closed */
+    bool is_rendered_over_original;
+};
+
+uint64_t permissions_stamp(const struct permissions *permissions);
+
+/* True if others can neither read this file nor enter this directory. */
+bool permissions_are_closed(uint32_t type, uint32_t mode);
+
+/* Takes the tree's share out of installed permissions. Returns false if the host has never had a part in them. */
+bool permissions_of_host(struct permissions *permissions, struct tree_share share);
+
+/* Returns the tree's share in `out`. The caller sets its stamp, from what the filesystem has made of `out`. */
+struct tree_share permissions_choose(const struct permissions_case *name, struct permissions *out);
+
+/* True if `after` has a permission that `before` lacks, whoever owns them. */
+bool permissions_widen(const struct permissions *before, const struct permissions *after);
+
+/* Narrows a rendered file that is wider than the host's original. It then also gets the original's owner and group in
+ * place of the agent's, so that the service can still read it. */
+void permissions_limit(struct permissions *rendered, const struct permissions *original,
+                       struct owner agent);

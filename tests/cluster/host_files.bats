@@ -1,0 +1,196 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016 # commands for other shells
+#
+# What the agent does to the host's own files and permissions (docs/using/host-files.md).
+
+load ../lib/deploy
+
+# configure LINE...: writes a watch file with these further lines. Each one names another host, which has no report yet.
+configure()
+{
+    cd "$T" || return 1
+    NAME=web$((++STARTS))
+    printf '%s\n' "server = unix:$T/1/sock" "path = ${WATCHED:-/config/app}" "install = $T/${PLACE:-etc}" \
+        "state = $T/state" "name = $NAME" 'debounce = 0' 'health-interval = 100ms' "$@" >watch.conf
+}
+
+start()
+{
+    [ -z "${AGENT:-}" ] || end_process "$AGENT"
+    configure "$@"
+    # shellcheck disable=SC2086 # several words
+    in_background ${AS:-} quorumctl watch --file watch.conf >>log 2>&1
+    AGENT=$!
+}
+
+reports() { wait_for 20 gives ".hosts[] | select(.host == \"$NAME\") | $1" q --json rollout status --long /config; }
+settle() { start "$@" && reports '.state == "applied"'; }
+upload() { q put -r --delete "$T/new" /config/app; }
+send() { upload && q rollout wait -w 20 /config/app; }
+has() { prints "$1" stat -c '%a %u:%g' "$T/etc/$2"; }
+
+# own NAME OPTION...: gives the host a file, with the options of install(1).
+own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
+
+@test "with permissions = host, names keep their permissions, also in the check and after a removal" {
+    needs_root
+    mkdir "$T/new/db"
+    touch "$T"/new/db/{hba,fresh}
+    chown -R 1000:1000 "$T/new"
+    upload
+    install -d -m 2750 -o 12 -g 34 "$T/etc/db"
+    own db/hba -m 640 -o 56 -g 78
+    setfacl -m u:90:r "$T/etc/db/hba"
+    before=$(getfacl -pn "$T"/etc/{,db,db/hba})
+    settle 'permissions = host' "check = getfacl -pn $T/etc/ $T/etc/db $T/etc/db/hba >seen; true"
+    prints "$before" cat seen
+    has '644 12:34' db/fresh
+    mv new/db .
+    send
+    [ ! -e etc/db ]
+    grep "removed $T/etc/db/hba; .*state/watch/replaced/db/hba" log
+    mv db new
+    send
+    prints "$before" getfacl -pn "$T"/etc/{,db,db/hba}
+}
+
+# bats test_tags=large
+@test "in a random life, no file of the host is lost or exposed" {
+    for permissions in host tree; do
+        python3 "$BATS_TEST_DIRNAME/host_life.py" "$T/1/sock" "$T" "$permissions" "${LIFE_SEED:-1}" "${LIVES:-2}"
+    done
+}
+
+# bats test_tags=large
+@test "owner takes local names, and only a chmod that would be overwritten is an edit" {
+    needs_root
+    own conf -m 644
+    own other -m 644
+    install -m 600 /dev/null "$T/new/key"
+    upload
+    for line in 'owner = no-such-user' 'owner = root:no-such-group' 'owner = :' 'permissions = hosts' 'exclude = !a' \
+        $'permissions = tree\nowner = root'; do
+        configure "$line"
+        fails 2 '*watch.conf:*' quorumctl watch --file watch.conf
+    done
+    settle 'owner = nobody:34'
+    has "644 $(id -u nobody):34" conf
+    has '644 0:0' other
+    has '755 0:0' .
+    chmod 664 etc/{conf,key}
+    reports ".edited and .output == \"$T/etc/key\""
+}
+
+# bats test_tags=large
+@test "permissions = tree warns, follows a chgrp, and keeps attributes and a rendered secret" {
+    needs_root
+    own conf -m 600
+    own secret -m 640 -g 34
+    setfattr -n user.note -v kept "$T/etc/conf"
+    settle 'check = cd "$QUORUMFS_DIR" && cat conf >next && mv next secret' 'exec = ! grep bad etc/conf'
+    grep "warning: $T/etc/conf .*600 -> 644.*permissions = host" log
+    run -3 deploy bad
+    echo v2 >new/conf
+    chgrp 56 new/conf
+    send
+    has '644 0:56' conf
+    has '640 0:34' secret
+    prints v2 cat etc/secret
+    prints kept getfattr --only-values -n user.note etc/conf
+    settle
+    prints mine cat etc/secret
+}
+
+# bats test_tags=large
+@test "the dry run names each change beside a running agent, and exclude leaves installed names alone" {
+    mkdir "$T/new/keys"
+    touch "$T"/new/{dropped,keys/host.key}
+    upload
+    own conf -m 600
+    own other
+    configure 'check = touch ran'
+    prints "*replace $T/etc/conf; the host's own; mode 600 -> 644*create *leave   $T/etc/other*" \
+        quorumctl watch --file watch.conf --dry-run
+    prints '' find . -name state -o -name ran -o -path ./etc/dropped
+    gives '.hosts == []' quorumctl --server "unix:$T/1/sock" --json rollout status --long /config
+    settle
+    kill -STOP "$AGENT"
+    rm -r new/{dropped,keys}
+    upload
+    prints "*remove  $T/etc/dropped*keys/host.key; excluded*" \
+        quorumctl watch --file watch.conf --dry-run --exclude '*.key' --exclude other --delete
+    kill -KILL "$AGENT"
+    settle 'delete = true' 'exclude = **/*.key' 'exclude = /other' 'check = test -e etc/keys/host.key'
+    prints 'conf, keys, other' ls -m etc
+}
+
+# bats test_tags=large
+@test "a new path without files removes nothing, but a deploy with --allow-empty does" {
+    settle
+    q create --dir /config/next
+    for deletes in true false; do
+        WATCHED=/config/next start "delete = $deletes"
+        reports '.state == "refused" and (.output | test("has no files"))'
+        [ -e etc/conf ]
+    done
+    q deploy -w 20 new /config/next
+    rm new/conf
+    q deploy -w 20 --allow-empty new /config/next
+    [ ! -e etc/conf ]
+}
+
+# bats test_tags=large
+@test "a check that fails or is killed leaves no placeholder" {
+    needs_root
+    for path in /config/app{,/conf}; do
+        WATCHED=$path PLACE=etc/deep/name start 'check = kill -KILL $PPID'
+        wait "$AGENT" || true
+        WATCHED=$path PLACE=etc/deep/name start 'check = false'
+        reports '.state == "refused"'
+        end_process "$AGENT"
+        [ ! -e etc ]
+    done
+    start 'exec = false'
+    reports '.state == "refused"'
+    end_process "$AGENT"
+    [ ! -e etc ]
+}
+
+# bats test_tags=large
+@test "an agent that may neither mount nor change others' files keeps permissions and default ACLs" {
+    needs_root
+    own conf -m 440 -o 12 -g 34
+    setfacl -d -m u:56:r,o::- "$T/etc"
+    AS='setpriv --bounding-set -fowner,-sys_admin' settle 'permissions = host' 'check = grep v etc/conf'
+    mkdir new/sub
+    touch new/sub/fresh
+    ln -s conf new/link
+    echo v2 >new/conf
+    chown -hR 1000 new
+    send
+    has '440 12:34' conf
+    has '777 0:0' link
+    cp new/sub/fresh etc/copied
+    prints "$(getfacl -cn etc/copied)" getfacl -cn etc/sub/fresh
+}
+
+# The archive has the `etc` and `state` of an agent of 0.4.0 that installed at /tmp/etc. Its second version took `key` over
+# from the host, and it was killed during the reload of its third.
+# bats test_tags=large
+@test "a state directory of 0.4.0 with an open transaction rolls back, and knows the host's original" {
+    needs_root
+    tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/agent-0.4.0.tar.xz"
+    LC_ALL=C sed -i "s|/tmp/etc|$T/etc|" "$T"/state/watch/{installed,pending}
+    prints v3 cat "$T/etc/conf"
+    echo v2 | tee "$T"/new/{conf,key}
+    upload
+    settle 'exec = cat etc/conf >>web'
+    installed web v2 v2
+    prints 'conf, key' ls -m etc
+    [ ! -e state/watch/replaced/conf ]
+    rm new/key
+    send
+    prints mine cat etc/key
+    has '600 0:0' key
+}
