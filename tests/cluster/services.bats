@@ -2,8 +2,9 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # commands for other shells
 #
-# The packaged watches with real systemd, nginx, HAProxy and BIND, judged by what the services answer. Machine 1 has the
-# replica and the checkouts in /srv. Machine 2 is added as docs/using/watches.md says.
+# The packaged watches with real systemd and real services, judged by what the services answer. Machine 1 has the
+# replica and the checkouts in /srv. Machine 2 is added as docs/using/watches.md says. Machine 3 numbers its users
+# differently.
 #
 # bats file_tags=large
 
@@ -24,14 +25,46 @@ deploy() { q deploy -w 90 "${@:2}" "/srv/$1" "/config/$1"; }
 reports() { wait_for 60 gives ".hosts[-1] | $2" q --json rollout status --long "/config/$1"; }
 serves() { wait_for 20 prints "$1" at 2 curl -s -m 3 "${@:3}" "http://127.0.0.1:${2:-80}/"; }
 
-# packaged NAME: gives the host the packaged watch file.
-packaged() { at 2 sh -c "sed 's/^#server.*/server = 10.78.0.1/; s/^#key/key/' /usr/share/quorumfs/watches/$1.conf >$WATCHES/$1.conf"; }
+postgresql_version() { at 2 ls /usr/lib/postgresql | tail -n 1; }
+
+# packaged NAME [MACHINE]: gives the host the packaged watch file.
+packaged() { at "${2:-2}" sh -c "sed 's/^#server.*/server = 10.78.0.1/; s/^#key/key/; s/15/$(postgresql_version)/g' /usr/share/quorumfs/watches/$1.conf >$WATCHES/$1.conf"; }
 
 start_watch()
 {
     q put -r --delete "/srv/$1" "/config/$1"
     at 2 systemctl enable --now "quorumfs-watch@$1"
     reports "$1" '.state == "applied"'
+}
+
+on_both() { at 2 sh -ec "$1" && at 3 sh -ec "$1"; }
+both_print() { wait_for 20 prints "$1" at 2 sh -c "$2" && wait_for 20 prints "$1" at 3 sh -c "$2"; }
+append() { at 1 tee -a "/srv/$1" <<<"$2"; }
+drop_last_line() { at 1 sed -i '$d' "/srv/$1"; }
+
+# adopt NAME DIRECTORY: makes a user's checkout of machine 2's directory, and starts the packaged file on both hosts.
+# All their files must keep their permissions.
+adopt()
+{
+    local list="find $2 -printf '%p %u %g %m\\n' | sort" before
+    before=$(on_both "$list")
+    at 2 tar -C "$2" -c . | at 1 sh -ec 'mkdir "$0"; tar -C "$0" -x; chown -R 1000:1000 "$0"; chmod -R u+w,a+rX "$0"' "/srv/$1"
+    deploy "$1" --no-hosts
+    packaged "$1" 2
+    packaged "$1" 3
+    on_both "quorumctl watch --file $WATCHES/$1.conf --dry-run; systemctl start quorumfs-watch@$1"
+    q rollout wait -w 90 -n 2 "/config/$1"
+    diff <(echo "$before") <(on_both "$list")
+}
+
+# unit NAME LINE...
+unit() { printf '%s\n' "${@:2}" | save 2 "/etc/systemd/system/$1"; }
+
+# watch_unit NAME LINE...: starts an agent for /etc/NAME and the unit NAME.
+watch_unit()
+{
+    { manual 'server = ' | sed "/^check\|^exec\|^health/d; s/nginx/$1/" && printf '%s\n' "${@:2}"; } | save 2 "$WATCHES/$1.conf"
+    start_watch "$1"
 }
 
 # site TEXT [MAIN [SERVER]]
@@ -58,6 +91,15 @@ setup_file()
     start_machine_host
     new_machine 1
     new_machine 2
+    new_machine 3
+    on_disk 3 <<'SCRIPT'
+old=$(id -u postgres):$(id -g postgres)
+groupmod -g 801 postgres
+usermod -u 801 postgres
+chown -R postgres: /etc/postgresql /var/{lib,log}/postgresql
+groupadd -r -g "${old#*:}" postfix
+useradd -r -u "${old%:*}" -g postfix -d /var/spool/postfix postfix
+SCRIPT
     on_disk 1 <<'SCRIPT'
 printf '%s\n' 'id = 1' 'listen = 0.0.0.0:2181' 'data = /var/lib/quorumfs' '[members]' '1 = 10.78.0.1:2888' >/etc/quorumfs/quorumd.conf
 systemctl enable quorumd
@@ -66,13 +108,17 @@ SCRIPT
 printf '%s\n' '[Socket]' 'ListenStream=0.0.0.0:$BUSY_PORT' 'Service=ssh.service' >/etc/systemd/system/busy.socket
 systemctl add-wants multi-user.target busy.socket
 SCRIPT
-    boot 1 2
+    boot 1 2 3
     wait_for 120 q create --dir /config
     wait_for 20 q history --keep 30d /config
     wait_for 120 has_booted 2
     at 1 sh -c "$(manual 'key add' | sed 's, --path /config/nginx,,')" # One test mounts the whole tree.
-    at 1 cat host.key | save 2 /etc/quorumfs/host.key
-    at 2 chmod 600 /etc/quorumfs/host.key
+    wait_for 120 has_booted 3
+    at 1 cat host.key >"$T/host.key"
+    for i in 2 3; do
+        save "$i" /etc/quorumfs/host.key <"$T/host.key"
+    done
+    on_both 'chmod 600 /etc/quorumfs/host.key'
 }
 
 teardown_file()
@@ -87,7 +133,7 @@ setup() { :; }
 teardown()
 {
     [ -n "${BATS_TEST_COMPLETED:-}" ] || at 2 journalctl --boot --no-pager --lines 40
-    at 2 sh -c "systemctl stop 'quorumfs-watch@*'; rm -f $WATCHES/*"
+    on_both "systemctl stop 'quorumfs-watch@*'; rm -f $WATCHES/*"
 }
 
 @test "the manual's file refuses bad syntax and dying workers, and lets the repair of a dead nginx through" {
@@ -235,11 +281,135 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
 @test "a unit that dies of a change refuses it, even if systemd restarts it" {
     printf '%s\n' '[Service]' 'Restart=always' 'ExecStart=sh /etc/app/run' | save 2 /etc/systemd/system/app.service
     echo 'exec tail -f /dev/null' | save 1 /srv/app/run
-    manual 'server = ' | sed '/^check\|^exec\|^health/d; s/nginx/app/' | save 2 $WATCHES/app.conf
-    start_watch app
+    watch_unit app
     at 2 systemctl start app
     reports app '.health == "well"'
     echo 'timeout 0.1 tail -f /dev/null' | save 1 /srv/app/run
     fails 3 '*the unit app*' deploy app
     at 2 systemctl is-active app
+    at 2 systemctl kill -s KILL app
+    reports app '.health == "unhealthy"'
+    reports app '.health == "well"'
+}
+
+@test "a unit that waits for its socket is probed, and one that was stopped with status 143 stays stopped" {
+    unit lazy.socket '[Socket]' 'ListenStream=127.0.0.1:82'
+    unit lazy.service '[Service]' 'StandardInput=socket' 'ExecStart=perl /etc/lazy/run'
+    echo '$SIG{TERM} = sub { exit 143 }; while (accept C, STDIN) { print C "one\n"; close C }' | save 1 /srv/lazy/run
+    at 2 systemctl start lazy.socket
+    watch_unit lazy 'health = timeout 3 bash -c "grep one </dev/tcp/127.0.0.1/82"' 'health_interval = 1h'
+    at 2 systemctl stop lazy.service
+    append lazy/run 'BEGIN { die }'
+    run -3 deploy lazy
+    prints one at 2 timeout 20 bash -c 'cat </dev/tcp/127.0.0.1/82'
+    at 2 systemctl stop lazy.socket lazy.service
+    at 1 sed -i s/die// /srv/lazy/run
+    deploy lazy
+    reports lazy '.health == "stopped"'
+    at 2 systemctl is-failed lazy.service
+}
+
+@test "a daemon of a start script outlives its agent, whose unit shows an outage and starts during it" {
+    save 2 /opt/legacy/control <<'SCRIPT'
+#!/bin/sh
+[ "$1" = restart ] || exec pgrep -fx 'tail -f /etc/legacy/conf'
+setsid -f tail -f /etc/legacy/conf
+SCRIPT
+    at 2 chmod +x /opt/legacy/control
+    save 1 /srv/legacy/conf <<<one
+    { manual 'server = ' | sed 2q && manual systemd-run; } | save 2 $WATCHES/legacy.conf
+    start_watch legacy
+    at 1 systemctl stop quorumd
+    wait_for 60 prints '*Status: "No contact*refused*' at 2 systemctl status quorumfs-watch@legacy
+    at 2 systemctl restart quorumfs-watch@legacy
+    at 2 /opt/legacy/control status
+    at 1 systemctl start quorumd
+    wait_for 60 prints '*Status: "Connected to 10.78.0.1*' at 2 systemctl status quorumfs-watch@legacy
+}
+
+@test "a unit without its file fails, and names the file" {
+    run ! at 2 systemctl start quorumfs-watch@typo
+    at 2 systemctl is-failed quorumfs-watch@typo
+    wait_for 20 prints "*$WATCHES/typo.conf does not exist*" at 2 journalctl -t quorumctl
+}
+
+@test "each sshd keeps its own key, refuses a wrong option, and is started by a fix" {
+    on_both 'rm -f /etc/ssh/ssh_host_*; ssh-keygen -q -N "" -t ed25519 -f /etc/ssh/ssh_host_ed25519_key'
+    on_both 'systemctl start ssh'
+    keys=$(on_both 'ssh-keyscan -t ed25519 127.0.0.1')
+    adopt sshd /etc/ssh
+    append sshd/sshd_config 'Prot 22'
+    fails 3 '*Prot*' deploy sshd
+    at 3 sh -c 'echo nonsense >>/etc/ssh/sshd_config; ! systemctl restart ssh'
+    drop_last_line sshd/sshd_config
+    append sshd/sshd_config 'VersionAddendum second'
+    deploy sshd
+    both_print '*second*' 'ssh-keyscan -t ed25519 127.0.0.1 2>&1'
+    [ "$(on_both 'ssh-keyscan -t ed25519 127.0.0.1' | grep -v '^#')" = "$(grep -v '^#' <<<"$keys")" ]
+}
+
+@test "Postfix answers from a compiled table, and runs again after a change has killed its instance" {
+    on_both 'echo postfix postfix/main_mailer_type select Local only | debconf-set-selections
+        DEBIAN_FRONTEND=noninteractive dpkg --force-unsafe-io,conflicts,overwrite --no-triggers -i /usr/local/lib/quorumfs-tests/postfix/*.deb
+        postconf inet_protocols=ipv4 smtpd_peername_lookup=no; systemctl daemon-reload; systemctl restart postfix'
+    [ "$(at 2 id -u postfix)" != "$(at 3 id -u postfix)" ]
+    adopt postfix /etc/postfix
+    ask='echo | curl -sv -m 10 -T - --mail-from a@example.org --mail-rcpt b@example.org smtp://127.0.0.1 2>&1 | grep "^< 5"'
+    append postfix/main.cf 'smtpd_recipient_restrictions = check_recipient_access hash:/etc/postfix/access'
+    append postfix/access 'b@example.org REJECT first'
+    deploy postfix
+    both_print '*first*' "$ask"
+    at 1 sed -i s/first/second/ /srv/postfix/access
+    append postfix/master.cf '192.0.2.1:26 inet n - n - - smtpd'
+    run -3 deploy postfix
+    both_print '*first*' "$ask"
+    drop_last_line postfix/master.cf
+    deploy postfix
+    both_print '*second*' "$ask"
+}
+
+@test "PostgreSQL reads a private file under two user ids, and refuses a wrong setting and a wrong pg_hba.conf" {
+    [ "$(at 2 id -u postgres)" != "$(at 3 id -u postgres)" ]
+    version=$(postgresql_version)
+    on_both "pg_dropcluster $version main || true; pg_createcluster -p 5432 $version main -- --no-sync; systemctl start postgresql@$version-main"
+    adopt postgresql "/etc/postgresql/$version/main"
+    append postgresql/conf.d/site.conf 'work_mem = 7MB'
+    deploy postgresql --private site.conf
+    both_print 7MB 'runuser -u postgres -- psql -Atc "show work_mem"'
+    append postgresql/conf.d/site.conf 'wrok_mem = 8MB'
+    fails 3 '*wrok_mem*' deploy postgresql
+    drop_last_line postgresql/conf.d/site.conf
+    append postgresql/pg_hba.conf 'local all all turst'
+    fails 3 '*turst*' deploy postgresql
+    on_both "systemctl restart postgresql@$version-main"
+    both_print 7MB 'runuser -u postgres -- psql -Atc "show work_mem"'
+    run ! at 3 runuser -u postfix -- cat "/etc/postgresql/$version/main/pg_hba.conf"
+}
+
+@test "Apache refuses bad syntax, and runs again after an address that it cannot bind" {
+    on_both 'systemctl stop nginx; systemctl start apache2'
+    adopt apache /etc/apache2
+    append apache/conf-enabled/site.conf 'ErrorDocument 404 "first text"'
+    deploy apache
+    for line in 'Lisen 83' 'Listen 192.0.2.1:83'; do
+        append apache/conf-enabled/site.conf "$line"
+        run -3 deploy apache
+        both_print 'first text' 'curl -s -m 3 http://127.0.0.1/missing'
+        drop_last_line apache/conf-enabled/site.conf
+    done
+    on_both 'systemctl stop apache2'
+}
+
+@test "sudo obeys a new file of a user's checkout, and never gets a broken one" {
+    adopt sudoers /etc/sudoers.d
+    append sudoers/database 'postgres ALL = NOPASSWD: /usr/bin/id'
+    at 1 chown 1000 /srv/sudoers/database
+    deploy sudoers
+    append sudoers/database 'postgres ALL ALL'
+    fails 3 '*syntax error*' deploy sudoers
+    both_print root 'runuser -u postgres -- sudo -n id -un 2>/dev/null'
+    on_both 'visudo -c'
+    at 1 rm /srv/sudoers/database
+    deploy sudoers
+    run ! at 3 runuser -u postgres -- sudo -n id
 }

@@ -342,3 +342,79 @@ rejects()
         [ "$bytes" -le 600000 ] # the listings, which a slow deploy can make the watch read twice
     done
 }
+
+@test "an agent that may not mount takes a broken file back before the reload, and lets a fix through" {
+    needs_root
+    PROGRAM='setpriv --bounding-set -sys_admin quorumctl' settle 'exec = cat etc/made >>web1' \
+        'check = cat etc/conf >>seen; grep v etc/conf && cd "$QUORUMFS_DIR" && ! grep x conf && cat conf >>made'
+    run -3 deploy broken
+    in_place v1
+    run -3 deploy vx
+    run -1 grep vx seen
+    deploy v2
+    echo edited >etc/conf
+    deploy v3
+    installed web1 v1 v2 v3
+}
+
+# bats test_tags=large
+@test "no table keeps a version whose check has failed or hung, or whose reload has failed" {
+    settle 'check = cp "$QUORUMFS_DIR/conf" table; ! grep hang table || flock held tail -f /dev/null; ! grep wrong table' \
+        'exec = cat table >>web1; ! grep bad table'
+    run -3 deploy wrong
+    prints v1 cat table
+    run -3 deploy bad
+    q set /config/app/conf hang
+    wait_for 20 test -e held
+    q set /config/app/conf $'v1\n'
+    q rollout wait -w 30 /config/app
+    prints v1 cat table
+    flock -n held true
+    installed web1 v1 bad v1
+}
+
+# bats test_tags=large
+@test "an unhealthy host keeps a new version, which counts once the health check has passed" {
+    settle 'health = test ! -e outage' 'retry = 1'
+    touch outage
+    q set /config/app/conf v2
+    wait_for 20 grep "installed zxid $(newest) " web1.log
+    run -4 q rollout wait -w 1 /config/app
+    rm outage
+    q rollout wait -w 20 /config/app
+    in_place v2
+}
+
+# bats test_tags=large
+@test "the thread of the event loop writes and removes no file during a change" {
+    PROGRAM='strace -D -o trace -e /mkdir|unlink|rmdir|rename|sync|open quorumctl' settle 'check = true' 'exec = ! grep bad etc/conf'
+    lines=$(wc -l <trace)
+    deploy v2
+    run -3 deploy bad
+    grep -q "$T/state" trace
+    run -1 grep -e "$T" -e unlink -e sync <(tail -n "+$lines" trace | sed 1d)
+}
+
+# bats test_tags=large
+@test "a file with underscores and blanks works, and its agent logs lost and regained contact" {
+    cd "$T"
+    printf '%s\n' "server = unix:$T/none , unix:$T/1/sock" 'path = /config/app' 'exec = true' 'health_interval = 2' >watch.conf
+    in_background quorumctl watch --file watch.conf 2>web1.log
+    reports '.state == "applied"'
+    kill -STOP "${PIDS[1]}"
+    wait_for 60 grep 'lost contact' web1.log
+    kill -CONT "${PIDS[1]}"
+    wait_for 60 grep 'regained contact' web1.log
+}
+
+# The host had the files conf and own. Release 0.4.0 has installed conf and dropped as "old" in /PLACE, and was killed in
+# the reload of conf and added as "crashed".
+# bats test_tags=large
+@test "a state of 0.4.0 with an open transaction is rolled back, and its files are still known" {
+    needs_root
+    tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/agent-0.4.0-exec.tar.xz"
+    LC_ALL=C sed -i "s|/PLACE|$T/etc|" "$T"/state/watch/{installed,pending}
+    settle 'exec = echo $(ls etc) $(cat etc/conf "$QUORUMFS_DIR/conf") >>web1'
+    prints $'conf dropped own old old\nconf own v1 v1' cat web1
+    grep -rx mine state/watch/replaced
+}

@@ -121,7 +121,7 @@ const struct command command_watch = {
             "      --health CMD       CMD must pass after each change, within --retry or 10 s\n"
             "      --health-interval TIME\n"
             "                         repeat CMD and look for edits this often (default 5s)\n"
-            "      --state DIR        keep the way back in DIR instead of TMPDIR\n"
+            "      --state DIR        keep the rollback copy in DIR instead of TMPDIR\n"
             "      --file FILE        read PATH and long options from lines such as\n"
             "                         'path = /config/app' and 'install = /etc/app'\n"
             "  -d, --debounce MS      wait until nothing has changed for this many\n"
