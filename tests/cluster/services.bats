@@ -295,7 +295,7 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
 @test "a unit that waits for its socket is probed, and one that was stopped with status 143 stays stopped" {
     unit lazy.socket '[Socket]' 'ListenStream=127.0.0.1:82'
     unit lazy.service '[Service]' 'StandardInput=socket' 'ExecStart=perl /etc/lazy/run'
-    echo '$SIG{TERM} = sub { exit 143 }; while (accept C, STDIN) { print C "one\n"; close C }' | save 1 /srv/lazy/run
+    echo '$SIG{TERM} = sub { exit 143 }; while (accept C, STDIN) { print C "one$/"; close C }' | save 1 /srv/lazy/run
     at 2 systemctl start lazy.socket
     watch_unit lazy 'health = timeout 3 bash -c "grep one </dev/tcp/127.0.0.1/82"' 'health_interval = 1h'
     at 2 systemctl stop lazy.service

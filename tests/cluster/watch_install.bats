@@ -388,11 +388,11 @@ rejects()
 # bats test_tags=large
 @test "the thread of the event loop writes and removes no file during a change" {
     PROGRAM='strace -D -o trace -e /mkdir|unlink|rmdir|rename|sync|open quorumctl' settle 'check = true' 'exec = ! grep bad etc/conf'
-    lines=$(wc -l <trace)
+    before=$(wc -l <trace)
     deploy v2
     run -3 deploy bad
     grep -q "$T/state" trace
-    run -1 grep -e "$T" -e unlink -e sync <(tail -n "+$lines" trace | sed 1d)
+    run -1 grep -e "$T" -e unlink -e sync <(sed "1,${before}d" trace)
 }
 
 # bats test_tags=large

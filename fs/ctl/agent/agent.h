@@ -199,6 +199,7 @@ struct agent_round {
     enum agent_outcome outcome;
     enum agent_view view;
     int check_status;          /* of the first run */
+    int reload_status;         /* of a failure that is not rolled back */
     enum probe unit;           /* before the installation */
     enum series proof;         /* only SERIES_PATIENT can refuse the version */
     uint64_t previous_content; /* the target of a rollback */

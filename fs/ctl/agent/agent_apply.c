@@ -2,6 +2,8 @@
  *
  * The state machine from FETCHING to COMMITTING, the last state first. agent.c has the invariants.
  */
+#include <sys/param.h>
+
 #include "fs/ctl/agent/agent_step.h"
 
 /* ---- failures ---- */
@@ -79,8 +81,12 @@ struct agent_action step_after_committing(struct agent *agent)
     if (host->installed_content != agent->round.version.content) {
         host->healthy_content = host->before == VERDICT_HEALTHY ? host->installed_content : 0;
     }
-    host->owes_reload = false;
     host->owes_check = false;
+    if (agent->round.reload_status != 0) {
+        host->installed_content = agent->round.version.content;
+        return refuse(agent, agent->round.reload_status, agent->round.version.has_history);
+    }
+    host->owes_reload = false;
     return adopt(agent, verdict_is_unhealthy(agent->health.verdict));
 }
 
@@ -107,6 +113,11 @@ static struct agent_action after_failed_reload(struct agent *agent)
     }
     if (agent->config.rolls_back && verdict_is_unhealthy(agent->host.before)) {
         agent->again = AGENT_AGAIN_HEALTHY;
+        /* The files of a rollback stay, because the others are those that have done the harm. */
+        if (step_was_healthy_here(agent)) {
+            agent->round.reload_status = MAX(agent->event.status, 1);
+            return step_enter(agent, AGENT_COMMITTING, AGENT_DO_COMMIT);
+        }
     }
     return refuse_for_service(agent);
 }

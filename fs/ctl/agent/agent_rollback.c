@@ -61,7 +61,7 @@ struct agent_action step_after_proving_back(struct agent *agent)
     agent->notes |= AGENT_NOTE_STILL_UNHEALTHY;
     /* The refused version was healthy here before, and the other one fails too. So an outage has begun during the
      * rollback of a deploy. The next try starts unhealthy, and therefore stays. */
-    if (round->version.content != 0 && round->version.content == agent->host.healthy_content) {
+    if (step_was_healthy_here(agent)) {
         agent->host.healthy_content = 0;
         agent->again_ms = 0;
     }
@@ -131,8 +131,7 @@ static struct agent_action clean(struct agent *agent)
     return roll_back_service(agent);
 }
 
-/* Returns false if the files must be restored later. After a permanent error, the next version starts from the files as
- * they are, because that version may be the fix. */
+/* After a permanent error, the next version starts from the files as they are, because it may be the fix. */
 bool step_take_restored(struct agent *agent)
 {
     if (agent->event.result == AGENT_FAILED) {

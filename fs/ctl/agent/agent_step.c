@@ -45,6 +45,12 @@ void step_note_skipped_exec(struct agent *agent)
     }
 }
 
+bool step_was_healthy_here(const struct agent *agent)
+{
+    return agent->host.healthy_content != 0 &&
+           agent->round.version.content == agent->host.healthy_content;
+}
+
 /* ---- probes ---- */
 
 bool step_has_probes(const struct agent *agent)

@@ -15,15 +15,26 @@ struct agent_action step_enter_at(struct agent *agent, enum agent_state state, e
                                   uint64_t at_ms);
 struct agent_action step_enter(struct agent *agent, enum agent_state state, enum agent_do kind);
 struct agent_action step_run_check(struct agent *agent, enum agent_state state, enum agent_do kind);
+
+/* True if the check has passed or failed, and was neither killed nor kept from starting. */
 bool step_has_check_ended(const struct agent *agent);
+
+/* Call this after a reload. If the unit was stopped, `exec` runs once it has started. */
 void step_note_skipped_exec(struct agent *agent);
+
+/* True if the service was healthy with the new version just before the installed one, as in a rollback. */
+bool step_was_healthy_here(const struct agent *agent);
+
 bool step_has_probes(const struct agent *agent);
 bool step_has_probe_passed(const struct agent *agent);
+
+/* Begins a series of probes without a time limit. */
 struct agent_action step_probe(struct agent *agent, enum agent_state state, enum series series);
 
 /* Call this after a reload. Returns false if its event has the result already. */
 bool step_begin_proof(struct agent *agent, uint64_t limit_ms);
 
+/* The first probe of step_begin_proof. */
 struct agent_action step_probe_when_settled(struct agent *agent, enum agent_state state);
 
 /* Returns true if the series needs another probe. */
@@ -32,7 +43,11 @@ bool step_take_probe(struct agent *agent);
 /* ---- agent_rollback.c ---- */
 
 struct agent_action step_release(struct agent *agent);
+
+/* Reports the result if the round has one. */
 struct agent_action step_report(struct agent *agent);
+
+/* Reports a transient failure, and has the round repeated after a pause. */
 void step_plan_back_off(struct agent *agent);
 
 /* Leaves the host as it is until the next try. */
@@ -42,8 +57,10 @@ struct agent_action step_after_proving_back(struct agent *agent);
 struct agent_action step_after_reloading_back(struct agent *agent);
 struct agent_action step_after_preparing_back(struct agent *agent);
 struct agent_action step_after_cleaning(struct agent *agent);
-bool step_take_restored(struct agent *agent);
 struct agent_action step_after_restoring(struct agent *agent);
+
+/* Takes the result of AGENT_DO_RESTORE. Returns false if that must be tried again. */
+bool step_take_restored(struct agent *agent);
 
 /* Ends the round, after rolling back all that this or an earlier round has not committed. */
 struct agent_action step_finish(struct agent *agent);

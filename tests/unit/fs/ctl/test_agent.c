@@ -171,6 +171,18 @@ TEST(a_rollback_stays_if_an_outage_begins_while_the_host_applies_it)
     assert_int_equal(host.agent.host.running_content, 1);
 }
 
+TEST(an_unhealthy_host_keeps_the_files_of_a_rollback_whose_reload_fails)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, APPLIED "release");
+    change(&host, 1, "*probe:fails prepare check await install reload:fails commit report release");
+    assert_true(host.agent.report.is_refused);
+    follow(&host, "wait probe health fetch " APPLIED);
+    assert_false(host.agent.report.is_refused);
+}
+
 TEST(one_crash_or_two_failed_health_checks_make_a_host_unhealthy)
 {
     struct host host;
