@@ -71,6 +71,9 @@ skip()
 
 # ---- a file ----
 
+# `make test` and `make check` must not depend on chance. The soak, and a run of one kind or file, get new seeds.
+fix_seed() { [ -z "${TIER:-}" ] || [ -n "${SOAK:-}" ] || RANDOM=1; }
+
 # has_wanted_tags TAG,TAG...: true if a test with these tags is selected by -t.
 has_wanted_tags()
 {
@@ -133,6 +136,7 @@ run_test()
     trap end_test EXIT
     trap 'note_failure "$LINENO" "$BASH_COMMAND"' ERR
     BATS_TEST_COMPLETED=
+    fix_seed
     setup
     "test_$1"
     BATS_TEST_COMPLETED=1
@@ -173,6 +177,7 @@ run_file()
     number=0 failed=0 begin=$SECONDS # not local: end_file needs them
     export BATS_TEST_DIRNAME BATS_FILE_TMPDIR=$work/file BATS_TEST_TMPDIR
     BATS_TEST_DIRNAME=$(cd "$(dirname "$1")" && pwd)
+    fix_seed
     read_file "$1"
     echo "1..${#names[@]}"
     rm -rf "${work:?}"/*

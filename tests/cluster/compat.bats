@@ -19,7 +19,7 @@ start_on_level()
     mount_tree a 1
     dump_tree "${@:2}" >"$T/found"
     xz -dc "$old/level$1.listing.xz" | diff - "$T/found"
-    wait_for 20 has_level 1 16
+    wait_for 20 has_level 1 17
 }
 
 @test "a data folder of feature level 4 is served with all that was stored in it" {
@@ -94,6 +94,16 @@ serves_all()
     serves_all 16
     prints job getfattr --absolute-names --only-values -n user.znode.lifetime "$T/a/jobs"
     ctl 1 verify
+}
+
+@test "a data folder that release 0.4.0 has written is served with all that was stored in it" {
+    serves_all 16-release
+    ctl 1 verify
+}
+
+@test "a data folder of feature level 17 is served with its directory of locks" {
+    serves_all 17
+    prints lock getfattr --absolute-names --only-values -n user.znode.lifetime "$T/a/locks"
 }
 
 @test "a check outside of a transaction is answered, as by earlier releases" {

@@ -108,7 +108,7 @@ all_works()
         prints "$1" at $((i % 3 + 1)) sh -c "sync /mnt/q; cat /mnt/q/from$i"
     done
     at 1 sed -i "s/200 [^;]*/200 $1/" /srv/admin/nginx/conf.d/hello.conf
-    at 1 quorumctl rollout wait -w 120 /mnt/q/config/nginx
+    at 1 quorumctl rollout wait --hosts 1 -w 120 /mnt/q/config/nginx
     at 1 quorumctl deploy -w 120 /srv/admin/nginx /mnt/q/config/nginx
     wait_for 20 answers "$1" # The old workers of nginx can answer for a moment.
 }

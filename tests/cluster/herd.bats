@@ -13,7 +13,7 @@ setup() { ensemble_setup; }
 teardown() { cluster_teardown; }
 
 # One process plays all hosts, so it needs more than a tenth of the machine.
-# bats test_tags=timed
+# bats test_tags=large,timed
 @test "a crowd boots with one log entry each, and keeps its locks when its replica dies" {
     start_ensemble 3
     leader=$(leader)
@@ -34,7 +34,7 @@ teardown() { cluster_teardown; }
 }
 
 # The slow links leave little of the leases.
-# bats test_tags=timed
+# bats test_tags=large,timed
 @test "slow hosts that fetch the same file share its memory, and keep leases that are shorter than one answer" {
     start_ensemble 1
     ctl 1 create /file 0

@@ -76,7 +76,7 @@ term() { field term ctl "$1" --json status; }
 }
 
 # The slow syncs leave little of the election timeout.
-# bats test_tags=timed
+# bats test_tags=large,timed
 @test "members transfer hands over only once, although the election takes more than three seconds" {
     start_on_slow_disks
     elections() { cat "$T"/[123]/log | grep -c "event=leader_change .*role=leader"; }
@@ -130,7 +130,7 @@ term() { field term ctl "$1" --json status; }
 }
 
 # The slow links leave little of the lease.
-# bats test_tags=timed
+# bats test_tags=large,timed
 @test "a file of 1 MiB crosses slow links between replicas without an election or a lost lock" {
     start_netns_ensemble 3
     find_roles
@@ -143,7 +143,7 @@ term() { field term ctl "$1" --json status; }
 }
 
 # The slow link leaves little of the time that a mount waits for a pong.
-# bats test_tags=timed
+# bats test_tags=large,timed
 @test "a mount writes and reads a file of 1 MiB on a slow link, and stays with its replica" {
     HOSTS=1 start_netns_ensemble 2
     wait_for 10 has_level 1 6

@@ -139,7 +139,7 @@ ping()
 }
 
 # Tagged `timed`, because on a busy machine the first sessions would expire before the last one is connected.
-# bats test_tags=timed
+# bats test_tags=large,timed
 @test "turns stay short while sessions send 80,000 pings a second" {
     turns_stay_short ping
 }

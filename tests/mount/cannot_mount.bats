@@ -16,7 +16,7 @@ setup()
     export_folders
     mkdir "$T/m" "$T/dev"
     cp "$QUORUMFS_BIN/quorumfs" "$T" # Other users may be unable to reach the build.
-    ctl 1 key add "host-$RANDOM" >"$T/host.key"
+    ctl 1 key add "host-${BATS_TEST_TMPDIR##*/}" >"$T/host.key"
     chmod 600 "$T/host.key"
 }
 

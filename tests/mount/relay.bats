@@ -12,7 +12,7 @@ setup()
 {
     join_replicas
     export_folders
-    KEY=host-$RANDOM
+    KEY=host-${BATS_TEST_TMPDIR##*/}
     ctl 1 key add "$KEY" >"$T/k.key"
     chmod 600 "$T/k.key"
     mount_k

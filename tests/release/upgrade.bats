@@ -3,7 +3,7 @@
 #
 # The packages of this build replace those of the last release, by the steps of CHANGELOG.md; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
-# keep writing.
+# keep writing. Meanwhile a job holds a lock, and a deploy of the last release bakes.
 #
 # OLD_DEBS and NEW_DEBS name folders with existing packages.
 
@@ -12,7 +12,7 @@ load ../lib/packages
 load ../lib/podman
 load ../lib/machines
 
-LAST_RELEASE=948698df
+LAST_RELEASE=ec9206bd
 MACHINES=(1 2 3 4)
 
 build_last_release()
@@ -83,6 +83,30 @@ mkdir -p /etc/quorumfs/watches
 printf '%s\n' MOUNTPOINT=/mnt/q WATCH=/config/app 'EXEC=cp -aT "$QUORUMFS_DIR" /root/app' >/etc/quorumfs/watches/app
 systemctl enable --now quorumfs-watch@app
 SCRIPT
+}
+
+start_lock_and_bake()
+{
+    at 1 mkdir /mnt/q/config/baked
+    at 4 sh -e <<'SCRIPT'
+printf '%s\n' 'mount = /mnt/q' 'path = /config/baked' 'install = /etc/baked' 'health = true' >/etc/quorumfs/watches/baked.conf
+systemctl enable --now quorumfs-watch@baked
+quorumctl --mount /mnt/q rollout wait --hosts 1 -w 120 /config/baked
+mkdir /root/baked
+echo new >/root/baked/conf
+systemd-run --unit job quorumctl --mount /mnt/q lock /held -- sleep 1000
+systemd-run --unit bake sh -c 'quorumctl --mount /mnt/q deploy --bake 4m /root/baked /config/baked >/root/said 2>&1; echo $? >/root/baked.status'
+SCRIPT
+    wait_for 120 at 4 test -e /etc/baked/conf
+}
+
+lock_and_bake_have_lasted()
+{
+    at 4 test ! -e /root/baked.status
+    wait_for 600 at 4 test -s /root/baked.status
+    at 4 cat /root/said
+    prints $'0\nnew' at 4 cat /root/baked.status /etc/baked/conf
+    at 4 systemctl is-active job
 }
 
 a_deploy_arrives()
@@ -186,6 +210,7 @@ has_everything()
     for i in "${MACHINES[@]}"; do
         start_writer "$i"
     done
+    start_lock_and_bake
     all_go_on
 
     for i in "${MACHINES[@]}"; do
@@ -203,12 +228,13 @@ has_everything()
         wait_for 60 has_newest_level "$i"
     done
     all_go_on
-    at 4 systemctl restart quorumfs-watch@app
+    at 4 systemctl restart quorumfs-watch@app quorumfs-watch@baked
     all_go_on
 
     for i in "${MACHINES[@]}"; do
         end_writer "$i"
     done
+    lock_and_bake_have_lasted
     for i in "${MACHINES[@]}"; do
         has_everything "$i"
         at "$i" journalctl -t quorumd -t quorumfs >"$T/journal"
