@@ -7,6 +7,7 @@ load ../lib/mounts
 load ../lib/slow_clock
 
 : "${REPLICAS:=1}"
+unset QUORUMFS_NAME_CACHE # name_cache.bats counts the requests with that option
 
 # Creates d/f1 to d/f100 before $B is mounted, so that $B knows none of them.
 setup()

@@ -1,3 +1,4 @@
+# shellcheck shell=bats disable=SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
 # The option name_cache (docs/reference/filesystem.md, "The name cache"). $B has it, with a quiet time of 0. With

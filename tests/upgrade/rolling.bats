@@ -48,6 +48,25 @@ replace()
     all_write
 }
 
+@test "an old mount takes and respects locks in a directory with the lifetime lock" {
+    start_ensemble 1
+    wait_for 20 has_newest_level 1
+    mount_tree a
+    old mount_tree b
+    mkdir "$T/a/locks"
+    setfattr -n user.znode.lifetime -v lock "$T/a/locks"
+    mkdir "$T/a/locks/new"
+    sync "$T/b"
+    mkdir "$T/b/locks/old"
+    echo 1 >"$T/b/locks/old/pid"
+    sync "$T/a"
+    run ! rmdir "$T/b/locks/new"
+    run ! touch "$T/b/locks/new/pid"
+    run ! rm -r "$T/a/locks/old"
+    old ctl 1 stat /locks/new
+    rmdir "$T/a/locks/new" "$T/b/locks/old"
+}
+
 @test "replicas change to the new programs one by one, and one back, while clients lose no write" {
     local i before counter
     write_configs 3
@@ -82,23 +101,4 @@ replace()
         old ctl "$i" get /numbers | cmp - "$T/counted"
     done
     ! grep -E 'level=error|event=states_differ' "$T"/?/log
-}
-
-@test "an old mount takes and respects locks in a directory with the lifetime lock" {
-    start_ensemble 1
-    wait_for 20 has_newest_level 1
-    mount_tree a
-    old mount_tree b
-    mkdir "$T/a/locks"
-    setfattr -n user.znode.lifetime -v lock "$T/a/locks"
-    mkdir "$T/a/locks/new"
-    sync "$T/b"
-    mkdir "$T/b/locks/old"
-    echo 1 >"$T/b/locks/old/pid"
-    sync "$T/a"
-    run ! rmdir "$T/b/locks/new"
-    run ! touch "$T/b/locks/new/pid"
-    run ! rm -r "$T/a/locks/old"
-    old ctl 1 stat /locks/new
-    rmdir "$T/a/locks/new" "$T/b/locks/old"
 }

@@ -45,9 +45,13 @@ struct gate {
     struct loan *loans;
     size_t counts[LOAN_STATES];
     uint64_t closing; /* the number of the last closing, or 0 if the gate has opened since */
-    /* A system call of this host still has to change a dentry, until this invalidation is done or this time has come. */
-    uint64_t call_ticket;
-    uint64_t call_until_ms;
+    /* A system call of this host that holds the directory's lock, and may still have to remove or move a lent dentry. */
+    struct gate_call {
+        uint64_t until_ms; /* 0 if there is none */
+        pid_t tid;         /* 0 until it has its reply */
+        struct borrower progress;
+        uint64_t ticket; /* of an invalidation that waits for the lock, or 0 */
+    } call;
 };
 
 struct loan_key {
@@ -208,7 +212,7 @@ static void free_unused_gates(struct name_cache *cache, uint64_t now_ms)
     struct gate *next = NULL;
     HASH_ITER(hh, cache->gates, gate, next)
     {
-        if (gate->loans == NULL && gate->call_until_ms <= now_ms) {
+        if (gate->loans == NULL && gate->call.until_ms <= now_ms) {
             HASH_DEL(cache->gates, gate);
             free(gate);
         }
@@ -382,17 +386,26 @@ static void close_all(struct mount *mount)
     timer_start(mount, &mount->name_cache->timer, TICK_MS, on_tick);
 }
 
-/* Closes the gate until the system call that holds the directory's lock has changed the loan's dentry. The invalidation
- * of an impossible name waits for that lock, and has no other effect. */
 static void await_call(struct mount *mount, const struct loan *loan)
 {
-    struct gate *gate = loan->gate;
-    uint64_t ticket = mount->inval != NULL
-                          ? inval_lent_name(mount->inval, gate->nodeid, "/", false /* expires */)
-                          : 0;
-    gate->call_ticket = ticket != 0 ? ticket : UINT64_MAX;
-    gate->call_until_ms = clock_monotonic_ms() + LOAN_MS + SLACK_MS;
-    close_gate(mount, gate);
+    uint64_t now_ms = clock_monotonic_ms();
+    loan->gate->call =
+        (struct gate_call){.until_ms = now_ms + LOAN_MS + SLACK_MS, .progress.since_ms = now_ms};
+    close_gate(mount, loan->gate);
+}
+
+/* Thread `tid` waits at the gate. The invalidation of an impossible name proves that the lock was free. It is not enough,
+ * because the waiting thread may have got the lock first. */
+static bool has_call_ended(struct mount *mount, struct gate *gate, pid_t tid)
+{
+    struct gate_call *call = &gate->call;
+    if (call->tid != 0 && (call->tid == tid || has_run(&call->progress, call->tid))) {
+        return true;
+    }
+    if (call->ticket == 0) {
+        call->ticket = inval_lent_name(mount->inval, gate->nodeid, "/", false /* expires */);
+    }
+    return call->ticket != 0 && call->ticket <= inval_names_done(mount->inval);
 }
 
 /* ---- beginning and stopping ---- */
@@ -687,6 +700,14 @@ void name_cache_note_rename(struct mount *mount, const struct inode *const dirs[
     move_loan(mount, other, dirs[1], dirs[0], names[0]);
 }
 
+void name_cache_note_reply(struct mount *mount, const struct inode *dir, pid_t tid)
+{
+    struct gate *gate = find_gate(mount, dir->ino);
+    if (gate != NULL && gate->call.tid == 0) {
+        gate->call.tid = tid;
+    }
+}
+
 void name_cache_progress(struct mount *mount)
 {
     struct name_cache *cache = mount->name_cache;
@@ -724,11 +745,20 @@ enum gate_state name_cache_gate(const struct mount *mount, const struct inode *d
     if (gate == NULL || gate->closing == 0 || mount->inval == NULL) {
         return GATE_OPEN;
     }
-    if (gate->counts[LOAN_RECALLED] > 0 || (clock_monotonic_ms() < gate->call_until_ms &&
-                                            inval_names_done(mount->inval) < gate->call_ticket)) {
+    if (gate->counts[LOAN_RECALLED] > 0 || clock_monotonic_ms() < gate->call.until_ms) {
         return GATE_AWAITS_NAMES;
     }
     return gate->counts[LOAN_LENT] > 0 ? GATE_AWAITS_INODES : GATE_OPEN;
+}
+
+enum gate_state name_cache_try_gate(struct mount *mount, const struct inode *dir, pid_t tid)
+{
+    struct gate *gate = mount->inval != NULL ? find_gate(mount, dir->ino) : NULL;
+    if (gate != NULL && clock_monotonic_ms() < gate->call.until_ms &&
+        has_call_ended(mount, gate, tid)) {
+        gate->call.until_ms = 0;
+    }
+    return name_cache_gate(mount, dir);
 }
 
 void name_cache_open_gate(struct mount *mount, const struct inode *dir, uint64_t closings)

@@ -90,6 +90,9 @@ void name_cache_note_removal(struct mount *mount, const struct inode *dir, const
 void name_cache_note_rename(struct mount *mount, const struct inode *const dirs[2],
                             const char *const names[2], bool exchanges);
 
+/* Call for each directory of such a request when thread `tid` has got the reply. */
+void name_cache_note_reply(struct mount *mount, const struct inode *dir, pid_t tid);
+
 /* Call when invalidations have finished. */
 void name_cache_progress(struct mount *mount);
 
@@ -106,6 +109,9 @@ enum gate_state {
 
 /* Unless the gate is open, the kernel must not cache the directory's attributes, and its GETATTR must wait. */
 enum gate_state name_cache_gate(const struct mount *mount, const struct inode *dir);
+
+/* Like name_cache_gate, for the GETATTR of thread `tid`. First checks whether a change by this host is complete. */
+enum gate_state name_cache_try_gate(struct mount *mount, const struct inode *dir, pid_t tid);
 
 /* `closings` is the value of mount->name_cache->closings from before the wait. A later closing stays in effect. */
 void name_cache_open_gate(struct mount *mount, const struct inode *dir, uint64_t closings);

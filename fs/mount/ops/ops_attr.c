@@ -213,7 +213,7 @@ static void open_gate(struct task *task)
 
 static void await_gate(struct task *task)
 {
-    switch (name_cache_gate(task->mount, task->inode)) {
+    switch (name_cache_try_gate(task->mount, task->inode, ops_tid(task))) {
     case GATE_OPEN:
         pass_gate(task);
         break;
@@ -230,7 +230,7 @@ static void await_gate(struct task *task)
 /* Returns true if the request waits at the directory's gate (name_cache.h), or has been answered. */
 static bool stops_at_gate(fuse_req_t req, struct inode *dir, uint64_t nodeid)
 {
-    enum gate_state state = name_cache_gate(task_mount(req), dir);
+    enum gate_state state = name_cache_try_gate(task_mount(req), dir, fuse_req_ctx(req)->pid);
     if (state == GATE_OPEN || (state == GATE_AWAITS_NAMES &&
                                retry_holds_lock(task_mount(req), fuse_req_ctx(req)->pid, dir))) {
         return false;

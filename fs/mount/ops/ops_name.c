@@ -77,8 +77,15 @@ static void publish_under_lock(struct named_task *named, bool is_rmdir,
     release_begin(release, RELEASE_BEHIND_WRITES);
 }
 
+/* The request is gone when its task ends, but the walk still names the thread. */
+static void note_reply(const struct task *task, const struct inode *dir)
+{
+    name_cache_note_reply(task->mount, dir, task->walk != NULL ? task->walk->tid : 0);
+}
+
 static void change_ended(struct task *task)
 {
+    note_reply(task, ((struct named_task *)(void *)task)->parent);
     release_leave(task);
     ops_name_ended(task);
 }
@@ -180,7 +187,9 @@ void ops_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void rename_ended(struct task *task)
 {
-    inode_unref(task->mount, ((struct rename_task *)(void *)task)->to_parent);
+    const struct rename_task *rename = (void *)task;
+    note_reply(task, rename->to_parent);
+    inode_unref(task->mount, rename->to_parent);
     change_ended(task);
 }
 

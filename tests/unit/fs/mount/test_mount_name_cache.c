@@ -5,6 +5,7 @@
  */
 #include "fs/mount/nodes/name_cache.h"
 
+#include <poll.h>
 #include <signal.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
@@ -83,7 +84,7 @@ TEST_F(the_loan_of_a_starved_thread_is_dropped_or_runs_out_a_second_after_the_th
     assert_true(lends());
     name_cache_recall(mount, FILE_INO, RECALL_KEEPING);
     while (env.pushed_count == 0 && name_cache_is_recalling(mount)) {
-        (void)usleep(10000); /* poll */
+        (void)poll(NULL, 0, 10); /* The loop must not run, or it would look at the child. */
         name_cache_progress(mount);
     }
     assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 1);
@@ -105,4 +106,13 @@ TEST_F(a_loan_follows_a_rename_by_this_host)
     name_cache_note_event(mount, EVENT(REMOVED, .ino = FILE_INO));
     assert_int_equal(fixture_invalidations(DIR_NODEID, "g"), 1);
     assert_int_equal(name_cache_gate(mount, dir), GATE_AWAITS_NAMES);
+}
+
+TEST_F(a_removal_by_this_host_closes_the_gate_until_its_thread_comes_back)
+{
+    assert_true(lends());
+    name_cache_note_removal(mount, root, "f");
+    assert_int_equal(name_cache_try_gate(mount, root, getpid()), GATE_AWAITS_NAMES);
+    name_cache_note_reply(mount, root, child);
+    assert_int_equal(name_cache_try_gate(mount, root, child), GATE_OPEN);
 }
