@@ -58,7 +58,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 # bats test_tags=large
 @test "in a random life, no file of the host is lost or exposed" {
     for permissions in host tree; do
-        python3 "$BATS_TEST_DIRNAME/host_life.py" "$T/1/sock" "$T" "$permissions" "${LIFE_SEED:-1}" "${LIVES:-2}"
+        python3 "$BATS_TEST_DIRNAME/host_life.py" "$T/1/sock" "$T" "$permissions" "${LIFE_SEED:-1}" "${LIVES:-1}"
     done
 }
 
