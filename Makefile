@@ -116,6 +116,11 @@ else
 	$(BUILD)/tests/sim/sim $(SEEDS) $(FIRST)
 endif
 
+sim-fleet: ## simulate deploys, also with planted bugs (SEEDS=400 FIRST=1 HOSTS=n, or one SEED=n)
+	@packaging/deps.sh test
+	@$(parallel) $(BUILD)/tests/fleet/fleet
+	$(BUILD)/tests/fleet/fleet $(if $(SEED),1 $(SEED),$(SEEDS) $(FIRST)) $(HOSTS)
+
 sim-teeth: ## plant bugs (or PLANT=name): the simulator must find each within TEETH=2000 seeds
 	@packaging/deps.sh test
 	@$(parallel) PLANTS=1 build/plants/tests/sim/sim_teeth
@@ -166,5 +171,5 @@ include packaging/make/rules.mk packaging/make/static.mk packaging/make/packages
 .DELETE_ON_ERROR:
 .SECONDARY:
 .SUFFIXES:
-.PHONY: all everything deps unit-programs objects fuzzers up down test check unit sim sim-teeth mount-tests cluster-tests \
+.PHONY: all everything deps unit-programs objects fuzzers up down test check unit sim sim-fleet sim-teeth mount-tests cluster-tests \
 	mixed-tests soak soak-faults soak-promises coverage format tidy analyze bench fuzz compat-folder help clean FORCE

@@ -226,6 +226,7 @@ files_of()
         for source in tests/sim/test_*.c; do
             [ -e "$source" ] && echo "$BUILD/${source%.c}"
         done
+        [ -e tests/fleet/main.c ] && echo "$BUILD/tests/fleet/fleet"
         [ -e tests/sim/sim_main.c ] && echo "$BUILD/tests/sim/sim"
         ;;
     cluster) bats_files tests/*.bats tests/cluster/*.bats ;;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Bugs that are planted on purpose, to test whether the simulator finds them (`make sim-teeth`). The
+ * Bugs that are planted on purpose, to test whether the simulators find them (`make sim-teeth sim-fleet`). The
  * programs and all other tests are built without QUORUMFS_PLANTS: they contain none of these bugs.
  */
 #pragma once
@@ -106,12 +106,30 @@ enum plant {
     PLANT_DAMAGED_DROPPED,
     PLANT_OLD_ENTRY_STOPS,
     PLANT_BAD_ENTRY_IGNORED,
-    PLANT_COUNT,
+    PLANT_COUNT, /* of the bugs for tests/sim */
+    /* In deploys and agents, for tests/fleet. */
+    PLANT_STAGE_OUTLIVES_DEPLOY,
+    PLANT_LAST_STAGE_MOVES_PIN,
+    PLANT_OUTAGE_BAKES,
+    PLANT_BAKE_SKIPPED,
+    PLANT_PATHS_JUDGED_TOGETHER,
+    PLANT_BLIP_EXCUSES_HOST,
+    PLANT_CRASH_FORGOTTEN,
+    PLANT_STOPS_IGNORED,
+    PLANT_HUNG_HOST_AWAITED,
+    PLANT_REPLACED_HOSTS_COUNT,
+    PLANT_DEAD_HOST_STOPS_REPAIR,
+    PLANT_KILLED_HOST_EXCUSED,
+    PLANT_FIRST_STAGE_TAKES_ALL,
+    PLANT_ABORT_WAITS,
+    PLANT_OUTAGE_ENDS_DEPLOY,
+    PLANT_WRITER_RELEASES_STAGE,
+    PLANT_HOST_REJECTS_ROLLBACK,
 };
 
 /* PLANT(NAME, buggy, right) evaluates to `buggy` if the bug NAME is planted, and otherwise to `right`. */
 #ifdef QUORUMFS_PLANTS
-extern enum plant planted; /* tests/sim/sim_teeth.c */
+extern enum plant planted; /* tests/sim/sim_teeth.c, tests/fleet/main.c */
 #define PLANT(name, buggy, right) (planted == PLANT_##name ? (buggy) : (right))
 #else
 #define PLANT(name, buggy, right) (right)

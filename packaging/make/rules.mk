@@ -129,6 +129,13 @@ $(BUILD)/tests/sim/sim_teeth: $(BUILD)/obj/tests/sim/sim_teeth.o $(LIB_sim) \
 	$(LIB_server) $(LIB_net) $(LIB_common)
 	$(call link,$(LIBS_server) $(LIBS_common))
 
+$(BUILD)/obj/planted/%.o: %.c $(BUILD)/flags | $(WIRE).h
+	@mkdir -p $(@D)
+	$(call say,CC,$<) $(CC) $(C_FLAGS) $(WARNINGS) -DQUORUMFS_PLANTS -MD -MP -c -o $@ $<
+
+$(BUILD)/tests/fleet/fleet: $(call objects,$(SOURCES_fleet:%=planted/%)) $(LIBS_all)
+	$(call link,$(LIBS_test))
+
 $(SIMTESTS): $(LIB_sim)
 $(filter $(BUILD)/tests/unit/fs/mount/test_mount_%,$(TESTS)): $(call objects,$(SOURCES_standin))
 $(TESTS) $(SIMTESTS) $(TOOLS): $(BUILD)/%: $(BUILD)/obj/%.o $(LIBS_all)

@@ -16,6 +16,9 @@ SOURCES_standin := tests/lib/mount_fixture.c tests/lib/locks.c
 SOURCES_testlib := $(filter-out $(SOURCES_standin),$(call in_folders,tests/lib))
 SOURCES_sim := $(filter-out tests/sim/test_% tests/sim/sim_main.c tests/sim/sim_teeth.c,\
 	$(call in_folders,tests/sim tests/model))
+# The fleet simulator has its own copies of the few files with its planted bugs.
+SOURCES_fleet := $(call in_folders,tests/fleet) server/tree/rollout/pin.c fs/ctl/agent/agent_apply.c \
+	$(addprefix fs/ctl/deploy/,machine.c policy.c fleet.c fleet_verdict.c)
 # Each of these files is a program.
 SOURCES_tests := $(sort $(shell find tests/unit tests/raft -name 'test_*.c'))
 SOURCES_simtests := $(wildcard tests/sim/test_*.c)
@@ -27,7 +30,7 @@ SOURCES_fuzz := $(wildcard tests/fuzz/fuzz_*.c)
 MAINS := server/host/main.c fs/mount/main.c fs/ctl/main.c
 # quorumd comes last, so that the others are built even if its RocksDB is refused.
 PROGRAMS := $(addprefix $(BUILD)/bin/,quorumfs quorumctl quorumd)
-SIM := $(BUILD)/tests/sim/sim
+SIM := $(BUILD)/tests/sim/sim $(BUILD)/tests/fleet/fleet
 TESTS := $(patsubst %.c,$(BUILD)/%,$(SOURCES_tests))
 SIMTESTS := $(patsubst %.c,$(BUILD)/%,$(SOURCES_simtests))
 TOOLS := $(patsubst %.c,$(BUILD)/%,$(SOURCES_tools))

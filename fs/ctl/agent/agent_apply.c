@@ -4,6 +4,7 @@
  */
 #include <sys/param.h>
 
+#include "common/base/plant.h"
 #include "fs/ctl/agent/agent_step.h"
 
 /* ---- failures ---- */
@@ -97,7 +98,7 @@ struct agent_action step_after_proving(struct agent *agent)
                        (before == VERDICT_FAILING && agent->health.verdict != VERDICT_DEAD);
 
     if (agent->round.proof == SERIES_PATIENT && !step_has_probe_passed(agent)) {
-        if (!is_no_worse) {
+        if (PLANT(HOST_REJECTS_ROLLBACK, true, !is_no_worse)) {
             return refuse_for_service(agent);
         }
         agent->notes |= AGENT_NOTE_KEPT_UNHEALTHY;

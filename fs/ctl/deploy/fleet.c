@@ -32,7 +32,7 @@ struct memory {
     uint64_t reached_zxid; /* the entry that has admitted it */
     uint64_t owed_zxid; /* an earlier change that it had not answered when the deploy began, or 0 */
     uint64_t well_since_ms; /* 0 while it is not well on the change */
-    uint64_t asked_ms;      /* since when the deploy has been waiting for it; 0 before */
+    uint64_t asked_ms;      /* since when the deploy has been waiting for it, or 0 */
 };
 
 /* The ways to recognise a host, the best first. A restart changes the session, and the switch of a link changes the path. */
@@ -351,7 +351,10 @@ static void look_at_reached(const struct look *look, struct fleet_host *host, st
     if (memory->reached_zxid == 0) {
         memory->reached_zxid = fleet->reach.zxid;
     }
-    host->has_tried = MAX(report->zxid, report->running_zxid) >= goal_of(fleet, row);
+    /* An agent that has just started knows nothing about its service yet. */
+    bool is_starting = report->zxid == 0 && !fleet_is_away(report);
+    host->has_tried =
+        !is_starting && MAX(report->zxid, report->running_zxid) >= goal_of(fleet, row);
     host->has_begun = has_read_change || report->sent_zxid > memory->reached_zxid;
     memory->takes_part =
         memory->takes_part || memory->was_present || !fleet_is_away(report) || has_read_change;
@@ -360,6 +363,9 @@ static void look_at_reached(const struct look *look, struct fleet_host *host, st
     }
     host->standing = standing_of_reached(look, row, host, memory);
     memory->is_slow = host->standing == STANDING_SLOW;
+    if (host->has_tried) {
+        memory->asked_ms = 0;
+    }
 }
 
 static void look_at_host(const struct look *look, struct fleet_host *host, struct memory *memory)
@@ -455,6 +461,8 @@ static enum err look_at_table(struct look *look, const struct rollout_table *tab
 
 enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table)
 {
+    omap_free(fleet->change.paths);
+    fleet->change = (struct fleet_change){.zxid = 0};
     omap_free(fleet->memory_index);
     buffer_clear(&fleet->memories);
     fleet->memory_index = omap_new();
@@ -490,6 +498,7 @@ void fleet_forget_crashes(struct fleet *fleet)
 void fleet_done(struct fleet *fleet)
 {
     free(fleet->hosts);
+    omap_free(fleet->change.paths);
     omap_free(fleet->memory_index);
     buffer_done(&fleet->memories);
 }

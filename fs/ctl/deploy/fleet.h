@@ -71,7 +71,7 @@ struct fleet_reach {
     uint64_t all_zxid; /* the entry that has released all hosts, or 0 */
 };
 
-/* The caller sets the fields before `hosts` and zeroes the rest. It owns change.paths. */
+/* The caller sets the fields before `hosts` and zeroes the rest. The fleet owns change.paths. */
 struct fleet {
     ProtobufCBinaryData path;     /* of the deploy */
     ProtobufCBinaryData canaries; /* patterns as in a RolloutOp; may be empty */
@@ -97,7 +97,7 @@ struct fleet {
 
 /* ---- fleet.c ---- */
 
-/* Forgets all hosts, and notes how each is before the change. The table must have all reports. Fails with ERR_MEMORY. */
+/* Forgets all hosts and any earlier change, and notes how each host is before the change. The table must have all reports. Fails with ERR_MEMORY. */
 enum err fleet_survey(struct fleet *fleet, const struct rollout_table *table);
 
 /* Finds the standing of each host. Call fleet_survey first. Fails with ERR_MEMORY. */

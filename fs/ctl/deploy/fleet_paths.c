@@ -37,8 +37,10 @@ bool fleet_is_above(const struct fleet *fleet, const Wire__Rollout *row)
 bool fleet_is_changed(const struct fleet *fleet, const Wire__Rollout *row)
 {
     const struct omap *paths = fleet->change.paths;
+    /* The first stage is chosen from a table that is older than the change. */
+    bool shows_change = fleet->reach.zxid != 0;
 
-    if (paths == NULL || row->zxid < fleet->change.zxid) {
+    if (paths == NULL || (shows_change && row->zxid < fleet->change.zxid)) {
         return false;
     }
     for (size_t len = 1; len < row->path.len; len++) {

@@ -56,7 +56,8 @@ static void tally_host(struct tally *tally, const struct fleet_host *host)
     tally->has_tried = tally->has_tried || (host->has_tried && standing > STANDING_PENDING);
     if (host->was_well) {
         tally->harmed += has_failed;
-        tally->lost_early += standing == STANDING_LOST && !host->has_begun;
+        tally->lost_early +=
+            standing == STANDING_LOST && PLANT(KILLED_HOST_EXCUSED, true, !host->has_begun);
         tally->silent += standing == STANDING_PENDING;
         tally->stops += standing == STANDING_STOPPED;
         tally->has_fault = tally->has_fault || is_fault(standing);

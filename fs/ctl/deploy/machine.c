@@ -174,7 +174,7 @@ static enum machine_state give_way(struct machine *machine, enum deploy_result r
 {
     tell(machine, NEWS_SUPERSEDED);
     /* All hosts may have the other writer's change by now, and the pin would take it from them. */
-    if (is_last_stage(machine)) {
+    if (PLANT(WRITER_RELEASES_STAGE, true, is_last_stage(machine))) {
         machine->is_untested = false;
     }
     return fail(machine, result);
@@ -234,7 +234,8 @@ static enum machine_state after_error(struct machine *machine, enum err err)
     enum machine_state state = machine->state;
 
     machine->err = err;
-    if (is_outage(err) && machine->now_ms < machine->contact_ms + MACHINE_CONTACT_MS) {
+    if (is_outage(err) &&
+        machine->now_ms < machine->contact_ms + PLANT(OUTAGE_ENDS_DEPLOY, 0, MACHINE_CONTACT_MS)) {
         return state == MACHINE_CHANGING ? after_lost_session(machine) : state;
     }
     if (err == ERR_SESSION_EXPIRED || (err == ERR_LOCK_LOST && is_stage_live(machine))) {
@@ -399,7 +400,7 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
     if (verdict->may_grow) {
         return begin_stage(machine, machine->stage); /* Each such round gains a host. */
     }
-    bool bakes = verdict->outcome == STAGE_PASSES && bake_ms != 0;
+    bool bakes = verdict->outcome == STAGE_PASSES && PLANT(BAKE_SKIPPED, false, bake_ms != 0);
     if (bakes && !machine->is_baking) {
         machine->is_baking = true;
         machine->until_ms = machine->now_ms + bake_ms;
@@ -581,7 +582,6 @@ void machine_init(struct machine *machine, ProtobufCBinaryData path)
 
 void machine_done(struct machine *machine)
 {
-    omap_free(machine->fleet.change.paths);
     fleet_done(&machine->fleet);
 }
 
@@ -590,7 +590,8 @@ Wire__RolloutOp *machine_lock_op(struct machine *machine, ProtobufCBinaryData de
     Wire__RolloutOp *op = op_of_state(machine);
 
     op->deployer = deployer;
-    op->aborts = machine->policy->aborts && machine->feature_level >= FEATURE_LIVE_STAGES;
+    op->aborts = PLANT(ABORT_WAITS, false, machine->policy->aborts) &&
+                 machine->feature_level >= FEATURE_LIVE_STAGES;
     return op;
 }
 

@@ -671,3 +671,49 @@ TEST_F(a_bound_key_counts_other_hosts_but_learns_none_of_their_names)
     expect_fields(*page, .report_count == 0, .rollouts[0]->only.len == 1);
     tree_rollout_page_free(page);
 }
+
+#define deploy_op(path, ...) \
+    apply(REQUEST_OP(ROLLOUT, rollout, WIRE(RolloutOp, rollout_op, .at = AT(path), __VA_ARGS__)))
+
+/* Begins a deploy that admits all hosts. Returns its turn. */
+static uint64_t begin_deploy(const char *path)
+{
+    assert_ok(deploy_op(path, .only = wire_text("*"), .deployer = wire_text("ci")));
+    return last_zxid();
+}
+
+TEST_F(the_end_of_a_session_closes_the_pins_of_its_deploys_and_no_others)
+{
+    uint64_t turn = begin_deploy(NGINX);
+    uint64_t other_turn = begin_deploy(OLD);
+
+    assert_ok(pin("/config/by-hand", "a"));
+    assert_int_equal(allowed("a", NGINX), 0);
+    assert_ok(fixture_close(tested, tested->session, tested->epoch));
+    expect_name(RESULT.pin_path, "/");
+    assert_int_equal(allowed("a", NGINX), turn);
+    assert_int_equal(allowed("a", OLD), other_turn);
+    assert_int_equal(allowed("a", "/config/by-hand"), 0);
+
+    tested->session = new_session();
+    assert_err(deploy_op(NGINX, .turn = turn, .same_session = true), ERR_LOCK_LOST);
+    assert_ok(deploy_op(NGINX, .turn = turn));
+}
+
+TEST_F(an_abort_takes_only_the_pin_of_a_deploy_and_leaves_no_row)
+{
+    uint64_t first = tested->session;
+    uint64_t turn = begin_deploy(NGINX);
+
+    assert_ok(pin(OLD, "a"));
+    tested->session = new_session();
+    assert_err(deploy_op(OLD, .only = wire_text("*"), .deployer = wire_text("me"), .aborts = true),
+               ERR_LOCK_LOST);
+    assert_ok(
+        deploy_op(NGINX, .only = wire_text("*"), .deployer = wire_text("me"), .aborts = true));
+    assert_int_equal(allowed("a", NGINX), turn);
+    assert_err(deploy_op(NGINX, .turn = turn), ERR_LOCK_LOST);
+    assert_memory_equal(omap_seek(tested->rows, "Ya", 2)->value, "me", 2);
+    assert_ok(fixture_close(tested, first, tested->epoch));
+    assert_memory_equal(omap_seek(tested->rows, "Ya", 2)->key, "Yp", 2);
+}

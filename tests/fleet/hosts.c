@@ -1,0 +1,280 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A host: a model of a service, and a driver for the real machine of the agent.
+ */
+#include "tests/fleet/world.h"
+#include "tests/lib/messages.h"
+
+#define HEALTH_INTERVAL_MS 4000u
+
+/* ---- the service ---- */
+
+enum effect host_effect(const struct host *host, const struct version *version)
+{
+    enum effect effect =
+        (size_t)(host - world.hosts) >= version->first_victim ? version->effect : EFFECT_NONE;
+    bool is_fault =
+        effect == EFFECT_HANGS || effect == EFFECT_KILLS_HOST || effect == EFFECT_OVERLOADS;
+
+    return is_fault && world.is_calm ? EFFECT_NONE : effect;
+}
+
+static enum probe probe(struct host *host)
+{
+    uint64_t delays = (world.now_ms - host->loaded_ms) / MAX(host->loaded->delay_ms, 1);
+    enum effect effect = delays != 0 ? host_effect(host, host->loaded) : EFFECT_NONE;
+
+    host->is_stopped = host->is_stopped || effect == EFFECT_STOPS;
+    if (host->is_stopped) {
+        return PROBE_STOPPED;
+    }
+    if (effect == EFFECT_CRASHES && delays > host->crashes) {
+        host->crashes = delays;
+        return PROBE_DEAD;
+    }
+    if (effect == EFFECT_SICKENS || effect == EFFECT_OVERLOADS) {
+        uint64_t *until_ms = effect == EFFECT_SICKENS ? &host->sick_until_ms : &world.dependency_ms;
+        *until_ms = MAX(*until_ms, world.now_ms + 1 + world.recovery_ms);
+    }
+    return world.now_ms < MAX(host->sick_until_ms, world.dependency_ms) ? PROBE_FAILED
+                                                                        : PROBE_HEALTHY;
+}
+
+static enum agent_result reload(struct host *host)
+{
+    enum effect effect = host_effect(host, host->installed);
+
+    if (effect == EFFECT_FAILS_RELOAD) {
+        return AGENT_FAILED;
+    }
+    if (host->loaded != host->installed) {
+        trace("%s loads v%td", host->name, host->installed - world.versions);
+        host->loaded = host->installed;
+        host->loaded_ms = world.now_ms;
+        host->crashes = 0;
+    }
+    if (effect == EFFECT_KILLS_HOST) {
+        host_stop(host, /* is_clean */ false, world.now_ms + SECONDS(100));
+    }
+    return AGENT_OK;
+}
+
+/* ---- reports ---- */
+
+static void flush(struct host *host)
+{
+    if (!host->has_reported || (!host->is_report_due && host->link.session != 0) ||
+        !link_is_up(&host->link)) {
+        return;
+    }
+    Wire__ReportOp op = host->report;
+    op.at = AT(ensemble_path(host->path));
+    CHECK(ensemble_apply(&host->link, OP(REPORT, report, &op)) == ERR_OK);
+    trace("%s of path %zu, session %" PRIu64 ": read %" PRIu64 ", runs %" PRIu64
+          ", refused %d, health %d",
+          host->name, host->path, host->link.session, op.zxid, op.running_zxid, op.refused,
+          op.health);
+    host->is_report_due = false;
+}
+
+static void report_health(struct host *host)
+{
+    enum verdict verdict = host->agent.health.verdict;
+    Wire__ReportOp *report = &host->report;
+    const Wire__ReportOp last = *report;
+
+    report->health = verdict == VERDICT_STOPPED ? WIRE__SERVICE_HEALTH__SERVICE_STOPPED
+                                                : WIRE__SERVICE_HEALTH__SERVICE_WELL;
+    if (verdict_is_unhealthy(verdict)) {
+        report->health = WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
+    }
+    report->crashed = verdict == VERDICT_DEAD;
+    report->unproven = host->agent.report.is_unproven && verdict_is_unhealthy(verdict);
+    host->is_report_due =
+        host->is_report_due || report->health != last.health || report->crashed != last.crashed;
+    flush(host);
+}
+
+static void report(struct host *host)
+{
+    const struct agent *agent = &host->agent;
+
+    host->report =
+        *WIRE(ReportOp, report_op, .host = wire_text(host->name), .zxid = agent->report.zxid,
+              .running_zxid = agent->report.running_zxid, .refused = agent->report.is_refused,
+              .pinned = agent->round.version.is_pinned, .checks_health = true);
+    host->has_reported = true;
+    host->is_report_due = true;
+    report_health(host);
+}
+
+/* ---- the driver ---- */
+
+static struct agent_version fetch(struct host *host)
+{
+    Wire__Answer *answer = ensemble_read(&host->link, WIRE(RolloutRead, rollout_read,
+                                                           .at = AT(ensemble_path(host->path)),
+                                                           .host = wire_text(host->name)));
+    uint64_t pinned_zxid = answer->allowed_zxid;
+    const struct files *files = ensemble_files(pinned_zxid);
+    size_t count = answer->n_reports;
+
+    agent_on_own_report(&host->agent, ensemble_zxid(),
+                        count != 0 ? answer->reports[count - 1]->running_zxid : 0);
+    host->sees_repair = answer->rollouts[0]->stage != NULL && answer->rollouts[0]->stage->is_repair;
+    ctl_free(answer);
+    if (!host->has_reported || count != 1) {
+        report(host);
+    }
+    host->fetched = files->versions[host->path];
+    return (struct agent_version){.zxid = pinned_zxid != 0 ? pinned_zxid : ensemble_zxid(),
+                                  .content = (uint64_t)(host->fetched - world.versions) + 1,
+                                  .id = files->written_zxids[host->path],
+                                  .has_history = true,
+                                  .is_pinned = pinned_zxid != 0};
+}
+
+static void finish_action(struct host *host, struct agent_event *event)
+{
+    switch (host->action.kind) {
+    case AGENT_DO_FETCH:
+        if (link_is_up(&host->link)) {
+            event->version = fetch(host);
+        } else {
+            event->result = AGENT_CANCELED;
+        }
+        break;
+    case AGENT_DO_CHECK:
+        event->result =
+            host_effect(host, host->fetched) == EFFECT_FAILS_CHECK ? AGENT_FAILED : AGENT_OK;
+        break;
+    case AGENT_DO_INSTALL:
+        event->is_unchanged = host->installed == host->fetched;
+        host->previous = host->installed;
+        host->installed = host->fetched;
+        break;
+    case AGENT_DO_RELOAD:
+        event->result = reload(host);
+        break;
+    case AGENT_DO_PROBE:
+        event->probe = probe(host);
+        break;
+    case AGENT_DO_RESTORE:
+        host->installed = host->previous;
+        break;
+    case AGENT_DO_COMMIT:
+    case AGENT_DO_ABORT:
+        host->previous = NULL;
+        break;
+    case AGENT_DO_REPORT:
+        report(host);
+        break;
+    case AGENT_DO_REPORT_HEALTH:
+        report_health(host);
+        break;
+    case AGENT_DO_WAIT:
+    case AGENT_DO_PREPARE:
+    case AGENT_DO_CHECK_IN_PLACE:
+    case AGENT_DO_CHECK_CURRENT:
+    case AGENT_DO_AWAIT_UNIT:
+    case AGENT_DO_REINSTALL:
+    case AGENT_DO_PREPARE_PREVIOUS:
+    case AGENT_DO_RELEASE:
+    case AGENT_DO_EXIT:
+        break;
+    }
+}
+
+static void step(struct host *host)
+{
+    struct agent_event event = {.now_ms = world.now_ms};
+
+    if (host->action.kind == AGENT_DO_RELOAD &&
+        (world.now_ms < host->hang_until_ms ||
+         host_effect(host, host->installed) == EFFECT_HANGS)) {
+        host->wake_ms = host->disturbed_ms = world.now_ms + SECONDS(2);
+        return;
+    }
+    finish_action(host, &event);
+    if (!host->is_up) {
+        return;
+    }
+    event.status = event.result == AGENT_FAILED;
+    event.has_transaction = host->previous != NULL;
+    host->action = agent_step(&host->agent, &event);
+    enum agent_do kind = host->action.kind;
+    host->wake_ms =
+        kind == AGENT_DO_WAIT || kind == AGENT_DO_PROBE ? host->action.at_ms : world.now_ms;
+    if (kind == AGENT_DO_FETCH || kind == AGENT_DO_CHECK || kind == AGENT_DO_RELOAD) {
+        host->wake_ms += dice(1, 500);
+    }
+    if ((host->action.notes & AGENT_NOTE_APPLYING) != 0 && host->sees_repair) {
+        report(host);
+    }
+}
+
+static void boot(struct host *host)
+{
+    trace("%s boots", host->name);
+    agent_init(&host->agent, &(struct agent_config){.installs = true,
+                                                    .has_check = true,
+                                                    .has_unit = true,
+                                                    .has_health_check = true,
+                                                    .rolls_back = true,
+                                                    .is_daemon = true,
+                                                    .debounce_ms = 100,
+                                                    .health_interval_ms = HEALTH_INTERVAL_MS});
+    if (host->link.session != 0) {
+        host->dead_link = host->link;
+    }
+    host->link = (struct link){.timeout_ms = SESSION_TIMEOUT_MS_DEFAULT};
+    host->action = (struct agent_action){.kind = AGENT_DO_WAIT};
+    host->is_up = true;
+    host->disturbed_ms = world.now_ms;
+}
+
+struct host *host_add(size_t path)
+{
+    struct host *host = &world.hosts[world.host_count];
+
+    *host = (struct host){
+        .path = path, .installed = &world.versions[path], .loaded = &world.versions[path]};
+    /* The suffix gives each run another order of stages. */
+    (void)snprintf(host->name, sizeof host->name, "h%u.%u", (uint16_t)world.host_count++,
+                   (uint8_t)dice(0, 99));
+    host->wake_ms = world.now_ms + dice(0, HEALTH_INTERVAL_MS);
+    return host;
+}
+
+void host_stop(struct host *host, bool is_clean, uint64_t boot_ms)
+{
+    trace("%s %s", host->name, is_clean ? "shuts down" : "dies");
+    if (is_clean) {
+        link_close(&host->link);
+    }
+    link_cut(&host->link, NEVER_MS);
+    host->is_up = false;
+    host->has_reported = false;
+    host->wake_ms = boot_ms;
+}
+
+uint64_t host_tick(struct host *host)
+{
+    if (!host->is_up && world.now_ms >= host->wake_ms && host->dead_link.session == 0) {
+        boot(host);
+    }
+    if (host->news_zxid != 0 && host->is_up && link_is_up(&host->link)) {
+        agent_on_change(&host->agent, host->news_zxid, world.now_ms);
+        host->news_zxid = 0;
+        if (host->action.kind == AGENT_DO_WAIT) {
+            host->wake_ms = world.now_ms;
+        }
+    }
+    flush(host);
+    while (host->is_up && world.now_ms >= host->wake_ms) {
+        step(host);
+    }
+    uint64_t link_ms = link_tick(&host->link);
+    uint64_t dead_ms = host->dead_link.session != 0 ? link_tick(&host->dead_link) : NEVER_MS;
+    return MIN(host->wake_ms, MIN(link_ms, dead_ms));
+}

@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `fleet [SEEDS [FIRST [HOSTS]]]` runs these seeds, and prints TAP. It then plants each bug, which must break its rule.
+ * A single seed prints its trace instead. Without HOSTS, most fleets are small, because those have the most edge cases.
+ */
+#include "common/base/plant.h"
+#include "common/base/version.h"
+#include "common/host/parse.h"
+#include "tests/fleet/world.h"
+
+#define SEEDS_DEFAULT   400u
+#define PLANT_SEEDS_MAX 2000u
+#define SCENARIO_EVERY  4u /* seeds; the others are storms */
+#define PLANT_HOSTS     6u
+
+#define BUG(plant_, rule_)                                        \
+    {                                                             \
+        .plant = PLANT_##plant_, .name = #plant_, .rule = (rule_) \
+    }
+
+enum plant planted;
+
+static const struct bug {
+    enum plant plant;
+    const char *name;
+    const char *rule; /* the start of its text */
+} bugs[] = {
+    BUG(STAGE_OUTLIVES_DEPLOY, "3:"),
+    BUG(LAST_STAGE_MOVES_PIN, "3:"),
+    BUG(OUTAGE_BAKES, "time_without"),
+    BUG(BAKE_SKIPPED, "2:"),
+    BUG(PATHS_JUDGED_TOGETHER, "1:"),
+    BUG(BLIP_EXCUSES_HOST, "a_blip"),
+    BUG(CRASH_FORGOTTEN, "crashes_add"),
+    BUG(STOPS_IGNORED, "stops_count"),
+    BUG(HUNG_HOST_AWAITED, "a deploy ends"),
+    BUG(REPLACED_HOSTS_COUNT, "4:"),
+    BUG(DEAD_HOST_STOPS_REPAIR, "a_dead_host"),
+    BUG(KILLED_HOST_EXCUSED, "a_repair_that"),
+    BUG(FIRST_STAGE_TAKES_ALL, "the_first_stage"),
+    BUG(ABORT_WAITS, "an_abort"),
+    BUG(OUTAGE_ENDS_DEPLOY, "a_short_cut"),
+    BUG(WRITER_RELEASES_STAGE, "3:"),
+    BUG(HOST_REJECTS_ROLLBACK, "3:"),
+};
+
+#define BUGS (sizeof bugs / sizeof bugs[0])
+
+/* Returns the rule that the run has broken, or NULL. */
+static const char *run(uint64_t seed, uint64_t hosts, bool is_traced)
+{
+    uint64_t mixed = seed * 0x9e3779b97f4a7c15u;
+
+    world = (struct world){
+        .random = mixed ^ mixed >> 29, .feature_level = FEATURE_LEVEL_MAX, .is_traced = is_traced};
+    if (hosts == 0) {
+        hosts = dice(1, one_in(50) ? 100 : 12);
+    }
+    if (seed % SCENARIO_EVERY == 0) {
+        scenario_run(seed / SCENARIO_EVERY, hosts);
+    } else {
+        storm_run(hosts);
+    }
+    rules_check_end();
+    world_close();
+    return world.broken_rule;
+}
+
+static bool run_seeds(uint64_t seeds, uint64_t first, uint64_t hosts)
+{
+    uint64_t failures = 0;
+
+    for (uint64_t seed = first; seed < first + seeds; seed++) {
+        const char *rule = run(seed, hosts, /* is_traced */ seeds == 1);
+        if (rule != NULL) {
+            printf("# make sim-fleet SEED=%" PRIu64 " HOSTS=%" PRIu64 " breaks %s\n", seed, hosts,
+                   rule);
+            failures++;
+        }
+    }
+    printf("%sok 1 - %" PRIu64 " of %" PRIu64 " seeds from %" PRIu64 " keep all rules\n",
+           failures != 0 ? "not " : "", seeds - failures, seeds, first);
+    return failures == 0;
+}
+
+static bool find_bug(const struct bug *bug)
+{
+    planted = bug->plant;
+    for (uint64_t seed = 1; seed <= PLANT_SEEDS_MAX; seed++) {
+        const char *rule = run(seed, PLANT_HOSTS, /* is_traced */ false);
+        if (rule != NULL && strncmp(rule, bug->rule, strlen(bug->rule)) == 0) {
+            printf("ok %td - seed %" PRIu64 " finds %s\n", bug - bugs + 2, seed, bug->name);
+            return true;
+        }
+    }
+    printf("not ok %td - no seed finds %s\n", bug - bugs + 2, bug->name);
+    return false;
+}
+
+int main(int argc, char **argv)
+{
+    uint64_t seeds = SEEDS_DEFAULT;
+    uint64_t first = 1;
+    uint64_t hosts = 0;
+
+    if (argc > 4 || (argc > 1 && parse_u64(argv[1], 1, UINT32_MAX, &seeds) != ERR_OK) ||
+        (argc > 2 && parse_u64(argv[2], 0, INT64_MAX, &first) != ERR_OK) ||
+        (argc > 3 && parse_u64(argv[3], 0, HOSTS_MAX, &hosts) != ERR_OK)) {
+        fprintf(stderr, "usage: fleet [SEEDS [FIRST [HOSTS]]], with at most %u hosts\n", HOSTS_MAX);
+        return 2;
+    }
+    size_t bug_count = seeds > 1 ? BUGS : 0;
+    setlinebuf(stdout);
+    printf("1..%zu\n", 1 + bug_count);
+    bool has_passed = run_seeds(seeds, first, hosts);
+    for (size_t i = 0; i < bug_count; i++) {
+        has_passed = find_bug(&bugs[i]) && has_passed;
+    }
+    return has_passed ? 0 : 1;
+}

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The four rules that hold in every run. They look at the services, not at the reports.
+ */
+#include "common/base/version.h"
+#include "tests/fleet/world.h"
+
+/* A failure is reported within this time: two probes, or the timeout of a session, or one after the other. */
+#define NOTICE_MS SECONDS(22)
+#define SETTLE_MS SECONDS(110)
+
+/* True if the version has failed on the host, so long ago that a deploy can know. */
+static bool has_failed(const struct host *host, const struct version *version)
+{
+    uint64_t since_ms = MAX(host->loaded_ms + version->delay_ms,
+                            MAX(host->disturbed_ms, MAX(host->link.back_ms, world.majority_ms)));
+    enum effect effect = host_effect(host, version);
+
+    if (!host->is_up || host->link.session == 0 || host->is_stopped) {
+        return false;
+    }
+    if (host->loaded != version) {
+        return true;
+    }
+    return (effect == EFFECT_SICKENS || effect == EFFECT_OVERLOADS) &&
+           world.now_ms > since_ms + NOTICE_MS;
+}
+
+static void check_success(const struct job *job, size_t path)
+{
+    uint64_t hosts = 0;
+    uint64_t failed = 0;
+
+    for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
+        hosts += host->path == path;
+        failed += host->path == path && has_failed(host, job->versions[path]);
+    }
+    expect(failed <= share_rounded_down(job->policy.tolerance, hosts) && failed < hosts,
+           "1: with status 0, no more hosts of a changed path have failed than are tolerated");
+}
+
+static bool sickens_every_host(const struct job *job)
+{
+    bool has_victim = false;
+
+    for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
+        const struct version *version = job->versions[host->path];
+        if (version != NULL && (host_effect(host, version) != EFFECT_SICKENS || host->is_stopped ||
+                                version->delay_ms + NOTICE_MS > job->policy.bake_ms)) {
+            return false;
+        }
+        has_victim = has_victim || version != NULL;
+    }
+    return has_victim;
+}
+
+void rules_check_stage(const struct job *job)
+{
+    bool is_success = job->machine.stage == policy_stage_count(&job->policy) &&
+                      job->machine.result == DEPLOY_DONE;
+
+    expect(!sickens_every_host(job),
+           "2: a change that sickens every host within the bake never passes the first stage");
+    for (size_t path = 0; is_success && path < PATHS_MAX; path++) {
+        if (job->versions[path] != NULL) {
+            check_success(job, path);
+        }
+    }
+}
+
+static void end_faults(void)
+{
+    trace("the faults end");
+    world.is_calm = true;
+    world.recovery_ms = 0;
+    for (struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
+        host->sick_until_ms = 0;
+        host->hang_until_ms = 0;
+    }
+    for (size_t i = 0; i < world.job_count; i++) {
+        (void)run_to_end(&world.jobs[i]);
+    }
+    run_for(SETTLE_MS);
+}
+
+static void check_rollbacks(void)
+{
+    for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
+        const struct version *wanted =
+            ensemble_files(ensemble_pinned_zxid(host))->versions[host->path];
+        if (host->is_up && !host->loaded->is_kept) {
+            trace("%s still runs v%td", host->name, host->loaded - world.versions);
+            expect(
+                wanted->is_kept && host_effect(host, wanted) != EFFECT_NONE,
+                "3: no online host runs a change that was rolled back, or whose deploy has died");
+        }
+    }
+}
+
+static void check_good_deploy(void)
+{
+    const struct deploy_policy policy = {
+        .share_count = dice(0, 1),
+        .shares = {{true, SHARE_WHOLE / 4}},
+        .required = {true, world.has_lost_hosts ? 0 : SHARE_WHOLE}};
+    struct job *job = job_start(policy, NULL, (struct version){.effect = EFFECT_NONE}, ALL_PATHS);
+
+    expect(run_to_end(job) == DEPLOY_DONE, "4: after the faults, a good deploy succeeds");
+}
+
+void rules_check_end(void)
+{
+    end_faults();
+    if (world.feature_level >= FEATURE_LIVE_STAGES) {
+        check_rollbacks();
+    }
+    check_good_deploy();
+}

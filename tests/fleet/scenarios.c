@@ -1,0 +1,267 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Runs with one fault and one right result. A deploy that rolls everything back would keep most rules of rules.c, so
+ * these runs also show that good changes get through. The size of the fleet and all timing are random.
+ */
+#include "tests/fleet/world.h"
+
+#define HOSTS_MIN 4u
+#define BAKE_MS   SECONDS(30)
+
+static const struct version good = {.effect = EFFECT_NONE};
+
+/* Returns a version that has this effect on the last hosts. */
+static struct version harm(enum effect effect, size_t victims)
+{
+    return (struct version){
+        .effect = effect, .delay_ms = SECONDS(5), .first_victim = world.host_count - victims};
+}
+
+static struct host *last_host(void)
+{
+    return &world.hosts[world.host_count - 1];
+}
+
+static struct deploy_policy policy_of(const char *stages, const char *tolerance)
+{
+    struct deploy_policy policy = {.bake_ms = BAKE_MS};
+
+    CHECK(share_parse_stages(stages, policy.shares, &policy.share_count) &&
+          share_parse(tolerance, &policy.tolerance));
+    return policy;
+}
+
+static enum deploy_result deploy(struct deploy_policy policy, struct version version)
+{
+    return run_to_end(job_start(policy, NULL, version, ALL_PATHS));
+}
+
+/* Starts a deploy, and returns early in its first bake. */
+static struct job *bake(struct deploy_policy policy, struct version version)
+{
+    struct job *job = job_start(policy, NULL, version, ALL_PATHS);
+
+    run_for(SECONDS(8));
+    return job;
+}
+
+/* Makes the last hosts unhealthy for as long as they run the first version. */
+static void sicken(size_t victims)
+{
+    world.versions[0] = harm(EFFECT_SICKENS, victims);
+    world.versions[0].is_kept = true;
+    run_for(SECONDS(10));
+}
+
+static bool is_rolled_back(void)
+{
+    for (size_t i = 0; i < world.host_count; i++) {
+        if (world.hosts[i].loaded != world.versions) {
+            return false;
+        }
+    }
+    return ensemble_files(0)->versions[0] == world.versions &&
+           ensemble_pinned_zxid(world.hosts) == 0;
+}
+
+/* ---- the scenarios ---- */
+
+static bool a_short_cut_rolls_nothing_back(void)
+{
+    struct job *job = bake(policy_of("50%", "0"), good);
+
+    link_cut(&job->link, world.now_ms + dice(0, SECONDS(28)));
+    return run_to_end(job) == DEPLOY_DONE;
+}
+
+static bool a_deploy_completes_its_rollback_after_a_long_cut(void)
+{
+    struct job *job = bake(policy_of(one_in(2) ? "50%" : "100%", "0"), good);
+
+    link_cut(&job->link, world.now_ms + dice(SECONDS(32), SECONDS(55)));
+    return run_to_end(job) == DEPLOY_CUT_OFF && is_rolled_back();
+}
+
+static bool an_abort_ends_a_running_or_dead_deploy(void)
+{
+    struct job *job = bake(policy_of(one_in(2) ? "50%" : "100%", "0"), good);
+    bool is_killed = one_in(2);
+
+    if (is_killed) {
+        job_kill(job);
+        run_for(dice(0, SECONDS(60)));
+    }
+    return run_to_end(job_start((struct deploy_policy){.aborts = true}, NULL, good,
+                                /* paths */ 0)) == DEPLOY_DONE &&
+           is_rolled_back() && (is_killed || run_to_end(job) == DEPLOY_ABORTED);
+}
+
+static bool time_without_a_majority_is_no_bake(void)
+{
+    struct job *job = bake(policy_of("1", "0"), good);
+
+    world.majority_ms = world.now_ms + BAKE_MS - dice(0, SECONDS(5));
+    for (size_t i = 0; i < world.host_count; i++) {
+        if (world.hosts[i].loaded == job->versions[0]) {
+            host_stop(&world.hosts[i], /* is_clean */ false, world.now_ms + SECONDS(100));
+        }
+    }
+    return run_to_end(job) == DEPLOY_INCOMPLETE && job->stages_passed == 0;
+}
+
+static bool a_blip_before_its_stage_excuses_no_host(void)
+{
+    struct job *job = job_start(policy_of("50%", "0"), world.hosts,
+                                harm(EFFECT_SICKENS, world.host_count - 1), ALL_PATHS);
+
+    for (size_t i = 1; i < world.host_count; i++) {
+        world.hosts[i].sick_until_ms = world.now_ms + SECONDS(12);
+    }
+    return run_to_end(job) == DEPLOY_REFUSED && job->stages_passed == 1;
+}
+
+static bool crashes_add_up_although_the_services_restart(void)
+{
+    struct version version = harm(EFFECT_CRASHES, 2);
+
+    version.delay_ms = SECONDS(20);
+    last_host()->hang_until_ms = world.now_ms + SECONDS(10);
+    return deploy(policy_of("100%", "1"), version) == DEPLOY_REFUSED;
+}
+
+static bool stops_count_if_they_are_more_than_half(void)
+{
+    size_t stops = world.host_count / 2 + dice(0, 1);
+
+    return deploy(policy_of("100%", "0"), harm(EFFECT_STOPS, stops)) ==
+           (2 * stops > world.host_count ? DEPLOY_REFUSED : DEPLOY_DONE);
+}
+
+static bool the_tolerance_is_exact_and_rounded_down(void)
+{
+    size_t extra = dice(0, 1);
+
+    return deploy(policy_of("100%", "30%"),
+                  harm(EFFECT_FAILS_RELOAD, world.host_count * 3 / 10 + extra)) ==
+           (extra != 0 ? DEPLOY_REFUSED : DEPLOY_DONE);
+}
+
+static bool a_failure_stands_after_its_host_has_left(void)
+{
+    world.hosts[world.host_count - 2].hang_until_ms = world.now_ms + SECONDS(20);
+    struct job *job =
+        job_start(policy_of("100%", "1"), NULL, harm(EFFECT_FAILS_RELOAD, 2), ALL_PATHS);
+    run_for(SECONDS(10));
+    host_stop(last_host(), /* is_clean */ true, world.now_ms + SECONDS(100));
+    return run_to_end(job) == DEPLOY_REFUSED;
+}
+
+static bool a_tolerated_hung_host_is_awaited_once(void)
+{
+    uint64_t limit_ms = world.now_ms + 3 * (BAKE_MS + SECONDS(9)) + FLEET_GRACE_MS;
+
+    last_host()->hang_until_ms = NEVER_MS;
+    return deploy(policy_of("50%,75%", "1"), good) == DEPLOY_DONE && world.now_ms < limit_ms &&
+           deploy(policy_of("100%", "0"), good) == DEPLOY_PARTIAL;
+}
+
+static bool a_sick_host_causes_no_rollback_unless_it_is_a_canary(void)
+{
+    last_host()->sick_until_ms = NEVER_MS;
+    run_for(SECONDS(10));
+    return deploy(policy_of("1", "0"), good) == DEPLOY_PARTIAL &&
+           run_to_end(job_start(policy_of("100%", "100%"), last_host(), good, ALL_PATHS)) ==
+               DEPLOY_REFUSED;
+}
+
+static bool a_fleet_that_is_down_takes_only_a_fix(void)
+{
+    sicken(world.host_count);
+    return deploy(policy_of("1", "100%"), harm(EFFECT_FAILS_CHECK, world.host_count)) ==
+               DEPLOY_REFUSED &&
+           world.jobs[0].first_stage_hosts == 1 && deploy(policy_of("1", "0"), good) == DEPLOY_DONE;
+}
+
+static bool a_dead_host_does_not_stop_a_repair(void)
+{
+    sicken(world.host_count - 1);
+    host_stop(world.hosts, /* is_clean */ false, NEVER_MS);
+    world.has_lost_hosts = true;
+    return deploy(policy_of(one_in(2) ? "1" : "100%", "0"), good) == DEPLOY_PARTIAL;
+}
+
+static bool a_repair_that_kills_a_host_is_rolled_back(void)
+{
+    struct host *host = world.hosts;
+
+    sicken(world.host_count - 1);
+    host->hang_until_ms = NEVER_MS;
+    struct job *job = job_start(policy_of("100%", "0"), NULL, good, ALL_PATHS);
+    run_for(SECONDS(10));
+    host_stop(host, /* is_clean */ false, world.now_ms + SECONDS(100));
+    return run_to_end(job) == DEPLOY_INCOMPLETE;
+}
+
+static bool a_new_host_replaces_one_old_host_even_if_it_comes_first(void)
+{
+    struct deploy_policy policy = {.required = {true, SHARE_WHOLE}};
+
+    (void)deploy(policy, good);
+    (void)host_add(0);
+    run_for(SECONDS(10));
+    host_stop(&world.hosts[0], /* is_clean */ true, NEVER_MS);
+    enum deploy_result result = deploy(policy, good);
+    host_stop(&world.hosts[1], /* is_clean */ true, world.now_ms + SECONDS(60));
+    return result == DEPLOY_DONE && deploy(policy, good) == DEPLOY_TOO_FEW;
+}
+
+static bool the_first_stage_never_takes_all_hosts(void)
+{
+    return deploy(policy_of("5000,50%", "0"), good) == DEPLOY_DONE &&
+           world.jobs[0].first_stage_hosts == 1;
+}
+
+static bool the_first_stage_has_a_host_of_each_changed_path(void)
+{
+    const struct host *small = host_add(world.path_count++);
+
+    run_for(SECONDS(10));
+    const struct job *job = bake(policy_of("1", "0"), good);
+    return small->loaded == job->versions[1];
+}
+
+#define SCENARIO(function)                     \
+    {                                          \
+        .name = #function, .holds = (function) \
+    }
+
+static const struct {
+    const char *name;
+    bool (*holds)(void);
+} scenarios[] = {
+    SCENARIO(a_short_cut_rolls_nothing_back),
+    SCENARIO(a_deploy_completes_its_rollback_after_a_long_cut),
+    SCENARIO(an_abort_ends_a_running_or_dead_deploy),
+    SCENARIO(time_without_a_majority_is_no_bake),
+    SCENARIO(a_blip_before_its_stage_excuses_no_host),
+    SCENARIO(crashes_add_up_although_the_services_restart),
+    SCENARIO(stops_count_if_they_are_more_than_half),
+    SCENARIO(the_tolerance_is_exact_and_rounded_down),
+    SCENARIO(a_failure_stands_after_its_host_has_left),
+    SCENARIO(a_tolerated_hung_host_is_awaited_once),
+    SCENARIO(a_sick_host_causes_no_rollback_unless_it_is_a_canary),
+    SCENARIO(a_fleet_that_is_down_takes_only_a_fix),
+    SCENARIO(a_dead_host_does_not_stop_a_repair),
+    SCENARIO(a_repair_that_kills_a_host_is_rolled_back),
+    SCENARIO(a_new_host_replaces_one_old_host_even_if_it_comes_first),
+    SCENARIO(the_first_stage_never_takes_all_hosts),
+    SCENARIO(the_first_stage_has_a_host_of_each_changed_path),
+};
+
+void scenario_run(uint64_t number, size_t host_count)
+{
+    size_t i = number % (sizeof scenarios / sizeof scenarios[0]);
+
+    world_open(MAX(host_count, HOSTS_MIN), /* path_count */ 1);
+    expect(scenarios[i].holds(), scenarios[i].name);
+}

@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A fleet in virtual time (docs/internals/testing.md, "The fleet simulator"). The tree, the machine of the deploy and the
+ * machine of the agent are the real ones. Their drivers, the services and the network are models. One seed decides all.
+ */
+#pragma once
+
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "fs/ctl/agent/agent.h"
+#include "fs/ctl/deploy/machine.h"
+
+#define TOP          "/config" /* the path of all deploys; each host watches one file in it */
+#define PATHS_MAX    3u
+#define ALL_PATHS    ((1u << PATHS_MAX) - 1)
+#define JOBS_MAX     16u
+#define VERSIONS_MAX 128u
+#define STATES_MAX   256u
+#define HOSTS_MAX    2000u
+#define SPARE_HOSTS  64u /* for the autoscaler */
+#define TICK_MS      100u
+
+#define SECONDS(n) ((uint64_t)(n)*1000u)
+
+/* What a version does to its victims. */
+enum effect {
+    EFFECT_NONE,
+    EFFECT_FAILS_CHECK,
+    EFFECT_FAILS_RELOAD,
+    EFFECT_HANGS,
+    EFFECT_KILLS_HOST,
+    /* The others begin after `delay_ms`. */
+    EFFECT_SICKENS,
+    EFFECT_OVERLOADS, /* the dependency that all hosts share */
+    EFFECT_CRASHES,   /* again and again, and systemd restarts the service */
+    EFFECT_STOPS,
+    EFFECTS,
+};
+
+/* The content of one file. */
+struct version {
+    enum effect effect;
+    uint64_t delay_ms;
+    size_t first_victim; /* the hosts before this one are immune */
+    bool is_kept;        /* it was meant to stay */
+};
+
+/* The files after a log entry. */
+struct files {
+    uint64_t zxid;
+    struct version *versions[PATHS_MAX];
+    uint64_t written_zxids[PATHS_MAX];
+    bool is_by_deploy;
+};
+
+/* A client's connection. */
+struct link {
+    uint64_t session; /* 0: none */
+    uint64_t epoch;
+    uint64_t sequence;
+    uint64_t timeout_ms;
+    uint64_t cut_ms; /* the ensemble has not heard the client from cut_ms until back_ms */
+    uint64_t back_ms;
+};
+
+struct host {
+    char name[16];
+    size_t path;
+    bool is_replacement;
+    bool is_up;
+    uint64_t wake_ms;      /* the end of the agent's action, or the next boot */
+    uint64_t disturbed_ms; /* the last boot, or the end of a hang */
+    struct link link;
+    struct link dead_link; /* the session of a killed agent */
+
+    struct agent agent;
+    struct agent_action action;
+    Wire__ReportOp report;
+    bool is_report_due;
+    bool has_reported;
+    bool sees_repair;
+    uint64_t news_zxid; /* a change that the agent has not heard yet, or 0 */
+
+    const struct version *fetched;
+    const struct version *installed;
+    const struct version *previous; /* not NULL while a transaction is open */
+    const struct version *loaded;   /* by the service */
+    uint64_t loaded_ms;
+    uint64_t crashes; /* since then, as far as probes have seen */
+    uint64_t sick_until_ms;
+    uint64_t hang_until_ms;
+    bool is_stopped;
+};
+
+enum job_state {
+    JOB_QUEUED,
+    JOB_RUNNING,
+    JOB_EXITED,
+    JOB_KILLED,
+};
+
+/* One run of `quorumctl deploy`. */
+struct job {
+    enum job_state state;
+    struct deploy_policy policy;
+    struct version *versions[PATHS_MAX]; /* NULL for a file that stays */
+    struct link link;
+    struct machine machine;
+    struct machine_action action;
+    uint64_t wake_ms;
+    struct rollout_table table;
+    uint64_t table_zxid;
+    bool is_interrupted;
+    bool loses_answer; /* of its next write */
+    bool may_unpin;    /* another writer has come in its last stage */
+    uint32_t stages_passed;
+    uint64_t first_stage_hosts;
+};
+
+extern struct world {
+    uint64_t random;
+    uint64_t now_ms;
+    uint32_t feature_level;
+    bool is_traced;
+    const char *broken_rule; /* the first one, or NULL */
+
+    uint64_t majority_ms;   /* there is no majority before this time */
+    uint64_t dependency_ms; /* all health checks fail before this time */
+    uint64_t recovery_ms;   /* how long a service stays unhealthy after the cause has ended */
+    bool is_calm;           /* no version hangs, kills or overloads any more */
+    bool has_lost_hosts;    /* some are gone without a replacement */
+
+    size_t path_count;
+    size_t host_count;
+    struct host *hosts;
+    size_t job_count;
+    struct job jobs[JOBS_MAX];
+    size_t version_count;
+    struct version versions[VERSIONS_MAX];
+    size_t state_count;
+    struct files states[STATES_MAX];
+} world;
+
+/* ---- world.c ---- */
+
+/* Returns a number from `low` to `high`. */
+uint64_t dice(uint64_t low, uint64_t high);
+bool one_in(uint64_t count);
+void trace(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Fails the run unless the rule holds. */
+void expect(bool holds, const char *rule);
+struct version *version_new(struct version version);
+
+/* Starts a fleet that runs a good version. Path N has host N, and the first path has most hosts. */
+void world_open(size_t host_count, size_t path_count);
+void world_close(void);
+void run_for(uint64_t ms);
+/* Returns the job's result. Fails the run if the job does not end. */
+enum deploy_result run_to_end(struct job *job);
+
+/* ---- ensemble.c ---- */
+
+void ensemble_open(void);
+void ensemble_close(void);
+uint64_t ensemble_zxid(void);
+const char *ensemble_path(size_t path);
+const struct files *ensemble_files(uint64_t zxid); /* 0: the newest */
+/* These two open a session if the link has none. A NULL link is that of an administrator. */
+enum err ensemble_apply(struct link *link, Wire__Op *op);
+/* Writes the versions that are not NULL and differ. *out_zxid stays if there is none. `condition` may be NULL. */
+enum err ensemble_write(struct link *link, struct files files, Wire__CheckOp *condition,
+                        uint64_t *out_zxid);
+/* Returns one page, for ctl_free. */
+Wire__Answer *ensemble_read(const struct link *link, const Wire__RolloutRead *read);
+/* Returns the version at which a pin holds the host, or 0. */
+uint64_t ensemble_pinned_zxid(const struct host *host);
+
+bool link_is_up(const struct link *link);
+void link_cut(struct link *link, uint64_t until_ms);
+/* Ends the session cleanly if the link is up, and else leaves it to its timeout. */
+void link_close(struct link *link);
+/* Ends the session if it has timed out. Returns when the link next needs a look. */
+uint64_t link_tick(struct link *link);
+
+/* ---- hosts.c ---- */
+
+struct host *host_add(size_t path);
+/* Returns when the host next needs a look. */
+uint64_t host_tick(struct host *host);
+void host_stop(struct host *host, bool is_clean, uint64_t boot_ms);
+enum effect host_effect(const struct host *host, const struct version *version);
+
+/* ---- jobs.c ---- */
+
+/* `paths` has a bit for each file that gets this version. `canary` may be NULL. */
+struct job *job_start(struct deploy_policy policy, const struct host *canary,
+                      struct version version, unsigned paths);
+uint64_t job_tick(struct job *job);
+void job_kill(struct job *job);
+void job_done(struct job *job);
+
+/* ---- rules.c ---- */
+
+/* Call when a stage has passed. */
+void rules_check_stage(const struct job *job);
+/* Ends all faults, and checks the rules for the time after them. */
+void rules_check_end(void);
+
+/* ---- storm.c and scenarios.c ---- */
+
+/* Each opens the world, and runs deploys in it. */
+void storm_run(size_t host_count);
+void scenario_run(uint64_t number, size_t host_count);
