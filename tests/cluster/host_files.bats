@@ -112,6 +112,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     configure 'check = touch ran'
     prints "*replace $T/etc/conf; the host's own; mode 600 -> 644*create *leave   $T/etc/other*" \
         quorumctl watch --file watch.conf --dry-run
+    gives '.files | length == 6' quorumctl --json watch --file watch.conf --dry-run
     prints '' find . -name state -o -name ran -o -path ./etc/dropped
     gives '.hosts == []' quorumctl --server "unix:$T/1/sock" --json rollout status --long /config
     settle

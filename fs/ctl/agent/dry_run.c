@@ -50,14 +50,19 @@ static enum err download(struct ctl *ctl, struct state *out)
 
 static void print_lines(const struct ctl *ctl, const struct buffer *lines)
 {
+    json_t *list = ctl->json ? json_array() : NULL;
+
     for (size_t at = 0; at < lines->len;) {
         const char *line = (const char *)lines->data + at;
         if (ctl->json) {
-            ctl_json_print(OBJECT(FIELD("text", line)));
+            (void)json_array_append_new(list, OBJECT(FIELD("text", line)));
         } else {
             (void)puts(ctl_quote(line));
         }
         at += strlen(line) + 1;
+    }
+    if (ctl->json) {
+        ctl_json_print(OBJECT(FIELD("files", list)));
     }
 }
 

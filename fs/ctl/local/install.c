@@ -279,8 +279,7 @@ static bool load(struct install *install, const char *name, struct manifest *out
                    errno == ENOENT || fail(install, file, "");
     buffer_done(&bytes);
     if (is_done && out->count != 0 && out->versions.serial == 0) {
-        return originals_import(store_of(install), out) ||
-               fail(install, store_of(install), "/replaced");
+        return originals_import(store_of(install), out) || fail(install, store_of(install), "");
     }
     return is_done;
 }

@@ -38,9 +38,10 @@ void placeholder_remove(const char *place)
             status.st_uid != geteuid()) {
             continue;
         }
-        if ((!S_ISDIR(status.st_mode) && status.st_size != 0) || remove(name) != 0) {
-            (void)fchmodat(AT_FDCWD, name, (status.st_mode & (ACCESSPERMS | S_ISGID)) | S_IWUSR,
-                           AT_SYMLINK_NOFOLLOW);
+        bool stays = (!S_ISDIR(status.st_mode) && status.st_size != 0) || remove(name) != 0;
+        mode_t ordinary = (status.st_mode & (ACCESSPERMS | S_ISGID)) | S_IWUSR;
+        if (stays && fchmodat(AT_FDCWD, name, ordinary, AT_SYMLINK_NOFOLLOW) != 0) {
+            break;
         }
     }
     errno = error;
