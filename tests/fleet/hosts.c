@@ -249,6 +249,10 @@ struct host *host_add(size_t path)
 void host_stop(struct host *host, bool is_clean, uint64_t boot_ms)
 {
     trace("%s %s", host->name, is_clean ? "shuts down" : "dies");
+    /* The ensemble may take two sessions that end together for two hosts (docs/known-faults.md, "Deploys"). */
+    if (host->dead_link.session != 0) {
+        world.has_lost_hosts = true;
+    }
     if (is_clean) {
         link_close(&host->link);
     }

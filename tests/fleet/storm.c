@@ -106,8 +106,7 @@ static void replace_host(void)
     struct host *host = any_host();
 
     if (host->is_up) {
-        bool is_noted =
-            link_is_up(&host->link) && host->link.session != 0 && host->dead_link.session == 0;
+        bool is_noted = link_is_up(&host->link) && host->link.session != 0;
         if (!is_noted || world.feature_level < FEATURE_LIVE_STAGES) {
             world.has_lost_hosts = true;
         }

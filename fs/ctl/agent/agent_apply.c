@@ -91,6 +91,16 @@ struct agent_action step_after_committing(struct agent *agent)
     return adopt(agent, verdict_is_unhealthy(agent->health.verdict));
 }
 
+/* A version that was healthy here before is probably the rollback of a deploy. An outage of a dependency must not make
+ * the host reject it, even if that outage ends while the host returns to the other version. */
+static void plan_second_try(struct agent *agent)
+{
+    if (agent->health.verdict == VERDICT_FAILING && step_was_healthy_here(agent)) {
+        agent->host.healthy_content = 0;
+        agent->again_ms = 0;
+    }
+}
+
 struct agent_action step_after_proving(struct agent *agent)
 {
     enum verdict before = agent->host.before;
@@ -99,6 +109,7 @@ struct agent_action step_after_proving(struct agent *agent)
 
     if (agent->round.proof == SERIES_PATIENT && !step_has_probe_passed(agent)) {
         if (PLANT(HOST_REJECTS_ROLLBACK, true, !is_no_worse)) {
+            plan_second_try(agent);
             return refuse_for_service(agent);
         }
         agent->notes |= AGENT_NOTE_KEPT_UNHEALTHY;
