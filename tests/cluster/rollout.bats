@@ -112,7 +112,7 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
 }
 
 @test "wait ends with 4 while a host is slow, and with 0 if enough others have the change" {
-    fails 4 "*no host runs 'quorumctl watch --exec'*" ctl 1 rollout status /config
+    fails 4 "*no host runs an agent*" ctl 1 rollout status /config
     three_hosts
     touch "$T/db3.slow"
     ctl 1 set /config/app good2

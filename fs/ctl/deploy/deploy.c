@@ -138,9 +138,6 @@ static enum deploy_result drive(struct deploy *deploy, uint64_t turn)
     struct machine_action action;
 
     deploy->session = status_of(deploy).session;
-    if (!ctl->timeout_given) {
-        ctl->timeout_ms = MACHINE_CONTACT_MS;
-    }
     while ((action = machine_step(&deploy->machine, &event)).deed != DO_EXIT) {
         pause_for(ctl, action.pause_ms);
         deploy->has_printed_error = false;
@@ -263,6 +260,9 @@ enum deploy_result deploy_run(struct deploy *deploy)
         return dry_run(deploy);
     }
     catch_signals(deploy->ctl);
+    if (!deploy->ctl->timeout_given) {
+        deploy->ctl->timeout_ms = MACHINE_CONTACT_MS;
+    }
     uint64_t turn = 0;
     result = deploy_lock(deploy, &turn);
     return result == DEPLOY_DONE ? drive(deploy, turn) : result;

@@ -33,7 +33,7 @@ static uint64_t own_pin_zxid(const struct deploy *deploy)
     return is_own ? row->only_zxid : 0;
 }
 
-/* Returns a row with the pin of a deploy, preferably of this very path, or NULL. */
+/* Returns a row with the pin of a deploy, or NULL. */
 static const Wire__Rollout *find_deploy(const struct deploy *deploy)
 {
     for (size_t i = 0; i < deploy->table.row_count; i++) {
