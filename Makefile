@@ -44,7 +44,7 @@ up: ## start three replicas and two mounts (PORT=2181 RUN=run)
 		export QUORUMFS_BIN=$(abspath $(STATIC)/bin)) && packaging/demo/up.sh
 	@(cd "$$RUN" && pwd) >> build/demos
 
-down: ## stop what `make up` started (or only the demo in RUN=FOLDER)
+down: ## stop what `make up` started (or only the demo in RUN=DIRECTORY)
 ifeq ($(origin RUN)$(wildcard build/demos),filebuild/demos)
 	@{ [ ! -d run ] || (cd run && pwd); cat build/demos; } | sort -u | \
 		{ status=0; while IFS= read -r RUN; do packaging/demo/down.sh || status=1; done; exit $$status; } && rm build/demos
@@ -159,11 +159,11 @@ bench: ## run the benchmarks; results go to stdout
 format: ## clang-format all our C
 	clang-format -i $(shell find common fs server tests -name '*.[ch]')
 
-compat-folder: ## make this feature level's data folder for tests/cluster/compat
+compat-folder: ## make this feature level's data directory for tests/cluster/compat
 	@$(parallel) all $(BUILD)/tests/cluster/free_ports
 	@tests/cluster/compat/make.sh
 
-clean: ## remove all build folders
+clean: ## remove all build directories
 	rm -rf build
 
 include packaging/make/rules.mk packaging/make/static.mk packaging/make/packages.mk

@@ -76,12 +76,13 @@ bool losses_end_older_copy(const struct replica *replica, const struct replica_h
         !newest_members_is_only_voter(members_now(replica), &replica->identity)) {
         return false;
     }
-    log_error("replica", "state_diverged",
-              "peer=%" PRIu64 " members_index=%" PRIu64 " own=%" PRIu64
-              " reason=\"the data folder is an older copy, from before other members were added\""
-              " action=\"stops; move the data folder away and start again\"",
-              hello->id, hello->members_index, status.members_index);
+    log_error(
+        "replica", "state_diverged",
+        "peer=%" PRIu64 " members_index=%" PRIu64 " own=%" PRIu64
+        " reason=\"the data directory is an older copy, from before other members were added\""
+        " action=\"stops; move the data directory away and start again\"",
+        hello->id, hello->members_index, status.members_index);
     replica->env.diverged(replica->env.context, hello->members_index);
-    replica->env.fail(replica->env.context, ERR_CORRUPT, "the data folder is an older copy");
+    replica->env.fail(replica->env.context, ERR_CORRUPT, "the data directory is an older copy");
     return true;
 }

@@ -93,8 +93,8 @@
     X(CROSS_HISTORY, 88, EXDEV, "source and target are under different history settings")          \
     X(HAS_HISTORY, 89, EBUSY, "a directory that has a history cannot be removed")                  \
     X(NO_HISTORY, 90, ENOENT, "the path has no history: start one with quorumctl history --keep")  \
-    X(HISTORY_EXPIRED, 91, ENOENT, "the history does not reach back to that moment")               \
-    X(HISTORY_FUTURE, 92, ENOENT, "that moment is in the future")                                  \
+    X(HISTORY_EXPIRED, 91, ENOENT, "the history does not reach back that far")                     \
+    X(HISTORY_FUTURE, 92, ENOENT, "that point in time is in the future")                           \
     X(HISTORY_SMALL, 94, ENOSPC, "the history has no room for what this change would replace")     \
     X(ACCESS_NOW, 96, EACCES, "permission denied: a file that is now private still has this data") \
     X(PINNED, 97, EBUSY, "hosts are pinned here: end the pin first with quorumctl rollout all")    \

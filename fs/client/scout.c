@@ -120,7 +120,7 @@ void scout_message(struct client *client, const Wire__ToClient *message)
         scout_close(client);
     } else if (is_better(client, welcome)) {
         client->scout.link = NULL;
-        attach_adopt(client, scout, client->scout.server, welcome, "another replica suits better");
+        attach_adopt(client, scout, client->scout.server, welcome, "another replica is preferred");
     } else {
         server_note_welcome(&client->servers.list[client->scout.server], welcome->replica);
         client->scout.comparisons = MIN(client->scout.comparisons + 1, COMPARISONS_MAX);

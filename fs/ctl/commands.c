@@ -67,7 +67,7 @@ static const struct {
 } groups[] = {
     {&command_ls, "Nodes"},
     {&command_watch, "Programs and locks"},
-    {&command_history, "The past and backups"},
+    {&command_history, "Version history and backups"},
     {&command_status, "The ensemble"},
     {&command_setup, "Setting up"},
 };

@@ -49,7 +49,7 @@ static enum ctl_exit take_places(struct migration *migration, const char *there,
 
     if (!has_files && there == NULL) {
         return ctl_usage(ctl, "no ZooKeeper was given: name a server as zk://HOST:PORT/PATH, or "
-                              "its data folder with --files");
+                              "its data directory with --files");
     }
     if (migration->follows && (has_files || migration->dry)) {
         return ctl_usage(ctl,
@@ -215,7 +215,7 @@ const struct command command_export = {
             "above 1 MiB cannot be exported to a running ZooKeeper; it is reported and left\n"
             "out with everything below it.\n"
             "\n" COMMON_OPTIONS
-            "      --files DIR        write a snapshot into the new folder DIR, which a\n"
+            "      --files DIR        write a snapshot into the new directory DIR, which a\n"
             "                         ZooKeeper server can use as its dataDir. The snapshot\n"
             "                         keeps versions and times. The arguments are then\n"
             "                         [PATH [TARGET]]\n",

@@ -36,7 +36,7 @@ static const struct {
                     "nodes have ACLs that name identities unknown to quorumd: change their ACLs"},
     [LOST_TTLS] = {"need_extended_types",
                    "nodes have a time to live: start ZooKeeper with "
-                   "-Dzookeeper.extendedTypesEnabled=true, or it deletes them at once"},
+                   "-Dzookeeper.extendedTypesEnabled=true, or it deletes them immediately"},
     [LOST_ACLS] = {"acls_lost", "nodes deny all access because the files lack their ACLs: set them "
                                 "with quorumctl acl --set"},
 };

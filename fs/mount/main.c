@@ -146,7 +146,7 @@ static int wait_for_child(int fd)
     if (len > 1) {
         (void)fprintf(stderr, "quorumfs: %s\n", text + 1);
     } else if (len == 0) {
-        (void)fprintf(stderr, "quorumfs: the mount process ended unexpectedly\n");
+        (void)fprintf(stderr, "quorumfs: the mount process exited unexpectedly\n");
     }
     return len > 0 ? text[0] : 1;
 }

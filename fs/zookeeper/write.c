@@ -256,8 +256,9 @@ enum err files_write_begin(const char *folder, struct files_writer **out, struct
          * tree. */
         err = errno == EEXIST ? ERR_NOT_EMPTY : err_from_errno(errno);
         (void)buffer_printf(error, "%s: %s", writer->version,
-                            errno == EEXIST ? "the folder already exists; export into a new folder"
-                                            : strerror(errno));
+                            errno == EEXIST
+                                ? "the directory already exists; export into a new directory"
+                                : strerror(errno));
         free(writer);
         return err;
     }

@@ -67,7 +67,7 @@ for id in 1 2 3; do
 done
 former=$(sed -n 's/^listen = .*://p' "$RUN/1/quorumd.conf" 2>/dev/null) || former=
 if [ -z "$is_founding" ] && [ "${former:-$PORT}" != "$PORT" ]; then
-    fail "the demo in $shown needs PORT=$former; give that, or another folder as RUN"
+    fail "the demo in $shown needs PORT=$former; give that, or another directory as RUN"
 fi
 
 # Removes the data of an ensemble that has never been ready, so that the next start can use other ports.

@@ -1,25 +1,25 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# leader.sh FOLDER COMMAND [ARGUMENT]...
+# leader.sh DIRECTORY COMMAND [ARGUMENT]...
 #
 # Runs a service on one of several hosts, and on another one when that fails:
 #
 #     leader.sh /cluster/election/scheduler /usr/sbin/scheduler
 #     quorumctl elect /cluster/election/scheduler      # on any host: shows the leader
 #
-# FOLDER is in a mounted tree.
+# DIRECTORY is in a mounted tree.
 #
 # - Never two at once: a service that may have lost the leadership is killed before the next one starts.
 # - The next one starts within a second if the service or quorumctl is killed, and after the session
 #   timeout (here 5 seconds) if the host dies or is cut off.
-# - FOLDER/fence holds the fencing token of the newest leader, higher than all earlier ones. Each leader writes it
+# - DIRECTORY/fence holds the fencing token of the newest leader, higher than all earlier ones. Each leader writes it
 #   before the service starts. So a leader that was frozen finds a higher number there than its
 #   $QUORUMFS_FENCE: check this before important writes.
 # - A service that ends by itself, with any status, is started again, here or on another host.
 set -eu
 
-[ $# -ge 2 ] || { echo "usage: leader.sh FOLDER COMMAND [ARGUMENT]..." >&2; exit 2; }
+[ $# -ge 2 ] || { echo "usage: leader.sh DIRECTORY COMMAND [ARGUMENT]..." >&2; exit 2; }
 folder=$1
 shift
 trap 'exit 0' INT TERM HUP

@@ -1,14 +1,14 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# service-register.sh FOLDER NAME DATA COMMAND [ARGUMENT]...
+# service-register.sh DIRECTORY NAME DATA COMMAND [ARGUMENT]...
 #
 # Keeps a service in a registry of files as long as it runs:
 #
 #     service-register.sh /cluster/services/web "$(uname -n)" 10.0.0.1:80 /usr/sbin/web
 #     cat /cluster/services/web/*          # on any host: lists the services
 #
-# FOLDER is in a mounted tree. Files made in it exist as long as the descriptor that made them is open.
+# DIRECTORY is in a mounted tree. Files made in it exist as long as the descriptor that made them is open.
 #
 # - The entry exists before the service starts. It disappears when the service ends, even by kill -9, and after
 #   the session timeout of the mount if the host dies or is cut off.
@@ -18,7 +18,7 @@
 #   descriptors, use `quorumctl run --register`.
 set -eu
 
-[ $# -ge 4 ] || { echo "usage: service-register.sh FOLDER NAME DATA COMMAND [ARGUMENT]..." >&2; exit 2; }
+[ $# -ge 4 ] || { echo "usage: service-register.sh DIRECTORY NAME DATA COMMAND [ARGUMENT]..." >&2; exit 2; }
 folder=$1 name=$2 data=$3
 shift 3
 

@@ -1,10 +1,10 @@
 #!/bin/sh
 # SPDX-License-Identifier: Apache-2.0
 #
-# work-queue.sh put FOLDER DATA
-# work-queue.sh work FOLDER COMMAND [ARGUMENT]...
+# work-queue.sh put DIRECTORY DATA
+# work-queue.sh work DIRECTORY COMMAND [ARGUMENT]...
 #
-# A queue of jobs for any number of workers on any number of hosts. FOLDER is in a mounted tree.
+# A queue of jobs for any number of workers on any number of hosts. DIRECTORY is in a mounted tree.
 # `put` adds a job. `work` does all existing jobs, each with its data on standard input. A worker that waits
 # for new jobs:
 #
@@ -22,7 +22,7 @@ set -eu
 
 usage()
 {
-    echo "usage: work-queue.sh put FOLDER DATA | work FOLDER COMMAND [ARGUMENT]..." >&2
+    echo "usage: work-queue.sh put DIRECTORY DATA | work DIRECTORY COMMAND [ARGUMENT]..." >&2
     exit 2
 }
 

@@ -193,8 +193,8 @@ groups:
         for: 2h
         labels: {severity: warning}
         annotations:
-          summary: For two hours, hosts that watched {{ $labels.path }} have been away
-          description: They get no changes. Start their watches, or remove hosts that are gone with `quorumctl key rm`.
+          summary: For two hours, hosts that watched {{ $labels.path }} have been offline
+          description: They get no changes. Start their agents, or remove hosts that are gone with `quorumctl key rm`.
       - alert: QuorumfsDeployAbandoned
         expr: max by (job, namespace, ensemble, path) (quorumfs_deploy_abandoned) > 0
         labels: {severity: warning}

@@ -85,7 +85,7 @@ Provides: quorumfs, quorumfs-server
 Conflicts: quorumfs, quorumfs-server
 Replaces: quorumfs, quorumfs-server
 Suggests: attr, fuse3
-Description: ZooKeeper as a filesystem: static programs
+Description: ZooKeeper as a filesystem: static binaries
 $(echo "$description" | sed 's/^/ /')
 CONTROL
     make_uniform "$work/deb"
@@ -101,7 +101,7 @@ pack_rpm()
 Name: quorumfs-static
 Version: $version
 Release: 1
-Summary: ZooKeeper as a filesystem: static programs
+Summary: ZooKeeper as a filesystem: static binaries
 License: Apache-2.0 AND LGPL-2.1-or-later AND BSD-3-Clause AND MIT AND Zlib
 Conflicts: quorumfs, quorumfs-server
 AutoReqProv: no

@@ -306,7 +306,7 @@ static void say_forming(const struct replica *replica, struct health *health)
                              "member needs 'quorumctl members add'");
         return;
     }
-    SAY(health->refusal, "the first start needs all members: this replica waits for ");
+    SAY(health->refusal, "the first start needs all members: waiting for ");
     for (size_t i = 0; i < health->member_count; i++) {
         if (health->member[i].has[RISK_UNREACHABLE]) {
             say_host(missing++ != 0 ? ", " : "", health->member[i].address, health->refusal);
@@ -315,6 +315,8 @@ static void say_forming(const struct replica *replica, struct health *health)
     if (missing == 0) {
         say_host("", health->member[0].address, health->refusal);
         SAY(health->refusal, " to reach all others");
+    } else {
+        SAY(health->refusal, " to start");
     }
 }
 
@@ -443,7 +445,7 @@ static void say_refusal(const struct replica *replica, struct health *health)
 
     if (members_has_left(replica)) {
         SAY(text, "this replica was removed from the ensemble: stop it; it can join again with an "
-                  "empty data folder and a new id");
+                  "empty data directory and a new id");
     } else if (replica->options.is_damaged || rebuild_stands_aside(replica)) {
         SAY(text, "this replica is damaged, and waits for a snapshot from another member");
     } else if (replica->options.lacks_store) {
@@ -458,7 +460,8 @@ static void say_refusal(const struct replica *replica, struct health *health)
     } else if (!replica->identity.formed) {
         say_forming(replica, health);
     } else if (replica->leader == 0 && health->spare_voters < 0) {
-        SAY(text, "there is no leader: no majority of the members can be reached");
+        SAY(text, "the tree is read-only, because there is no quorum: without a majority of the "
+                  "members there is no leader");
     } else if (replica->leader == 0) {
         SAY(text, "there is no leader: ");
         say_election(replica, health);

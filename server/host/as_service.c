@@ -121,7 +121,7 @@ static enum err check_sandbox(const struct need *need, struct buffer *error)
                          (restricted[i].is_hidden && is_below(need->path, restricted[i].folder));
         if (is_inside && (restricted[i].is_hidden || need->is_written)) {
             return EXPLAIN(error, ERR_ACCESS,
-                           "%s = %s: the service cannot %s %s: choose another folder", need->key,
+                           "%s = %s: the service cannot %s %s: choose another directory", need->key,
                            need->value, restricted[i].is_hidden ? "see" : "write below",
                            restricted[i].folder);
         }
@@ -186,9 +186,10 @@ static enum err check_user(const struct passwd *user, const struct needs *needs,
     for (size_t i = 0; i < needs->count; i++) {
         const struct need *need = &needs->need[i];
         if (access(need->path, need->access) != 0) {
-            const char *remedy = need->is_missing_data
-                                     ? "mount the disk of the data folder, or create the folder"
-                                     : "change its owner or mode, or those of the folders above it";
+            const char *remedy =
+                need->is_missing_data
+                    ? "mount the disk of the data directory, or create the directory"
+                    : "change its owner or mode, or those of the directories above it";
             return EXPLAIN(error, ERR_ACCESS, "%s: the service's user %s cannot %s %s: %s; %s",
                            need->key, user->pw_name, need->is_written ? "write in" : "read",
                            need->path, strerror(errno), remedy);

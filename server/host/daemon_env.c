@@ -183,7 +183,7 @@ static void env_diverged(void *context, uint64_t index)
     if (identity_note_diverged(((struct daemon *)context)->config->data, index, &error) != ERR_OK) {
         log_error(
             "daemon", "diverged_not_noted",
-            "reason=\"%s\" action=\"empty the data folder before you start this replica again\"",
+            "reason=\"%s\" action=\"empty the data directory before you start this replica again\"",
             explanation(&error, ERR_MEMORY));
     }
     buffer_done(&error);

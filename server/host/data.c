@@ -67,7 +67,7 @@ enum err data_check_vote(const struct data *data, struct buffer *error)
         return EXPLAIN(
             error, ERR_CORRUPT,
             "%s/log/vote is missing or damaged: this replica has lost its vote; move the data "
-            "folder away and start again, and the other replicas rebuild this one",
+            "directory away and start again, and the other replicas rebuild this one",
             data->folder);
     }
     return err;
@@ -175,7 +175,7 @@ enum err data_open_log(const struct config *config, unsigned flags, struct log *
     if (err != ERR_OK && err != ERR_CORRUPT && err != ERR_NO_SPACE && err != ERR_MEMORY) {
         (void)buffer_printf(
             error, "; if you cannot repair that and a majority of the replicas works, move the "
-                   "data folder away and start again, and the others rebuild this one");
+                   "data directory away and start again, and the others rebuild this one");
     }
     return err;
 }

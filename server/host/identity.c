@@ -113,8 +113,8 @@ static enum err take_lock(int fd, const char *path, struct buffer *error)
     if (flock(fd, LOCK_EX | LOCK_NB) != 0) {
         return errno != EWOULDBLOCK
                    ? failed(error, "lock", path, errno)
-                   : EXPLAIN(error, ERR_BUSY, "the data folder is in use by another replica (%s)",
-                             path);
+                   : EXPLAIN(error, ERR_BUSY,
+                             "the data directory is in use by another replica (%s)", path);
     }
     if (ftruncate(fd, 0) != 0 || pwrite(fd, pid, (size_t)len, 0) != len) {
         return failed(error, "write", path, errno);
@@ -254,7 +254,7 @@ enum err identity_refuse_diverged(const char *data, struct buffer *error)
     return EXPLAIN(
         error, ERR_CORRUPT,
         "%s/diverged exists: the tree of this replica differed from that of the majority; move "
-        "the data folder away and start again, and the other replicas rebuild this one",
+        "the data directory away and start again, and the other replicas rebuild this one",
         data);
 }
 
@@ -367,11 +367,12 @@ static enum err read_identity(int fd, const char *path, struct replica_identity 
         return failed(error, "read", path, errno);
     }
     if (len < 0 || !parse_identity(text, (size_t)len, out)) {
-        return EXPLAIN(error, ERR_CORRUPT,
-                       "%s is damaged: this replica may have forgotten a vote, so it must not "
-                       "start; move the data folder away and start again, and the other replicas "
-                       "rebuild this one",
-                       path);
+        return EXPLAIN(
+            error, ERR_CORRUPT,
+            "%s is damaged: this replica may have forgotten a vote, so it must not "
+            "start; move the data directory away and start again, and the other replicas "
+            "rebuild this one",
+            path);
     }
     return ERR_OK;
 }
@@ -443,7 +444,7 @@ static enum err refuse_commented_name(const char *data, struct buffer *error)
         if (has_comment(entry->d_name, name) && access(path, F_OK) == 0) {
             err = EXPLAIN(error, ERR_CONFIG,
                           "%s holds no replica, but \"%s\" beside it does: an older release "
-                          "read a comment as part of the name; rename that folder",
+                          "read a comment as part of the name; rename that directory",
                           data, entry->d_name);
         }
     }
@@ -510,7 +511,7 @@ enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,
         return err;
     }
     if (disk_sync_parent(data) != 0) {
-        return failed(error, "sync the folder above", data, errno);
+        return failed(error, "sync the directory above", data, errno);
     }
     *out = (struct replica_identity){.id = id, .incarnation = incarnation};
     return identity_save(data, out, error);

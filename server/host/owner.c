@@ -150,7 +150,7 @@ static enum err refuse_missing(const char *data)
         return ERR_OK; /* The replica can create the folder itself. */
     }
     return EXPLAIN(walk.error, ERR_NO_NODE,
-                   "the data folder %s does not exist: mount its disk, or create it", data);
+                   "the data directory %s does not exist: mount its disk, or create it", data);
 }
 
 static enum err chown_data(const char *data)

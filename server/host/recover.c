@@ -339,12 +339,12 @@ static void describe_consequences(struct buffer *text, const struct survivor *su
                             "The tree of this replica differed from that of the majority: choose "
                             "another one if you can.\n");
     }
-    (void)buffer_printf(
-        text,
-        "All entries up to %" PRIu64
-        " will count as committed; later entries of other members are lost.\n"
-        "The other members will be refused: never start them again with their old data folders.\n",
-        MAX(last_kept_index(survivor), tree_applied_index(survivor->tree)));
+    (void)buffer_printf(text,
+                        "All entries up to %" PRIu64
+                        " will count as committed; later entries of other members are lost.\n"
+                        "The other members will be refused: never start them again with their old "
+                        "data directories.\n",
+                        MAX(last_kept_index(survivor), tree_applied_index(survivor->tree)));
 }
 
 /* ---- the recovery ---- */

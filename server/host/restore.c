@@ -144,7 +144,7 @@ enum err restore(const struct config *config, const char *path, const char *take
     if (data_has(config->data, "identity") || data_has(config->data, "log") ||
         data_has(config->data, "store")) {
         return EXPLAIN(error, ERR_EXISTS,
-                       "%s already holds data of a replica: restore into an empty folder",
+                       "%s already holds data of a replica: restore into an empty directory",
                        config->data);
     }
     enum err err = identity_lock(config->data, &lock_fd, error);
@@ -170,14 +170,14 @@ enum err restore(const struct config *config, const char *path, const char *take
     if (at.takes_over) {
         (void)buffer_printf(
             text,
-            "Warning: running mounts and watches will follow this ensemble as soon as it starts,\n"
-            "and watches will install its older state on their hosts. All locks are lost.\n"
-            "Stop the replicas of the former ensemble for good.\n");
+            "Warning: running mounts and agents will follow this ensemble as soon as it starts,\n"
+            "and agents will install its older state on their hosts. All locks are lost.\n"
+            "Permanently stop the replicas of the previous ensemble.\n");
     }
     return buffer_printf(
         text,
         "Restored as of entry %" PRIu64 ". Start this replica: it is an ensemble of its own.\n"
-        "Add the others with empty folders: quorumd --join, then quorumctl members add.\n"
+        "Add the others with empty directories: quorumd --join, then quorumctl members add.\n"
         "Hosts with keys can connect only if the snapshot was saved --with-keys. Otherwise add\n"
         "each key again, with its options: quorumctl key add NAME --file FILE.\n",
         at.index);

@@ -103,8 +103,8 @@ static void put_process(struct output *out, const struct replica *replica)
     replica->env.disk_use(replica->env.context, &use);
     gauge(out, "store_bytes", "size of the tree's files on disk", host.store_bytes);
     gauge(out, "log_bytes", "size of the log's files on disk", host.log_bytes);
-    gauge(out, "disk_bytes", "size of the file system of the data folder", use.total);
-    gauge(out, "disk_free_bytes", "free space in the file system of the data folder", use.free);
+    gauge(out, "disk_bytes", "size of the file system of the data directory", use.total);
+    gauge(out, "disk_free_bytes", "free space in the file system of the data directory", use.free);
     gauge(out, "garbage_bytes", "part of store_bytes that is not reclaimed yet", space.garbage);
     gauge(out, "writable_bytes", "how much clients may still add to the tree", space.writable);
     gauge(out, "open_files", "open file descriptors of the process", host.files_open);
@@ -160,9 +160,9 @@ static struct member_gauge member_gauge(const struct health_member *member, size
     const struct member_gauge gauges[MEMBER_GAUGES] = {
         {"member_up", "1 if both this replica and the leader reach the member", true,
          member->has[RISK_UNREACHABLE] ? 0 : 1},
-        {"member_disk_bytes", "size of the file system of the member's data folder",
+        {"member_disk_bytes", "size of the file system of the member's data directory",
          member->version != NULL, (double)member->disk_bytes},
-        {"member_disk_free_bytes", "free space in the file system of the data folder",
+        {"member_disk_free_bytes", "free space in the file system of the data directory",
          member->version != NULL, (double)member->disk_free_bytes},
         {"member_clock_ahead_seconds", "how far the member's clock is ahead of the agreed time",
          member->has_clock, (double)member->clock_ahead_ms / 1000},

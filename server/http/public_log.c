@@ -128,7 +128,7 @@ json_t *public_log_line_json(const struct log_line *line)
         [LOG_LINE_CREATED] = "created",
         [LOG_LINE_CHANGED] = "written",
         [LOG_LINE_REPLACED] = "replaced",
-        [LOG_LINE_RIGHTS] = "rights set",
+        [LOG_LINE_RIGHTS] = "permissions set",
         [LOG_LINE_ATTRIBUTE] = "attribute set",
         [LOG_LINE_REMOVED] = "removed",
         [LOG_LINE_RENAMED] = "renamed",

@@ -45,14 +45,15 @@ static enum err corrupt(struct recovery *recovery, uint64_t offset, const char *
     const struct log *log = recovery->log;
 
     if (recovery->error != NULL) {
-        (void)buffer_printf(recovery->error,
-                            "%s/%s: %s at offset %" PRIu64 " (found %" PRIu64 ", expected %" PRIu64
-                            "): the log is damaged after entry %" PRIu64
-                            "; move the data folder away and start again, and the other replicas "
-                            "rebuild this one; if there is no other replica, restore a copy of the "
-                            "folder, or accept the loss with --recover-alone",
-                            log->folder, log->window.file.name.text, what, offset, found, expected,
-                            log->last.index);
+        (void)buffer_printf(
+            recovery->error,
+            "%s/%s: %s at offset %" PRIu64 " (found %" PRIu64 ", expected %" PRIu64
+            "): the log is damaged after entry %" PRIu64
+            "; move the data directory away and start again, and the other replicas "
+            "rebuild this one; if there is no other replica, restore a copy of the "
+            "directory, or accept the loss with --recover-alone",
+            log->folder, log->window.file.name.text, what, offset, found, expected,
+            log->last.index);
     }
     return ERR_CORRUPT;
 }

@@ -359,7 +359,7 @@ static enum err begin(struct snapshot_receiver *receiver, uint64_t from,
     receiver->bytes = malloc(SNAPSHOT_CHUNK_BYTES);
     err = receiver->bytes != NULL ? snapshot_receive_begin(receiver->data) : ERR_MEMORY;
     if (err != ERR_OK) {
-        give_up(receiver, "preparing the folder", err);
+        give_up(receiver, "preparing the directory", err);
         return ERR_OK; /* the failure is local; the offer was valid */
     }
     log_info("snapshot", "taking", "peer=%" PRIu64 " index=%" PRIu64 " files=%zu", from,

@@ -185,7 +185,7 @@ is_special()
     ZOOKEEPER_OPTIONS+=("$(sed -n 's/^start ZooKeeper and its clients with //p' "$T/out")"
         -Dzookeeper.snapshot.compression.method=snappy)
     run -1 ctl 1 export --files "$T/back" /app
-    says "export into a new folder"
+    says "export into a new directory"
     ctl 1 import --files "$T/back" /again
     is_special /again
     zookeeper_config 1 1 "$(free_ports 1)"

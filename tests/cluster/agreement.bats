@@ -25,7 +25,7 @@ newest() { ctl "$1" status | sed -n 's/^feature level .*knows \([0-9]*\)).*/\1/p
     check_load 2 x
     not grep "event=state_diverged" "$T/1/log" "$T/2/log"
     # The replica refuses to start with the diverged tree.
-    refuses 1 "quorumd: $T/3/data/diverged exists: *; move the data folder away*" daemon 3 --check
+    refuses 1 "quorumd: $T/3/data/diverged exists: *; move the data directory away*" daemon 3 --check
     fails 1 "*$stderr*" daemon 3
     # The replica rejoins with an empty data folder.
     rm -rf "$T/3/data"

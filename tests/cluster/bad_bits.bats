@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# A bad bit is found, stays on its disk, and is repaired (docs/internals/consensus.md, "Bad bits" and "Scrubs").
+# A bad bit is found, stays on its disk, and is repaired (docs/internals/consensus.md, "Corruption" and "Scrubs").
 
 load ../lib/cluster
 

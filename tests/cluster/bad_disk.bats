@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Disks fail below the page cache, or with EIO (docs/internals/consensus.md, "Bad bits" and "Scrubs").
+# Disks fail below the page cache, or with EIO (docs/internals/consensus.md, "Corruption" and "Scrubs").
 #
 # bats file_tags=large
 # shellcheck disable=SC2034 # the libraries read SETTINGS and PREFIX

@@ -160,7 +160,7 @@ both_refuse_tree()
     both_refuse "it has tables but no CURRENT"
     undo_damage
     echo nonsense >"$data/store/CURRENT"
-    both_refuse "cannot open the data folder"
+    both_refuse "cannot open the data directory"
     undo_damage
     configure 1 feature_level 1
     both_refuse_tree "a newer quorumd is needed"

@@ -80,9 +80,9 @@ grow_to_three()
     done
     truncate -s 0 "$file"
     truncate -s 1024 "$file"
-    fails 1 '*quorumd: *has lost its vote; move the data folder away*' daemon 2
+    fails 1 '*quorumd: *has lost its vote; move the data directory away*' daemon 2
     rm "$file"
-    fails 1 '*quorumd: *has lost its vote; move the data folder away*' daemon 2
+    fails 1 '*quorumd: *has lost its vote; move the data directory away*' daemon 2
     # The other replicas rebuild replica 2 from an empty data folder.
     rm -r "$T/2/data"
     revive 1 2 3
@@ -294,5 +294,5 @@ grow_and_lose_the_members()
     stop_replica 1
     rm "$T/1/data/log/end"
     mkdir "$T/1/data/log/end"
-    fails 1 '*end*move the data folder away*' daemon 1
+    fails 1 '*end*move the data directory away*' daemon 1
 }

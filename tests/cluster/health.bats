@@ -71,7 +71,7 @@ says()
     [ "$(get 2 /ready)" = ok ]
     logs 2 'level=warn .*event=health state=at_risk .*member 1 has been unreachable'
     kill_replica 3
-    says 2 no_changes 'no changes: there is no leader: no majority.*member 1 has been unreachable.*member 3 has been unreachable'
+    says 2 no_changes 'no changes: the tree is read-only, because there is no quorum.*member 1 has been unreachable.*member 3 has been unreachable'
     run -1 ctl 2 status
     start_replica 1
     start_replica 3
@@ -144,12 +144,14 @@ says()
 
 @test "the first start names the members that it waits for" {
     start_replica 1
-    logs 1 "level=warn .*waits for 127.0.0.1:${PEER_PORTS[2]}, 127.0.0.1:${PEER_PORTS[3]};.*connection refused"
+    logs 1 "level=warn .*waiting for 127.0.0.1:${PEER_PORTS[2]}, 127.0.0.1:${PEER_PORTS[3]} to start;.*connection refused"
     start_replica 3
-    logs 1 "waits for 127.0.0.1:${PEER_PORTS[2]};"
-    says 3 no_changes "no changes: .*waits for 127.0.0.1:${PEER_PORTS[2]};"
+    logs 1 "waiting for 127.0.0.1:${PEER_PORTS[2]} to start;"
+    says 3 no_changes "no changes: .*waiting for 127.0.0.1:${PEER_PORTS[2]} to start;"
     shows 3 '.error == "TIMEOUT"'
-    fails 1 "*waits for 127.0.0.1:${PEER_PORTS[2]}*" ctl 1 --timeout 1 ls /
+    run -1 ctl 3 --timeout 1 status
+    [[ $output == *"no replica is ready"* && $output != *"waiting for"*"waiting for"* ]]
+    fails 1 "*waiting for 127.0.0.1:${PEER_PORTS[2]}*" ctl 1 --timeout 1 ls /
 }
 
 @test "a replica with another key and a removed one give their reason; a removal may be repeated" {

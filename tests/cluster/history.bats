@@ -59,9 +59,9 @@ of() { field "$2" q --json stat "$1"; }
     for letter in a b c; do
         q set /config/app.conf "$(printf "$letter%.0s" {1..3000})"
     done
-    prints $'* at most 4 KiB; *\nDropped the past of /config from 20* until 20*' q history --bytes 4K /config
+    prints $'* at most 4 KiB; *\nDropped the earlier versions of /config from 20* until 20*' q history --bytes 4K /config
     q create --dir /config/sub
-    prints '*Dropped the past of /config/sub from 20* until now.' q history --keep 1d /config/sub
+    prints '*Dropped the earlier versions of /config/sub from 20* until now.' q history --keep 1d /config/sub
     [ "$(q --json history --forget /config | jq -c '[.keeps, .dropped_from_ns < .dropped_until_ns]')" = '[true,true]' ]
 }
 
@@ -226,7 +226,7 @@ of() { field "$2" q --json stat "$1"; }
 1234 quorumctl open/mine created, 1 byte
 0 quorumctl app.conf changed, 3 bytes
 0 quorumctl app.conf renamed to old.conf
-0 quorumctl old.conf rights set: mode 0644, owner 0:0
+0 quorumctl old.conf permissions set: mode 0644, owner 0:0
 0 quorumctl old.conf removed
 END
     run -0 q log -n 1 /config/app.conf

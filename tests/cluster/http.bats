@@ -37,7 +37,7 @@ shows() { get 1 "$1" && is_true "${@:2}" "$T/body"; }
     kill_replica 2
     kill_replica 3
     wait_for 10 responds '503 *no leader*' /ready
-    fails 1 '*none: there is no leader*' ctl 1 --timeout 5 status
+    fails 1 '*none: *there is no leader*' ctl 1 --timeout 5 status
     responds '200 *' /health
     start_replica 2
     start_replica 3

@@ -268,7 +268,7 @@ mkdir /mnt/open /mnt/full
 touch /mnt/full/letter
 (umask 077; head -c 32 /dev/urandom | base64 >/mnt/open/peer.key)
 refused 'data = /mnt/closed/data' 'user quorumfs cannot write in /mnt/closed'
-refused 'data = /mnt/open/missing' 'mount the disk of the data folder, or create'
+refused 'data = /mnt/open/missing' 'mount the disk of the data directory, or create'
 refused 'data = /mnt/full' 'user quorumfs cannot write in /mnt/full'
 refused 'data = /home/data' 'cannot see /home'
 refused 'data = /usr/local/data' 'cannot write below /usr'

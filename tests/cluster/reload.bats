@@ -247,7 +247,7 @@ PYTHON
     printf -v path '/%0250d' {1..12}
     ctl 1 create -p "/config$path" v1
     watch web "/config$path" --exec "$FILE"
-    wait_for 10 grep "cannot report: .*the watch continues" "$T/web.log"
+    wait_for 10 grep "cannot report: .*the agent continues" "$T/web.log"
     ran web v1
     ctl 1 set "/config$path" v2
     ran web v1,v2
@@ -327,7 +327,7 @@ says_why() { ctl 1 rollout status /config | grep -A 1 "^$1 is waiting with" | gr
     ctl 1 create /config/a one
     TMPDIR=$T/missing watch dir -r /config --exec "$DIR"
     TMPDIR=$T/missing watch file /config/a --exec "$FILE"
-    wait_for 20 says_why dir 'cannot write to the temporary folder'
+    wait_for 20 says_why dir 'cannot write to the temporary directory'
     wait_for 20 says_why file 'No such file'
     prints '[0,2]' jq -c '[([.paths[].refused] | add), ([.hosts[].reason] | length)]' < <(ctl 1 --json rollout status /config)
     mkdir "$T/missing"
@@ -343,7 +343,7 @@ says_why() { ctl 1 rollout status /config | grep -A 1 "^$1 is waiting with" | gr
     watch web --back /config/a --exec "$FILE"' || { [ -e "$T/moved" ] || mv "$TMPDIR" "$T/moved"; false; }'
     applied_by 1
     ctl 1 set /config/a bad
-    wait_for 20 says_why web 'cannot write to the temporary folder'
+    wait_for 20 says_why web 'cannot write to the temporary directory'
     mkdir "$TMPDIR"
     refused
     ran web v1,bad,bad,v1

@@ -56,14 +56,14 @@ finds() { refuses 1 "quorumd: $2" check "$1"; }
 }
 
 @test "--check names the folders and ports that the unit denies to the service" {
-    local hidden='the service cannot see /run/user: choose another folder'
+    local hidden='the service cannot see /run/user: choose another directory'
     finds 'data = /run/user/0' "data = /run/user/0: $hidden"
     ln -s /run/user/0 "$ROOT/srv/to-hidden"
     finds 'data = /srv/to-hidden' "data = /srv/to-hidden: $hidden"
     ln -s /srv/data "$ROOT/run/user/0/to-visible"
     finds 'data = /run/user/0/to-visible' "data = /run/user/0/to-visible: $hidden"
-    finds 'data = /usr/data' 'data = /usr/data: the service cannot write below /usr: choose another folder'
-    finds 'socket = /etc/sock' 'socket = /etc/sock: the service cannot write below /etc: choose another folder'
+    finds 'data = /usr/data' 'data = /usr/data: the service cannot write below /usr: choose another directory'
+    finds 'socket = /etc/sock' 'socket = /etc/sock: the service cannot write below /etc: choose another directory'
     finds 'http = 127.0.0.1:1023' 'http: the service may not listen on port 1023: choose port 1024 or higher'
     accepts 'http = 127.0.0.1:1024'
     mkdir "$ROOT/run/users"
@@ -71,9 +71,9 @@ finds() { refuses 1 "quorumd: $2" check "$1"; }
 }
 
 @test "--check names the files that the service's user cannot use, and its remedies work" {
-    local user="the service's user quorumfs" chown='Permission denied; change its owner or mode, or those of the folders above it'
+    local user="the service's user quorumfs" chown='Permission denied; change its owner or mode, or those of the directories above it'
     finds 'data = /srv/new' \
-        "data: $user cannot write in /srv: Permission denied; mount the disk of the data folder, or create the folder"
+        "data: $user cannot write in /srv: Permission denied; mount the disk of the data directory, or create the directory"
     mkdir "$ROOT/srv/new"
     accepts 'data = /srv/new'
     touch "$ROOT/srv/new/letter" # The service does not take over a folder with other files.

@@ -58,7 +58,7 @@ start_hosts()
     flock 9
     for round in 1 2; do
         restore --take-over 7>&- 9>&-
-        grep 'watches will install its older state' "$T/said"
+        grep 'agents will install its older state' "$T/said"
         create_texts 1 3 # These reuse the inode number of the lost file.
         wait_for 30 all_show old
         ctl 1 rollout wait -n 1 /app

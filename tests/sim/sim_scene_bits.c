@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Scenes with bad bits in stores and in old entries (docs/internals/consensus.md, "Bad bits" and "Scrubs"). The bad row
+ * Scenes with bad bits in stores and in old entries (docs/internals/consensus.md, "Corruption" and "Scrubs"). The bad row
  * holds the data of a node that only the scene reads.
  *
  * Checks, beside those of sim_scene.c:

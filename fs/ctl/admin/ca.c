@@ -326,7 +326,7 @@ const struct command command_ca = {
             "runs the command, the user of the packaged service becomes the owner of a\n"
             "replica's key.\n"
             "\n"
-            "  -d, --directory DIR    the folder of the files (default: the current one)\n",
+            "  -d, --directory DIR    the directory of the files (default: the current one)\n",
     .options = {{'d', "directory", true}},
     .arguments_min = 2,
     .arguments_max = 34,

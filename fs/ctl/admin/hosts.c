@@ -198,8 +198,8 @@ const struct command command_hosts = {
     .arguments = "",
     .summary = "list the hosts, and the keys that no host uses",
     .help = "Print a line for each host that has mounted, watched or used a key in the last\n"
-            "30 days: name, key, version, number of mounts and watches, and whether it is\n"
-            "connected or since when it is away. The version is the oldest one that is\n"
+            "30 days: name, key, version, number of mounts and agents, and whether it is\n"
+            "connected or since when it is offline ('away'). VERSION is the oldest that is\n"
             "connected. A key that no host has used in that time is marked 'unused'.\n"
             "A host's mirror is whole, partial, failing or off. Its age is the time by which\n"
             "the mirror's file is behind the tree.\n"

@@ -360,14 +360,14 @@ static enum ctl_exit run(struct ctl *ctl)
 const struct command command_key = {
     .name = "key",
     .arguments = "ls | add|replace|retire|rm NAME",
-    .summary = "manage the keys of hosts without a replica",
+    .summary = "manage the keys of hosts",
     .help = "add: make a key and print its file. A host needs it to mount the tree or to use\n"
             "quorumctl. The secret is shown only once.\n"
             "ls: print a line for each key: name, time it was added, number of sessions,\n"
             "directory and limits.\n"
             "replace: give a key a new secret and print its file. Both secrets work.\n"
-            "retire: end the old secret, once the host has the new file. Its mounts and\n"
-            "watches read the file again, and keep their sessions.\n"
+            "retire: revoke the old secret, once the host has the new file. Its mounts and\n"
+            "agents read the file again, and keep their sessions.\n"
             "rm: remove a key. Its connections and sessions end.\n"
             "Needs root on the host of a replica, or a key with --admin.\n"
             "\n"

@@ -61,7 +61,7 @@ const struct command command_slow = {
             "  LEADER   until a leader received the change (high without a leader, or on a\n"
             "           slow network)\n"
             "  DISKS    until a majority had it on disk\n"
-            "  APPLY    until it was applied and answered (high if the processor is busy)\n"
+            "  APPLY    until it was applied and answered (high if the CPU is busy)\n"
             "Needs root on the host of a replica, or a key with --admin.\n",
     .run = run,
 };

@@ -197,7 +197,7 @@ static void keep_health(void *arg, const Wire__Health *health)
                    out_answer);
 }
 
-/* Reports that no replica is serving. The message includes the reason from one replica's health report. */
+/* Reports that no replica is serving. One replica's health report has the reason, so the error omits it. */
 static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
                                       const Wire__Health *health)
 {
@@ -205,7 +205,11 @@ static enum ctl_exit fail_with_health(const struct ctl *ctl, enum err err,
         print_summary(health);
         print_members(health);
     }
-    return ctl_fail_with(ctl, NULL, err, ctl->json ? add_health(json_object(), health) : NULL);
+    const char *text = err == ERR_TIMEOUT || err == ERR_NO_LEADER
+                           ? "no replica is ready; 'health' has the reason"
+                           : err_text(err);
+    return ctl_fail_with(ctl, NULL, err, text,
+                         ctl->json ? add_health(json_object(), health) : NULL);
 }
 
 static enum ctl_exit run(struct ctl *ctl)
@@ -240,10 +244,10 @@ const struct command command_status = {
     .name = "status",
     .arguments = "",
     .summary = "show the health of the ensemble and the state of a replica",
-    .help = "Show the health of the ensemble as the replica that answers sees it: works, at\n"
-            "risk, or no changes, with the reasons. Also show that replica's role, leader and\n"
-            "log positions, what takes its disk, and each member's version, disk, clock and\n"
-            "lag. The exit status is 1 if the replica currently accepts no changes. Otherwise\n"
-            "it is 0, even if the ensemble is at risk.\n",
+    .help = "Show the health of the ensemble as the responding replica sees it, and why:\n"
+            "'works' (healthy), 'at risk' (degraded) or 'no changes' (writes fail). Also show\n"
+            "that replica's role, leader, log positions and disk usage, and each member's\n"
+            "version, disk, clock and lag. The exit status is 1 if writes fail. Otherwise it\n"
+            "is 0, even if the ensemble is at risk.\n",
     .run = run,
 };

@@ -339,7 +339,7 @@ const struct command command_top = {
             "(see --server).\n"
             "\n"
             "  -d, --delay TIME       the time between updates (default 2s)\n"
-            "  -n, --times N          end after N updates; 1 for scripts\n"
+            "  -n, --times N          exit after N updates; 1 for scripts\n"
             "  -s, --sort COLUMN      total (default), changes, nodes, bytes, reads, locks or\n"
             "                         ephemerals\n",
     .options = {{'d', "delay", true}, {'n', "times", true}, {'s', "sort", true}},

@@ -30,7 +30,7 @@ static const struct {
     [VERDICT_INTACT] = {"intact", NULL},
     [VERDICT_DIFFERS] =
         {"differs", "has good checksums but other rows; save a snapshot of each member, and give "
-                    "the wrong one an empty data folder"},
+                    "the wrong one an empty data directory"},
     [VERDICT_DAMAGED] =
         {"damaged", "has a damaged store; 'quorumctl status' shows whether it is being repaired"},
     [VERDICT_UNREACHABLE] = {"unreachable", "cannot be reached; start it, or remove it"},

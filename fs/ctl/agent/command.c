@@ -134,7 +134,7 @@ const struct command command_watch = {
             "      --retry TIME       repeat a failed command for this long, with growing\n"
             "                         pauses, before it counts as failed\n"
             "      --command-timeout TIME\n"
-            "                         end a check or command that runs longer; it then\n"
+            "                         kill a check or command that runs longer; it then\n"
             "                         fails with status 124\n"
             "      --splay TIME       after a change, wait a random time of up to TIME\n"
             "      --name NAME        report under this name (default: the host name)\n"
@@ -143,11 +143,11 @@ const struct command command_watch = {
             "The commands get the variables QUORUMFS_PATH, QUORUMFS_TARGET (that path with\n"
             "its links resolved), QUORUMFS_ZXID, QUORUMFS_VERSION and QUORUMFS_HOST.\n"
             "QUORUMFS_FILE names a private file with the data (not for a directory). With -r,\n"
-            "QUORUMFS_DIR names a private copy of the directory as of one moment; without a\n"
+            "QUORUMFS_DIR names a private copy of the directory at a single zxid; without a\n"
             "copy, it names a path that cannot exist. With --once --exec the exit status is\n"
             "that of the command.\n"
             "\n"
-            "If PATH has a history, the watch reports its results to 'quorumctl rollout',\n"
+            "If PATH has a history, the agent reports its results to 'quorumctl rollout',\n"
             "obeys stages and pins, and skips a state that the host already runs.\n",
     .options = {{'r', "recursive", false},
                 {'s', "since", true},

@@ -62,7 +62,7 @@ enum agent_result context_fail(struct context *context, enum agent_result result
 
 enum agent_result context_lack_room(struct context *context, int error)
 {
-    return context_fail(context, AGENT_TRANSIENT, "cannot write to the temporary folder %s: %s",
+    return context_fail(context, AGENT_TRANSIENT, "cannot write to the temporary directory %s: %s",
                         context->workdir.temporary, strerror(error));
 }
 

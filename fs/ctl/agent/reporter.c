@@ -39,7 +39,7 @@ static void send_later(struct reporter *reporter, uint64_t wait_ms)
 static void note_failure(struct reporter *reporter, enum err err)
 {
     if (reporter->retry_ms == 0) {
-        (void)fprintf(stderr, "quorumctl: watch %s: cannot report: %s (%s); the watch continues\n",
+        (void)fprintf(stderr, "quorumctl: watch %s: cannot report: %s (%s); the agent continues\n",
                       ESCAPED(reporter->path), err_text(err), err_name(err));
     }
     reporter->retry_ms = reporter->retry_ms == 0 ? RETRY_FIRST_MS : 2 * reporter->retry_ms;

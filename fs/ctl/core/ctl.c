@@ -40,8 +40,8 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
     return CTL_USAGE;
 }
 
-static enum ctl_exit print_failure(const struct ctl *ctl, const char *path, enum err err,
-                                   const char *text, json_t *object)
+enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, const char *text,
+                            json_t *object)
 {
     ProtobufCBinaryData name = wire_bytes(path, path != NULL ? strlen(path) : 0);
 
@@ -60,11 +60,6 @@ static enum ctl_exit print_failure(const struct ctl *ctl, const char *path, enum
 }
 
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
-{
-    return ctl_fail_with(ctl, path, err, NULL);
-}
-
-enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object)
 {
     struct client_status status = {.server = "?"};
     struct buffer reasons = {0};
@@ -86,7 +81,7 @@ enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err er
     } else if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
         text = "invalid path: it must begin with / or be inside a mount";
     }
-    enum ctl_exit code = print_failure(ctl, path, err, text, object);
+    enum ctl_exit code = ctl_fail_with(ctl, path, err, text, NULL);
     buffer_done(&reasons);
     return code;
 }
@@ -103,7 +98,7 @@ enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err
     if (len < 0) {
         return ctl_fail(ctl, path, err);
     }
-    enum ctl_exit code = print_failure(ctl, path, err, text, NULL);
+    enum ctl_exit code = ctl_fail_with(ctl, path, err, text, NULL);
     free(text);
     return code;
 }

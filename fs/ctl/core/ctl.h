@@ -147,9 +147,10 @@ enum ctl_exit ctl_usage(const struct ctl *ctl, const char *format, ...)
  * object on stdout. `path` may be NULL. Returns ctl_failed(ctl). */
 enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err);
 
-/* Like ctl_fail, but with --json the error is added to `object`, or to a new object if `object` is NULL. Frees
- * `object`. */
-enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, json_t *object);
+/* Like ctl_fail, but with the message `text`. With --json the error is added to `object`, or to a new object if
+ * `object` is NULL. Frees `object`. */
+enum ctl_exit ctl_fail_with(const struct ctl *ctl, const char *path, enum err err, const char *text,
+                            json_t *object);
 
 /* Like ctl_fail, but with a more specific message than the error's standard text. */
 enum ctl_exit ctl_fail_because(const struct ctl *ctl, const char *path, enum err err,

@@ -16,7 +16,7 @@ bool moment_parse(const struct ctl *ctl, char option, struct moment *out)
     *out = (struct moment){0};
     if (text != NULL && when_parse(text, clock_realtime_ns(), &out->when) != ERR_OK) {
         (void)ctl_usage(ctl,
-                        "'%s' is not a moment: give a zxid, now, 18:00, '2026-12-20 18:00', "
+                        "'%s' is not a point in time: give a zxid, now, 18:00, '2026-12-20 18:00', "
                         "@SECONDS, yesterday, 5m, 1h30m or '3 days ago'",
                         text);
         return false;
@@ -74,7 +74,8 @@ static void explain(const struct ctl *ctl, const char *argument, enum err err,
         (void)ctl_fail_because(ctl, argument, err, "%s is set to keep no history",
                                ESCAPED(history->path));
     } else if (err == ERR_HISTORY_FUTURE && answer != NULL) {
-        (void)ctl_fail_because(ctl, argument, err, "that moment is in the future: it is now %s",
+        (void)ctl_fail_because(ctl, argument, err,
+                               "that point in time is in the future: it is now %s",
                                moment_format(clock_realtime_ns(), answer->zxid).text);
     } else {
         (void)ctl_fail(ctl, argument, err);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Parses and formats the WHEN of --at (docs/using/history.md, "Naming a moment"). Times without a zone are local.
+ * Parses and formats the WHEN of --at (docs/using/history.md, "Naming a point in time"). Times without a zone are local.
  */
 #pragma once
 

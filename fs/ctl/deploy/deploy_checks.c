@@ -21,7 +21,7 @@ static bool find_moment(struct deploy *deploy)
     if (is_found && !ctl_is_equal(wire_bytes(then.data, then.len), deploy_path(deploy))) {
         (void)ctl_fail_because(
             ctl, options->argument, ERR_INVALID,
-            "at that moment a link led to %s instead; give the directory that has the link",
+            "at that time a link led to %s instead; give the directory that has the link",
             ESCAPED(then));
         is_found = false;
     }
@@ -105,7 +105,7 @@ static bool check_files(const struct deploy *deploy, const char *path, struct co
     }
     (void)ctl_fail_because(
         deploy->ctl, deploy->options->argument, ERR_INVALID,
-        "this would remove all files of %s; check the folder, or give --allow-empty",
+        "this would remove all files of %s; check the directory, or give --allow-empty",
         ctl_quote(path));
     return false;
 }
@@ -122,11 +122,12 @@ static void check_size(const struct deploy *deploy, const char *path, struct con
     subtree_done(&whole);
     if (err == ERR_TOO_BIG || all.nodes + wanted.nodes > RELOAD_NODES_MAX + today.nodes ||
         all.bytes + wanted.bytes > RELOAD_BYTES_MAX + today.bytes) {
-        (void)fprintf(stderr,
-                      "quorumctl: deploy: warning: %s will exceed the limits of a watch's copy (%u "
-                      "nodes, %u MiB), so its hosts "
-                      "cannot install it; let them watch smaller directories\n",
-                      ctl_quote(path), RELOAD_NODES_MAX, (unsigned)(RELOAD_BYTES_MAX / MIB));
+        (void)fprintf(
+            stderr,
+            "quorumctl: deploy: warning: %s will exceed the limits of an agent's copy (%u "
+            "nodes, %u MiB), so its hosts "
+            "cannot install it; let them watch smaller directories\n",
+            ctl_quote(path), RELOAD_NODES_MAX, (unsigned)(RELOAD_BYTES_MAX / MIB));
     }
 }
 

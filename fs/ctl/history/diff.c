@@ -320,7 +320,7 @@ static enum ctl_exit run(struct ctl *ctl)
     struct comparison comparison = {.ctl = ctl};
 
     if (!ctl->given[MOMENT_AT]) {
-        return ctl_usage(ctl, "missing --at WHEN, the moment to compare with");
+        return ctl_usage(ctl, "missing --at WHEN, the point in time to compare with");
     }
     if (!moment_parse(ctl, MOMENT_AT, &comparison.sides[0].moment) ||
         !moment_parse(ctl, TO, &comparison.sides[1].moment)) {
@@ -344,13 +344,13 @@ static enum ctl_exit run(struct ctl *ctl)
 const struct command command_diff = {
     .name = "diff",
     .arguments = "--at WHEN PATH",
-    .summary = "show what has changed in a file or directory since a moment",
+    .summary = "compare a file or directory with an earlier version",
     .help = "Compare PATH, a file or a directory, as it was at WHEN with its current state.\n"
             "Data is compared by diff -u. A separate line names each node that was created or\n"
             "removed, or whose kind, mode, owner, ACL or extended attributes differ.\n"
-            "Exit status: 0 no difference, 1 differences, 2 trouble.\n"
+            "Exit status: 0 no difference, 1 differences, 2 an error.\n"
             "\n" MOMENT_HELP
-            "      --to WHEN          compare with this moment instead of the current state\n"
+            "      --to WHEN          compare with this version instead of the current one\n"
             "  -q, --brief            only name the files whose data differs\n",
     .options = {MOMENT_OPTION, {TO, "to", true}, {'q', "brief", false}},
     .arguments_min = 1,

@@ -248,7 +248,7 @@ static void print_result(struct ctl *ctl, const Wire__History *before)
     }
     print_text(ctl, now, &(struct busiest){.sample = 0});
     if (loss.before != NULL) {
-        (void)printf("Dropped the past of %s from %s until %s.\n", ESCAPED(ctl->path),
+        (void)printf("Dropped the earlier versions of %s from %s until %s.\n", ESCAPED(ctl->path),
                      when_format(loss.before->since_ns).text,
                      loss.is_all ? "now" : when_format(loss.until_ns).text);
     } else {
@@ -291,17 +291,17 @@ static enum ctl_exit run(struct ctl *ctl)
 const struct command command_history = {
     .name = "history",
     .arguments = "PATH",
-    .summary = "show or set how long a directory keeps its past",
-    .help = "Show the history that applies to PATH: its limits, its size and its beginning.\n"
+    .summary = "show or set how long a directory keeps earlier versions",
+    .help = "Show the version history that applies to PATH: its limits, size and beginning.\n"
             "With an option, change the setting of the directory PATH; only root may do so.\n"
-            "The command then prints the new setting, and which past that has dropped.\n"
+            "The command then prints the new setting, and which versions it has dropped.\n"
             "The setting applies to the whole subtree, except directories with their own\n"
             "setting. A full history drops its oldest changes and never makes a write fail.\n"
             "See also log, diff and restore.\n"
             "\n"
-            "  -k, --keep TIME        keep the past for TIME: 90m, 12h, 30d (the default)\n"
+            "  -k, --keep TIME        keep versions for TIME: 90m, 12h, 30d (the default)\n"
             "  -b, --bytes N          keep at most N bytes (default 1G); N may end in K, M, G\n"
-            "      --none             keep no past here, and drop the directory's history\n"
+            "      --none             keep no versions here, and drop the existing ones\n"
             "      --inherit          remove the directory's setting, and drop its history\n"
             "      --forget           drop the history so far, but keep recording\n",
     .options = {{'k', "keep", true},

@@ -111,7 +111,7 @@ static void print_what(struct log *log, const struct log_line *line)
         print_save(log, line);
         break;
     case LOG_LINE_RIGHTS:
-        (void)fputs("rights set: ", stdout);
+        (void)fputs("permissions set: ", stdout);
         print_rights(line->last);
         break;
     case LOG_LINE_ATTRIBUTE:

@@ -65,7 +65,7 @@ const struct command command_put = {
     .help = "Make PATH equal to the local file or directory LOCAL. One transaction changes\n"
             "only what differs, so others see all of it or nothing. Data, modes, ACLs and\n"
             "symbolic links are copied; root also copies owners. If PATH is an existing\n"
-            "directory, it keeps its own rights. ACLs in the tree stay unless LOCAL has one.\n"
+            "directory, its permissions stay. So do ACLs in the tree, unless LOCAL has one.\n"
             "\n"
             "  -r, --recursive        copy a directory\n"
             "      --delete           remove what LOCAL lacks, except ephemeral nodes and\n"
@@ -75,7 +75,7 @@ const struct command command_put = {
             "                         those of their directory\n"
             "  -n, --dry-run          only show what would change\n"
             "  -f, --force            copy even if the history has no room for what is\n"
-            "                         removed or overwritten; it then loses its past\n",
+            "                         removed or overwritten; it is then emptied\n",
     .options = {{'r', "recursive", false},
                 {DELETE, "delete", false},
                 {EXCLUDE, "exclude", true},

@@ -122,13 +122,15 @@ static void examine_owners(struct put_modes *modes, const char *path, const Wire
     if (local->gid != wanted->gid && (wanted->mode >> 3 & S_IRWXO & ~others) != 0 &&
         (is_new || local->gid != top->gid)) {
         warn(modes, PUT_DROPS_GROUP, path,
-             "the group %u has rights here, but the file gets the group %u; set it with chgrp in a "
+             "the group %u has permissions here, but the file gets the group %u; set it with chgrp "
+             "in a "
              "mount",
              local->gid, wanted->gid);
     }
     if (local->uid != wanted->uid && (others & S_IROTH) == 0 && local->uid != top->uid) {
         warn(modes, PUT_DROPS_OWNER, path,
-             "the user %u has rights here, but the file gets the owner %u; set it with chown in a "
+             "the user %u has permissions here, but the file gets the owner %u; set it with chown "
+             "in a "
              "mount",
              local->uid, wanted->uid);
     }
@@ -166,7 +168,7 @@ void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
     if (node->target != NULL) {
         if (leaves_top(node->path, node->target)) {
             warn(modes, PUT_LINK_LEAVES, node->path,
-                 "this relative link leaves the folder, so the hosts might lack its target");
+                 "this relative link leaves the directory, so the hosts might lack its target");
         }
         return;
     }
@@ -212,7 +214,8 @@ void put_modes_print(const struct put_modes *modes)
                                                     [PUT_NARROWS] = "modes narrow",
                                                     [PUT_DROPS_GROUP] = "files lose their group",
                                                     [PUT_DROPS_OWNER] = "files lose their owner",
-                                                    [PUT_LINK_LEAVES] = "links leave the folder"};
+                                                    [PUT_LINK_LEAVES] =
+                                                        "links leave the directory"};
 
     if (modes->warnings.len != 0) {
         (void)fwrite(modes->warnings.data, 1, modes->warnings.len, stderr);

@@ -202,7 +202,7 @@ static enum err continue_counters(const struct restore *restore)
 
     if (err == ERR_TOO_BIG || err == ERR_BAD_VERSION) {
         (void)complain(restore->to,
-                       "warning: its sequence numbers go back to those of the snapshot");
+                       "warning: its sequence numbers are reset to those of the snapshot");
         subtree_done(&today);
         return ERR_OK;
     }
@@ -362,7 +362,7 @@ const struct command command_restore = {
             "--admin.\n"
             "\n" MOMENT_HELP "  -n, --dry-run          with --at: only show what would change\n"
             "  -f, --force            with --at: restore even if the history has no room for\n"
-            "                         what is removed or overwritten; it then loses its past\n"
+            "                         what is removed or overwritten; it is then emptied\n"
             "  -r, --replace          if TO exists, replace it atomically\n",
     .options = {MOMENT_OPTION,
                 {'n', "dry-run", false},

@@ -133,7 +133,7 @@ static const char *cause_of(const struct plan *plan, enum err err)
                      "quorumctl history --bytes"
                    : "the history has no room for what would be removed or overwritten, so it "
                      "would lose "
-                     "all its past: raise quorumctl history --bytes, or use --force";
+                     "all earlier versions: raise quorumctl history --bytes, or use --force";
     }
     if (plan->err == ERR_NOT_EMPTY && plan->folder == NULL) {
         return "is in the way of a restored node, and contains nodes that the history does not "

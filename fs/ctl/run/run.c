@@ -158,7 +158,7 @@ const struct command command_run = {
     .arguments = "-- PROGRAM [ARGUMENT]...",
     .summary = "run a program as a registered service",
     .help = "Create ephemeral nodes, then run a program; the nodes are removed as soon as it\n"
-            "ends. If the session is lost, they are created again in a new one, and the\n"
+            "exits. If the session is lost, they are created again in a new one, and the\n"
             "program continues.\n"
             "\n"
             "  -r, --register PATH[=DATA]\n"
@@ -169,7 +169,7 @@ const struct command command_run = {
             "                         how long the nodes of a disconnected host stay\n"
             "                         (default 10)\n"
             "\n"
-            "A PATH in a mount needs no key: the mount then acts with the caller's rights.\n"
+            "A PATH in a mount needs no key: the mount acts with the caller's permissions.\n"
             "If quorumctl is killed, the program is killed too. Exit status: that of the\n"
             "program (128+N: signal N), 125 quorumctl failed, 126 the program cannot be run,\n"
             "127 there is no such program.\n",

@@ -163,7 +163,7 @@ static bool take_values(const struct ctl *ctl, struct watch_options *out)
                       HOST_NAME_BYTES_MAX);
     }
     if (value[WATCH_INSTALL] != NULL && !take_place(value[WATCH_INSTALL], out->place)) {
-        return REFUSE(ctl, "--install takes a folder or a file, such as /etc/nginx");
+        return REFUSE(ctl, "--install takes a directory or a file, such as /etc/nginx");
     }
     if (service != NULL && (service[0] == '\0' || strpbrk(service, " \t,*?[") != NULL)) {
         return REFUSE(ctl, "--service takes the name of one systemd unit");

@@ -39,7 +39,7 @@ const char mount_options_help[] =
     "Those on this host are tried first, then the others in random order.\n"
     "--file takes the lines SERVERS=, MOUNTPOINT= and OPTIONS= from FILE, and\n"
     "--print-file prints these three values. --reload makes running mounts switch\n"
-    "to the installed program.\n"
+    "to the installed binary.\n"
     "\n"
     "  -f, --foreground       stay in the foreground\n"
     "  -d, --debug            stay in the foreground and log each step\n"
@@ -53,7 +53,7 @@ const char mount_options_help[] =
     "  timeo=S                give up after S seconds without a leader (default 10)\n"
     "  soft, hard             soft (default) gives up after timeo; hard waits forever\n"
     "  retry=MINUTES          how long a start looks for the ensemble (default 10 s;\n"
-    "                         with bg or hard: without end)\n"
+    "                         with bg or hard: no limit)\n"
     "  bg, fg                 bg returns after 10 s and mounts later (default fg)\n"
     "  protect, noprotect     make the directory beneath the mount refuse writes\n"
     "                         (default for mount points in /etc/fstab)\n"
@@ -463,7 +463,8 @@ static enum err check_mirror(const struct mount_options *out, bool root, struct 
                                    : ERR_OK;
     }
     if (out->mirror[0] != '/') {
-        return REFUSE(error, "mirror must be the absolute path of a folder, not '%s'", out->mirror);
+        return REFUSE(error, "mirror must be the absolute path of a directory, not '%s'",
+                      out->mirror);
     }
     if (!root) {
         return REFUSE(

@@ -57,7 +57,7 @@ static enum err refuse(const char *missing, struct buffer *error)
 {
     (void)buffer_printf(error,
                         "this kernel lacks %s. A mount needs Linux 5.4 or RHEL 8; "
-                        "'quorumctl watch' keeps a folder up to date without a mount",
+                        "'quorumctl watch' keeps a directory up to date without a mount",
                         missing);
     return ERR_INVALID;
 }

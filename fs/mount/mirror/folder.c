@@ -70,7 +70,7 @@ static const char *check_folder(const struct folder *folder, int fd)
     struct stat status;
     if (is_below(folder->path, folder->mountpoint)) {
         errno = EDEADLK;
-        return "it lies below the mount point; name a folder on a local disk";
+        return "it lies below the mount point; name a directory on a local disk";
     }
     if (fstat(fd, &status) != 0) {
         return strerror(errno);
@@ -78,7 +78,7 @@ static const char *check_folder(const struct folder *folder, int fd)
     /* Another user who can write the file could give the host any content with any owner. */
     if (status.st_uid != geteuid() || (status.st_mode & S_ISVTX) != 0) {
         errno = EPERM;
-        return "other users own or share it; name a folder that is only for this mirror";
+        return "other users own or share it; name a directory that is only for this mirror";
     }
     return (status.st_mode & 077) != 0 && fchmod(fd, 0700) != 0 ? strerror(errno) : NULL;
 }
@@ -120,7 +120,7 @@ enum err folder_open(const char *path, const char *mountpoint, bool is_required,
     const char *reason = open_path(folder);
     is_required = is_required && (reason == NULL || !is_fault_of_disk(errno));
     if (is_required && reason == NULL && !wait_for_lock(folder->fd)) {
-        reason = "another mount is using it; give each mount its own folder";
+        reason = "another mount is using it; give each mount its own directory";
     }
     if (is_required && reason != NULL) {
         (void)buffer_printf(error, "cannot keep the mirror in '%s': %s", path, reason);

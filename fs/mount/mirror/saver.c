@@ -150,7 +150,7 @@ static void end_save(struct saver *saver, bool waits)
     }
     if (!folder_is_writing(saver->folder) && folder_has_lost_file(saver->folder)) {
         log_warn("mirror", "file_lost",
-                 "folder=%s action=\"another program has changed the file; writing it anew\"",
+                 "folder=%s action=\"another program has changed the file; rewriting it\"",
                  saver->mount->options->mirror);
         saver->mount->mirror_status.saved_zxid = 0;
         saver->file.bytes = 0;
@@ -172,7 +172,7 @@ static void keep_other_ensemble(struct saver *saver, struct folder_change *chang
                    get_be64(id), get_be64(id + 8));
     if (saver->mount->mirror_status.save_errno == 0) {
         log_warn("mirror", "other_ensemble",
-                 "folder=%s file=%s action=\"keeping the former copy in this file\"",
+                 "folder=%s file=%s action=\"keeping the previous copy in this file\"",
                  saver->mount->options->mirror, change->kept_as);
     }
 }

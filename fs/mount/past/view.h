@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The view of the past. In each directory DIR that a history covers, DIR/.quorumfs/at/MOMENT shows DIR as it was at
- * that moment (docs/using/history.md, "The past in a mount"). The view is read-only and appears in no listing of the
+ * that moment (docs/using/history.md, "Earlier versions in a mount"). The view is read-only and appears in no listing of the
  * tree.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads that survive a damaged row (docs/internals/consensus.md, "Bad bits"). Each is like the function of tree.h
+ * Reads that survive a damaged row (docs/internals/consensus.md, "Corruption"). Each is like the function of tree.h
  * without `try`, but can also fail with ERR_CORRUPT. Its other results are then incomplete. Any other function of the
  * tree calls kv.give_up at a damaged row, so that no caller can mistake the row for a missing one.
  */

@@ -256,7 +256,7 @@ TEST_WITH(the_first_start_names_hosts_and_unusual_ports, NULL, teardown)
     begin(/* is_formed */ false);
     world.is_unreachable[3] = true;
     world.is_unreachable[5] = true;
-    assert_non_null(strstr(summary(), "waits for host3, host5:3888;"));
+    assert_non_null(strstr(summary(), "waiting for host3, host5:3888 to start;"));
 }
 
 TEST(figures_are_rounded_for_people)

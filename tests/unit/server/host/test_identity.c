@@ -113,8 +113,9 @@ TEST_F(the_folder_is_made_for_its_owner_only)
 
 TEST_F(a_folder_is_locked_only_once)
 {
-    expect_error(identity_lock(temp_folder, &(int){0}, &error), ERR_BUSY,
-                 formatted("the data folder is in use by another replica (%s)", temp_path("lock")));
+    expect_error(
+        identity_lock(temp_folder, &(int){0}, &error), ERR_BUSY,
+        formatted("the data directory is in use by another replica (%s)", temp_path("lock")));
     assert_int_equal(close(lock_fd), 0);
     assert_ok(identity_lock(temp_folder, &lock_fd, &error));
 }
@@ -234,7 +235,7 @@ static void expect_damaged(const char *bytes, size_t len)
         open_it(), ERR_CORRUPT,
         formatted(
             "%s is damaged: this replica may have forgotten a vote, so it must not start; "
-            "move the data folder away and start again, and the other replicas rebuild this one",
+            "move the data directory away and start again, and the other replicas rebuild this one",
             temp_path("identity")));
 }
 

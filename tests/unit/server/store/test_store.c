@@ -415,7 +415,7 @@ static const char *open_error(const char *folder, enum err expected)
 
 TEST_F(a_folder_in_use_by_this_or_another_process_is_refused)
 {
-    const char *message = formatted("data folder %s is in use by another quorumd", local.folder);
+    const char *message = formatted("data directory %s is in use by another quorumd", local.folder);
 
     skip_if_emulated();
     assert_contains(open_error(local.folder, ERR_BUSY), message);
@@ -431,8 +431,9 @@ TEST_F(a_folder_that_cannot_be_written_is_refused)
     uid_t user = geteuid();
 
     store_fixture_close(&local);
-    assert_contains(open_error("/dev/null", ERR_IO), "cannot open the data folder /dev/null");
-    assert_contains(open_error("/dev/null/x", ERR_IO), "cannot make the data folder /dev/null/x");
+    assert_contains(open_error("/dev/null", ERR_IO), "cannot open the data directory /dev/null");
+    assert_contains(open_error("/dev/null/x", ERR_IO),
+                    "cannot make the data directory /dev/null/x");
 
     /* Root may write everywhere, so root runs this part as `nobody`. That user may already be refused at a parent
      * folder, so only a part of the message is checked. */
@@ -440,7 +441,7 @@ TEST_F(a_folder_that_cannot_be_written_is_refused)
     assert_int_equal(seteuid(user == 0 ? 65534 : user), 0);
     const char *message = open_error(local.folder, ERR_IO);
     assert_int_equal(seteuid(user), 0);
-    assert_contains(message, "the data folder");
+    assert_contains(message, "the data directory");
     assert_contains(message, strerror(EACCES));
     assert_int_equal(chmod(local.folder, 0700), 0);
     store_fixture_open(&local);
@@ -464,7 +465,7 @@ TEST_F(a_damaged_folder_is_refused)
     assert_int_equal(rename(path_of("CURRENT"), path_of("saved")), 0);
     assert_contains(open_error(local.folder, ERR_CORRUPT), "it has tables but no CURRENT");
     test_file_write(path_of("CURRENT"), "nonsense\n", 9);
-    assert_contains(open_error(local.folder, ERR_CORRUPT), "cannot open the data folder");
+    assert_contains(open_error(local.folder, ERR_CORRUPT), "cannot open the data directory");
     assert_int_equal(rename(path_of("saved"), path_of("CURRENT")), 0);
     store_fixture_open(&local);
     assert_string_equal(store_fixture_get(&local, "k"), "v");
