@@ -268,8 +268,10 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     start_watch bind
     resolves 1
     zone 2
-    fails 3 '*not loaded serial 2*' deploy bind --private zone
+    at 2 chmod 600 /etc/bind/zone
+    fails 3 '*not loaded serial 2*' deploy bind
     resolves 1
+    at 2 chmod 644 /etc/bind/zone
     deploy bind
     resolves 2
     zone 3
@@ -335,7 +337,8 @@ SCRIPT
 
 @test "each sshd keeps its own key, refuses a wrong option, and is started by a fix" {
     on_both 'rm -f /etc/ssh/ssh_host_*; ssh-keygen -q -N "" -t ed25519 -f /etc/ssh/ssh_host_ed25519_key'
-    on_both 'systemctl start ssh'
+    at 2 systemctl stop busy.socket
+    on_both 'systemctl restart ssh'
     keys=$(on_both 'ssh-keyscan -t ed25519 127.0.0.1')
     adopt sshd /etc/ssh
     append sshd/sshd_config 'Prot 22'
@@ -349,8 +352,11 @@ SCRIPT
 }
 
 @test "Postfix answers from a compiled table, and runs again after a change has killed its instance" {
+    for i in 2 3; do
+        cat /usr/local/lib/quorumfs-tests/postfix/*.deb | save "$i" /root/postfix.deb
+    done
     on_both 'echo postfix postfix/main_mailer_type select Local only | debconf-set-selections
-        DEBIAN_FRONTEND=noninteractive dpkg --force-unsafe-io,conflicts,overwrite --no-triggers -i /usr/local/lib/quorumfs-tests/postfix/*.deb
+        DEBIAN_FRONTEND=noninteractive dpkg --force-unsafe-io,conflicts,overwrite --no-triggers -i /root/postfix.deb
         postconf inet_protocols=ipv4 smtpd_peername_lookup=no; systemctl daemon-reload; systemctl restart postfix'
     [ "$(at 2 id -u postfix)" != "$(at 3 id -u postfix)" ]
     adopt postfix /etc/postfix

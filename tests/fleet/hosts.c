@@ -89,7 +89,7 @@ static void report_health(struct host *host)
         report->health = WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY;
     }
     report->crashed = verdict == VERDICT_DEAD;
-    report->unproven = host->agent.report.is_unproven && verdict_is_unhealthy(verdict);
+    report->unproven = host->agent.report.is_unproven;
     host->is_report_due =
         host->is_report_due || report->health != last.health || report->crashed != last.crashed;
     flush(host);

@@ -112,9 +112,8 @@ struct agent_version {
 
 /* What the check sees at the place of the installation. */
 enum agent_view {
-    AGENT_VIEW_NEW,      /* the new files; also without `installs` */
-    AGENT_VIEW_ISOLATED, /* the new files, but files that it creates beside them are lost */
-    AGENT_VIEW_OLD,      /* the old files */
+    AGENT_VIEW_NEW, /* the new files; also without `installs` */
+    AGENT_VIEW_OLD, /* the old files */
 };
 
 struct agent_event {

@@ -62,7 +62,7 @@ static struct agent_action adopt(struct agent *agent, bool is_unproven)
     agent->host.installed_content = version->content;
     agent->host.refused_id = 0;
     agent->host.has_adopted = true;
-    agent->exit_status = is_unproven ? 1 : 0;
+    agent->exit_status = is_unproven && verdict_is_unhealthy(agent->health.verdict) ? 1 : 0;
     if (agent->again == AGENT_AGAIN_HEALTHY) {
         agent->again = AGENT_AGAIN_NEVER;
     }
@@ -88,7 +88,9 @@ struct agent_action step_after_committing(struct agent *agent)
         return refuse(agent, agent->round.reload_status, agent->round.version.has_history);
     }
     host->owes_reload = false;
-    return adopt(agent, verdict_is_unhealthy(agent->health.verdict));
+    bool was_stopped = agent->health.verdict == VERDICT_STOPPED &&
+                       agent->round.unit == PROBE_STOPPED && !agent->round.is_unchanged;
+    return adopt(agent, was_stopped || verdict_is_unhealthy(agent->health.verdict));
 }
 
 /* A version that was healthy here before is probably the rollback of a deploy. An outage of a dependency must not make

@@ -95,7 +95,10 @@ bool step_take_probe(struct agent *agent)
         agent->event.probe = PROBE_UNDECIDED;
         return false;
     }
-    if (agent->event.probe == PROBE_HEALTHY) {
+    /* A service that stops only now must not look as if it was stopped before this version. */
+    bool has_stopped =
+        agent->event.probe == PROBE_STOPPED && agent->health.verdict != VERDICT_STOPPED;
+    if (agent->event.probe == PROBE_HEALTHY || has_stopped) {
         agent->report.is_unproven = false;
     }
     return health_take(&agent->health, agent->event.probe, agent->event.now_ms);

@@ -16,7 +16,6 @@
 struct run {
     struct checker *checker;
     const struct state *state;
-    bool previews;
     uint64_t cancel_ms;
     uint64_t peeked_zxid; /* the newest change that is known to leave the version as it is */
     struct preview preview;
@@ -26,7 +25,6 @@ struct copying {
     const struct checker *checker;
     const struct state *model; /* the new version */
     struct state *out;
-    enum agent_view view;
     int place;
 };
 
@@ -62,7 +60,7 @@ static enum agent_result run_command(struct run *run)
     struct context *context = run->checker->context;
     struct shell *shell = &context->shell;
 
-    shell->enter = run->previews ? enter_preview : NULL;
+    shell->enter = run->checker->previews ? enter_preview : NULL;
     shell->is_obsolete = context->has_history ? is_obsolete : NULL;
     shell->hook_arg = run;
     enum agent_result result = context_run(context, "the check", context->options->check);
@@ -76,24 +74,24 @@ static enum agent_result run_command(struct run *run)
     return result;
 }
 
-static enum agent_result run_on(struct checker *checker, const struct state *state, bool previews,
-                                uint64_t cancel_ms)
+enum agent_result checker_run(struct checker *checker, const struct state *state,
+                              uint64_t cancel_ms)
 {
     struct ctl *ctl = checker->context->ctl;
     struct install *install = &checker->files->install;
     struct run run = {.checker = checker,
                       .state = state,
-                      .previews = previews,
+
                       .cancel_ms = cancel_ms,
                       .preview = {.install = install, .copy = (const char *)state->copy.path.data}};
     enum agent_result result = AGENT_OK;
 
-    if (previews && !blocking_call(ctl, preview_begin, &run.preview)) {
+    if (checker->previews && !blocking_call(ctl, preview_begin, &run.preview)) {
         result = host_files_fail(checker->files, install->place, errno);
     } else {
         result = run_command(&run);
     }
-    if (previews && !blocking_call(ctl, preview_end, &run.preview)) {
+    if (checker->previews && !blocking_call(ctl, preview_end, &run.preview)) {
         return host_files_fail(checker->files, install->place, errno);
     }
     return result;
@@ -101,12 +99,12 @@ static enum agent_result run_on(struct checker *checker, const struct state *sta
 
 /* Runs the check on another copy, and then hands the new version to the commands again. */
 static enum agent_result run_on_other(struct checker *checker, struct state *state,
-                                      struct state *other, bool previews, uint64_t cancel_ms)
+                                      struct state *other, uint64_t cancel_ms)
 {
     enum agent_result result = context_export(checker->context, other);
 
     if (result == AGENT_OK) {
-        result = run_on(checker, other, previews, cancel_ms);
+        result = checker_run(checker, other, cancel_ms);
     }
     (void)context_export(checker->context, state); /* With `install`, this writes no file. */
     return result;
@@ -118,10 +116,8 @@ static bool make_spare(void *arg)
 {
     struct copying *copying = arg;
 
-    copying->view = copying->checker->previews ? AGENT_VIEW_NEW : AGENT_VIEW_OLD;
-    return copying->view == AGENT_VIEW_NEW ||
-           (state_make_like(copying->model, copying->out) &&
-            files_copy_all(state_root(copying->model), state_root(copying->out)));
+    return state_make_like(copying->model, copying->out) &&
+           files_copy_all(state_root(copying->model), state_root(copying->out));
 }
 
 /* Leaves out the host's other files, which may be large. */
@@ -209,23 +205,18 @@ enum agent_result checker_prepare(struct checker *checker, const struct state *s
     struct context *context = checker->context;
     struct copying copying = {.checker = checker, .model = state, .out = &checker->spare};
 
-    if (context->options->check != NULL && !blocking_call(context->ctl, make_spare, &copying)) {
+    *out_view =
+        checker->previews || context->options->check == NULL ? AGENT_VIEW_NEW : AGENT_VIEW_OLD;
+    if (*out_view == AGENT_VIEW_OLD && !blocking_call(context->ctl, make_spare, &copying)) {
         return context_lack_room(context, errno);
     }
-    *out_view = copying.view;
     return AGENT_OK;
-}
-
-enum agent_result checker_run(struct checker *checker, const struct state *state,
-                              uint64_t cancel_ms)
-{
-    return run_on(checker, state, checker->previews, cancel_ms);
 }
 
 enum agent_result checker_run_in_place(struct checker *checker, struct state *state,
                                        uint64_t cancel_ms)
 {
-    return run_on_other(checker, state, &checker->spare, checker->previews, cancel_ms);
+    return run_on_other(checker, state, &checker->spare, cancel_ms);
 }
 
 /* The history is the better source, because it has the templates as they were before the check rendered them. */
@@ -254,7 +245,7 @@ enum agent_result checker_run_current(struct checker *checker, struct state *sta
         context_log(context, "running the check on the current version");
         result = host_files_admit_other(checker->files, &current);
         if (result == AGENT_OK) {
-            result = run_on_other(checker, state, &current, checker->previews, cancel_ms);
+            result = run_on_other(checker, state, &current, cancel_ms);
         }
         install_resume(install);
         install->is_file = state->copy.is_file;

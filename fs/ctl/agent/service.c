@@ -18,7 +18,8 @@
 #define UNIT_VARIABLE   "QUORUMFS_UNIT"
 #define SYSTEMCTL(verb) "systemctl --no-ask-password " verb " -- \"$" UNIT_VARIABLE "\""
 /* reset-failed lifts the limit on starts, which a crashing service or a series of changes has used up. */
-#define RESET SYSTEMCTL("reset-failed") " 2>/dev/null"
+#define RESET           SYSTEMCTL("reset-failed") " 2>/dev/null"
+#define START_IF_FAILED SYSTEMCTL("-q is-failed") " && " RESET " && " SYSTEMCTL("start")
 
 /* ---- looking at units ---- */
 
@@ -152,11 +153,10 @@ static enum agent_result control(struct service *service, const char *name, cons
 
 static enum agent_result restart(struct service *service, struct unit *unit)
 {
-    /* A socket fails when its service has failed too often. */
+    /* A socket fails when its service has failed too often. Its next client must find that count reset. */
     if (unit->socket[0] != '\0') {
-        (void)control(service, unit->socket,
-                      "if " SYSTEMCTL("-q is-failed") "; then " RESET
-                                                      "; " SYSTEMCTL("start") "; fi");
+        (void)control(service, unit->name, RESET);
+        (void)control(service, unit->socket, START_IF_FAILED);
     }
     unit->has_looked = false; /* Its earlier crashes are not the fault of these files. */
     return control(service, unit->name, RESET "; " SYSTEMCTL("restart"));

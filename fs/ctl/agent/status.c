@@ -84,8 +84,7 @@ bool status_set_trouble(struct status *status, const struct agent *agent, const 
     struct report now = {.health = health_of(agent->health.verdict),
                          .edited = edited->len != 0,
                          .crashed = agent->health.verdict == VERDICT_DEAD,
-                         .unproven = agent->report.is_unproven &&
-                                     verdict_is_unhealthy(agent->health.verdict)};
+                         .unproven = agent->report.is_unproven};
     const struct report *last = &status->trouble;
     bool has_changed = now.health != last->health || now.edited != last->edited ||
                        now.crashed != last->crashed || now.unproven != last->unproven;

@@ -383,6 +383,10 @@ static void look_at_host(const struct look *look, struct fleet_host *host, struc
         note_before(look, row, report, memory);
     }
     note_answer(fleet, report, memory);
+    /* An operator has stopped the service so shortly before the change that no report has shown it. */
+    if (report->unproven && before_of(report) == BEFORE_STOPPED && memory->before == BEFORE_FINE) {
+        memory->before = BEFORE_STOPPED;
+    }
     host->was_well = memory->was_present && memory->before == BEFORE_FINE && memory->owed_zxid == 0;
     host->before = memory->before;
     host->is_canary = memory->is_canary;
