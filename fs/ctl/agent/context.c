@@ -7,7 +7,7 @@
 #include <stdarg.h>
 #include <string.h>
 
-#include "fs/ctl/watch/reload_undoer.h"
+#include "fs/ctl/watch/undoer.h"
 
 #define LINE_BYTES (2u * PATH_MAX)
 #define TIMED_OUT  "the command was killed, because it ran longer than --command-timeout"

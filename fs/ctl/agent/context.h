@@ -17,7 +17,7 @@ struct context {
     struct workdir workdir;
     struct shell shell;
     bool has_history; /* the path had one at the last query, so the agent reports */
-    bool undoes;      /* a command has run `rollout wait --undo` (reload_undoer.h) */
+    bool undoes;      /* a command has run `rollout wait --undo` (undoer.h) */
 
     /* Why the last action has failed. */
     const char *step; /* such as "the check"; NULL if no command has failed */

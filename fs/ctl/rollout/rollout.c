@@ -10,7 +10,7 @@
 #include "fs/ctl/core/node.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/rollout/rollout.h"
-#include "fs/ctl/watch/reload_undoer.h"
+#include "fs/ctl/watch/undoer.h"
 
 /* Ids of the options that have no short form. */
 #define UNDO   1

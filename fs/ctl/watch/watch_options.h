@@ -48,7 +48,7 @@ struct watch_options {
     uint64_t health_interval_ms;
     struct host_rules rules;
     bool copies;    /* the commands get a copy of a directory */
-    bool may_undo;  /* --no-copy: the command might be the undo service (reload_undoer.h) */
+    bool may_undo;  /* --no-copy: the command might be the undo service (undoer.h) */
     bool goes_back; /* --back */
     bool is_daemon; /* the watch has a file or a state, as under its unit */
     char host[HOST_NAME_BYTES_MAX + 1];

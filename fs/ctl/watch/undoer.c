@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The file through which a command tells its watch that it undoes changes. See reload_undoer.h.
+ * The file through which a command tells its watch that it undoes changes. See undoer.h.
  */
-#include "fs/ctl/watch/reload_undoer.h"
+#include "fs/ctl/watch/undoer.h"
 
 #include <fcntl.h>
 #include <stdlib.h>
