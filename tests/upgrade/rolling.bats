@@ -100,5 +100,5 @@ replace()
         check_load "$i" x y
         old ctl "$i" get /numbers | cmp - "$T/counted"
     done
-    ! grep -E 'level=error|event=states_differ' "$T"/?/log
+    run ! grep -E 'level=error|event=states_differ' "$T"/?/log
 }
