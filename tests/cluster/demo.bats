@@ -142,8 +142,8 @@ examples_hold()
 
 # bats test_tags=large
 @test "each line of the tour prints what the page says" {
-    examples_hold docs/using/tour.md 25
-    wait_for 5 test ! -e run/b/locks/job # the node is removed when its shell exits
+    examples_hold docs/using/tour.md 8
+    wait_for 5 test ! -e run/b/locks/job # the lock ends with its job
 }
 
 @test "make down stops a demo that was started with RUN" {

@@ -304,8 +304,7 @@ def remove(path):
 def move(path):
     os.rename(path, f'{path}.moved')
 
-write(f'{B}/old')
-old = os.open(f'{B}/old', O_RDONLY)
+old = os.open(f'{B}/old', O_RDONLY | O_CREAT)  # With name_cache, a lookup would cost the link a barrier.
 unnamed = os.open(B, O_TMPFILE | O_RDWR)
 os.write(unnamed, b'text')
 makers = os.mkdir, os.mkfifo, make_file, lambda path: os.symlink('x', path), link
