@@ -91,7 +91,7 @@ stop_host()
     unset "WATCHERS[$1]"
 }
 
-roll_out() { PAGE=deploying follow 'Each deploy' 4; }
+roll_out() { quorumctl --mount "$A" rollout wait --undo -w 60 /config/nginx; }
 
 two_run_and_one_refuses()
 {
