@@ -230,6 +230,30 @@ static bool the_first_stage_has_a_host_of_each_changed_path(void)
     return small->loaded == job->versions[1];
 }
 
+static bool a_bake_ends_if_the_hosts_take_turns_at_failing(void)
+{
+    const struct job *job = bake(policy_of("100%", "100%"), good);
+
+    for (size_t turn = 0; turn < 12; turn++) {
+        for (size_t i = turn % 2; i < world.host_count; i += 2) {
+            world.hosts[i].sick_until_ms = world.now_ms + SECONDS(9);
+        }
+        run_for(SECONDS(12));
+    }
+    return job->state == JOB_EXITED && job->machine.result == DEPLOY_INCOMPLETE;
+}
+
+static bool an_outage_during_a_rollback_does_not_bring_the_change_back(void)
+{
+    struct job *job = bake(policy_of("100%", "0"), good);
+
+    job->is_interrupted = true;
+    run_for(dice(0, SECONDS(4)));
+    world.dependency_ms = world.now_ms + dice(SECONDS(8), SECONDS(25));
+    run_for(SECONDS(60));
+    return is_rolled_back();
+}
+
 #define SCENARIO(function)                     \
     {                                          \
         .name = #function, .holds = (function) \
@@ -256,6 +280,8 @@ static const struct {
     SCENARIO(a_new_host_replaces_one_old_host_even_if_it_comes_first),
     SCENARIO(the_first_stage_never_takes_all_hosts),
     SCENARIO(the_first_stage_has_a_host_of_each_changed_path),
+    SCENARIO(a_bake_ends_if_the_hosts_take_turns_at_failing),
+    SCENARIO(an_outage_during_a_rollback_does_not_bring_the_change_back),
 };
 
 void scenario_run(uint64_t number, size_t host_count)

@@ -81,6 +81,8 @@ struct agent_action step_after_committing(struct agent *agent)
     }
     if (host->installed_content != agent->round.version.content) {
         host->healthy_content = host->before == VERDICT_HEALTHY ? host->installed_content : 0;
+        host->replaced_content = host->installed_content;
+        host->retried_content = 0;
     }
     host->owes_check = false;
     if (agent->round.reload_status != 0) {
@@ -93,12 +95,18 @@ struct agent_action step_after_committing(struct agent *agent)
     return adopt(agent, was_stopped || verdict_is_unhealthy(agent->health.verdict));
 }
 
-/* A version that was healthy here before is probably the rollback of a deploy. An outage of a dependency must not make
- * the host reject it, even if that outage ends while the host returns to the other version. */
+/* A pinned version, or the previous one, is the rollback of a deploy. An outage of a dependency must not make the host
+ * reject it. If the outage lasts, the second try starts unhealthy, and therefore stays. */
 static void plan_second_try(struct agent *agent)
 {
-    if (agent->health.verdict == VERDICT_FAILING && step_was_healthy_here(agent)) {
-        agent->host.healthy_content = 0;
+    const struct agent_version *version = &agent->round.version;
+    struct agent_host *host = &agent->host;
+    bool is_rollback = version->is_pinned || version->content == host->replaced_content;
+
+    if (is_rollback && agent->config.rolls_back && agent->health.verdict == VERDICT_FAILING &&
+        version->content != 0 && version->content != host->retried_content) {
+        host->retried_content = version->content;
+        host->healthy_content = 0;
         agent->again_ms = 0;
     }
 }

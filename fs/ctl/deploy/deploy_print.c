@@ -209,7 +209,8 @@ static void print_failure(const struct deploy *deploy)
     } else if (verdict->failed_path != NULL) {
         say(deploy, "No %s runs the new version of %s.", who, ESCAPED(verdict->failed_path->path));
     } else {
-        say(deploy, "No %s is healthy on the new version.", who);
+        say(deploy, "No %s %s healthy on the new version.", who,
+            deploy->machine.is_baking ? "has stayed" : "is");
     }
 }
 

@@ -408,7 +408,10 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
     }
     /* A host that has come late proves nothing until it has baked too. */
     bool is_baked = event->synced_ms >= machine->until_ms && verdict->proven_ms >= bake_ms;
-    if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
+    if (bakes && !is_baked && event->synced_ms >= machine->until_ms + bake_ms + FLEET_GRACE_MS) {
+        /* The hosts take turns at failing, so the proof would never come. */
+        machine->verdict.outcome = STAGE_UNPROVEN;
+    } else if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
         tell(machine, NEWS_PROGRESS);
         return MACHINE_WATCHING;
     }
