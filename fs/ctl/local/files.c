@@ -464,7 +464,9 @@ static enum walk_step hash_one(void *arg, const char *path, const struct stat *s
     if (!files_fingerprint(whole->root, path, &print)) {
         return WALK_FAIL;
     }
-    whole->hash = XXH3_64bits_withSeed(&print, sizeof print, whole->hash);
+    /* State directories keep this hash across upgrades. */
+    const uint64_t fields[] = {print.type, print.hash};
+    whole->hash = XXH3_64bits_withSeed(fields, sizeof fields, whole->hash);
     whole->hash = XXH3_64bits_withSeed(path, strlen(path), whole->hash);
     return WALK_ON;
 }
