@@ -9,6 +9,7 @@
 #   failover  a follower dies under 4,000 hosts that hold locks
 #   download  2,000 mirrors fetch a changed file of 5 MiB at 2 Mbit/s each
 #   restart   3,000 hosts with locks and watches spread again after a rolling restart, within SETTLE (300) seconds
+#   stop      a replica stops under 1,000 ZooKeeper clients, which it does not drain
 #   observer  25,000 hosts boot against one observer, get one change and report it; 2,500 first
 #
 # The first two also run against Apache ZooKeeper, if it is installed and ZOOKEEPER=0 is not set. Its sessions use no
@@ -170,6 +171,18 @@ scene_restart()
     report_losses
 }
 
+scene_stop()
+{
+    start_ensemble 3
+    begin --server "$(all_addresses)" --sessions $((3 * HOSTS)) --opening "$HOSTS" --timeout-ms 10000 return
+    wait_for 130 said opened
+    stop_replica "$(leader)"
+    go
+    echo "the leader stops under $HOSTS ZooKeeper clients: all are back after $(said_of returned ms) ms," \
+        "$(said_of returned expired) have expired"
+    [ "$(said_of returned expired)" -eq 0 ]
+}
+
 is_observer() { ctl 1 members | grep -Eq "^ *$1 .*learner"; }
 
 observe()
@@ -202,8 +215,8 @@ scene_observer()
     observe
 }
 
-declare -A SIZES=([boot]=5000 [failover]=4000 [download]=2000 [restart]=3000 [observer]=25000)
-for scene in ${1:-boot failover download restart observer}; do
+declare -A SIZES=([boot]=5000 [failover]=4000 [download]=2000 [restart]=3000 [stop]=1000 [observer]=25000)
+for scene in ${1:-boot failover download restart stop observer}; do
     HOSTS=${2:-${SIZES[$scene]:?is no scene; see the head of this script}}
     HOSTS=$((HOSTS < HOSTS_MAX ? HOSTS : HOSTS_MAX))
     "scene_$scene"
