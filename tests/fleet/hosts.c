@@ -249,10 +249,6 @@ struct host *host_add(size_t path)
 void host_stop(struct host *host, bool is_clean, uint64_t boot_ms)
 {
     trace("%s %s", host->name, is_clean ? "shuts down" : "dies");
-    /* The ensemble may take two sessions that end together for two hosts (docs/known-faults.md, "Deploys"). */
-    if (host->dead_link.session != 0) {
-        world.has_lost_hosts = true;
-    }
     if (is_clean) {
         link_close(&host->link);
     }
@@ -277,6 +273,10 @@ uint64_t host_tick(struct host *host)
     flush(host);
     while (host->is_up && world.now_ms >= host->wake_ms) {
         step(host);
+    }
+    /* The ensemble may take two sessions that end together for two hosts (docs/known-faults.md). */
+    if (host->dead_link.session != 0 && host->link.back_ms > world.now_ms) {
+        world.has_lost_hosts = true;
     }
     uint64_t link_ms = link_tick(&host->link);
     uint64_t dead_ms = host->dead_link.session != 0 ? link_tick(&host->dead_link) : NEVER_MS;

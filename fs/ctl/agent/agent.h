@@ -213,7 +213,7 @@ struct agent_host {
     uint64_t installed_content; /* of the last commit */
     uint64_t healthy_content;   /* of the commit before it, if the service was healthy to its end */
     uint64_t replaced_content;  /* the same, whatever the health was */
-    uint64_t retried_content;   /* a rollback that has had its second try */
+    unsigned rollback_retries;  /* since the last commit */
     uint64_t seen_id;           /* the version of the last report */
     uint64_t refused_id;        /* a version that is not tried again */
     enum verdict before;        /* the health before the newest change */

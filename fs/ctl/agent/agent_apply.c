@@ -7,6 +7,8 @@
 #include "common/base/plant.h"
 #include "fs/ctl/agent/agent_step.h"
 
+#define ROLLBACK_RETRIES 2u /* few, because the version itself may be at fault */
+
 /* ---- failures ---- */
 
 static struct agent_action refuse(struct agent *agent, int status, bool is_remembered)
@@ -82,7 +84,7 @@ struct agent_action step_after_committing(struct agent *agent)
     if (host->installed_content != agent->round.version.content) {
         host->healthy_content = host->before == VERDICT_HEALTHY ? host->installed_content : 0;
         host->replaced_content = host->installed_content;
-        host->retried_content = 0;
+        host->rollback_retries = 0;
     }
     host->owes_check = false;
     if (agent->round.reload_status != 0) {
@@ -96,16 +98,16 @@ struct agent_action step_after_committing(struct agent *agent)
 }
 
 /* A pinned version, or the previous one, is the rollback of a deploy. An outage of a dependency must not make the host
- * reject it. If the outage lasts, the second try starts unhealthy, and therefore stays. */
-static void plan_second_try(struct agent *agent)
+ * reject it. If the outage lasts, the next try starts unhealthy, and therefore stays. */
+static void plan_rollback_retry(struct agent *agent)
 {
     const struct agent_version *version = &agent->round.version;
     struct agent_host *host = &agent->host;
     bool is_rollback = version->is_pinned || version->content == host->replaced_content;
 
     if (is_rollback && agent->config.rolls_back && agent->health.verdict == VERDICT_FAILING &&
-        version->content != 0 && version->content != host->retried_content) {
-        host->retried_content = version->content;
+        version->content != 0 && host->rollback_retries < ROLLBACK_RETRIES) {
+        host->rollback_retries++;
         host->healthy_content = 0;
         agent->again_ms = 0;
     }
@@ -119,7 +121,7 @@ struct agent_action step_after_proving(struct agent *agent)
 
     if (agent->round.proof == SERIES_PATIENT && !step_has_probe_passed(agent)) {
         if (PLANT(HOST_REJECTS_ROLLBACK, true, !is_no_worse)) {
-            plan_second_try(agent);
+            plan_rollback_retry(agent);
             return refuse_for_service(agent);
         }
         agent->notes |= AGENT_NOTE_KEPT_UNHEALTHY;
