@@ -54,6 +54,7 @@ struct owned {
 static void leave_list(struct owned *owned)
 {
     if (owned->list != NULL) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the first has a next unless it is alone. */
         DL_DELETE2(*owned->list, owned, previous, next);
         owned->list = NULL;
     }
