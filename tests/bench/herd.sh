@@ -173,7 +173,7 @@ scene_restart()
 
 scene_stop()
 {
-    start_ensemble 3
+    start_with 3 'zk_connections_max = 0'
     begin --server "$(all_addresses)" --sessions $((3 * HOSTS)) --opening "$HOSTS" --timeout-ms 10000 return
     wait_for 130 said opened
     stop_replica "$(leader)"

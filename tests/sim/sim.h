@@ -123,9 +123,7 @@ struct sim_scene {
     uint64_t refusals;
     struct sim_zk_client zk[SIM_ZK_CLIENTS];
     size_t zk_count;
-    bool zk_must_stay;     /* no ZooKeeper client may be disconnected */
-    uint64_t handshake_us; /* the replicas admit one ZooKeeper client in this time */
-    uint64_t admitted_us;
+    bool zk_must_stay; /* no ZooKeeper client may be disconnected */
     struct sim_progress {
         uint64_t writes;
         uint64_t reads;

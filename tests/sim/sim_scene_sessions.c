@@ -6,10 +6,9 @@
 #include "server/base/state.h"
 #include "tests/sim/sim.h"
 
-#define SESSION_MS   10000u
-#define ATTACHED_US  (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
-#define CUT_OFF_US   (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
-#define HANDSHAKE_US 250000u             /* all clients together need longer than their timeout */
+#define SESSION_MS  10000u
+#define ATTACHED_US (2 * SIM_SECOND_US) /* all ZooKeeper clients have their sessions */
+#define CUT_OFF_US  (3 * SIM_SECOND_US) /* a replica notices a one-way link within this time */
 
 /* ---- a link that fails in one direction or in both ---- */
 
@@ -83,7 +82,7 @@ static void check_calm(struct sim *sim)
     }
 }
 
-/* ---- a planned stop while the other replicas admit clients slowly ---- */
+/* ---- a planned stop, which serves ZooKeeper clients to its end, and does not wait for them ---- */
 
 static void stop_first(struct sim *sim, void *arg)
 {
@@ -91,7 +90,6 @@ static void stop_first(struct sim *sim, void *arg)
 
     (void)arg;
     sim->scene.victim = node;
-    sim->scene.handshake_us = HANDSHAKE_US;
     sim_node_time(node);
     replica_leave(node->replica);
     replica_drain(node->replica);
@@ -103,6 +101,7 @@ static void begin_drain(struct sim *sim)
     for (size_t i = 0; i < SIM_ZK_CLIENTS; i++) {
         sim_zk_start(sim, 0, ZK_TIMEOUT_MS_MIN);
     }
+    sim->scene.zk_must_stay = true;
     sim->scene.leaders_max = 1;
     sim_at(sim, sim->now_us + ATTACHED_US, stop_first, NULL);
 }
@@ -116,9 +115,10 @@ static void check_drain(struct sim *sim)
     }
     if (replica_may_stop(victim->replica)) {
         sim->scene.step = 1;
+        sim->scene.zk_must_stay = false;
         sim_node_crash(victim);
-    } else if (sim_scene_played_us(sim) > 2 * ATTACHED_US + SIM_ZK_CLIENTS * HANDSHAKE_US) {
-        sim_failed(sim, "a planned stop takes longer than its clients need", victim->id, 0);
+    } else if (sim_scene_played_us(sim) > 2 * ATTACHED_US) {
+        sim_failed(sim, "a planned stop waits for clients that it cannot move", victim->id, 0);
     }
 }
 
@@ -127,6 +127,6 @@ const struct sim_script sim_session_scripts[SIM_SESSION_SCRIPTS] = {
      SESSION_MS, NULL},
     {"ZooKeeper sessions in handovers and on slow disks", begin_calm, check_calm,
      14 * SIM_SECOND_US, 10 * SIM_SECOND_US, SESSION_MS, NULL},
-    {"a planned stop beside busy replicas", begin_drain, check_drain, 12 * SIM_SECOND_US,
+    {"a planned stop under ZooKeeper clients", begin_drain, check_drain, 12 * SIM_SECOND_US,
      3 * SIM_SECOND_US, SESSION_MS, NULL},
 };

@@ -34,7 +34,6 @@ static void connect_next(struct sim *sim, struct sim_zk_client *client)
     if (!sim_node_is_running(node) || node == sim->scene.victim) {
         return;
     }
-    sim->scene.admitted_us = sim->now_us;
     client->conn = sim_serve_accept(NULL, node);
     client->conn->zk_owner = client;
     client->heard_us = sim->now_us;
@@ -105,9 +104,7 @@ static void tick(struct sim *sim, void *arg)
     }
     check_session(sim, client);
     if (client->conn == NULL) {
-        if (sim->now_us >= sim->scene.admitted_us + sim->scene.handshake_us) {
-            connect_next(sim, client);
-        }
+        connect_next(sim, client);
     } else if (sim->now_us - client->heard_us > client->timeout_us * 2 / 3) {
         leave(client);
     } else if (client->is_connected && sim->now_us - client->sent_us >= client->timeout_us / 3) {

@@ -98,7 +98,7 @@ static ssize_t fail_read(UNUSED void *context, UNUSED int fd, UNUSED void *to, U
 TEST_F(an_unreadable_log_is_not_discarded)
 {
     tested.io.pread = fail_read;
-    assert_int_equal(fit(5, 2), ERR_IO);
+    assert_int_equal(fit(5, 2), ERR_CORRUPT);
     tested.io = *sim_disk_io(tested.disk);
     lose_power();
     expect_entries(4, 6, 2, LEN);
