@@ -149,6 +149,9 @@ void daemon_disk_close(struct daemon *daemon)
         return;
     }
     enum err err = identity_save(data->folder, &data->identity, &error);
+    if (err == ERR_OK) {
+        err = log_restore_tail(data->log);
+    }
     /* The scrub has made these entries durable in the store. A snapshot that replaces the store may be older. */
     if (err == ERR_OK && daemon->restart == RESTART_REOPEN &&
         !data_has(data->folder, "incoming.complete")) {

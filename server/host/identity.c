@@ -495,7 +495,8 @@ bool identity_is_damaged(const char *data, uint64_t id)
     enum err err = read_own(data, id, &identity, &error);
 
     buffer_done(&error);
-    return err == ERR_CORRUPT || disk_differs_from_cache(data_path(data, "identity").text);
+    return err == ERR_CORRUPT || err == ERR_NO_NODE ||
+           disk_differs_from_cache(data_path(data, "identity").text);
 }
 
 enum err identity_open(const char *data, uint64_t id, uint64_t incarnation,

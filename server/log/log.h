@@ -166,8 +166,12 @@ enum err log_read(struct log *log, uint64_t index, size_t bytes_max, size_t coun
 enum err log_term(struct log *log, uint64_t index, uint64_t *out_term);
 
 /* Reads the vote record and the entries up to `last_index`, which must be committed, through `io`. True if a checksum
- * fails or a sector is unreadable. Any thread may call this; it delays no other call. */
+ * fails, or data is missing or unreadable. Any thread may call this; it delays no other call. */
 bool log_is_damaged(struct log *log, const struct log_io *io, uint64_t last_index);
+
+/* If somebody has removed the file of the last segment, writes it again from the descriptor that is still open. No
+ * other thread may use the log meanwhile. */
+enum err log_restore_tail(struct log *log);
 
 /* Writes the {term, vote} record from memory to a new file. The log must be closed next. */
 enum err log_renew_vote(struct log *log);

@@ -201,7 +201,7 @@ enum err log_disk_unlink(struct log_disk *disk, const char *name)
     if (!make_path(disk, name, path)) {
         return failed(disk, "unlink", name, 0, ENAMETOOLONG);
     }
-    if (TEMP_FAILURE_RETRY(disk->io->unlink(disk->io->context, path)) != 0) {
+    if (TEMP_FAILURE_RETRY(disk->io->unlink(disk->io->context, path)) != 0 && errno != ENOENT) {
         return failed(disk, "unlink", name, 0, errno);
     }
     return sync_folder(disk);
@@ -237,4 +237,11 @@ void log_failure_text(const struct log_failure *failure, char text[static LOG_TE
     }
     (void)snprintf(text, LOG_TEXT_BYTES, "%s of %s at %" PRIu64 ": %s", failure->call,
                    failure->name.text, failure->offset, reason);
+}
+
+bool log_disk_has_lost_data(const struct log_disk *disk)
+{
+    int code = disk->failure.errno_value;
+
+    return code == EIO || code == ENOENT || code == 0;
 }

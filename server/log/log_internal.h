@@ -46,10 +46,13 @@ enum err log_file_truncate(struct log_file *file, uint64_t len);
 enum err log_file_reserve(struct log_file *file, uint64_t len);
 /* Syncs the file, then renames it durably. */
 enum err log_file_publish(struct log_file *file, const char *name);
-/* Removes a file durably. */
+/* Removes a file durably. It may be missing already. */
 enum err log_disk_unlink(struct log_disk *disk, const char *name);
 enum err log_disk_list(struct log_disk *disk, void (*each)(void *arg, const char *name), void *arg);
 enum err log_disk_space(struct log_disk *disk, uint64_t *out_total, uint64_t *out_free);
+
+/* Call after a failed open or read. True if the file is missing, too short or unreadable. */
+bool log_disk_has_lost_data(const struct log_disk *disk);
 
 /* Formats a failure for log lines and errors, like `pwrite of 00...1.log at 512: No space left on device`. */
 void log_failure_text(const struct log_failure *failure, char text[static LOG_TEXT_BYTES]);

@@ -351,5 +351,6 @@ bool log_is_damaged(struct log *log, const struct log_io *io, uint64_t last_inde
     }
     log_window_close(&window);
     buffer_done(&window.bytes);
-    return err == ERR_CORRUPT || log_vote_is_damaged(&window.disk);
+    return err == ERR_CORRUPT || (err == ERR_IO && log_disk_has_lost_data(&window.disk)) ||
+           log_vote_is_damaged(&window.disk);
 }

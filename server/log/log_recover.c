@@ -15,6 +15,7 @@
  * With log_options.salvage, the scan steps over damage, and the log begins anew at the next intact group or header. Each
  * start repeats that, until a compaction has removed the segment.
  */
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -538,5 +539,23 @@ enum err log_recover(struct log *log, const struct log_options *options, struct 
     state->is_salvaged = options->salvage != NULL;
     state->gave_up = recovery.gave_up;
     buffer_done(&listing.segments);
+    return err;
+}
+
+enum err log_restore_tail(struct log *log)
+{
+    if (log->failed) {
+        return ERR_IO;
+    }
+    log_window_close(&log->window);
+    enum err err = log_window_open(&log->window, log_tail(log)->first_index);
+    if (err == ERR_OK || log->window.disk.failure.errno_value != ENOENT) {
+        return err;
+    }
+    log->window.file = log->tail_file;
+    log->tail_file = (struct log_file){0};
+    err = recreate_tail(log);
+    log_window_close(&log->window);
+    log->failed = err != ERR_OK;
     return err;
 }

@@ -16,7 +16,6 @@
  *      from the next start.
  *   5. The first slot always has the newest record, because releases up to feature level 14 read only two slots.
  */
-#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 
@@ -191,7 +190,7 @@ static bool is_slot_damaged(struct log_file *file, size_t number)
     struct log_slot slot;
 
     if (log_file_read(file, sector, sizeof(sector), number * LOG_SECTOR_BYTES) != ERR_OK) {
-        return file->disk->failure.errno_value == EIO;
+        return log_disk_has_lost_data(file->disk);
     }
     return !log_slot_decode(sector, VOTE_MAGIC, &slot);
 }
@@ -202,7 +201,7 @@ bool log_vote_is_damaged(struct log_disk *disk)
     bool is_damaged = false;
 
     if (log_file_open(disk, VOTE_NAME, O_RDONLY, &file) != ERR_OK) {
-        return false;
+        return log_disk_has_lost_data(disk);
     }
     for (size_t i = 0; i < SLOTS && !is_damaged; i++) {
         if (is_slot_damaged(&file, i)) {

@@ -91,6 +91,39 @@ is_repaired()
     done
 }
 
+@test "a scrub replaces files that were removed or cut short" {
+    write_configs 1
+    start_with_files
+    for harm in rm 'truncate -s 0'; do
+        for file in identity log/vote 'log/*.log'; do
+            : >"$T/1/log"
+            # shellcheck disable=SC2086 # several words, and a pattern
+            $harm "$T"/1/data/$file
+            wait_for 60 ctl 1 verify
+            has_logged 1 event=file_damaged
+            kill_replica 1
+            revive 1
+            holds /large "$LARGE" 1
+        done
+    done
+}
+
+@test "a log that was removed under a steady writer returns with each acknowledged change" {
+    write_configs 1
+    start_with_files
+    # shellcheck disable=SC2016 # to be expanded by that shell
+    in_background sh -c 'while :; do quorumctl --server "$0" create /n$((i += 1)) x; done' "unix:$T/1/sock" >"$T/made"
+    writer=$!
+    wait_for 20 grep n3 "$T/made"
+    rm "$T"/1/data/log/*.log
+    wait_for 60 ctl 1 verify
+    end_process "$writer"
+    kill_replica 1
+    revive 1
+    made=$(tr -d / <"$T/made" | sort)
+    prints '' comm -23 <(echo "$made") <(ctl 1 ls / | sort)
+}
+
 @test "verify says if it cannot read past the page cache" {
     NO_DIRECT=1 start_ensemble 1
     fails 0 '*member 1 has no O_DIRECT*' ctl 1 verify
