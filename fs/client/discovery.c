@@ -19,13 +19,28 @@
 /* Each client of a replica lengthens the pauses by this time, so a replica gets about 200 requests a second at most. */
 #define PER_CLIENT_MS 10u
 
+#define KEY_REMEDY "create one with `quorumctl key add`, and name its file in the option `key`"
+
+static bool names_only_sockets(const struct servers *servers)
+{
+    for (size_t i = 0; i < servers->count; i++) {
+        if (servers->list[i].host[0] != '/' && servers->list[i].kind == SERVER_NAMED) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void discovery_init(struct client *client, const char *roster)
 {
-    if (roster != NULL) {
-        client->discovery.origin = roster_read(roster, &client->servers);
-        roster_write(client->discovery.origin, &client->servers, client->discovery.roster);
-        servers_scatter(&client->servers);
+    if (roster == NULL) {
+        return;
     }
+    /* The earlier client may have had a key. This one would be anonymous at the addresses that it has left. */
+    bool stays = client->options.key == NULL && names_only_sockets(&client->servers);
+    client->discovery.origin = roster_read(roster, stays ? NULL : &client->servers);
+    roster_write(client->discovery.origin, &client->servers, client->discovery.roster);
+    servers_scatter(&client->servers);
 }
 
 bool discovery_admits(const struct client *client, size_t server, const Wire__Welcome *welcome)
@@ -82,22 +97,44 @@ static bool needs_socket(const struct client *client)
     return client->status.is_unix && client->options.key == NULL;
 }
 
+/* True if the user has named only this host, and the other members run elsewhere. */
+static bool names_only_local_replica(const struct client *client, const Wire__Answer *answer)
+{
+    for (size_t i = 0; i < client->servers.count; i++) {
+        const struct server *server = &client->servers.list[i];
+        if (server->kind == SERVER_NAMED && server->host[0] != '/' &&
+            !parse_is_loopback(server->host)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < answer->n_members; i++) {
+        if (is_loopback(answer->members[i]->address)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Returns the cause and the remedy if the client depends on one of several replicas, or else NULL. */
 static const char *why_no_failover(const struct client *client, const Wire__Answer *answer)
 {
+    bool is_local = names_only_local_replica(client, answer);
     bool has_named_others =
-        client->servers.count > 1 && client->servers.list[1].kind == SERVER_NAMED;
+        !is_local && client->servers.count > 1 && client->servers.list[1].kind == SERVER_NAMED;
 
     if (answer->n_members <= 1 || has_named_others) {
         return NULL;
     }
     if (needs_socket(client)) {
-        return "cannot fail over to the other replicas without a key: create one with `quorumctl "
-               "key add`, and name its file in the option `key`";
+        return "cannot fail over to the other replicas without a key: " KEY_REMEDY;
     }
     if (!has_unknown_address(answer) && !has_other_in_reach(client, answer)) {
         return "cannot fail over, because no other replica accepts remote clients: set `listen = "
                "0.0.0.0:2181` in their quorumd.conf, and restart them";
+    }
+    if (is_local && client->options.key == NULL) {
+        return "cannot fail over without a key, unless the other replicas have `plain = "
+               "everywhere`: " KEY_REMEDY;
     }
     return NULL;
 }

@@ -47,7 +47,7 @@ struct roster_origin roster_read(const char *roster, struct servers *servers)
         !read_number(second, &origin.first_zxid)) {
         return (struct roster_origin){0};
     }
-    for (const char *at = next_field(second); *at != '\0'; at = next_field(at)) {
+    for (const char *at = next_field(second); servers != NULL && *at != '\0'; at = next_field(at)) {
         servers_learn(servers, at, strcspn(at, ","));
     }
     return origin;

@@ -21,5 +21,5 @@ struct roster_origin {
 void roster_write(struct roster_origin origin, const struct servers *servers,
                   char out[static ROSTER_BYTES]);
 
-/* Adds the roster's addresses to `servers`. Ignores a malformed roster, and then returns zeros. */
+/* Adds the roster's addresses to `servers`, which may be NULL. Ignores a malformed roster, and then returns zeros. */
 struct roster_origin roster_read(const char *roster, struct servers *servers);

@@ -109,3 +109,35 @@ mount_first()
     restart_replica 1
     not has_logged 1 event=drained
 }
+
+# bats test_tags=large
+@test "an agent whose key was taken out of its options stays with its socket" {
+    start_with_key
+    FIRST=(quorumctl --server "unix:$T/1/sock" --key "$T/host.key")
+    start_agent
+    wait_for 20 grep ":${CLIENT_PORTS[3]}" "$T/state/members"
+    end_process "$AGENT"
+    FIRST=(quorumctl --server "unix:$T/1/sock")
+    start_agent
+    wait_for 20 not grep ":${CLIENT_PORTS[3]}" "$T/state/members"
+}
+
+in_network() { echo "nsenter -n -t $NETWORK"; }
+
+# bats test_tags=large
+@test "an agent without a key warns on the loopback address too, if the other replicas are remote" {
+    needs_root
+    in_background unshare -n sh -ec "ip link set lo up; ip address add 192.0.2.1 dev lo; $JOB" "$T/network"
+    NETWORK=$!
+    wait_for 20 test -e "$T/network"
+    write_configs 3
+    sed -i 's/^listen = 127.0.0.1/listen = 0.0.0.0/; s/127.0.0.1/192.0.2.1/' "$T"/[123]/conf
+    PREFIX=in_network start_replicas
+    for servers in {,"unix:$T/1/sock,"}"127.0.0.1:${CLIENT_PORTS[1]}"; do
+        FIRST=(nsenter -n -t "$NETWORK" quorumctl --server "$servers")
+        : >"$T/agent.log"
+        start_agent
+        wait_for 20 grep 'cannot fail over.*key add' "$T/agent.log"
+        end_process "$AGENT"
+    done
+}
