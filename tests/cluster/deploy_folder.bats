@@ -126,6 +126,9 @@ have_modes()
     send
     rm "$T/new/rules/deny"
     fails 1 '*submodule rules is not checked out*' send
+    rmdir "$T/new/rules"
+    fails 1 '*submodule rules is not checked out*' send
+    mkdir "$T/new/rules"
     send --exclude rules
     prints deny q ls /config/app/rules
     send --allow-empty

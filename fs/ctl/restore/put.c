@@ -335,24 +335,31 @@ static bool has_children(const struct subtree *subtree, size_t index)
     return false;
 }
 
+/* The artifacts of a pipeline often lack empty directories. */
+static bool is_empty_or_absent(const struct put *put, const char *path)
+{
+    const struct subtree *local = &put->folder.subtree;
+    size_t index = subtree_find(local, path);
+
+    return index == SUBTREE_NONE || (put->pairs[index].local.attr.kind == WIRE__KIND__KIND_DIR &&
+                                     !has_children(local, index));
+}
+
 /* Refuses a deploy that would empty a directory only because its submodule was not checked out. */
 static enum ctl_exit check_submodules(const struct put *put)
 {
-    const struct subtree *local = &put->folder.subtree;
     char dir[PATH_MAX];
 
     if (!put->options.is_deploy || put->options.allows_empty) {
         return CTL_OK;
     }
-    for (size_t i = 1; i < local->count; i++) {
-        const char *path = local->nodes[i].path;
-        if (put->pairs[i].local.attr.kind != WIRE__KIND__KIND_DIR || has_children(local, i)) {
+    for (size_t i = 1; i < put->today.count; i++) {
+        const char *path = put->today.nodes[i].path;
+        if (!has_children(&put->today, i) || !is_empty_or_absent(put, path)) {
             continue;
         }
-        size_t today = subtree_find(&put->today, path);
         (void)snprintf(dir, sizeof dir, "%s%s", put->folder.real_top, path);
-        if (today != SUBTREE_NONE && has_children(&put->today, today) &&
-            submodule_is_missing(dir)) {
+        if (submodule_is_missing(dir)) {
             return ctl_fail_because(
                 put->ctl, put->options.to, ERR_INVALID,
                 "the submodule %s is not checked out, so this would remove its files; run 'git "

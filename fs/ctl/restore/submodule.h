@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Recognises the empty directory that `git clone` and `git archive` leave in place of a submodule.
+ * Recognises a submodule that `git clone` or `git archive` has left out.
  */
 #pragma once
 
