@@ -6,7 +6,7 @@
 # Runs make in a Debian 12 below build/debian12, for systems whose own libraries are incompatible. build/static then leads
 # to the static programs that were built there.
 set -eu
-cd "$(dirname "$0")/.."
+cd -P "$(dirname "$0")/.."
 
 in_root() { packaging/root.sh bookworm build/debian12/root build/debian12/build "$@"; }
 

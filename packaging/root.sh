@@ -77,6 +77,8 @@ enter='
 # BUILD-FOLDER becomes a link into the root.
 run_in_chroot()
 {
+    # A link in the path, such as /var/run, could lead from the root back to the sources, which rm would then remove.
+    cd -P .
     mkdir -p "$root$PWD"
     if [ ! -L "$build" ]; then
         rm -rf "${root:?}$PWD/build"

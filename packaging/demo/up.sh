@@ -20,6 +20,7 @@ if [ "$PORT" -lt 1 ] || [ "$PORT" -gt 64000 ]; then
     fail "PORT=$PORT: must be from 1 to 64000"
 fi
 mkdir -p "$RUN" || fail "RUN=$RUN: cannot be created"
+earlier_files=$(ls -A "$RUN")
 enter_run
 case $RUN in
 # A comma separates servers in a list, and a semicolon begins a comment in a configuration.
@@ -161,7 +162,11 @@ start_mounts()
     wait_until a is_mounted a
     wait_until b is_mounted b
     if [ -n "$sudo" ]; then
-        chown "$owner" "$RUN" "$RUN/a"
+        # RUN may be a directory that others use too, such as /tmp.
+        if [ -z "$earlier_files" ] || [ "$shown" = run ]; then
+            chown "$owner" "$RUN"
+        fi
+        chown "$owner" "$RUN/a"
         [ ! -d "$RUN/a/fleet" ] || chown -h "$owner" "$RUN/a/fleet"
     fi
 }

@@ -124,6 +124,13 @@ examples_hold()
     SUDO_UID=4321 SUDO_GID=4321 QUORUMFS_BIN=$T/bin examples_hold README.md 4
 }
 
+# bats test_tags=large
+@test "sudo make up does not give away a directory that has other files" {
+    mkdir -p "$RUN/other"
+    SUDO_UID=4321 SUDO_GID=4321 up
+    prints 0 stat -c %u "$RUN"
+}
+
 @test "each example of the README prints what the page says" {
     examples_hold README.md 4
 }
