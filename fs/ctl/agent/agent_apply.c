@@ -98,15 +98,18 @@ struct agent_action step_after_committing(struct agent *agent)
 }
 
 /* A pinned version, or the previous one, is the rollback of a deploy. An outage of a dependency must not make the host
- * reject it. If the outage lasts, the next try starts unhealthy, and therefore stays. */
+ * reject it. If the outage lasts, the next try starts unhealthy, and therefore stays. Nor must one crash, because a reload
+ * keeps the process that the other version has harmed. */
 static void plan_rollback_retry(struct agent *agent)
 {
     const struct agent_version *version = &agent->round.version;
     struct agent_host *host = &agent->host;
     bool is_rollback = version->is_pinned || version->content == host->replaced_content;
+    bool may_be_blameless = agent->health.verdict == VERDICT_FAILING ||
+                            (agent->health.verdict == VERDICT_DEAD && step_was_healthy_here(agent));
 
-    if (is_rollback && agent->config.rolls_back && agent->health.verdict == VERDICT_FAILING &&
-        version->content != 0 && host->rollback_retries < ROLLBACK_RETRIES) {
+    if (is_rollback && agent->config.rolls_back && may_be_blameless && version->content != 0 &&
+        host->rollback_retries < ROLLBACK_RETRIES) {
         host->rollback_retries++;
         host->healthy_content = 0;
         agent->again_ms = 0;

@@ -81,7 +81,6 @@ enum agent_result checker_run(struct checker *checker, const struct state *state
     struct install *install = &checker->files->install;
     struct run run = {.checker = checker,
                       .state = state,
-
                       .cancel_ms = cancel_ms,
                       .preview = {.install = install, .copy = (const char *)state->copy.path.data}};
     enum agent_result result = AGENT_OK;

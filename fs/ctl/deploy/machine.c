@@ -435,6 +435,7 @@ static void discount_outage(struct machine *machine)
 static enum machine_state after_restore(struct machine *machine)
 {
     machine->is_untested = false;
+    machine->sent_result = DEPLOY_FAILED;
     if (is_ending(machine)) {
         tell(machine, NEWS_ROLLED_BACK);
     } else if (machine->rollback_zxid != 0) {

@@ -99,7 +99,7 @@ struct machine {
     enum machine_state resumed; /* the state after RESUMING */
     enum deploy_result result;  /* so far */
     enum deploy_result rollback_result;
-    enum deploy_result sent_result; /* with which COMMITTING began; DEPLOY_FAILED before */
+    enum deploy_result sent_result; /* of a commit that may have arrived; else DEPLOY_FAILED */
     enum err err;                   /* of the last event */
     ProtobufCBinaryData aborted_by; /* points into the table; may be empty */
 

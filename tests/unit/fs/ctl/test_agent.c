@@ -171,6 +171,29 @@ TEST(a_rollback_stays_if_an_outage_begins_while_the_host_applies_it)
     assert_int_equal(host.agent.host.running_content, 1);
 }
 
+TEST(a_rollback_is_tried_again_after_a_late_crash_from_the_harmful_version)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, APPLIED "release");
+    change(&host, 1, CHECKED "reload probe:dead " ROLLED_BACK "probe abort report release");
+    follow(&host, "fetch " APPLIED "release");
+    assert_false(host.agent.report.is_refused);
+    assert_int_equal(host.agent.host.running_content, 1);
+}
+
+TEST(a_rollback_that_kills_the_unit_twice_stays_refused)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, APPLIED "release");
+    change(&host, 1, CHECKED "reload probe:dead " ROLLED_BACK "probe abort report release fetch");
+    follow(&host, CHECKED "reload probe:dead " ROLLED_BACK "probe abort report release wait probe");
+    assert_true(host.agent.report.is_refused);
+}
+
 TEST(an_unhealthy_host_keeps_the_files_of_a_rollback_whose_reload_fails)
 {
     struct host host;
