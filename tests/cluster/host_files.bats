@@ -195,3 +195,24 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     prints mine cat etc/key
     has '600 0:0' key
 }
+
+# bats test_tags=large
+@test "a file that replaces a symlink of the host is no wider than the link's target" {
+    needs_root
+    own ../secret -m 600 -o 12 -g 34
+    mkdir -p "$T/etc"
+    ln -s ../secret "$T/etc/rendered"
+    upload
+    settle 'check = rm -f "$QUORUMFS_DIR/rendered"; date +%N >"$QUORUMFS_DIR/rendered"'
+    has '600 12:34' rendered
+    echo next >new/conf
+    send
+    has '600 12:34' rendered
+    ln -s ../secret etc/key
+    settle 'permissions = host'
+    for round in 1 2; do
+        echo "$round" >new/key
+        send
+        has '600 12:34' key
+    done
+}

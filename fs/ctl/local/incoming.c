@@ -8,6 +8,7 @@
 #include "fs/ctl/local/incoming.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -71,6 +72,25 @@ static enum walk_step stop_at_host_file(void *arg, const char *path, const struc
     return manifest_owns(*installed, path) ? WALK_ON : WALK_FAIL;
 }
 
+/* A file that replaces a symlink of the host becomes no wider than the link's target. Returns false if there is none. */
+static bool limit_to_target(const struct incoming *incoming, const char *path,
+                            struct permissions *copy)
+{
+    char link[PATH_MAX];
+    char real[PATH_MAX];
+    struct permissions target;
+
+    if (!files_format(link, "%s%s", incoming->root, path) || realpath(link, real) == NULL) {
+        return false;
+    }
+    int root = files_open_root("/");
+    if (!disk_close(root, files_get_permissions(root, real, &target))) {
+        return false;
+    }
+    permissions_limit(copy, &target, (struct owner){geteuid(), getegid()});
+    return true;
+}
+
 /* `permissions = host`. Replaces the permissions of the copy by the chosen ones. */
 static bool follow_host(const struct incoming *incoming, struct manifest_entry *entry,
                         struct permissions *copy)
@@ -99,11 +119,15 @@ static bool follow_host(const struct incoming *incoming, struct manifest_entry *
     name.holds_host_files =
         S_ISDIR(host.type) && old->share.is_created && old->share.is_closed &&
         !files_walk(incoming->root, path, stop_at_host_file, (void *)&installed);
+    bool replaces_link = S_ISLNK(host.type) && S_ISREG(copy->type);
     if (host.type != copy->type &&
         !originals_recall(incoming->store, old->takeover.copy, path, copy->type, &host)) {
         return false;
     }
     entry->share = permissions_choose(&name, copy);
+    if (replaces_link && limit_to_target(incoming, path, copy)) {
+        entry->share.is_created = false;
+    }
     return true;
 }
 
@@ -121,7 +145,11 @@ static bool follow_tree(const struct incoming *incoming, struct manifest_entry *
     if (!entry->is_rendered) {
         return true;
     }
-    if ((original.type == 0 || old->ownership != OWNED_BY_HOST) &&
+    if (S_ISLNK(original.type)) {
+        (void)limit_to_target(incoming, entry->path, copy);
+    }
+    /* A saved link says nothing, so the file that has replaced it stays the limit. */
+    if ((original.type == 0 || old->ownership != OWNED_BY_HOST) && old->takeover.type != S_IFLNK &&
         !originals_get_permissions(incoming->store, old->takeover.copy, entry->path, &original)) {
         return false;
     }
