@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # tests/run.sh and the checks of tests/tidy.sh, run on small files in a folder of their own.
+#
+# bats file_tags=large
 
 setup()
 {
@@ -128,7 +130,6 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     kill "$stranger"
 }
 
-# bats test_tags=large
 @test "bats, bash and Python files are linted unless they are listed as old" {
     mkdir -p .ci packaging/demo tests/lib build
     rm tests/run.sh tests/bats.bash
@@ -152,7 +153,6 @@ add_test() { printf '%s\n' "# bats test_tags=$2" '@test "a test" {' "$3" '}' >>"
     [[ $output == *"tests/unlinted.txt: tests/cluster/c.py does not exist"* ]]
 }
 
-# bats test_tags=large
 @test "the analyzer repeats only files with findings, and those whose preprocessed text has changed" {
     [[ $(clang-format --version) == *"version 14."* ]] || skip "needs LLVM 14"
     mkdir -p common fs server build/gen/common/wire

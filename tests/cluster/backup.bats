@@ -107,6 +107,9 @@ tree_of()
     fails 1 '*No such file*' ctl 1 snapshot save "$T/no/such/folder"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a killed save does not block the next one" {
     start_ensemble 1
     mount_tree a 1

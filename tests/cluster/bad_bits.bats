@@ -100,6 +100,9 @@ is_repaired()
     is_repaired "$LEADER"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a rebuilt replica refuses a damaged snapshot, and gets a good one" {
     start_ensemble 3
     store_files

@@ -122,6 +122,9 @@ both_lack()
     both_lack "too few free inodes"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "--check finds damage in the identity, the vote and the log" {
     run_and_stop
     echo x >>"$data/identity"

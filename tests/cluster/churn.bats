@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The store keeps no tombstone for a row that never reached RocksDB. A wrong guess would bring a removed node back.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 

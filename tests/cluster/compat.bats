@@ -4,6 +4,8 @@
 # Data folders of older releases. compat/levelN.tar.xz is a folder of feature level N. Its replica was killed, so some
 # changes are only in the log. The listing beside it shows the tree as the older release served it.
 # `make compat-folder` makes both.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/compat
@@ -96,10 +98,15 @@ serves_all()
     ctl 1 verify
 }
 
+# `make test` runs only the next test.
+# bats file_tags=
+
 @test "a data folder that release 0.4.0 has written is served with all that was stored in it" {
     serves_all 16-release
     ctl 1 verify
 }
+
+# bats file_tags=large
 
 @test "a data folder of feature level 17 is served with its directory of locks" {
     serves_all 17
@@ -152,7 +159,6 @@ for port in ports:
 PYTHON
 }
 
-# bats test_tags=large
 @test "replicas of feature levels 4 and 5 agree, and their new rules begin together" {
     write_configs 3
     configure 2 feature_level 4

@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Tests the bash completion of the three programs. The completion parses their --help, so it needs no list of options.
+#
+# bats file_tags=large
 
 load ../lib/ensemble
 

@@ -151,6 +151,9 @@ grow_and_lose_the_members()
     mv "$T/copy" "$T/1/data"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a replica that has lost the entries that added the other voters does not lead alone" {
     grow_and_lose_the_members
     start_replica 1

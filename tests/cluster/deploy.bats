@@ -119,6 +119,9 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     is_unpinned
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a deploy that has lost its turn changes nothing more" {
     two_hosts
     stall web1 v2 --canary web1

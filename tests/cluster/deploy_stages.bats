@@ -96,6 +96,9 @@ lose()
     prints "$before" outside
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a host that shuts down causes no undo, but one that dies does" {
     fleet 3
     stall web1 v2
@@ -205,7 +208,6 @@ lose()
     fails 1 '*no deploy to abort*deploy --at*' q deploy --abort /config/app
 }
 
-# bats test_tags=large
 @test "--abort needs write access, and the aborted deploy says who it was, even with another key" {
     fleet 2
     q key add ci --path /config/app --output "$T/ci.key"
@@ -222,7 +224,6 @@ lose()
     is_unpinned
 }
 
-# bats test_tags=large
 @test "the printed remedy works in a shell, whatever the path is called" {
     path="/config/it's \$(a) b"
     start_ctl 1 deploy --no-hosts --bake 10m "$T/new" "$path" >"$T/odd.log" 2>&1
@@ -232,7 +233,6 @@ lose()
     fails 1 '*(NO_NODE)' q stat "$path"
 }
 
-# bats test_tags=large
 @test "a deploy warns of edited hosts and of missing health checks, and the status puts an unhealthy host first" {
     fleet 1
     start_ctl 1 watch --name web0 --install "$T/etc" --health-interval 200ms /config/app >"$T/web0.log" 2>&1
@@ -247,7 +247,6 @@ lose()
     done
 }
 
-# bats test_tags=large
 @test "a host that keeps a version while it is unhealthy fails a wait, and makes a deploy partial" {
     fleet 1
     host web2 /config/app --retry 1 --health-interval 200ms --health '[ ! -e "$H.sick" ]'

@@ -75,6 +75,9 @@ make_leader()
     ctl 2 create /after
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "the leader's disk is full: another replica leads, and the old leader recovers when space is freed" {
     start_on_small_disks 1
     make_leader 1

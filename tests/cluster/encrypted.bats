@@ -57,6 +57,9 @@ reload()
     not grep -h event=peer_refused "$T"/?/log
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a reload applies live settings, names those that need a restart, and refuses a bad file as a whole" {
     start_ensemble 1
     configure 1 log_level debug

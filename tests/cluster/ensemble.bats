@@ -19,6 +19,7 @@ load ../lib/history
     gives 'length == 3' ctl 2 members --json
 }
 
+# bats test_tags=large
 @test "each replica is killed in turn under load and catches up; no write is lost or applied twice" {
     start_ensemble 3
     start_load x 1
@@ -60,6 +61,7 @@ load ../lib/history
     check_loads x y
 }
 
+# bats test_tags=large
 @test "the followers continue while the leader is stopped, and it rejoins as a follower" {
     start_ensemble 3
     find_roles
@@ -75,6 +77,9 @@ load ../lib/history
     end_load x
     check_load "$LEADER" x
 }
+
+# `make test` runs only the main cases above.
+# bats file_tags=large
 
 @test "two of three replicas are down: reads work at once, writes fail in time, and work when one returns" {
     start_ensemble 3

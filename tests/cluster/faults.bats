@@ -79,6 +79,9 @@ part()
     heal
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "the history is linearizable under partitions, one-way partitions and packet loss" {
     start_netns_ensemble 3
     history_with part

@@ -3,6 +3,8 @@
 #
 # Floods: clients that send at full speed and never read, and a replica that receives nothing. The memory that replicas
 # use for them is bounded by common/base/limits.h. The figures are printed as TAP comments.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 

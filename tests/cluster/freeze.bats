@@ -3,6 +3,8 @@
 #
 # Replicas and clients that are frozen for a while (SIGSTOP). Clients that can still send pings keep their sessions, and
 # a frozen process hinders no other (docs/internals/consensus.md, "Sessions").
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/load

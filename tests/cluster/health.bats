@@ -111,6 +111,9 @@ says()
     wait_for 10 ctl 2 members transfer 3
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a member whose disk hangs is reported as behind; two such members stop changes despite a leader" {
     on_small_disk 256 2 3
     start_replicas

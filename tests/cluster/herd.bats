@@ -3,6 +3,8 @@
 #
 # Many hosts at once (docs/internals/consensus.md, "Reconnect storms"). The tests assert counts; tests/bench/herd.sh has the times.
 # The crowd is larger than the 1,024 sockets that libuv polls at once.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/herd
@@ -13,7 +15,7 @@ setup() { ensemble_setup; }
 teardown() { cluster_teardown; }
 
 # One process plays all hosts, so it needs more than a tenth of the machine.
-# bats test_tags=large,timed
+# bats test_tags=timed
 @test "a crowd boots with one log entry each, and keeps its locks when its replica dies" {
     start_ensemble 3
     leader=$(leader)
@@ -34,7 +36,7 @@ teardown() { cluster_teardown; }
 }
 
 # The slow links leave little of the leases.
-# bats test_tags=large,timed
+# bats test_tags=timed
 @test "slow hosts that fetch the same file share its memory, and keep leases that are shorter than one answer" {
     start_ensemble 1
     ctl 1 create /file 0

@@ -153,6 +153,9 @@ of() { field "$2" q --json stat "$1"; }
     prints 'Nothing differs*' q restore --at "$before" /config
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "below its feature level a history is refused, and a snapshot is still restored" {
     SETTINGS='feature_level = 11' start_ensemble 1
     q create -p /config/file x

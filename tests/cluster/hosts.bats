@@ -38,11 +38,11 @@ all_list()
     wait_for 30 prints_table "${version#* }"
     fails 1 '*NOT_ADMIN*' remote --key "$T/web1.key" hosts
 
-    # A replica's hosts leave with it, and a replica without a file learns the list from the others.
+    # A replica's hosts fail over, and a replica without a file learns the list from the others.
     away=$(ctl 3 --json hosts | jq '.hosts[] | select(.name == "db1").away_since_ns / 1e9 | floor')
     is_remembered="any(.hosts[]; .name == \"db1\" and (.away_since_ns / 1e9 - $away | . >= 0 and . < 10)) and [.unused_keys[].name] == [\"spare\"]"
     kill_replica 3
-    all_list '.unreachable_members == [3] and any(.hosts[]; .name == "web1" and .watches == 1)'
+    all_list '.unreachable_members == [3] and any(.hosts[]; .name == "web1" and .watches == 2)'
     echo damaged >"$T/3/data/hosts"
     revive 3
     has_logged 3 hosts_not_read

@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Tests packaging/install.sh, which implements `make install` and `make uninstall`.
+#
+# bats file_tags=large
 
 setup()
 {

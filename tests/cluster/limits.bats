@@ -55,6 +55,9 @@ sessions() { ctl "$1" --json session ls | jq -r "$2"; }
     end_load a
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "top on a terminal redraws, sorts by the key pressed, fits the screen, and gives the terminal back" {
     start_ctl 1 run -r /one -- sleep 1000
     start_ctl 1 run -r /two -r /three -- sleep 1000

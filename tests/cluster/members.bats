@@ -67,6 +67,9 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     holds /a end 3
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a removed learner leaves, although it sends no requests to the others" {
     start_ensemble 3
     ctl 1 members demote 3
@@ -225,7 +228,6 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     fails 2 '*--join needs peer_listen*' daemon 1 --join
 }
 
-# bats test_tags=large
 @test "a wiped replica catches up while a member that has moved leads" {
     start_ensemble 3
     ctl 1 create /conf v1

@@ -22,6 +22,9 @@ load ../lib/history
     no_gap 1000
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "writes continue when a twentieth of all packets is lost" {
     start_netns_ensemble 3
     start_history 6

@@ -110,6 +110,9 @@ END
     q diff --at "$before" /config
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "put keeps other names, ACLs and ZooKeeper nodes, and --delete keeps what has no history" {
     start
     q create -p /config/app/other x

@@ -62,6 +62,9 @@ ensemble_of() { ctl "$1" status | awk '$1 == "ensemble" { print $2 }'; }
     wait_for 20 prints y ctl 2 get /a
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "entries that only the survivor's log holds are kept; clients do not mix two ensembles" {
     start_ensemble 3
     survivor=$(leader)

@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The refusals and the source archive of `make release`. tests/release has the tests that build whole releases.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/repository

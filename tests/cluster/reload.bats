@@ -152,6 +152,9 @@ PYTHON
     grep "^error in $TMPDIR/" "$T/web.log"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "an undone change needs no reload, and is checked again if it is written again" {
     keep_history
     ctl 1 create /config/a v1

@@ -66,6 +66,9 @@ load ../lib/cluster
     [ "$(ctl 1 ls /)" = "" ]
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "quorumctl: a change with an unknown outcome fails with TIMEOUT" {
     SETTINGS='feature_level = 11' start_ensemble 1 # at this level, rm -r sends one request per node
     ctl 1 create -p /d/marker

@@ -151,6 +151,9 @@ page_has() { curl -sf "$PAGE/$1" >"$T/body" && is_true "$2" "$T/body"; }
     fails 4 '*all hosts are offline*' ctl 1 rollout status /config
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a wait on the parent fails while no host runs the change of one path" {
     ctl 1 create /config/lb good1
     start_ctl 1 watch --name lb1 --exec true /config/lb
@@ -290,7 +293,6 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     done
 }
 
-# bats test_tags=large
 @test "the status page and the metrics show a refusal, and hide what is not public" {
     three_hosts
     ctl 1 rollout only 'web*' /config/'a"\b'

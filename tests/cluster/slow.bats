@@ -3,6 +3,8 @@
 #
 # Slow syncs, hanging disks and slow links make an ensemble slow, but do not stop it (docs/internals/consensus.md, "Slow
 # disks and links"). The simulator's scenes try many more speeds. These tests cover what only real processes have.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/netns
@@ -76,7 +78,7 @@ term() { field term ctl "$1" --json status; }
 }
 
 # The slow syncs leave little of the election timeout.
-# bats test_tags=large,timed
+# bats test_tags=timed
 @test "members transfer hands over only once, although the election takes more than three seconds" {
     start_on_slow_disks
     elections() { cat "$T"/[123]/log | grep -c "event=leader_change .*role=leader"; }
@@ -130,7 +132,7 @@ term() { field term ctl "$1" --json status; }
 }
 
 # The slow links leave little of the lease.
-# bats test_tags=large,timed
+# bats test_tags=timed
 @test "a file of 1 MiB crosses slow links between replicas without an election or a lost lock" {
     start_netns_ensemble 3
     find_roles
@@ -143,7 +145,7 @@ term() { field term ctl "$1" --json status; }
 }
 
 # The slow link leaves little of the time that a mount waits for a pong.
-# bats test_tags=large,timed
+# bats test_tags=timed
 @test "a mount writes and reads a file of 1 MiB on a slow link, and stays with its replica" {
     HOSTS=1 start_netns_ensemble 2
     wait_for 10 has_level 1 6

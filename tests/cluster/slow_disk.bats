@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # A slow disk delays only the clients that read from it.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/zookeeper # four_letters, PYTHON

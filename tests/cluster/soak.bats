@@ -2,6 +2,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Short runs of soak.sh, with a new seed each time. For minutes: make soak-faults SECONDS=300
+#
+# bats file_tags=large
 
 load ../lib/ensemble
 

@@ -72,6 +72,9 @@ start_hosts()
     exec 7>&- 9>&-
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "hosts follow no drill, and do not return after a take-over" {
     start_hosts
     refusals() { [ "$(grep -c event=another_ensemble "$T/a.log")" = "$1" ]; }

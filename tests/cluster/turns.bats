@@ -4,6 +4,8 @@
 # A replica serves one request at a time, so no turn of its event loop should take 20 ms of processor time, whatever
 # clients do. Beside other tests the limit is 50 ms (turns.bash). For a long run of the last test, set SESSIONS=9000
 # PING_SECONDS=10.
+#
+# bats file_tags=large
 
 load ../lib/cluster
 load ../lib/turns
@@ -139,7 +141,7 @@ ping()
 }
 
 # Tagged `timed`, because on a busy machine the first sessions would expire before the last one is connected.
-# bats test_tags=large,timed
+# bats test_tags=timed
 @test "turns stay short while sessions send 80,000 pings a second" {
     turns_stay_short ping
 }

@@ -148,6 +148,9 @@ END
 # names NAME: prints the paths of the nodes whose creation the watcher saw.
 names() { awk '$2 == "created" { print $3 }' "$T/$1.lines"; }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a watcher misses and repeats none of 2,000 changes while its replica is killed repeatedly" {
     start_ensemble 3
     ctl 1 create --dir /load
@@ -320,7 +323,6 @@ END
 
 serves_text() { [ "$(curl -s -m 5 "http://127.0.0.1:$PORT_NGINX/")" = "$1" ]; }
 
-# bats test_tags=large
 @test "nginx behind --check and --exec never loads a bad or partial configuration" {
     start_ensemble 1
     mount_tree a 1

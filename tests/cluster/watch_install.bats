@@ -136,6 +136,9 @@ rejects()
     [ etc/rendered -nt mark ]
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "files, directories and links take each other's places, and back" {
     settle 'check = true' 'exec = ! grep bad etc/conf'
     mkdir -p new/a/deep
@@ -323,7 +326,7 @@ rejects()
     flock -n held true
 }
 
-# bats test_tags=large,timed
+# bats test_tags=timed
 @test "install refuses a directory above the limits of a copy" {
     fill_tree 65600 --folder /config/app/many
     start
@@ -357,7 +360,6 @@ rejects()
     installed web1 v1 v2 v3
 }
 
-# bats test_tags=large
 @test "no table keeps a version whose check has failed or hung, or whose reload has failed" {
     settle 'check = cp "$QUORUMFS_DIR/conf" table; ! grep hang table || flock held tail -f /dev/null; ! grep wrong table' \
         'exec = cat table >>web1; ! grep bad table'
@@ -373,7 +375,6 @@ rejects()
     installed web1 v1 bad v1
 }
 
-# bats test_tags=large
 @test "an unhealthy host keeps a new version, which counts once the health check has passed" {
     settle 'health = test ! -e outage' 'retry = 1'
     touch outage
@@ -385,7 +386,6 @@ rejects()
     in_place v2
 }
 
-# bats test_tags=large
 @test "the thread of the event loop writes and removes no file during a change" {
     PROGRAM='strace -D -o trace -e /mkdir|unlink|rmdir|rename|sync|open quorumctl' settle 'check = true' 'exec = ! grep bad etc/conf'
     before=$(wc -l <trace)
@@ -395,7 +395,6 @@ rejects()
     run -1 grep -e "$T" -e unlink -e sync <(sed "1,${before}d" trace)
 }
 
-# bats test_tags=large
 @test "a file with underscores and blanks works, and its agent logs lost and regained contact" {
     cd "$T"
     printf '%s\n' "server = unix:$T/none , unix:$T/1/sock" 'path = /config/app' 'exec = true' 'health_interval = 2' >watch.conf
@@ -409,7 +408,6 @@ rejects()
 
 # The host had the files conf and own. Release 0.4.0 has installed conf and dropped as "old" in /PLACE, and was killed in
 # the reload of conf and added as "crashed".
-# bats test_tags=large
 @test "a state of 0.4.0 with an open transaction is rolled back, and its files are still known" {
     needs_root
     tar -C "$T" -xf "$BATS_TEST_DIRNAME/compat/agent-0.4.0-exec.tar.xz"

@@ -88,6 +88,9 @@ make_sites()
     cold_costs_at_most 20 "exec grep -r 0 $B/tree"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "the targets of symlinks are read ahead, without the data of files" {
     make_sites 1 1 20
     ln -s "$A/tree/site0/part0/"* "$A/tree"

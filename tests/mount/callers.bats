@@ -42,6 +42,9 @@ write_ctl() { "${@:3}" bash -c 'echo "$1" >"$0/.quorumfs/ctl"' "$1" "$2"; }
     cd "$T" && python3 -S callers.py "$SEED"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "root needs capabilities to end the read-only mode, to set a quota and to read all events" {
     start
     mount_with ro -o ro "unix:$T/1/sock"

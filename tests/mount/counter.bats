@@ -4,6 +4,8 @@
 # waits long for a dead holder. See counter.c. The long form:
 #
 #   ROUNDS=10000 PROGRAM_ROUNDS=10000 EVERY=300 ONLY=mount/counter make mount-tests
+#
+# bats file_tags=large
 
 load ../lib/mounts
 

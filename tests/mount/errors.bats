@@ -80,6 +80,9 @@ PYTHON
     kill -CONT "${PIDS[1]}"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a signal ends a change without an answer, and other programs still wait for timeo" {
     OPTIONS="-o timeo=600" mount_tree b
     ls "$B"

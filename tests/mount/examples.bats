@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The scripts of packaging/examples keep the promises of their head comments, on two mounts through two replicas.
+#
+# bats file_tags=large
 
 load ../lib/mounts
 load ../lib/programs

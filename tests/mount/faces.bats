@@ -105,6 +105,9 @@ PYTHON
     lists "$A"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a plain node is a directory if it has children or no data, and otherwise a file" {
     ctl 1 create --plain /p hello
     sync "$A" "$B"

@@ -144,6 +144,9 @@ check_acked()
     done <"$T/$1.acked"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "when the leader is killed, writes on both mounts resume within 1 s and none is lost or repeated" {
     mount_both
     start_writer x "$A"

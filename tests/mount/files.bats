@@ -117,6 +117,9 @@ assert synced(A, 'f') == b'0123x56789\n'
 PYTHON
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a file that is renamed over another before it is closed is never seen empty" {
     python <<'PYTHON'
 for i in range(20):

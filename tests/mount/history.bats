@@ -166,6 +166,9 @@ assert mmap.mmap(fd, 0, prot=mmap.PROT_READ)[:] == b"text\n"
 END
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "modes and ACLs of then apply, also those of the directories above" {
     start
     mkdir -p "$C/closed/open"
@@ -304,7 +307,6 @@ time_name() { date -u -d "$1" +%FT%TZ; }
     wait_for 10 is_unlisted
 }
 
-# bats test_tags=large
 @test "Samba offers previous versions" {
     start_days_ago
     start_samba "$C" "vfs objects = shadow_copy2

@@ -2,6 +2,8 @@
 #
 # Third-party programs change files that have a history. quorumctl log must name their user once, and quorumctl restore
 # must restore every byte. Set RESTORE_SEED=N for other random tests, and RESTORE_ROUNDS=1000 for longer ones.
+#
+# bats file_tags=large
 
 load ../lib/mounts
 own_replicas
@@ -62,7 +64,6 @@ saves()
     [ "$(ls -A)" = app.conf ]
 }
 
-# bats test_tags=large
 @test "vim saves by a backup that it removes, and in place" {
     saves vim.tiny replaced vim.tiny -es -u NONE -i NONE -N \
         -c 'set writebackup backupskip= backupcopy=no updatecount=200' -c '%s/^1/one/' -c wq app.conf
@@ -71,7 +72,6 @@ saves()
         -c 'set writebackup backupskip= backupcopy=yes' -c '%s/^1/one/' -c wq app.conf
 }
 
-# bats test_tags=large
 @test "emacs saves with a lock and a backup that stays" {
     saves emacs replaced emacs -Q --batch --eval '(setq backup-enable-predicate (lambda (name) t))' \
         app.conf --eval '(progn (insert "one") (save-buffer))'

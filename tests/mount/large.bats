@@ -40,6 +40,9 @@ PYTHON
     cmp "$T/f" "$B/named"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "overwrites, appends and truncations of a large file reach the other host" {
     random 5 "$T/f"
     cp "$T/f" "$A/f"

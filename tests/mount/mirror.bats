@@ -219,6 +219,9 @@ follows_random_changes()
     wait_for 20 is_same
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "private files reach the disk only on request, and leave it when they become private, change or go" {
     mkdir -m 700 "$A/etc/closed"
     for name in public key closed/inside denied later; do

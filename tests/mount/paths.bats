@@ -238,6 +238,9 @@ assert os.listdir(f'{A}/replaced') == ['new']
 PYTHON
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "ctl refuses a caller with unknown groups only where a group could be shut out" {
     without_pids
     for name in open acl mode; do

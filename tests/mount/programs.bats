@@ -75,6 +75,9 @@ make_tree()
     [[ $output != *' CC '* ]]
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "rsync -aHX --delete: the second time there is nothing to do" {
     make_tree "$T/tree"
     setfattr -n user.note -v text "$T/tree/etc/passwd"
@@ -121,7 +124,6 @@ save_by_rename()
     REWRITES=12 rewrite 30000 30000 save_by_sed save_by_rename
 }
 
-# bats test_tags=large
 @test "vim saves with a backup" {
     seq 100 >"$A/f"
     vim.tiny -es -u NONE -c "set backup backupskip= backupdir=$A" -c '%s/^1/one/' -c wq "$A/f"
@@ -162,7 +164,6 @@ save_by_rename()
     done
 }
 
-# bats test_tags=large
 @test "dpkg-deb and unzip of an archive give what they give on a local disk" {
     mkdir -p "$T/package/DEBIAN" "$T/package/usr/share"
     printf 'Package: x\nVersion: 1\nArchitecture: all\nMaintainer: x\nDescription: x\n' \
@@ -181,7 +182,6 @@ save_by_rename()
     rm -r "$B/out" "$B/unzipped"
 }
 
-# bats test_tags=large
 @test "fio reads back correctly what it wrote at random, in order and through a mapping" {
     local small=(--size=400k --bs=4k --numjobs=2 --stonewall)
     env -C "$A" fio --verify=crc32c --verify_fatal=1 --do_verify=1 --fallocate=none --ioengine=psync \
@@ -193,7 +193,6 @@ save_by_rename()
 }
 
 # The stressors stop after a number of operations, because a timeout's signal would interrupt a call (EINTR).
-# bats test_tags=large
 @test "stress-ng finds no error and no wrong byte" {
     local stressor stressors=()
     for stressor in hdd:20 dir:20 rename:40 touch:40 utime:2 chown:2 seek:20 readahead:1 open:20; do

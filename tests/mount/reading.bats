@@ -103,6 +103,9 @@ PYTHON
     run_script descriptors.py 1 "${STEPS:-700}"
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 # bats test_tags=uml
 @test "descriptors and mappings of several processes behave as on a local disk, on two hosts" {
     run_script descriptors.py 2 "${STEPS:-700}"

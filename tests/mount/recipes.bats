@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # The recipes of docs/using/recipes.md. Their commands and settings are read from that page.
+#
+# bats file_tags=large
 
 load ../lib/mounts
 load ../lib/recipes
@@ -22,7 +24,6 @@ two_hosts()
     mount_both
 }
 
-# bats test_tags=large
 @test "dnsmasq follows the host files that another host writes, changes and removes" {
     two_hosts
     PORT=$(free_ports 1)
@@ -75,7 +76,6 @@ make_repository()
     diff -r --exclude=.git "$T/work" "$T/again"
 }
 
-# bats test_tags=large
 @test "GnuPG signs on two hosts in turn with one key ring, without /run/user" {
     [ "$(id -u)" -eq 0 ] || skip "needs root"
     two_hosts
@@ -94,7 +94,6 @@ done
 SCRIPT
 }
 
-# bats test_tags=large
 @test "Samba saves files that are not executable, and serves those of another host" {
     two_hosts
     start_samba "$A" "$(recipe Samba 1)"
@@ -109,7 +108,6 @@ SCRIPT
     has "$T/text" other
 }
 
-# bats test_tags=large
 @test "Ansible replaces a file once, and the next task finds it on every host" {
     two_hosts
     echo old >"$A/app.conf"
@@ -132,7 +130,6 @@ indexed()
     plocate --database "$T/index" --count needle || true
 }
 
-# bats test_tags=large
 @test "updatedb leaves the tree out" {
     [ "$(id -u)" -eq 0 ] || skip "needs root"
     two_hosts

@@ -128,6 +128,9 @@ PYTHON
     [ "$(readlink "/proc/${HOLDERS[c]}/exe")" = "$T/quorumfs" ]
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "after SIGHUP the new program takes over as soon as no lock is held, and open files keep working" {
     local old lock
     cp "$OTHER_QUORUMFS" "$T/quorumfs"

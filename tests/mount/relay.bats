@@ -86,6 +86,9 @@ is_held() { fails_with LOCKED ctl_any lock --nowait "$1" -- true; }
     lists "$K/roots" of-group private
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a bind mount of one directory is enough and reaches nothing else; a read-only one says why not" {
     mount_other part --bind "$K/team"
     guest lock "$T/part/l" -- true

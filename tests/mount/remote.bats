@@ -127,6 +127,9 @@ is_refused()
     wait_for 20 has "$A/f" three
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "the locks of a host that is cut off are free after its session timeout, and the host reconnects" {
     start_mounts 1
     echo one >"$A/f"
@@ -222,7 +225,6 @@ for text in b'a secret sentence', ARGS[0].encode(), base64.b64decode(ARGS[0]):
 PYTHON
 }
 
-# bats test_tags=large
 @test "unencrypted ZooKeeper clients of other hosts are served if the configuration says so, as nobody" {
     start 3 $'plain = everywhere\nzk_publish_addresses = true'
     mount_at 4 a 10.77.0.1 "key=$T/web.key"

@@ -144,6 +144,9 @@ assert not lost, (len(lost), lost[:10])
 PYTHON
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "a lock file that another host has just removed is made anew, and excludes" {
     python3 - "$A" "$B" 3>&- 8>&- <<'PYTHON'
 import fcntl, os, sys

@@ -69,6 +69,9 @@ PYTHON
     wait_for 20 has_events 1 'CREATE,ISDIR d/new'
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "programs of this host that use the same names meanwhile see no error" {
     mkdir "$A/d"
     watch_b d

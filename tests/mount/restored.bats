@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # All replicas come back with older copies of their data folders, while mounts and programs live on.
+#
+# bats file_tags=large
 
 load ../lib/mounts
 own_replicas

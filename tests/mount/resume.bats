@@ -134,6 +134,9 @@ is_alike() { [ "$(by_watch "$T/expected")" = "$(by_watch "$T/found")" ]; }
     events_are_equal
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 @test "the successor of a killed mount program gives the same events, but none for the changes of its own host" {
     begin
     watch_both "$B/w"

@@ -203,6 +203,9 @@ assert figure(A, "unpublished") == figure(A, "lost_closes") == 0
 PYTHON
 }
 
+# `make test` runs only the main cases above.
+# bats file_tags=large
+
 # The replica of $A is frozen, so $A does not see the remote chmod in time.
 @test "another host's private mode stays, whichever call publishes pending rights before the content" {
     python "${PIDS[1]}" <<'PYTHON'

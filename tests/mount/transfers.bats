@@ -2,6 +2,8 @@
 #
 # Files on their way between a replica and a mount: what an open waits for, what a change costs in bytes, and what open
 # files can do when the link stops. $B reaches its replica through valve.py.
+#
+# bats file_tags=large
 
 load ../lib/mounts
 
