@@ -15,7 +15,7 @@ test_outside()
 {
     in_root sh -ec "packaging/deps.sh small; make -j $(nproc) everything LIBRARY_ROOT=\"\$0\"" "$PWD/build/debian12/root"
     for tool in bash cc:gcc curl faketime getfacl:acl git ip:iproute2 jq openssl pgrep:procps python3 rsync setfattr:attr \
-        strace; do
+        strace xz:xz-utils; do
         packaging/get.sh "${tool%:*}" "${tool#*:}"
     done
     BUILD=build/debian12/build/release

@@ -101,7 +101,8 @@ def encode(kind, value):
         return INT.pack(-1) if data is None else frame(data)
     if kind and not isinstance(kind[0], tuple):
         return INT.pack(-1) if value is None else INT.pack(len(value)) + b''.join([encode(kind[0], v) for v in value])
-    return b''.join([encode(k, v) for (_, k), v in zip(kind, value, strict=True)])
+    assert len(kind) == len(value)
+    return b''.join([encode(k, v) for (_, k), v in zip(kind, value)])
 
 
 def frame(data):
