@@ -159,7 +159,7 @@ class Decoder:
         data, end, found = self.data, self.at, []
         for _ in range(count):
             start = end + 4
-            end = start + int.from_bytes(data[end:start])
+            end = start + int.from_bytes(data[end:start], 'big')
             found.append(data[start:end].decode('utf-8', 'replace'))
         self.take(end - self.at)
         return found

@@ -197,6 +197,12 @@ bool put_modes_check_privates(const struct put_modes *modes)
 {
     for (size_t i = 0; modes->privates != NULL && modes->privates[i] != NULL; i++) {
         const char *pattern = modes->privates[i];
+        if (pattern[0] == '\0') {
+            (void)ctl_fail_because(
+                modes->local->ctl, modes->local->top, ERR_INVALID,
+                "--private has an empty pattern, which protects no file; is a variable unset?");
+            return false;
+        }
         if (strchr(pattern, ',') != NULL && !hides_a_file(modes->local, pattern)) {
             (void)ctl_fail_because(modes->local->ctl, modes->local->top, ERR_INVALID,
                                    "--private '%s' matches no file; a comma separates nothing, so "

@@ -43,7 +43,7 @@ void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
                        const Wire__Attr *local, const struct rights *old,
                        const struct rights *wanted);
 
-/* Prints an error and returns false if a pattern was meant as a list: it has a comma, and matches no file. */
+/* Prints an error and returns false if a pattern is empty, or has a comma and matches no file. */
 bool put_modes_check_privates(const struct put_modes *modes);
 
 /* Prints the warnings on stderr. */
