@@ -47,6 +47,32 @@ PYTHON
 }
 
 # bats test_tags=large
+@test "only its job removes, renames or replaces a lock that is a file, a symlink or a hard link" {
+    (cd "$A/locks" && set -C && echo 1 >file && ln -s 1 symlink && echo 1 >new && ln new link && rm new && touch a b)
+    sync "$B"
+    python <<'PYTHON'
+os.setpgid(0, 0)
+for mount in A, B:
+    os.chdir(f'{mount}/locks')
+    persistent, ctl = mount[-1], os.open('../.quorumfs/ctl', O_RDWR)
+    for lock in 'file', 'symlink', 'link':
+        for call in [(os.unlink, lock), (os.rename, lock, 'x'), (os.rename, persistent, lock),
+                     (exchange, persistent, lock), (os.write, ctl, f'delete /locks/{lock}\n'.encode())]:
+            fails(errno.EBUSY, *call)
+    write('file', b'2')
+    os.unlink(persistent)
+PYTHON
+    ctl 1 rm -r /locks/file
+    ctl 1 rm -r /locks/symlink
+    sync "$A"
+    mv "$A/locks/link" "$A/locks/aside"
+    rm "$A/locks/aside"
+    job 'cd "$0"; set -C; echo >new; ln new link; rm new' "$A/locks"
+    [ ! -e "$A/locks/link" ]
+    prints '' ls "$A/locks"
+}
+
+# bats test_tags=large
 @test "a file among the locks outlasts its job unless it was made with O_EXCL" {
     job 'cd "$0"; flock shared true; ln shared linked; set -C; echo >exclusive' "$A/locks"
     [ ! -e "$A/locks/exclusive" ]

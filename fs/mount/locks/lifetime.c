@@ -257,7 +257,7 @@ bool lifetime_is_ending(struct mount *mount, const struct inode *inode)
 
 bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid)
 {
-    if (attr->kind != WIRE__KIND__KIND_DIR ||
+    if ((attr->kind != WIRE__KIND__KIND_DIR && attr->owner == 0) ||
         wire_lifetime(attr) != WIRE__LIFETIME__LIFETIME_LOCK) {
         return false;
     }

@@ -66,7 +66,7 @@ void lifetime_session_lost(struct mount *mount);
  * outage, and after `timeo`. The caller must hold a reference to the inode. */
 bool lifetime_is_ending(struct mount *mount, const struct inode *inode);
 
-/* True if the node is a directory with the lifetime `lock` that belongs to another job of this mount than that of thread
+/* True if the node is a lock, or a directory in one, that belongs to another job of this mount than that of thread
  * `tid`. All threads that the mount cannot see count as one job. The replicas guard the locks of other mounts. */
 bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid);
 

@@ -220,8 +220,8 @@ enum err access_check_ancestors(struct tree *tree, uint64_t ino, const struct tr
 
 enum err access_check_holder(uint64_t session, const struct node_attr *attr)
 {
-    uint64_t holder = attr->owner != 0 ? attr->owner : attr->within;
-    bool is_lock = attr->kind == NODE_DIR && attr->lifetime == LIFE_LOCK && holder != 0;
+    uint64_t holder = attr->owner == 0 && attr->kind == NODE_DIR ? attr->within : attr->owner;
+    bool is_lock = attr->lifetime == LIFE_LOCK && holder != 0;
 
     return is_lock && holder != session ? ERR_BUSY : ERR_OK;
 }

@@ -64,7 +64,7 @@ void acl_keep(struct tree *tree, const struct node_attr *attr, struct tree_chang
  * ACL: the read bits for group and others are set or cleared. Call node_store next. */
 void acl_store(struct tree *tree, struct node_attr *attr, const uint8_t *list, size_t len);
 
-/* Fails with ERR_BUSY if the node is a directory with the lifetime `lock` that ends with a session other than `session`.
- * Call before the node is removed, renamed or replaced, and before a name in it is added or locked. A mount tells the
- * jobs of its own session apart. */
+/* Fails with ERR_BUSY if the node has the lifetime `lock` and ends with a session other than `session`. Files that were
+ * made inside a lock pass. Call before the node is removed, renamed or replaced, and before a name in it is added or
+ * locked. A mount tells the jobs of its own session apart. */
 enum err access_check_holder(uint64_t session, const struct node_attr *attr);
