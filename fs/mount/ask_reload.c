@@ -5,6 +5,7 @@
  */
 #include "fs/mount/ask_reload.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -47,6 +48,52 @@ static bool has_name(pid_t pid, const char *beginning)
     return strncmp(name, beginning, strlen(beginning)) == 0;
 }
 
+/* Writes the command line, which names the mount point or the file of the mount. */
+static void describe(pid_t pid, char *text, size_t text_bytes)
+{
+    memset(text, 0, text_bytes);
+    (void)process_read_file(pid, "cmdline", text, text_bytes);
+    for (size_t i = 0; i + 1 < text_bytes && (text[i] != '\0' || text[i + 1] != '\0'); i++) {
+        if (iscntrl((unsigned char)text[i])) {
+            text[i] = ' ';
+        }
+    }
+}
+
+/* False for a process in a container, whose paths name other files. */
+static bool shares_paths(pid_t pid)
+{
+    char path[32];
+    char own[64] = "";
+    (void)snprintf(path, sizeof path, "/proc/%d/ns/mnt", (int)pid);
+    return readlink("/proc/self/ns/mnt", own, sizeof own - 1) > 0 && links_to(AT_FDCWD, path, own);
+}
+
+/* A holder loads a new program only from the path that started it. Returns true, and prints the remedy, if no file is
+ * there. */
+static bool reports_removed(pid_t pid)
+{
+    char exe[32];
+    char program[PATH_MAX] = "";
+    char command[1024];
+    (void)snprintf(exe, sizeof exe, "/proc/%d/exe", (int)pid);
+    char *deleted =
+        readlink(exe, program, sizeof program - 1) > 0 ? strstr(program, HOLDER_DELETED) : NULL;
+    if (deleted == NULL || !shares_paths(pid)) {
+        return false;
+    }
+    *deleted = '\0';
+    if (access(program, F_OK) == 0 || errno != ENOENT) {
+        return false;
+    }
+    describe(pid, command, sizeof command);
+    (void)fprintf(stderr,
+                  "quorumfs: the mount of process %d (%s) needs a restart, because %s has been "
+                  "removed: run 'systemctl restart quorumfs@NAME', or unmount and mount it\n",
+                  (int)pid, command, program);
+    return true;
+}
+
 static bool reload(pid_t pid)
 {
     char path[32];
@@ -77,9 +124,15 @@ static int reload_if_replaced(void *arg, int folder_fd, const char *name)
     char exe[32];
     pid_t pid = pid_of(name);
     (void)snprintf(exe, sizeof exe, "%d/exe", (int)pid);
-    if (pid != 0 && links_to(folder_fd, exe, search->replaced) && has_name(pid, HOLDER_NAME) &&
-        !reload(pid)) {
-        search->has_failed = true;
+    if (pid == 0) {
+        return 0;
+    }
+    if (links_to(folder_fd, exe, search->replaced)) {
+        search->has_failed |= has_name(pid, HOLDER_NAME) && !reload(pid);
+    } else if (links_to(folder_fd, exe, "/usr/local/bin/quorumfs" HOLDER_DELETED) ||
+               links_to(folder_fd, exe, "/usr/bin/quorumfs" HOLDER_DELETED)) {
+        /* The host may have moved between the archive and a package. Other paths are private installations. */
+        search->has_failed |= has_name(pid, HOLDER_NAME) && reports_removed(pid);
     }
     return 0;
 }
@@ -107,5 +160,5 @@ int ask_reload(const char *pid)
         (void)fprintf(stderr, "quorumfs: '%s' is not the pid of a process " HOLDER_NAME "\n", pid);
         return 1;
     }
-    return reload(pid_of(pid)) ? 0 : 1;
+    return !reports_removed(pid_of(pid)) && reload(pid_of(pid)) ? 0 : 1;
 }

@@ -242,8 +242,8 @@ static void on_serving(void *arg)
              life->options->servers);
     holder_serving(device_descriptor(life->mount.device), device_can_resend(life->mount.device));
     report_start(life, "");
-    /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only root on a
-     * replica's host may do this. If the request is refused, the session ends at its timeout. */
+    /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only an
+     * administrator may do this. If the request is refused, the session ends at its timeout. */
     if (life->previous_session != 0) {
         (void)mount_ask(&life->mount, REQUEST_SESSION_KILL(life->previous_session),
                         on_previous_session_ended, life);

@@ -113,6 +113,22 @@ PYTHON
     fails_with "'$$' is not the pid of a process quorumfs-holder" "$T/quorumfs" --reload $$
 }
 
+# bats test_tags=large
+@test "--reload names a mount whose program has been removed" {
+    cp "$QUORUMFS_BIN/quorumfs" "$T/quorumfs"
+    PROGRAM=$T/quorumfs mount_with c "$(servers)"
+    rm "$T/quorumfs"
+    fails_with "$T/c) needs a restart" "$QUORUMFS_BIN/quorumfs" --reload "${HOLDERS[c]}"
+    echo x >"$T/c/f"
+    # A shell stands for the holder of an uninstalled archive.
+    cat >"$T/move" <<'SHELL'
+mount -t tmpfs none /usr/local/bin
+cp /bin/sh /usr/local/bin/quorumfs
+/usr/local/bin/quorumfs -c 'printf quorumfs-holder >/proc/$$/comm; rm /usr/local/bin/quorumfs; "$0" --reload; exit $?' "$1"
+SHELL
+    fails_with 'because /usr/local/bin/quorumfs has been removed' unshare -m sh -e "$T/move" "$QUORUMFS_BIN/quorumfs"
+}
+
 @test "a mount that recovers runs the program that is on the disk then" {
     cp "$OTHER_QUORUMFS" "$T/quorumfs"
     PROGRAM=$T/quorumfs mount_with c "$(servers)"
