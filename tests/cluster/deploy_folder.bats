@@ -66,7 +66,7 @@ have_modes()
     ln -s ../elsewhere "$T/new/out"
     ln -s conf "$T/new/in"
     run -0 send
-    prints '* out: this relative link leaves* passwords: the group 33 has permissions*' grep warning <<<"$output"
+    prints '* out: this relative link leaves* passwords: the group 33 has permissions*owner = USER:GROUP*in a mount' grep warning <<<"$output"
     [ ${#lines[@]} -eq 2 ]
 }
 

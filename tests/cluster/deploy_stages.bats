@@ -243,7 +243,7 @@ lose()
     prints '*web1 is unhealthy*web0 has local edits*' q rollout status /config/app
     for option in --dry-run --wait=20; do
         run -0 deploy v2 --bake 100ms "$option"
-        matches "$output" '*web0 has local edits*conf*1 of 2 hosts report no health check, such as web0*'
+        matches "$output" '*web0 has local edits*conf*systemctl reload quorumfs-watch@*1 of 2 hosts report no health check, such as web0*'
     done
 }
 

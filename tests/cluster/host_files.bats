@@ -216,3 +216,50 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
         has '600 12:34' key
     done
 }
+
+# Gives the agent a systemctl whose unit is active, crashes once on reloading a bad file, and is active again immediately.
+mock_unit()
+{
+    install -D /dev/stdin "$T/bin/systemctl" <<'SCRIPT'
+#!/bin/sh
+case $2 in
+show) printf '%s\n' LoadState=loaded ActiveState=active "CanReload=${CAN_RELOAD:-yes}" "NRestarts=$(wc -l <crashes)" ;;
+reload | restart) echo "$2 $(cat etc/conf)" >>calls && { grep bad etc/conf >>crashes || true; } ;;
+esac
+SCRIPT
+    touch "$T/crashes"
+    PATH=$T/bin:$PATH
+}
+
+# bats test_tags=large
+@test "a unit that is reloaded without a check gets one warning, also in the dry run" {
+    mock_unit
+    settle 'service = app'
+    echo next >new/conf
+    send
+    prints 1 grep -c 'app is reloaded without a check' log
+    run -0 quorumctl watch --file watch.conf --dry-run
+    matches "$output" '*app is reloaded without a check*'
+    for option in --check=true --exec=true; do
+        run -0 quorumctl watch --file watch.conf --dry-run "$option"
+        [[ $output != *'without a check'* ]]
+    done
+    run -0 env CAN_RELOAD=no quorumctl watch --file watch.conf --dry-run
+    [[ $output != *'without a check'* ]]
+}
+
+# bats test_tags=large
+@test "a unit that has just crashed is restarted, and one that has recovered is reloaded" {
+    mock_unit
+    settle 'service = app' 'health = echo >>probes'
+    echo bad >new/conf
+    run -3 send
+    prints $'reload bad\nrestart v1' tail -n 2 calls
+    echo >>crashes
+    rm probes
+    # The first of these probes may have begun before the crash.
+    wait_for 20 awk 'END { exit NR < 2 }' probes
+    echo next >new/conf
+    send
+    prints 'reload next' tail -n 1 calls
+}

@@ -452,6 +452,7 @@ enum ctl_exit driver_run(struct watching *watching, const struct watch_options *
 
     init(&driver, watching, options);
     if (host_files_open(&driver.files, &driver.context)) {
+        service_warn_of_unchecked_reload(watching->ctl, options);
         code = run(&driver);
     }
     reporter_done(&driver.status.reporter);

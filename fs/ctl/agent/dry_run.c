@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/ctl/agent/service.h"
 #include "fs/ctl/agent/state.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/local/install.h"
@@ -90,6 +91,7 @@ static enum ctl_exit show(struct ctl *ctl, const struct watch_options *options,
         (void)fputs("quorumctl: watch: the check has not run; it may render further files\n",
                     stderr);
     }
+    service_warn_of_unchecked_reload(ctl, options);
     return CTL_OK;
 }
 

@@ -136,11 +136,13 @@ static const struct unit *look_when_steady(struct service *service)
     }
 }
 
-/* Call this after look_when_steady. A unit that keeps crashing or never gets steady needs a start too. */
+/* Call this after look_when_steady. A unit that keeps crashing or never gets steady needs a start too. So does
+ * one that systemd has just restarted: the signal of a reload kills a process that has not yet installed its handler. */
 static bool needs_start(const struct service *service, const struct unit *unit)
 {
     return unit->state == UNIT_FAILED || unit->state == UNIT_CHANGING ||
-           (unit->state == UNIT_RUNNING && unit->has_crashed && service->is_crashing);
+           (unit->state == UNIT_RUNNING &&
+            (unit->is_recovering || (unit->has_crashed && service->is_crashing)));
 }
 
 /* ---- reloading ---- */
@@ -159,6 +161,7 @@ static enum agent_result restart(struct service *service, struct unit *unit)
         (void)control(service, unit->socket, START_IF_FAILED);
     }
     unit->has_looked = false; /* Its earlier crashes are not the fault of these files. */
+    unit->is_recovering = false;
     return control(service, unit->name, RESET "; " SYSTEMCTL("restart"));
 }
 
@@ -331,6 +334,9 @@ enum probe service_probe(struct service *service)
     if (probe == PROBE_HEALTHY && service->context->options->health != NULL) {
         probe = run_health_check(service);
     }
+    for (size_t i = 0; probe == PROBE_HEALTHY && i < service->unit_count; i++) {
+        service->units[i].is_recovering = false;
+    }
     if (probe != PROBE_HEALTHY && service->unit_count != 0 && is_shutting_down(service)) {
         (void)context_fail(service->context, AGENT_FAILED, "the host is shutting down");
         return PROBE_UNDECIDED;
@@ -342,4 +348,23 @@ void service_done(struct service *service)
 {
     shell_done(&service->shell);
     buffer_done(&service->why);
+}
+
+void service_warn_of_unchecked_reload(struct ctl *ctl, const struct watch_options *options)
+{
+    struct context context = {.ctl = ctl, .options = options};
+    struct service service;
+
+    if (options->service == NULL || options->exec != NULL || options->check != NULL) {
+        return;
+    }
+    service_init(&service, &context, /* waits_long */ NULL, /* arg */ NULL);
+    if (look(&service)->can_reload) {
+        (void)fprintf(stderr,
+                      "quorumctl: watch: warning: %s is reloaded without a check, so it may ignore "
+                      "a broken change and fail at its next start; set 'check', or restart it with "
+                      "'exec' (see \"A service that needs a restart\" in watches.md)\n",
+                      ctl_quote(options->service));
+    }
+    service_done(&service);
 }

@@ -33,3 +33,6 @@ enum agent_result service_reload(struct service *service, enum probe *out_unit);
 enum probe service_probe(struct service *service);
 
 void service_done(struct service *service);
+
+/* Warns on stderr if neither a check nor a restart would notice broken files. It may ask systemd about the unit. */
+void service_warn_of_unchecked_reload(struct ctl *ctl, const struct watch_options *options);

@@ -101,6 +101,9 @@ static void count_restarts(struct unit *unit, const char *output)
     (void)parse_u64(property_of(output, name).text, 0, UINT64_MAX, &restarts);
     unit->has_crashed = unit->has_looked && restarts > unit->restarts &&
                         (unit->counts_restarts || unit->restarts != 0);
+    if (unit->has_crashed && unit->counts_restarts) {
+        unit->is_recovering = true;
+    }
     unit->restarts = restarts;
     unit->has_looked = unit->state != UNIT_UNKNOWN;
 }

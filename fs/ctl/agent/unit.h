@@ -31,6 +31,8 @@ struct unit {
     /* Set by the caller while an inactive unit has died, and was not stopped. systemd shows no difference if a service
      * exits with 0. */
     bool must_run;
+    /* Set by a look that finds a counted crash. The caller clears it after a restart or a passed probe. */
+    bool is_recovering;
 
     /* The results of the last look. */
     enum unit_state state;

@@ -194,6 +194,12 @@ static void warn_of_edits(const struct deploy *deploy)
                       "--json lists them\n",
                       count);
     }
+    if (count != 0) {
+        (void)fputs(
+            "quorumctl: deploy: warning: a deploy that changes nothing leaves local edits; to "
+            "replace them, reload the host's agent: systemctl reload quorumfs-watch@NAME\n",
+            stderr);
+    }
 }
 
 static void warn_of_unchecked(const struct deploy *deploy)
