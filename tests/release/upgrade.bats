@@ -39,7 +39,7 @@ teardown()
     local i
     if [ -z "${BATS_TEST_COMPLETED:-}" ]; then
         for i in "${MACHINES[@]}"; do
-            at "$i" sh -c 'tail /root/errors; journalctl -n 30 -t quorumd -t quorumfs' || true
+            at "$i" sh -c 'tail /root/errors /root/said; journalctl -n 30 -t quorumd -t quorumfs' || true
         done
     fi
     [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
@@ -104,7 +104,6 @@ lock_and_bake_have_lasted()
 {
     at 4 test ! -e /root/baked.status
     wait_for 600 at 4 test -s /root/baked.status
-    at 4 cat /root/said
     prints $'0\nnew' at 4 cat /root/baked.status /etc/baked/conf
     at 4 systemctl is-active job
 }
