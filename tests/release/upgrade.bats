@@ -106,6 +106,8 @@ lock_and_bake_have_lasted()
     wait_for 600 at 4 test -s /root/baked.status
     prints $'0\nnew' at 4 cat /root/baked.status /etc/baked/conf
     at 4 systemctl is-active job
+    at 4 systemctl restart quorumfs-watch@baked
+    at 1 quorumctl rollout wait --hosts 1 -w 60 /config/baked
 }
 
 a_deploy_arrives()
@@ -227,7 +229,7 @@ has_everything()
         wait_for 60 has_newest_level "$i"
     done
     all_go_on
-    at 4 systemctl restart quorumfs-watch@app quorumfs-watch@baked
+    at 4 systemctl restart quorumfs-watch@app
     all_go_on
 
     for i in "${MACHINES[@]}"; do
