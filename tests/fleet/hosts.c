@@ -216,7 +216,8 @@ static void step(struct host *host)
 static void boot(struct host *host)
 {
     trace("%s boots", host->name);
-    agent_init(&host->agent, &(struct agent_config){.installs = true,
+    agent_init(&host->agent, &(struct agent_config){.commits = host->agent.host.commits,
+                                                    .installs = true,
                                                     .has_check = true,
                                                     .has_unit = true,
                                                     .has_health_check = true,

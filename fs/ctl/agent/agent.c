@@ -202,6 +202,7 @@ void agent_init(struct agent *agent, const struct agent_config *config)
 {
     *agent = (struct agent){
         .config = *config,
+        .host.commits = config->commits,
         .schedule = {.debounce_ms = config->debounce_ms, .retry_ms = config->retry_ms},
         .again_ms = NEVER_MS,
         .probe_ms = NEVER_MS};

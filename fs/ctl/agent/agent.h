@@ -10,7 +10,14 @@
 #include "fs/ctl/agent/health.h"
 #include "fs/ctl/agent/schedule.h"
 
+/* The contents of the last two commits, or 0. They outlast the process, so that it recognises a rollback after a reboot. */
+struct agent_commits {
+    uint64_t last;
+    uint64_t previous;
+};
+
 struct agent_config {
+    struct agent_commits commits; /* of earlier processes */
     bool installs;
     bool has_check;
     bool has_exec;
@@ -209,10 +216,10 @@ struct agent_round {
 
 /* What the agent knows about its host. A hash is 0 if unknown. */
 struct agent_host {
+    struct agent_commits commits;
     uint64_t running_content;
     uint64_t installed_content; /* of the last commit */
     uint64_t healthy_content;   /* of the commit before it, if the service was healthy to its end */
-    uint64_t replaced_content;  /* the same, whatever the health was */
     unsigned rollback_retries;  /* since the last commit */
     uint64_t seen_id;           /* the version of the last report */
     uint64_t refused_id;        /* a version that is not tried again */

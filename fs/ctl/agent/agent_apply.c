@@ -83,7 +83,10 @@ struct agent_action step_after_committing(struct agent *agent)
     }
     if (host->installed_content != agent->round.version.content) {
         host->healthy_content = host->before == VERDICT_HEALTHY ? host->installed_content : 0;
-        host->replaced_content = host->installed_content;
+    }
+    if (host->commits.last != agent->round.version.content) {
+        host->commits = (struct agent_commits){.last = agent->round.version.content,
+                                               .previous = host->commits.last};
         host->rollback_retries = 0;
     }
     host->owes_check = false;
@@ -104,7 +107,7 @@ static void plan_rollback_retry(struct agent *agent)
 {
     const struct agent_version *version = &agent->round.version;
     struct agent_host *host = &agent->host;
-    bool is_rollback = version->is_pinned || version->content == host->replaced_content;
+    bool is_rollback = version->is_pinned || version->content == host->commits.previous;
     bool may_be_blameless = agent->health.verdict == VERDICT_FAILING ||
                             (agent->health.verdict == VERDICT_DEAD && step_was_healthy_here(agent));
 

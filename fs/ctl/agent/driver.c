@@ -16,6 +16,7 @@
 #include "common/base/check.h"
 #include "fs/client/jitter.h"
 #include "fs/ctl/agent/checker.h"
+#include "fs/ctl/agent/commits.h"
 #include "fs/ctl/agent/service.h"
 
 #define POLL_MS 5000u /* average interval between calls of source_poll */
@@ -26,6 +27,7 @@ struct driver {
     struct status status;
     struct source source;
     struct host_files files;
+    struct commits_file commits_file;
     struct checker checker;
     struct service service;
     struct state state;    /* the new version of this round */
@@ -370,6 +372,7 @@ static enum agent_result carry_out(struct driver *driver, struct agent_action ac
         report(driver, /* has_result */ action.kind == AGENT_DO_REPORT);
         break;
     case AGENT_DO_RELEASE:
+        commits_save(&driver->commits_file, driver->context.ctl, driver->agent.host.commits);
         release(driver);
         break;
     case AGENT_DO_EXIT:
@@ -419,7 +422,7 @@ static void init(struct driver *driver, struct watching *watching,
 {
     struct ctl *ctl = watching->ctl;
     struct context *context = &driver->context;
-    const struct agent_config config = config_of(options, watching->once);
+    struct agent_config config = config_of(options, watching->once);
 
     *context = (struct context){.ctl = ctl, .watching = watching, .options = options};
     context->shell = (struct shell){
@@ -430,6 +433,8 @@ static void init(struct driver *driver, struct watching *watching,
         (struct source){.context = context, .agent = &driver->agent, .status = &driver->status};
     driver->state = context_new_state(context);
     driver->previous = context_new_state(context);
+    commits_load(&driver->commits_file, options->state);
+    config.commits = driver->commits_file.commits;
     agent_init(&driver->agent, &config);
     service_init(&driver->service, context, on_long_wait, driver);
     checker_init(&driver->checker, &driver->source, &driver->files);

@@ -171,6 +171,23 @@ TEST(a_rollback_stays_if_an_outage_begins_while_the_host_applies_it)
     assert_int_equal(host.agent.host.running_content, 1);
 }
 
+TEST(a_restarted_agent_still_recognises_a_rollback_in_an_outage)
+{
+    struct host host;
+
+    begin(&host);
+    struct agent_config config = host.agent.config;
+    config.commits = host.agent.host.commits;
+    init(&host);
+    agent_init(&host.agent, &config);
+    change(&host, 2, APPLIED "release");
+    change(&host, 1,
+           CHECKED "reload *probe:fails " ROLLED_BACK "*probe:fails abort report release");
+    follow(&host,
+           "fetch probe:fails prepare check await install reload *probe:fails commit report");
+    assert_int_equal(host.agent.host.running_content, 1);
+}
+
 TEST(a_rollback_is_tried_again_after_a_late_crash_from_the_harmful_version)
 {
     struct host host;
