@@ -490,7 +490,7 @@ static enum err read_own(const char *data, uint64_t id, struct replica_identity 
 
 bool identity_is_damaged(const char *data, uint64_t id)
 {
-    struct replica_identity identity;
+    struct replica_identity identity = {0};
     struct buffer error = {0};
     enum err err = read_own(data, id, &identity, &error);
 

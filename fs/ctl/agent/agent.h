@@ -76,7 +76,7 @@ enum agent_do {
     AGENT_DO_EXIT,
 };
 
-/* What the driver logs or reports before it carries out the action. */
+/* The notes that the driver logs or reports before it carries out the action. */
 enum agent_note {
     AGENT_NOTE_APPLYING = 1 << 0, /* the first command for the new version follows */
     AGENT_NOTE_ADOPTED = 1 << 1,  /* the host runs the new version */
@@ -117,7 +117,7 @@ struct agent_version {
     bool has_moved; /* a link now leads to another node */
 };
 
-/* What the check sees at the place of the installation. */
+/* The files that the check sees at the place of the installation. */
 enum agent_view {
     AGENT_VIEW_NEW, /* the new files; also without `installs` */
     AGENT_VIEW_OLD, /* the old files */
@@ -214,7 +214,7 @@ struct agent_round {
     bool has_rolled_back; /* and the service is healthy */
 };
 
-/* What the agent knows about its host. A hash is 0 if unknown. */
+/* The agent's knowledge of its host. A hash is 0 if unknown. */
 struct agent_host {
     struct agent_commits commits;
     uint64_t running_content;

@@ -56,7 +56,7 @@ static enum err ask_rollout(struct source *source)
     if (ctl->feature_level >= FEATURE_HISTORY) {
         err = ctl_ask(ctl, REQUEST(ROLLOUT, rollout, read), &answer);
     }
-    if (err == ERR_OK) {
+    if (answer != NULL) {
         source->context->has_history = true;
         take_rollout(source, answer);
     } else if (err == ERR_OLD_REPLICAS || err == ERR_NO_HISTORY || err == ERR_ACCESS) {

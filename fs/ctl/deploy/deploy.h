@@ -8,7 +8,7 @@
 #include "fs/ctl/restore/put.h"
 #include "fs/ctl/rollout/rollout.h"
 
-/* What the user has asked for. */
+/* The options of the deploy. */
 struct deploy_options {
     const char *argument; /* PATH as the user gave it */
     const char *folder;   /* NULL with --at */

@@ -11,7 +11,7 @@
 #include "common/node/path.h"
 #include "fs/ctl/deploy/fleet.h"
 
-/* What the hosts of one path show. */
+/* The results of the hosts of one path. */
 struct tally {
     uint64_t counts[STANDINGS];
     uint64_t reached;

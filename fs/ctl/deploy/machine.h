@@ -72,7 +72,7 @@ struct machine_event {
     bool is_rolled_back; /* the change that supersedes the deploy is a rollback */
 };
 
-/* What the user should hear. The fields of the machine have the details. */
+/* Messages for the user. The fields of the machine have the details. */
 enum machine_news {
     NEWS_ERROR,         /* `err` */
     NEWS_HOSTS_MISSING, /* `result` */

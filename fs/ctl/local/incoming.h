@@ -9,7 +9,7 @@
 
 #include "fs/ctl/local/manifest.h"
 
-/* What the watch file says about the host's files. All zeros are the defaults. */
+/* The watch file's rules for the host's files. All zeros are the defaults. */
 struct host_rules {
     bool deletes;           /* also remove the host's own files */
     bool keeps_permissions; /* permissions = host */

@@ -60,7 +60,7 @@ static bool number_copy(const char *store, int root, const char *path, uint64_t 
 {
     char name[PATH_MAX];
     struct fingerprint file;
-    struct fingerprint occupant;
+    struct fingerprint occupant = {0};
     bool is_at_path = false;
 
     if (!files_fingerprint(root, UNFINISHED, &file)) {

@@ -29,7 +29,7 @@ struct tree_share {
     bool is_created;   /* the name was new, so its whole mode is the tree's */
 };
 
-/* What `permissions = host` takes into account for one name. */
+/* The facts that `permissions = host` takes into account for one name. */
 struct permissions_case {
     uint32_t type;
     uint32_t tree_mode;

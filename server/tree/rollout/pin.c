@@ -559,7 +559,7 @@ static enum err change_pin(struct apply *apply, const struct pins *pins,
     pin_store(tree, &pin);
     enum pin_change change = change_of(old, &pin, op);
     /* An operation that only says how far the deploy is concerns no host. */
-    if (change != PIN_WIDENED || !name_equals(old->only, pin.only) ||
+    if (old == NULL || change != PIN_WIDENED || !name_equals(old->only, pin.only) ||
         !stage_is_within(&pin.stage, &old->stage)) {
         tell_hosts(apply, at, op, change);
     }
