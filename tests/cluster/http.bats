@@ -86,8 +86,10 @@ value() { sed -n "s/^quorumfs_mount_$1{[^}]*$2[^}]*} //p" "$T/a/.quorumfs/metric
 # bats test_tags=large
 @test "the alerts and the dashboard use only metrics that exist" {
     promtool check rules packaging/monitoring/alerts.yml
-    sed "s|RULES|$PWD/packaging/monitoring/alerts.yml|" tests/cluster/alerts.yml >"$T/alerts.yml"
-    promtool test rules "$T/alerts.yml"
+    for cases in tests/cluster/alerts*.yml; do
+        sed "s|RULES|$PWD/packaging/monitoring/alerts.yml|" "$cases" >"$T/alerts.yml"
+        promtool test rules "$T/alerts.yml"
+    done
     mount_tree a 1
     echo x >"$T/a/known" # a latency metric appears only after its first request
     for i in 1 2 3; do

@@ -1,0 +1,20 @@
+# SPDX-License-Identifier: Apache-2.0
+#
+# Like alerts.yml, with longer steps: evaluating days at its interval takes minutes.
+rule_files: [RULES]
+evaluation_interval: 5m
+tests:
+  - name: damage between two scrapes is reported for a day, and missing scrubs after three
+    interval: 5m
+    input_series:
+      - {series: 'quorumfs_last_damage_seconds{instance="a",member="1"}', values: '0 200x900'}
+      - {series: 'quorumfs_last_damage_seconds{instance="b",member="2"}', values: '0x900'}
+      - {series: 'quorumfs_last_scrub_seconds{instance="a",member="1"}', values: '0+300x900'}
+      - {series: 'quorumfs_last_scrub_seconds{instance="b",member="2"}', values: '1x900'}
+    promql_expr_test:
+      - expr: count by (alertname, member) (ALERTS{alertname=~"Quorumfs(Data|Scrub).*",alertstate="firing"})
+        eval_time: 23h
+        exp_samples: [{labels: '{alertname="QuorumfsDataDamaged",member="1"}', value: 1}]
+      - expr: count by (alertname, member) (ALERTS{alertname=~"Quorumfs(Data|Scrub).*",alertstate="firing"})
+        eval_time: 73h
+        exp_samples: [{labels: '{alertname="QuorumfsScrubOverdue",member="2"}', value: 1}]
