@@ -448,6 +448,7 @@ PYTHON
 }
 
 @test "a lookup whose reply is overtaken by a change on its own host does not bring the old name back" {
+    [ -z "${NAME_CACHE:-}" ] || skip "freezes the invalidations for which paths wait with name_cache"
     python "${MOUNT_PIDS[b]}" <<'PYTHON'
 PTRACE_DETACH, PTRACE_SEIZE, PTRACE_INTERRUPT, WALL = 17, 0x4206, 0x4207, 0x40000000
 
