@@ -52,7 +52,6 @@ store_files()
 spoil_large() { spoil large-0 "$T/$1"/data/store/*.blob; }
 spoil_small() { spoil small-text "$T/$1"/data/store/*.sst; }
 health_has() { gives "any(.health.reasons[]; .kind == \"$2\" and .member == $3)" ctl "$1" --timeout 1 --json status; }
-leads() { [ "$(leader)" = "$1" ] || { ctl_any members transfer "$1" && [ "$(leader)" = "$1" ]; }; }
 
 # is_repaired I: the process of this replica installs a snapshot, and keeps its identity.
 is_repaired()
@@ -107,7 +106,7 @@ is_repaired()
     start_ensemble 3
     store_files
     outrun_the_log
-    wait_for 20 leads 1
+    wait_for 20 takes_lead 1
     spoil_large 1
     wipe 3
     start_replica 3
@@ -244,7 +243,7 @@ is_repaired()
     start_ensemble 2
     wait_for 20 has_level 1 16
     ctl 1 verify
-    wait_for 20 leads 1
+    wait_for 20 takes_lead 1
     ctl 1 members remove 2
     ctl 1 create /other only-in-log
     kill_replica 1
@@ -286,7 +285,7 @@ is_repaired()
 
 @test "a snapshot that ends with the damaged entry is enough, and the later entries stay" {
     start_ensemble 3
-    wait_for 20 leads 1
+    wait_for 20 takes_lead 1
     ctl 1 create /other old
     catches_up 3 1
     stop_replica 3
@@ -308,7 +307,7 @@ is_repaired()
     create_large 1 1 2 # so that the log's last read does not cover the bit
     restart_replica 1
     create_large 1 1 2
-    wait_for 20 leads 1
+    wait_for 20 takes_lead 1
     spoil small-text "$T"/1/data/log/*.log
     wipe 2
     start_replica 2

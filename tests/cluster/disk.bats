@@ -45,8 +45,7 @@ make_room() { rm "$T/disk$1/filler"; }
 
 make_leader()
 {
-    leads() { ctl_any members transfer "$1" && [ "$(leader_by "$1")" = "$1" ]; }
-    wait_for 10 leads "$1"
+    wait_for 10 takes_lead "$1"
 }
 
 @test "a follower exceeds its disk quota: the others continue, and it recovers by itself when space is freed" {

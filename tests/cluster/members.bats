@@ -234,10 +234,9 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     address=127.0.0.1:$(free_ports 1)
     stop_replica 1
     sed -i "s/^1 = .*/1 = $address/" "$T"/[123]/conf
-    configure 1 priority 100
     start_replica 1
     ctl 3 members move 1 "$address"
-    wait_for 60 prints 1 leader_by 3
+    wait_for 20 takes_lead 1
     wipe 2
     revive 2
     holds /conf v1 2

@@ -126,8 +126,7 @@ term() { field term ctl "$1" --json status; }
         configure "$i" priority "$i"
     done
     start_replicas
-    leads() { ctl_any members transfer "$1" && [ "$(leader_by "$1")" = "$1" ]; }
-    passes_to_3() { leads 1 && ctl 1 members transfer && [ "$(leader_by 1)" = 3 ]; }
+    passes_to_3() { takes_lead 1 && ctl 1 members transfer && [ "$(leader_by 1)" = 3 ]; }
     wait_for 60 passes_to_3
 }
 

@@ -294,6 +294,9 @@ leader()
     return 1
 }
 
+# takes_lead I: transfers the leadership to replica I. Fails while that replica cannot lead yet.
+takes_lead() { ctl_any members transfer "$1" && [ "$(leader_by "$1")" = "$1" ]; }
+
 # Prints how often a replica became leader. Handovers caused by a slow disk or a lack of processor time are subtracted,
 # because the machine is to blame for them.
 leaderships()
