@@ -90,6 +90,7 @@ struct sim_known {
     struct omap *votes;   /* term, node -> candidate */
     uint64_t last_term;   /* the newest term that had a leader */
     uint64_t zxid_shown;  /* the newest state that any client has seen */
+    uint64_t saved_us;    /* when the root's history first held a change, or 0 */
 };
 
 #define SIM_SECOND_US UINT64_C(1000000)

@@ -6,8 +6,8 @@
  *   1. Reading an earlier state on any replica returns what the first replica showed at that time, until the history
  *      reports that the state has expired.
  *   2. A history with an age limit of one minute, which is longer than a run, drops nothing, even if clocks jump.
- *   3. At the end, a history with an age limit of one second has dropped something, and a history with a small size
- *      limit is within that limit.
+ *   3. At the end, a history with an age limit of one second has dropped something, unless its first change is too
+ *      recent. A history with a small size limit is within that limit.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,6 +22,8 @@
 #define SAMPLE_EACH 4u /* a state is sampled once in this many entries */
 #define LARGE_BYTES (DATA_INLINE_BYTES_MAX + 100u)
 #define SMALL_BYTES (64u * KIB)
+/* The leader looks at the histories once a second. So it may write a tick a second late, and expire it a second late. */
+#define DROPPED_WITHIN_US (4 * SIM_SECOND_US)
 /* Added to a zxid to form the key of a tree state in known.digests. */
 #define STATE_KEY (1ull << 62)
 
@@ -150,6 +152,9 @@ void sim_history_check_step(struct sim_node *node)
     if (applied % SAMPLE_EACH != 0 || !tree_history_next(tree, ROOT_INO, &history)) {
         return;
     }
+    if (sim->known.saved_us == 0 && history.bytes != 0) {
+        sim->known.saved_us = sim->now_us;
+    }
     sim_only_one(sim, sim->known.digests, STATE_KEY + applied, hash_state(tree, 0),
                  "two states at one index");
     put_be64(key,
@@ -176,7 +181,9 @@ void sim_history_check_end(struct sim_node *node)
     if (limit == LIMIT_MINUTE && has_dropped) {
         sim_failed(node->sim, "a change has expired too early", node->id, history.since_zxid);
     }
-    if ((limit == LIMIT_SECOND && !has_dropped) || history.bytes > history.bytes_max) {
+    uint64_t saved_us = node->sim->known.saved_us;
+    bool is_due = saved_us != 0 && node->sim->now_us >= saved_us + DROPPED_WITHIN_US;
+    if ((limit == LIMIT_SECOND && is_due && !has_dropped) || history.bytes > history.bytes_max) {
         sim_failed(node->sim, "a history keeps too much", node->id, history.bytes);
     }
 }
