@@ -253,7 +253,7 @@ lose()
     q rollout wait -w 20 -n 2 /config/app
     touch "$T/web2.sick"
     wait_for 20 path_has '.unhealthy == 1'
-    fails 5 '*web2 is unhealthy*already unhealthy before*kept, but 1 host lacks it' deploy v2
+    fails 5 '*web2 is unhealthy*already unhealthy*kept, but 1 host lacks it' deploy v2
     fails 4 '*web2 is unhealthy*' q rollout wait /config/app
     rm "$T/web2.sick"
     q rollout wait -w 20 /config/app

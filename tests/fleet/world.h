@@ -23,7 +23,7 @@
 
 #define SECONDS(n) ((uint64_t)(n)*1000u)
 
-/* What a version does to its victims. */
+/* The effect of a version on the hosts that it harms. */
 enum effect {
     EFFECT_NONE,
     EFFECT_FAILS_CHECK,

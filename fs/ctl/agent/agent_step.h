@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the state machine share. A function that returns an action has entered the state of that action.
+ * The shared steps of the state machine. A function that returns an action has entered the state of that action.
  * step_after_X takes agent->event as the result of the state X.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What all parts of the agent's driver use: the options, the log, and the commands with their output.
+ * The shared state of the agent's driver: the options, the log, and the commands with their output.
  */
 #pragma once
 

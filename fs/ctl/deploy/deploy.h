@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the files of the driver of `quorumctl deploy` share. They do the I/O; machine.h decides.
+ * The driver of `quorumctl deploy`. Its files do the I/O; machine.h decides.
  */
 #pragma once
 

@@ -182,9 +182,10 @@ const struct command command_deploy = {
             "  -m, --message TEXT     a note for 'quorumctl log'\n"
             "  -n, --dry-run          only show the hosts, the differences and the stages\n"
             "\n"
-            "Exit status: 0 the hosts run this version, 3 it failed on hosts, 4 too few hosts\n"
-            "have it, it was aborted, or somebody else changed PATH, 5 it is kept although\n"
-            "some hosts lack it, 1 another error, 128+N signal N.\n",
+            "Exit status: 0 the online hosts have applied it, except the tolerated ones, 3 it\n"
+            "failed on hosts, 4 too few hosts have it, it was aborted, or somebody else\n"
+            "changed PATH, 5 it is kept although some hosts lack it, 1 another error, 128+N\n"
+            "signal N.\n",
     .options = {{CANARY, "canary", true},
                 {STAGES, "stages", true},
                 {BAKE, "bake", true},

@@ -109,7 +109,7 @@ static void print_exception(const struct deploy *deploy, const struct fleet_host
         }
     }
     if (host->standing >= STANDING_REFUSED && !host->was_well) {
-        (void)puts("    (this host was already unhealthy before it got the change)");
+        (void)puts("    (this host was already unhealthy or out of date before this change)");
         if (host->standing == STANDING_REFUSED) {
             (void)puts("    (once it is fixed, reload its agent, so that it tries again)");
         }

@@ -405,9 +405,12 @@ static void print_pin_left(const struct deploy *deploy)
 static void print_partial(const struct deploy *deploy)
 {
     uint64_t lacking = deploy->machine.verdict.score.lacking;
+    const char *outcome = deploy->machine.policy->aborts ? "the tree has the previous version again"
+                                                         : "this version is kept";
 
-    (void)fprintf(stderr, "quorumctl: deploy %s: this version is kept, but %" PRIu64 " %s it",
-                  ESCAPED(deploy->ctl->path), lacking, lacking == 1 ? "host lacks" : "hosts lack");
+    (void)fprintf(stderr, "quorumctl: deploy %s: %s, but %" PRIu64 " %s it",
+                  ESCAPED(deploy->ctl->path), outcome, lacking,
+                  lacking == 1 ? "host lacks" : "hosts lack");
     print_away(&deploy->machine.fleet, stderr);
     (void)fputc('\n', stderr);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * What the options of a deploy mean for a fleet. No function here does I/O.
+ * Applies the options of a deploy to a fleet. No function here does I/O.
  */
 #pragma once
 

@@ -45,7 +45,7 @@ void name_cache_note_request(struct mount *mount, pid_t tid);
 /* Keeps the node's name from being lent for a while, because the mount must see its next lookups. */
 void name_cache_withhold(struct mount *mount, struct inode *node);
 
-/* What a thread has relied on if it has used a lent name. Valid until the next call that changes the cache. */
+/* The state that a thread has relied on if it has used a lent name. Valid until the next call that changes the cache. */
 struct lent_name {
     uint64_t ino;
     uint64_t dir;
