@@ -78,3 +78,35 @@ name = web1" ]
     wait_for 20 has_keys
     ctl 3 key add web | grep '^secret = '
 }
+
+# A command that was applied twice would fail with KEY_EXISTS.
+# bats test_tags=large
+@test "key add is applied once, although the leader dies again and again" {
+    start_ensemble 3
+    wait_for 10 has_keys
+    add_keys()
+    {
+        local n=0
+        until [ -e "$T/enough" ]; do
+            ctl "$1" --timeout 60 key add "host$1-$((++n))" >/dev/null || return
+            echo >>"$T/added"
+        done
+    }
+    has_added() { [ "$(wc -l <"$T/added")" -ge "$1" ]; }
+    : >"$T/added"
+    for i in 1 2 3; do
+        in_background add_keys "$i"
+    done
+    adders=("${OTHERS[@]: -3}")
+    for _ in {1..6}; do
+        wait_for 30 has_added $(($(wc -l <"$T/added") + 10))
+        victim=$(leader)
+        kill_replica "$victim"
+        revive "$victim"
+    done
+    touch "$T/enough"
+    for pid in "${adders[@]}"; do
+        wait "$pid"
+    done
+    gives "length == $(wc -l <"$T/added")" ctl 1 key ls --json
+}
