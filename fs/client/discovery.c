@@ -142,18 +142,20 @@ static const char *why_no_failover(const struct client *client, const Wire__Answ
 static void learn_addresses(struct client *client, const Wire__Answer *answer)
 {
     struct servers *servers = &client->servers;
-    size_t count = servers->count;
+    bool has_new = false;
 
     if (!has_unknown_address(answer)) {
-        for (size_t i = 0; i < count; i++) {
+        for (size_t i = 0; i < servers->count; i++) {
             servers->list[i].is_member = false;
         }
     }
     for (size_t i = 0; i < answer->n_members; i++) {
         const ProtobufCBinaryData *clients = &answer->members[i]->clients;
-        servers_learn(servers, (const char *)clients->data, clients->len);
+        if (servers_learn(servers, (const char *)clients->data, clients->len, client->server)) {
+            has_new = true;
+        }
     }
-    if (servers->count == count && client->discovery.has_answer) {
+    if (!has_new && client->discovery.has_answer) {
         return;
     }
     servers_scatter(servers);

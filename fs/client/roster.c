@@ -48,7 +48,7 @@ struct roster_origin roster_read(const char *roster, struct servers *servers)
         return (struct roster_origin){0};
     }
     for (const char *at = next_field(second); servers != NULL && *at != '\0'; at = next_field(at)) {
-        servers_learn(servers, at, strcspn(at, ","));
+        (void)servers_learn(servers, at, strcspn(at, ","), /* in_use */ 0);
     }
     return origin;
 }

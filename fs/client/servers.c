@@ -40,9 +40,9 @@ static bool parse(struct server *server, struct buffer *error)
     return false;
 }
 
-/* Adds a server to the list. Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error` if the address is
- * malformed. */
-static enum err add(struct servers *servers, const char *address, size_t len, struct buffer *error)
+/* Fails with ERR_MEMORY, or with ERR_INVALID and a message in `error` if the address is malformed. */
+static enum err make_server(const char *address, size_t len, struct buffer *error,
+                            struct server *out)
 {
     struct server server = {.address = strndup(address, len)};
 
@@ -53,7 +53,7 @@ static enum err add(struct servers *servers, const char *address, size_t len, st
         free(server.address);
         return ERR_INVALID;
     }
-    servers->list[servers->count++] = server;
+    *out = server;
     return ERR_OK;
 }
 
@@ -67,12 +67,12 @@ enum err servers_parse(const char *text, struct servers *out, struct buffer *err
         while (name_len > 0 && strchr(" \t", text[name_len - 1]) != NULL) {
             name_len--;
         }
-        enum err err = add(out, text, name_len, error);
+        enum err err = make_server(text, name_len, error, &out->list[out->count]);
         if (err != ERR_OK) {
             servers_done(out);
             return err;
         }
-        out->list[out->count - 1].kind = SERVER_NAMED;
+        out->list[out->count++].kind = SERVER_NAMED;
         if (text[len] == '\0') {
             return ERR_OK;
         }
@@ -227,24 +227,47 @@ void server_note_welcome(struct server *server, uint64_t replica)
     server->is_away = false;
 }
 
-void servers_learn(struct servers *servers, const char *address, size_t len)
+/* Returns an unused entry, or NULL. A full list forgets a learned address that is no longer a member's. */
+static struct server *make_room(struct servers *servers, size_t in_use)
 {
-    struct buffer error = {0};
-
-    if (len == 0 || servers->count == SERVERS_MAX || add(servers, address, len, &error) != ERR_OK) {
-        buffer_done(&error);
-        return;
+    if (servers->count < SERVERS_MAX) {
+        return &servers->list[servers->count++];
     }
-    struct server *last = &servers->list[servers->count - 1];
-    last->is_member = true;
-    for (struct server *known = servers->list; known < last; known++) {
-        if (known->port == last->port && strcasecmp(known->host, last->host) == 0) {
-            known->is_member = true;
-            free(last->address);
-            servers->count--;
-            return;
+    for (size_t i = 0; i < servers->count; i++) {
+        struct server *old = &servers->list[i];
+        if ((old->kind == SERVER_LEARNED || old->kind == SERVER_PROVEN) && !old->is_member &&
+            i != in_use) {
+            free(old->address);
+            return old;
         }
     }
+    return NULL;
+}
+
+bool servers_learn(struct servers *servers, const char *address, size_t len, size_t in_use)
+{
+    struct buffer error = {0};
+    struct server server;
+
+    if (len == 0 || make_server(address, len, &error, &server) != ERR_OK) {
+        buffer_done(&error);
+        return false;
+    }
+    for (struct server *known = servers->list; known < servers->list + servers->count; known++) {
+        if (known->port == server.port && strcasecmp(known->host, server.host) == 0) {
+            known->is_member = true;
+            free(server.address);
+            return false;
+        }
+    }
+    struct server *entry = make_room(servers, in_use);
+    if (entry == NULL) {
+        free(server.address);
+        return false;
+    }
+    *entry = server;
+    entry->is_member = true;
+    return true;
 }
 
 bool servers_all_refuse(const struct servers *servers)

@@ -81,8 +81,9 @@ void server_note_welcome(struct server *server, uint64_t replica);
 /* Records why the server cannot be used. `reason` is a phrase for a message. */
 void server_note(struct server *server, const char *reason);
 
-/* Marks an address as a member's, and adds it if it is new. Does nothing if it is invalid, or the list is full. */
-void servers_learn(struct servers *servers, const char *address, size_t len);
+/* Marks an address as a member's. Returns true if it was new and valid, and has been added. In a full list it replaces a
+ * former member's address, but never the server `in_use`. */
+bool servers_learn(struct servers *servers, const char *address, size_t len, size_t in_use);
 
 bool servers_all_refuse(const struct servers *servers);
 

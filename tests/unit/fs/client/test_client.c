@@ -315,9 +315,9 @@ TEST(mounts_spread_over_the_servers_but_begin_with_one_of_their_host)
     assert_string_equal(servers.list[0].address, "127.0.0.1:1");
     assert_string_equal(servers.list[1].address, "unix:/run/q");
     assert_int_equal(servers.count, 4);
-    servers_learn(&servers, "DB1.invalid:2181", 16);
+    servers_learn(&servers, "DB1.invalid:2181", 16, 0);
     assert_int_equal(servers.count, 4);
-    servers_learn(&servers, "db1.invalid:2182", 16);
+    servers_learn(&servers, "db1.invalid:2182", 16, 0);
     assert_int_equal(servers.count, 5);
     servers_done(&servers);
     buffer_done(&error);
@@ -580,8 +580,8 @@ TEST_F(a_server_that_worked_is_tried_before_each_learned_one)
     size_t at = 0;
 
     assert_int_equal(servers_parse("a", &servers, &error), ERR_OK);
-    servers_learn(&servers, "b", 1);
-    servers_learn(&servers, "c", 1);
+    servers_learn(&servers, "b", 1, 0);
+    servers_learn(&servers, "c", 1, 0);
     for (size_t i = 0; i < 6; i++) {
         at = servers_next(&servers, at);
         servers.list[at].is_tried = true;

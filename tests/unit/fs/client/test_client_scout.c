@@ -9,7 +9,7 @@ static void expect_merit(const char *list, size_t server, size_t in_use, enum se
     static struct servers servers;
 
     assert_int_equal(servers_parse(list, &servers, &(struct buffer){0}), ERR_OK);
-    servers_learn(&servers, "203.0.113.9", 9);
+    servers_learn(&servers, "203.0.113.9", 9, 0);
     assert_int_equal(servers_compare(&servers, server, in_use), merit);
     servers_done(&servers);
 }
@@ -66,4 +66,26 @@ TEST_F(a_client_stays_until_the_better_replica_remembers_all_changes_that_it_lac
     assert_int_equal(first->opens, 1);
     first->changes_from = 0;
     wait_ready(3);
+}
+
+TEST(a_full_list_forgets_former_members_but_not_the_named_server_or_the_one_in_use)
+{
+    struct servers servers;
+    struct buffer error = {0};
+    char name[16];
+
+    assert_int_equal(servers_parse("named", &servers, &error), ERR_OK);
+    assert_true(servers_learn(&servers, "used", 4, 0));
+    for (unsigned member = 0; member < 3 * SERVERS_MAX; member++) {
+        for (size_t i = 0; i < servers.count; i++) {
+            servers.list[i].is_member = false;
+        }
+        assert_int_equal(servers_learn(&servers, "stays", 5, 1), member == 0);
+        size_t len = (size_t)snprintf(name, sizeof name, "host%u", member);
+        assert_true(servers_learn(&servers, name, len, 1));
+    }
+    assert_string_equal(servers.list[0].address, "named");
+    assert_string_equal(servers.list[1].address, "used");
+    assert_true(servers.list[2].is_member);
+    servers_done(&servers);
 }
