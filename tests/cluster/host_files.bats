@@ -263,3 +263,15 @@ SCRIPT
     send
     prints 'reload next' tail -n 1 calls
 }
+
+# bats test_tags=large
+@test "the rollback of a deploy replaces a local edit with which the service does not start" {
+    echo good >"$T/new/conf"
+    upload
+    settle 'exec = cp etc/conf loaded' 'health = grep -x good loaded' 'retry = 1'
+    echo mistyped >etc/conf
+    echo deadly >new/conf
+    run -3 q deploy -w 30 new /config/app
+    prints good cat loaded
+    grep -r mistyped state/watch/replaced
+}

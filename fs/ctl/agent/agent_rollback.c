@@ -59,6 +59,11 @@ struct agent_action step_after_proving_back(struct agent *agent)
         return close_rollback(agent);
     }
     agent->notes |= AGENT_NOTE_STILL_UNHEALTHY;
+    /* The restored files may have a local edit that the service had never loaded. So the previous version must be
+     * installed again when the tree returns to it. */
+    if (agent->config.installs) {
+        agent->host.running_content = 0;
+    }
     /* The refused version was healthy here before, and the other one fails too. So an outage has begun during the
      * rollback of a deploy. The next try starts unhealthy, and therefore stays. */
     if (step_was_healthy_here(agent)) {

@@ -195,10 +195,9 @@ static void warn_of_edits(const struct deploy *deploy)
                       count);
     }
     if (count != 0) {
-        (void)fputs(
-            "quorumctl: deploy: warning: a deploy that changes nothing leaves local edits; to "
-            "replace them, reload the host's agent: systemctl reload quorumfs-watch@NAME\n",
-            stderr);
+        (void)fputs("quorumctl: deploy: warning: to replace local edits without a change, "
+                    "reload the host's agent: systemctl reload quorumfs-watch@NAME\n",
+                    stderr);
     }
 }
 

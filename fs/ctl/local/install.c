@@ -532,6 +532,9 @@ const char *install_explain(int error)
         return "'path' is new on this host and has no files, so nothing is removed; correct "
                "'path', or deploy to it";
     }
+    if (error == ENOSPC) {
+        return "No space left on device; free some on its filesystem, or on that of 'state'";
+    }
     return error == ENOTSUP
                ? "Operation not supported; its filesystem and that of 'state' need ACLs"
                : strerror(error);
