@@ -4,19 +4,25 @@
  */
 #include "common/host/systemd.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+#include <sys/wait.h>
 #include <syslog.h>
 #include <unistd.h>
 
 #include "common/base/disk.h"
 
+#define ANSWER_MS      3000
 #define STATE_BYTES    1024u
 #define JOURNAL_SOCKET "/run/systemd/journal/stdout"
 /* The journal may be slow. As in libsystemd, a large buffer keeps it from holding up the writer. */
@@ -77,4 +83,47 @@ int systemd_open_journal(const char *name)
         (void)setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
     }
     return fd;
+}
+
+/* Starts systemctl with its output in `fd`. Returns its pid, or 0. It blocks all signals, because systemd may be sending
+ * SIGTERM to each process of our unit. */
+static pid_t ask_for_state(int fd)
+{
+    const char *const arguments[] = {"/bin/systemctl", "is-system-running", NULL};
+    posix_spawn_file_actions_t actions;
+    posix_spawnattr_t attributes;
+    sigset_t all;
+    pid_t pid = 0;
+
+    (void)sigfillset(&all);
+    (void)posix_spawnattr_init(&attributes);
+    (void)posix_spawnattr_setsigmask(&attributes, &all);
+    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+    (void)posix_spawn_file_actions_init(&actions);
+    bool has_started = posix_spawn_file_actions_adddup2(&actions, fd, STDOUT_FILENO) == 0 &&
+                       posix_spawn(&pid, arguments[0], &actions, &attributes,
+                                   (char *const *)(uintptr_t)arguments, environ) == 0;
+    (void)posix_spawn_file_actions_destroy(&actions);
+    (void)posix_spawnattr_destroy(&attributes);
+    return has_started ? pid : 0;
+}
+
+bool systemd_is_stopping(void)
+{
+    char state[16] = "";
+    int ends[2];
+
+    if (access("/run/systemd/system", F_OK) != 0 || pipe2(ends, O_CLOEXEC) != 0) {
+        return false;
+    }
+    pid_t pid = disk_close(ends[1], ask_for_state(ends[1]));
+    struct pollfd answer = {.fd = ends[0], .events = POLLIN};
+    bool has_answer = TEMP_FAILURE_RETRY(poll(&answer, 1, ANSWER_MS)) == 1 &&
+                      read(ends[0], state, sizeof state - 1) > 0;
+    (void)close(ends[0]);
+    if (pid != 0) {
+        (void)kill(pid, SIGKILL);
+        (void)waitpid(pid, NULL, 0);
+    }
+    return has_answer && strcmp(state, "stopping\n") == 0;
 }

@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Sends a state such as "READY=1" to the service manager, as sd_notify(3) does. A long state is cut. */
@@ -15,3 +16,6 @@ uint64_t systemd_watchdog_us(void);
 
 /* Returns a descriptor whose lines go to the journal under this name, or -1. The caller closes it. */
 int systemd_open_journal(const char *name);
+
+/* True if the host is shutting down. Runs systemctl, and blocks for up to 3 s; false if that gives no answer. */
+bool systemd_is_stopping(void);

@@ -31,6 +31,7 @@
 #include "fs/mount/kernel/turn_away.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lock.h"
+#include "fs/mount/locks/shutdown.h"
 #include "fs/mount/mirror/answers.h"
 #include "fs/mount/mirroring/mirroring.h"
 #include "fs/mount/modules.h"
@@ -77,6 +78,7 @@ struct life {
     bool is_adopting;          /* adopt_nodes is running */
     uv_timer_t timer;          /* shared by three phases: start, reload and shutdown */
     uint64_t drain_until_ms;
+    struct shutdown shutdown;
     uv_timer_t root_timer; /* on_turn_away before the mount is served, and then look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
     uv_signal_t signals[3];
@@ -112,11 +114,13 @@ static void begin_close(struct life *life)
 }
 
 /* Publishes the remaining changes. Starts closing the mount once all changes are published or the deadline has
- * passed. */
+ * passed, and the jobs of a shutdown have ended. */
 static void on_drain(uv_timer_t *timer)
 {
     struct life *life = timer->data;
-    if (!publish_all(&life->mount) || uv_now(&life->loop) >= life->drain_until_ms) {
+    uint64_t now_ms = uv_now(&life->loop);
+    bool is_drained = !publish_all(&life->mount) || now_ms >= life->drain_until_ms;
+    if (is_drained && !shutdown_waits(&life->shutdown, now_ms)) {
         CHECK(uv_timer_stop(timer) == 0);
         begin_close(life);
     }
@@ -130,6 +134,7 @@ static void on_ended(void *arg)
     }
     log_info("life", "unmounted", "mountpoint=%s", life->options->mountpoint);
     life->phase = LIFE_DRAINING;
+    shutdown_begin(&life->shutdown, &life->mount);
     life->drain_until_ms = uv_now(&life->loop) + life->options->timeo_ms;
     CHECK(uv_timer_start(&life->timer, on_drain, 0, DRAIN_TICK_MS) == 0);
 }

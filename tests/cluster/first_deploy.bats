@@ -149,8 +149,37 @@ all_works()
     done
 }
 
+# Like cron, these units leave their jobs running. A job needs two seconds to end.
+@test "a shutdown ends the jobs before it frees their locks, but a restart of the mount does not touch them" {
+    at 2 sh -c 'mkdir /mnt/q/locks && setfattr -n user.znode.lifetime -v lock /mnt/q/locks'
+    at 2 tee /srv/admin/job <<'SCRIPT'
+cd /srv/admin && exec 2>/dev/null
+trap 'sleep 2; rm "runs-$1"; exit' TERM
+case $1 in
+file) exec 9>/mnt/q/locks/file && flock 9 ;;
+*) mkdir "/mnt/q/locks/$1" ;;
+esac && touch "runs-$1"
+while :; do sleep 1; done
+SCRIPT
+    runs() { on_host test -e "/mnt/2/srv/admin/runs-$1"; }
+    start_job() { at 2 systemd-run -p KillMode=process setsid -f sh /srv/admin/job "$1" && wait_for 60 runs "$1"; }
+    start_job spared
+    at 2 systemctl restart quorumfs@q
+    start_job dir
+    start_job file
+    runs spared
+    at 2 systemd-run -p ExecStop="sh -c 'until [ -e /srv/admin/judged ]; do sleep 1; done'" sleep infinity
+    shut_down 2 3>&- &
+    wait_for 60 at 1 mkdir /mnt/q/locks/dir
+    not runs dir
+    at 1 flock -w 60 /mnt/q/locks/file true
+    not runs file
+    on_host touch /mnt/2/srv/admin/judged
+    wait $!
+}
+
 @test "everything returns after a reboot of all hosts" {
-    shut_down 1 2 3 4
+    shut_down 1 3 4
     boot_all
     wait_for_site
     all_works rebooted

@@ -419,6 +419,15 @@ void lifetime_session_lost(struct mount *mount)
     }
 }
 
+void lifetime_visit_jobs(const struct mount *mount, void (*visit)(void *arg, pid_t job), void *arg)
+{
+    for (const struct owned *owned = mount->lifetimes->living; owned != NULL; owned = owned->next) {
+        if (owned->kind != OWNED_BY_SESSION) {
+            visit(arg, owned->job);
+        }
+    }
+}
+
 void lifetime_done(struct mount *mount)
 {
     struct handle *handle = NULL;

@@ -70,6 +70,9 @@ bool lifetime_is_ending(struct mount *mount, const struct inode *inode);
  * `tid`. All threads that the mount cannot see count as one job. The replicas guard the locks of other mounts. */
 bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid);
 
+/* Calls `visit` with the creator's process group, for each node that a process or an open file owns. */
+void lifetime_visit_jobs(const struct mount *mount, void (*visit)(void *arg, pid_t job), void *arg);
+
 /* Maximum number of removals in flight. A process may own thousands of nodes when it exits. */
 #define LIFETIME_REMOVALS_MAX 64u
 

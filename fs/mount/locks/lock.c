@@ -23,6 +23,7 @@
 
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/unfinished.h"
+#include "fs/mount/locks/job.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
@@ -159,6 +160,7 @@ static void reply_granted(struct task *task)
         noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
         noted->fence = lock->zxid;
         noted->lock.holder = lock->wanted.holder;
+        noted->job = job_of(lock->wanted.holder.tgid);
         noted->record = lock->record;
         owner_record(task->handle, noted);
         lease_watch(task->mount);

@@ -50,6 +50,7 @@ struct release {
     struct lock_wanted lock; /* the unlock to send; its type is NONE */
     enum owner_state state;  /* lock.c: valid until the release begins */
     struct watcher process;  /* watches the process whose exit releases the lock, if any */
+    pid_t job;               /* the process group to which the lock was granted, or 0 */
     bool writes;             /* the owner has held a write lock (lock.c) */
     /* Fence of the owner's newest lock. 0 if the owner might have no lock left (lock.c). */
     uint64_t fence;
