@@ -422,8 +422,13 @@ void lifetime_session_lost(struct mount *mount)
 void lifetime_visit_jobs(const struct mount *mount, void (*visit)(void *arg, pid_t job), void *arg)
 {
     for (const struct owned *owned = mount->lifetimes->living; owned != NULL; owned = owned->next) {
-        if (owned->kind != OWNED_BY_SESSION) {
+        if (owned->kind == OWNED_BY_PROCESS) {
             visit(arg, owned->job);
+        }
+    }
+    for (const struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
+        if (handle->owned != NULL) {
+            visit(arg, handle->owned->job);
         }
     }
 }
