@@ -209,10 +209,11 @@ int ctl_main(int argc, char **argv)
     logging_set_level(LOG_LEVEL_ERROR);
     enum ctl_exit code = run(&ctl);
     ctl_close(&ctl);
-    /* A full disk or a closed pipe is a failure. */
+    /* A full disk or a closed pipe is a failure. If an earlier write has failed, its errno may be gone. */
     if (fflush(stdout) != 0 || ferror(stdout)) {
         if (errno != EPIPE) {
-            (void)fprintf(stderr, "quorumctl: standard output: %s\n", strerror(errno));
+            (void)fprintf(stderr, "quorumctl: standard output: %s\n",
+                          errno != 0 ? strerror(errno) : "write error");
         }
         code = code == CTL_OK ? CTL_FAILED : code;
     }

@@ -101,6 +101,7 @@ have_modes()
     files {top,ssl/a,ssl/shop/b}.key:644 a,b:644
     fails 1 '*once for each pattern*' send --private '*.key,*.pem'
     fails 1 '*empty pattern*' send --private ''
+    fails 0 '*warning: --exclude has an empty pattern*' send --dry-run --exclude ''
     run -1 q stat /config/app/top.key
     send --private '**/*.key' --private a,b
     have_modes {top,ssl/a,ssl/shop/b}.key:600 a,b:600

@@ -436,6 +436,18 @@ static enum err read_local(struct put *put)
     return ERR_OK;
 }
 
+/* This is no error, because a script may pass an optional pattern that way. */
+static void warn_of_empty_pattern(const char *const *excludes)
+{
+    for (size_t i = 0; excludes != NULL && excludes[i] != NULL; i++) {
+        if (excludes[i][0] == '\0') {
+            (void)fputs("quorumctl: warning: --exclude has an empty pattern, which leaves nothing "
+                        "out; is a variable unset?\n",
+                        stderr);
+        }
+    }
+}
+
 bool put_open(struct ctl *ctl, const struct put_options *options, struct put **out)
 {
     struct put *put = malloc(sizeof *put);
@@ -455,6 +467,7 @@ bool put_open(struct ctl *ctl, const struct put_options *options, struct put **o
                   .privates = options->privates,
                   .is_copied = options->copies_modes,
                   .is_from_git = options->is_deploy && put_modes_is_work_tree(options->local)}};
+    warn_of_empty_pattern(options->excludes);
     const struct subtree *local = &put->folder.subtree;
     enum err err = read_local(put);
     if (err == ERR_IO) {
