@@ -71,7 +71,7 @@ static void compare_digest(const struct replica *replica, struct peer *peer, uin
     if (supporters(replica, index, other->digest) >= majority) {
         log_error("replica", "state_diverged",
                   "index=%" PRIu64 " own=%016" PRIx64 " theirs=%016" PRIx64
-                  " action=\"stops; move the data folder away and start again\"",
+                  " action=\"stops; move the data directory away and start again\"",
                   index, own->digest, other->digest);
         replica->env.diverged(replica->env.context, index);
         replica->env.fail(replica->env.context, ERR_CORRUPT, "state differs from the majority's");

@@ -433,7 +433,7 @@ static bool say_other_past(const struct replica *replica, struct health *health)
     if (any) {
         SAY(health->refusal, "there is no leader: this log contradicts that of ");
         (void)say_voters(health, is_other, health->refusal);
-        SAY(health->refusal, ", because data folders were replaced by older copies: start all "
+        SAY(health->refusal, ", because data directories were replaced by older copies: start all "
                              "members, or see 'quorumd --recover-alone'");
     }
     return any;

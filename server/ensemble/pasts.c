@@ -18,12 +18,12 @@
 #include "common/base/version.h"
 #include "server/ensemble/reports.h"
 
-#define REASON                                                                               \
-    "the leader has other entries, because the data folders of a majority were replaced by " \
-    "older copies; only this data folder may still have the changes made since"
+#define REASON                                                                                   \
+    "the leader has other entries, because the data directories of a majority were replaced by " \
+    "older copies; only this data directory may still have the changes made since"
 #define ACTION                                                                                 \
     "stops; to keep these changes, stop all replicas and run 'quorumd --recover-alone' here; " \
-    "to follow the majority, move the data folder away and start again"
+    "to follow the majority, move the data directory away and start again"
 
 enum verdict {
     VERDICT_FITS,
@@ -111,12 +111,13 @@ static void settle(const struct replica *replica, struct peer *peer, struct entr
     if (verdict == VERDICT_CONTRADICTS && !peer->past.is_other) {
         peer->past.is_other = true;
         reports_send_soon(replica);
-        log_error("replica", "pasts_differ",
-                  "peer=%" PRIu64 " index=%" PRIu64
-                  " reason=\"the two replicas have different entries, because data folders were "
-                  "replaced by older copies\" action=\"ignores that peer; a replica stops if "
-                  "the leader contradicts it\"",
-                  peer->id, open->index);
+        log_error(
+            "replica", "pasts_differ",
+            "peer=%" PRIu64 " index=%" PRIu64
+            " reason=\"the two replicas have different entries, because data directories were "
+            "replaced by older copies\" action=\"ignores that peer; a replica stops if "
+            "the leader contradicts it\"",
+            peer->id, open->index);
     }
     if (verdict != VERDICT_LATER) {
         *open = (struct entry_name){.index = 0};

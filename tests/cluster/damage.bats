@@ -272,7 +272,7 @@ grow_and_lose_the_members()
     revive 1 2
     kill -CONT "${PIDS[3]}"
     exits_with 1 3
-    has_logged 3 "event=state_diverged .*--recover-alone.*move the data folder away"
+    has_logged 3 "event=state_diverged .*--recover-alone.*move the data directory away"
     prints old ctl 1 get /a
     ctl 1 set /a other
     end_replicas
