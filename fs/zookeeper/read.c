@@ -45,7 +45,7 @@ static bool take_name(const char *name, const char *kind, struct found *out)
         strlen(name) >= sizeof(out->name)) {
         return false;
     }
-    (void)snprintf(out->name, sizeof(out->name), "%s", name);
+    memcpy(out->name, name, strlen(name) + 1);
     out->zxid = strtoull(name + len + 1, &end, 16);
     return *end == '\0' || strcmp(end, ".gz") == 0 || strcmp(end, ".snappy") == 0;
 }
