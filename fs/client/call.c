@@ -320,6 +320,7 @@ struct call *call_new(struct client *client, bool write, const struct call_optio
     call->id = ++client->calls.last_id;
     call->write = write;
     call->made_ns = write ? clock_monotonic_ns() : 0;
+    call->made_zxid = client->zxid_seen;
     call->done = options->done;
     call->arg = options->arg;
     call->is_impatient = options->is_impatient;

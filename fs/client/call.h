@@ -26,6 +26,7 @@ struct call {
     uint32_t timeout_ms;  /* 0: none */
     uint64_t deadline_ms; /* by the loop's clock; UINT64_MAX means no deadline */
     uint64_t made_ns;     /* writes only: CLOCK_MONOTONIC */
+    uint64_t made_zxid;   /* the newest zxid that the client had seen before this call */
     enum call_state state;
     /* The error that the caller gets if this write is canceled successfully. ERR_OK until the write is given up. */
     enum err give_up;

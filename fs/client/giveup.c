@@ -80,7 +80,11 @@ void giveup_canceled(struct client *client, struct call *cancel, enum err err,
         err = ERR_TIMEOUT; /* The ensemble does not know the outcome either. */
         answer = NULL;
     }
+    uint64_t first_zxid = call->made_zxid + 1;
     call_finish(client, call, err, answer);
+    if (client->options.unreported != NULL) {
+        client->options.unreported(client->options.arg, first_zxid);
+    }
 }
 
 bool giveup_may_end(struct client *client, struct call *call, enum err err)

@@ -22,6 +22,7 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/mount.h"
 #include "fs/mount/changes/changes.h"
+#include "fs/mount/changes/copy_switch.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"
@@ -491,6 +492,18 @@ static void on_outdated(void *arg)
     }
 }
 
+static void on_unreported(void *arg, uint64_t zxid)
+{
+    struct life *life = arg;
+    if (life->phase != LIFE_SERVING) {
+        return;
+    }
+    changes_unreported(&life->mount, zxid);
+    if (life->mount.copy != NULL) {
+        copy_switch_resync(&life->mount, zxid);
+    }
+}
+
 static void on_event(void *arg, const Wire__Event *event)
 {
     struct life *life = arg;
@@ -655,6 +668,7 @@ static enum err start(struct life *life)
                                      .timeout_ms = life->options->session_timeout_ms,
                                      .event = on_event,
                                      .outdated = on_outdated,
+                                     .unreported = on_unreported,
                                      .state = on_state,
                                      .holds = life->options->mirror != NULL ? on_message : NULL,
                                      .arg = life};

@@ -113,6 +113,8 @@ struct mount {
     uint64_t change_count;
     bool events_missing; /* no replica pushes changes at the moment */
     enum reclaim reclaim;
+    /* The caches may lack a change of this mount from this zxid on, until a reclaim succeeds. Otherwise 0. */
+    uint64_t unreported_zxid;
     enum outage outage;
 
     /* The state that the mirror shows (mirroring.c). */

@@ -9,6 +9,7 @@
 #include <linux/xattr.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -335,6 +336,7 @@ static void on_reclaimed(void *arg, enum err err)
     }
     if (err == ERR_OK && mount_status(mount).is_attached) {
         mount->events_missing = false;
+        mount->unreported_zxid = 0;
         replay_resume(mount);
     }
     /* An error means that the connection has broken again. The reclaim is repeated after the next reconnect. */
@@ -405,6 +407,14 @@ void changes_restored(struct mount *mount)
     }
 }
 
+/* Returns the zxid up to which the mount knows all changes of the inode. A later event can hide an unreported change,
+ * because it raises azxid. */
+static uint64_t known_zxid(const struct mount *mount, const struct inode *inode)
+{
+    uint64_t zxid = inode->attr.azxid;
+    return mount->unreported_zxid != 0 ? MIN(zxid, mount->unreported_zxid - 1) : zxid;
+}
+
 void changes_reclaim(struct mount *mount)
 {
     prefetches_drop(mount);
@@ -421,7 +431,7 @@ void changes_reclaim(struct mount *mount)
         listing_drop(mount, inode);
         if (inode->promised && !inode->gone && !mirror_covers(mount, inode->ino)) {
             promises[count++] =
-                (struct client_promise){.ino = inode->ino, .zxid = inode->attr.azxid};
+                (struct client_promise){.ino = inode->ino, .zxid = known_zxid(mount, inode)};
         }
     }
     /* After ERR_CLOSED the mount serves from possibly stale caches. The attach repeats the reclaim. */
@@ -433,6 +443,14 @@ void changes_reclaim(struct mount *mount)
     mount->events_missing = true;
     log_info("changes", "reclaim", "promises=%zu err=%s", count, err_name(err));
     free(promises);
+}
+
+void changes_unreported(struct mount *mount, uint64_t zxid)
+{
+    if (mount->unreported_zxid == 0 || zxid < mount->unreported_zxid) {
+        mount->unreported_zxid = zxid;
+    }
+    changes_reclaim(mount);
 }
 
 void changes_attached(struct mount *mount)

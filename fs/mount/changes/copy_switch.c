@@ -5,6 +5,8 @@
  */
 #include "fs/mount/changes/copy_switch.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/mirror/answers.h"
@@ -153,4 +155,19 @@ void copy_switch_by_comparing(struct mount *mount, struct copy *copy, struct bac
     mount->is_switching = false;
     mount->copy = copy;
     compare_inodes(mount, old, is_restored);
+}
+
+void copy_switch_resync(struct mount *mount, uint64_t zxid)
+{
+    struct buffer pinned = pin_inodes(mount);
+    struct inode **inodes = (void *)pinned.data;
+    for (size_t i = 0; i < pinned.len / sizeof *inodes; i++) {
+        const struct copy_node *node = copy_find(mount->copy, inodes[i]->ino);
+        if (node != NULL && !digest_is_border(&node->attr) &&
+            node->attr.azxid >= MAX(zxid, inodes[i]->attr.azxid)) {
+            changes_resync(mount, inodes[i], &node->attr);
+        }
+        inode_unref(mount, inodes[i]);
+    }
+    buffer_done(&pinned);
 }
