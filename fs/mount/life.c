@@ -495,12 +495,9 @@ static void on_outdated(void *arg)
 static void on_unreported(void *arg, uint64_t zxid)
 {
     struct life *life = arg;
-    if (life->phase != LIFE_SERVING) {
-        return;
-    }
-    changes_unreported(&life->mount, zxid);
-    if (life->mount.copy != NULL) {
-        copy_switch_resync(&life->mount, zxid);
+    if (life->phase == LIFE_SERVING && !life->mount.is_offline) {
+        changes_unreported(&life->mount, zxid);
+        copy_switch_resync(&life->mount);
     }
 }
 

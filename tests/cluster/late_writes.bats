@@ -20,7 +20,7 @@ late_changes_show()
     on_small_disk 192 1
     start_replicas
     OPTIONS="-o timeo=2,session_timeout=60$1" mount_tree a
-    OPTIONS='' mount_tree b
+    OPTIONS='-o hard,session_timeout=60' mount_tree b
     mkdir "$B"/{rm,mv,chmod,write,mkdir}
     echo old | tee "$B"/{rm,mv,chmod,write}/f
     [ -z "$1" ] || wait_for 20 grep -E '^mirror_zxid:? +[1-9]' "$A/.quorumfs/status"
@@ -31,10 +31,14 @@ late_changes_show()
         in_background env -C "$A" sh -c "! $change"
         pids+=($!)
     done
+    # The event of this change must not hide the removal before it.
+    pause 1 # duration: between the changes and their cancels
+    in_background mkdir "$B/rm/g"
     for pid in "${pids[@]}"; do
         wait "$pid"
     done
     fsfreeze --unfreeze "$T/disk1"
+    wait $!
     wait_for 20 mkdir "$A/after"
     sync "$A" "$B"
     [ ! -e "$B/rm/f" ]

@@ -211,6 +211,7 @@ static void node_resynced(struct mount *mount, const Wire__Event *event)
         if (event->attr->birth_ns != inode->attr.birth_ns) {
             kill_handles(inode);
         }
+        inode->xattrs.azxid = 0;
         (void)inode_take(mount, event->attr, 0, false /* make */);
         take_last_byte(inode, event);
     } else {
@@ -364,7 +365,6 @@ void changes_resync(struct mount *mount, struct inode *inode, const Wire__Attr *
         attr->mzxid < known->mzxid || attr->pzxid < known->pzxid) {
         forget_zxids(mount, inode);
     }
-    inode->xattrs.azxid = 0;
     changes_event(mount, WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_RESYNC,
                               .ino = inode->ino, .attr = &state));
     content_drop(mount, inode); /* An equal mzxid proves nothing after a restore. */

@@ -86,6 +86,7 @@ void copy_switch_by_events(struct mount *mount, struct copy *next, struct backlo
     struct changing changing = {.mount = mount};
     copy_follow(mount->copy, next, before_change, &changing);
     copy_switch_deliver(mount, backlog);
+    copy_switch_resync(mount);
     if (lacks_promises(&changing)) {
         changes_reclaim(mount);
     }
@@ -155,10 +156,16 @@ void copy_switch_by_comparing(struct mount *mount, struct copy *copy, struct bac
     mount->is_switching = false;
     mount->copy = copy;
     compare_inodes(mount, old, is_restored);
+    copy_switch_resync(mount);
 }
 
-void copy_switch_resync(struct mount *mount, uint64_t zxid)
+void copy_switch_resync(struct mount *mount)
 {
+    uint64_t zxid = mount->unreported_zxid;
+    /* During a switch the copy is ahead of the events, which must reach the inodes in their order. */
+    if (zxid == 0 || mount->copy == NULL || mount->is_switching) {
+        return;
+    }
     struct buffer pinned = pin_inodes(mount);
     struct inode **inodes = (void *)pinned.data;
     for (size_t i = 0; i < pinned.len / sizeof *inodes; i++) {

@@ -18,8 +18,8 @@ void copy_switch_by_events(struct mount *mount, struct copy *next, struct backlo
 void copy_switch_by_comparing(struct mount *mount, struct copy *copy, struct backlog *backlog,
                               bool is_restored);
 
-/* Brings those inodes up to date whose nodes in mount->copy have changed from `zxid` on. */
-void copy_switch_resync(struct mount *mount, uint64_t zxid);
+/* Call after changes_unreported. Does its work for the nodes of mount->copy, now or at the end of the current switch. */
+void copy_switch_resync(struct mount *mount);
 
 /* Frees mount->copy, so that the mount works without one. */
 void copy_switch_off(struct mount *mount);
