@@ -14,6 +14,9 @@
 #define TURNS   200
 #define TRIES   5
 #define CLIENTS 100u
+/* A search would make each of MANY items about 16 times as expensive as one of FEW. Page faults and cache misses alone can
+ * give a factor of 4. */
+#define RATIO_MAX 8
 
 REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
 
@@ -48,7 +51,7 @@ static void expect_linear_time(struct replica_fixture *fixture,
     double many = cost_of_one(each, fixture, MANY);
 
     print_message("%.0f ns for one of %u, %.0f ns for one of %u\n", few, FEW, many, MANY);
-    assert_true(many < 4 * few);
+    assert_true(many < RATIO_MAX * few);
 }
 
 /* ---- reads that wait ---- */
@@ -99,7 +102,7 @@ TEST_F(reads_that_wait_for_an_entry_do_not_slow_turns_down)
     double many = cost_of_one(turn_beside_many, fixture, MANY) * MANY;
     print_message("%.0f ns for %u turns beside %u, %.0f ns beside %u\n", few, TURNS, FEW, many,
                   MANY);
-    assert_true(many < 4 * few);
+    assert_true(many < RATIO_MAX * few);
 }
 
 TEST_F(reads_that_wait_for_the_disk_are_visited_in_batches)
