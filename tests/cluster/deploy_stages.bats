@@ -110,6 +110,19 @@ lose()
     ends_with 4 v3 '*web3 has gone offline*Rolled back*'
 }
 
+@test "an election does not hide a dead canary until its bake is over" {
+    fleet 2
+    start_deploy v2 --canary web1 --bake 16
+    DEPLOY=$!
+    wait_for 20 status_has baking
+    kill -KILL "${WATCHES[web1]}"
+    pause 8 # duration: most of the canary's session, which the next leader renews
+    kill_replica 1
+    revive 1
+    ends_with 4 v2 '*web1 has gone offline*Rolled back*'
+    prints web1 have_had v2
+}
+
 @test "--require changes nothing while too many hosts are away, and key rm forgets a host" {
     fleet 1
     q key add web2 --output "$T/web2.key"

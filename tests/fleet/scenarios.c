@@ -53,6 +53,15 @@ static void sicken(size_t victims)
     run_for(SECONDS(10));
 }
 
+static void kill_hosts_of(const struct job *job)
+{
+    for (size_t i = 0; i < world.host_count; i++) {
+        if (world.hosts[i].loaded == job->versions[0]) {
+            host_stop(&world.hosts[i], /* is_clean */ false, world.now_ms + SECONDS(100));
+        }
+    }
+}
+
 static bool is_rolled_back(void)
 {
     for (size_t i = 0; i < world.host_count; i++) {
@@ -101,12 +110,35 @@ static bool time_without_a_majority_is_no_bake(void)
     struct job *job = bake(policy_of("1", "0"), good);
 
     world.majority_ms = world.now_ms + BAKE_MS - dice(0, SECONDS(5));
-    for (size_t i = 0; i < world.host_count; i++) {
-        if (world.hosts[i].loaded == job->versions[0]) {
-            host_stop(&world.hosts[i], /* is_clean */ false, world.now_ms + SECONDS(100));
-        }
-    }
+    run_for(world.majority_ms - world.now_ms + BAKE_MS / 2);
+    kill_hosts_of(job);
     return run_to_end(job) == DEPLOY_INCOMPLETE && job->stages_passed == 0;
+}
+
+static bool a_quick_election_hides_no_dead_host(void)
+{
+    struct job *job = bake(policy_of("1", "0"), good);
+    bool is_deadly = one_in(2);
+
+    run_for(SECONDS(10));
+    if (is_deadly) {
+        kill_hosts_of(job);
+    }
+    run_for(dice(SECONDS(7), SECONDS(9)));
+    world.majority_ms = world.now_ms + dice(1, SECONDS(1));
+    return is_deadly ? run_to_end(job) == DEPLOY_INCOMPLETE && job->stages_passed == 0
+                     : run_to_end(job) == DEPLOY_DONE;
+}
+
+static bool endless_elections_roll_a_change_back(void)
+{
+    struct job *job = bake(policy_of("1", "0"), good);
+
+    for (uint64_t end_ms = world.now_ms + 4 * BAKE_MS; world.now_ms < end_ms;) {
+        world.majority_ms = world.now_ms + dice(1, SECONDS(1) / 2);
+        run_for(dice(SECONDS(4), SECONDS(9)));
+    }
+    return run_to_end(job) == DEPLOY_INCOMPLETE && is_rolled_back();
 }
 
 static bool a_blip_before_its_stage_excuses_no_host(void)
@@ -267,6 +299,8 @@ static const struct {
     SCENARIO(a_deploy_completes_its_rollback_after_a_long_cut),
     SCENARIO(an_abort_ends_a_running_or_dead_deploy),
     SCENARIO(time_without_a_majority_is_no_bake),
+    SCENARIO(a_quick_election_hides_no_dead_host),
+    SCENARIO(endless_elections_roll_a_change_back),
     SCENARIO(a_blip_before_its_stage_excuses_no_host),
     SCENARIO(crashes_add_up_although_the_services_restart),
     SCENARIO(stops_count_if_they_are_more_than_half),

@@ -49,6 +49,16 @@ static enum err find_other_change(struct deploy *deploy, struct machine_event *e
     return event->is_superseded ? ERR_OK : err;
 }
 
+static enum err read_term(struct ctl *ctl, uint64_t *out_term)
+{
+    Wire__Answer *answer = NULL;
+    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
+
+    *out_term = err == ERR_OK && answer->status != NULL ? answer->status->term : 0;
+    ctl_free(answer);
+    return err;
+}
+
 /* Replaces deploy->table only on success, because the machine points into it. */
 static enum err poll_hosts(struct deploy *deploy, struct machine_event *event)
 {
@@ -57,6 +67,9 @@ static enum err poll_hosts(struct deploy *deploy, struct machine_event *event)
     const struct client_status before = status_of(deploy);
 
     event->synced_ms = clock_monotonic_ms();
+    if (err == ERR_OK && deploy->options->policy.bake_ms != 0) {
+        err = read_term(deploy->ctl, &event->term);
+    }
     if (err == ERR_OK) {
         err = rollout_read_hosts(deploy->ctl, deploy->machine.state_zxid, &table);
     }

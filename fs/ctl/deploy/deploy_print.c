@@ -208,6 +208,9 @@ static void print_failure(const struct deploy *deploy)
         print_harm(deploy);
     } else if (verdict->failed_path != NULL) {
         say(deploy, "No %s runs the new version of %s.", who, ESCAPED(verdict->failed_path->path));
+    } else if (verdict->outcome == STAGE_UNSETTLED) {
+        say(deploy, "The leader keeps changing, so the bake might miss dead hosts; see 'quorumctl "
+                    "status'.");
     } else {
         say(deploy, "No %s %s healthy on the new version.", who,
             deploy->machine.is_baking ? "has stayed" : "is");

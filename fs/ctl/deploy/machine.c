@@ -21,6 +21,8 @@
 /* If the leader answers this late, reports might not have reached it either. An election takes less. */
 #define OUTAGE_MS 3000u
 #define RETRY_MS  500u
+/* A new leader may renew the session of a dead host. It ends that session within this time. */
+#define RENEWED_MS 12000u
 /* Attempts to roll back an unfinished deploy while others keep changing the path. */
 #define CLEARS_MAX 10u
 
@@ -388,6 +390,16 @@ static enum machine_state end_stage(struct machine *machine)
     return MACHINE_COMMITTING;
 }
 
+static bool has_baked(const struct machine *machine, uint64_t synced_ms)
+{
+    uint64_t bake_ms = machine->policy->bake_ms;
+    uint64_t renewed_ms = PLANT(ELECTION_HIDES_DEAD_HOST, 0, MIN(bake_ms, RENEWED_MS));
+
+    /* A host that has come late proves nothing until it has baked too. */
+    return synced_ms >= MAX(machine->until_ms, machine->elected_ms + renewed_ms) &&
+           machine->verdict.proven_ms >= bake_ms;
+}
+
 static enum machine_state watch(struct machine *machine, const struct machine_event *event)
 {
     const struct fleet_verdict *verdict = &machine->verdict;
@@ -406,11 +418,10 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
         machine->until_ms = machine->now_ms + bake_ms;
         return machine->feature_level >= FEATURE_STAGES ? MACHINE_RELEASING : MACHINE_WATCHING;
     }
-    /* A host that has come late proves nothing until it has baked too. */
-    bool is_baked = event->synced_ms >= machine->until_ms && verdict->proven_ms >= bake_ms;
+    bool is_baked = has_baked(machine, event->synced_ms);
     if (bakes && !is_baked && event->synced_ms >= machine->until_ms + bake_ms + FLEET_GRACE_MS) {
-        /* The hosts take turns at failing, so the proof would never come. */
-        machine->verdict.outcome = STAGE_UNPROVEN;
+        /* The hosts or the leaders take turns at failing, so the proof would never come. */
+        machine->verdict.outcome = verdict->proven_ms < bake_ms ? STAGE_UNPROVEN : STAGE_UNSETTLED;
     } else if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
         tell(machine, NEWS_PROGRESS);
         return MACHINE_WATCHING;
@@ -568,6 +579,10 @@ static void note_contact(struct machine *machine, const struct machine_event *ev
         discount_outage(machine);
     }
     machine->contact_ms = event->now_ms;
+    if (event->term > machine->term) {
+        machine->term = event->term;
+        machine->elected_ms = event->now_ms;
+    }
 }
 
 void machine_init(struct machine *machine, ProtobufCBinaryData path)

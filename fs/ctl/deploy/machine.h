@@ -68,6 +68,7 @@ struct machine_event {
     /* The other fields belong to a DO_POLL that has succeeded. The table must last until the next such event. */
     const struct rollout_table *table;
     uint64_t synced_ms; /* when the leader answered */
+    uint64_t term;      /* of Raft, after that answer; may be 0 if the policy has no bake */
     bool is_superseded;
     bool is_rolled_back; /* the change that supersedes the deploy is a rollback */
 };
@@ -121,6 +122,8 @@ struct machine {
 
     uint64_t now_ms;
     uint64_t contact_ms;     /* the last action that has reached the ensemble */
+    uint64_t term;           /* the newest that a poll has seen */
+    uint64_t elected_ms;     /* the first poll in that term */
     uint32_t poll_count;     /* in this state */
     uint64_t fewest_awaited; /* in this state */
     uint64_t grace_ms;       /* since when the deploy has been waiting only out of patience, or 0 */
