@@ -469,6 +469,11 @@ static void list_end(struct client *client, struct call *list, enum err err)
 
 void calls_expired(struct client *client)
 {
+    for (const struct call *call = client->calls.sent_writes; call != NULL; call = call->next) {
+        if (call->cancel != NULL) {
+            giveup_note_unreported(client, call);
+        }
+    }
     list_end(client, client->calls.sent_writes, ERR_SESSION_EXPIRED);
     list_end(client, client->calls.waiting_writes, ERR_SESSION_EXPIRED);
     client->calls.next_sequence = 1;

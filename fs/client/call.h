@@ -67,6 +67,8 @@ struct calls {
     uint64_t written_ms;   /* when its answer arrived */
     uint64_t piece_ms;     /* when the last piece of a long answer arrived */
     bool no_leader_failed; /* a write has timed out, and no leader was known since */
+    /* The zxid that client_options.unreported has yet to get, or 0. */
+    uint64_t unreported_zxid;
 };
 
 /* ---- call.c ---- */
@@ -119,6 +121,11 @@ void calls_expire(struct client *client, uint64_t now_ms);
 /* Cancels a write that was already sent. The write fails with the error `why`, unless the ensemble has already applied
  * it. */
 void giveup_write(struct client *client, struct call *call, enum err why);
+
+/* Notes that this write, which was given up, may have changed the tree without an event. */
+void giveup_note_unreported(struct client *client, const struct call *call);
+/* Tells the owner of the client about such writes. Call only while a session is attached. */
+void giveup_report(struct client *client);
 
 /* Handles the answer to a cancel request. Ends both that request and the write that it was meant to cancel. */
 void giveup_canceled(struct client *client, struct call *cancel, enum err err,

@@ -97,8 +97,9 @@ struct client_options {
     /* No events arrive while the session is not attached. `outdated` is then called before each answer that shows a
      * newer state. A mount must call client_reclaim, or its caches would show an older state beside that answer. */
     void (*outdated)(void *arg);
-    /* A write that was given up has been decided. It may have been applied after its caller had stopped waiting, or its
-     * cancel may have removed a node. No event describes such a change. Its zxid is at least `zxid`. */
+    /* A write that was given up has been decided, or its session has been replaced. It may have been applied after its
+     * caller had stopped waiting, or its cancel may have removed a node. No event describes such a change. Its zxid is at
+     * least `zxid`. */
     void (*unreported)(void *arg, uint64_t zxid);
     /* Sees each event, answer and pong first, but not the answers to calls with Request.for_mirror. It may hold back any
      * message but a pong: it then returns true, owns the message (wire_free), and must hold back all later ones too,

@@ -66,6 +66,25 @@ void client_cancel(struct client *client, struct call *call)
     }
 }
 
+void giveup_note_unreported(struct client *client, const struct call *call)
+{
+    uint64_t *zxid = &client->calls.unreported_zxid;
+
+    if (*zxid == 0 || call->made_zxid < *zxid) {
+        *zxid = call->made_zxid + 1;
+    }
+}
+
+void giveup_report(struct client *client)
+{
+    uint64_t zxid = client->calls.unreported_zxid;
+
+    client->calls.unreported_zxid = 0;
+    if (zxid != 0 && client->options.unreported != NULL) {
+        client->options.unreported(client->options.arg, zxid);
+    }
+}
+
 void giveup_canceled(struct client *client, struct call *cancel, enum err err,
                      const Wire__Answer *answer)
 {
@@ -80,11 +99,9 @@ void giveup_canceled(struct client *client, struct call *cancel, enum err err,
         err = ERR_TIMEOUT; /* The ensemble does not know the outcome either. */
         answer = NULL;
     }
-    uint64_t first_zxid = call->made_zxid + 1;
+    giveup_note_unreported(client, call);
     call_finish(client, call, err, answer);
-    if (client->options.unreported != NULL) {
-        client->options.unreported(client->options.arg, first_zxid);
-    }
+    giveup_report(client);
 }
 
 bool giveup_may_end(struct client *client, struct call *call, enum err err)

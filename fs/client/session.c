@@ -92,6 +92,7 @@ static void state_restored(struct client *client, uint64_t zxid)
     if (client->session.is_restored) {
         calls_expired(client); /* This also ends the writes that were waiting for a session. */
     }
+    client->calls.unreported_zxid = 0; /* A restore invalidates all caches anyway. */
     watches_restored(client);
 }
 
@@ -126,6 +127,7 @@ static void note_attached(struct client *client, const Wire__Opened *opened)
              (unsigned long long)client->session.id, (unsigned long long)client->status.epoch,
              client_server(client)->address, (unsigned long long)client->status.replica);
     client_notify_state(client, CLIENT_READY);
+    giveup_report(client);
 }
 
 void session_opened(struct client *client, const Wire__Opened *opened)

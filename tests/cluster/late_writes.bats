@@ -11,15 +11,17 @@ load ../lib/cluster
 view() { env -C "$1" bash -c 'stat -c "%n %a %s" {rm,mv,chmod,write,mkdir}/{f,g} 2>&1; cat write/f; ls -R'; }
 shows_the_same() { diff <(view "$A") <(view "$B"); }
 
-# late_changes_show OPTIONS: the replica's disk hangs until the changes have timed out.
+# late_changes_show OPTIONS [expired]: the replica's disk hangs until the changes have timed out. With `expired`, the
+# session ends before its cancels.
 late_changes_show()
 {
-    local pids=() pid change
+    local pids=() pid change session
     A=$T/a B=$T/b
     write_configs 1
     on_small_disk 192 1
     start_replicas
     OPTIONS="-o timeo=2,session_timeout=60$1" mount_tree a
+    session=$(ctl 1 --json session ls | jq '.[0].id')
     OPTIONS='-o hard,session_timeout=60' mount_tree b
     mkdir "$B"/{rm,mv,chmod,write,mkdir}
     echo old | tee "$B"/{rm,mv,chmod,write}/f
@@ -34,6 +36,7 @@ late_changes_show()
     # The event of this change must not hide the removal before it.
     pause 1 # duration: between the changes and their cancels
     in_background mkdir "$B/rm/g"
+    [ -z "${2-}" ] || in_background quorumctl --server "unix:$T/1/sock" session kill "$session"
     for pid in "${pids[@]}"; do
         wait "$pid"
     done
@@ -51,4 +54,12 @@ late_changes_show()
 
 @test "so does a mount with a mirror" {
     late_changes_show ",mirror=$T/copy"
+}
+
+@test "so does a mount that loses its session before it learns the outcome" {
+    late_changes_show '' expired
+}
+
+@test "so does a mount with a mirror that loses its session" {
+    late_changes_show ",mirror=$T/copy" expired
 }

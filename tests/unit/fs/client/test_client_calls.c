@@ -224,6 +224,31 @@ TEST_F(a_cancel_without_an_answer_is_a_timeout_and_is_delivered_later)
     expect_next_number(4);
 }
 
+static uint64_t unreported_zxid;
+
+static void note_unreported(void *arg, uint64_t zxid)
+{
+    (void)arg;
+    assert_int_equal(bench.states[CLIENT_READY], 2);
+    unreported_zxid = zxid;
+}
+
+TEST_F(the_next_session_reports_a_given_up_write_of_an_expired_one)
+{
+    bench.options.unreported = note_unreported;
+    bench_attach_without_answers(1);
+    uint64_t zxid_before = bench.client->zxid_seen;
+    struct bench_call *write = bench_write(0);
+    expect_requests(first, "write 1");
+    client_cancel(bench.client, write->call);
+    expect_requests(first, "cancel 2 of 1");
+    fake_answer(first, 0, ERR_OK);
+    first->session = 9;
+    fake_answer(first, 1, ERR_SESSION_EXPIRED);
+    RUN_UNTIL(unreported_zxid != 0);
+    assert_int_equal(unreported_zxid, zxid_before + 1);
+}
+
 TEST_F(a_cancel_is_sent_even_when_no_write_may_be_sent)
 {
     fill_window();
