@@ -110,7 +110,9 @@ static bool time_without_a_majority_is_no_bake(void)
     struct job *job = bake(policy_of("1", "0"), good);
 
     world.majority_ms = world.now_ms + BAKE_MS - dice(0, SECONDS(5));
-    run_for(world.majority_ms - world.now_ms + BAKE_MS / 2);
+    if (one_in(2)) {
+        run_for(world.majority_ms - world.now_ms + BAKE_MS / 2);
+    }
     kill_hosts_of(job);
     return run_to_end(job) == DEPLOY_INCOMPLETE && job->stages_passed == 0;
 }
@@ -126,11 +128,12 @@ static bool a_quick_election_hides_no_dead_host(void)
     }
     run_for(dice(SECONDS(7), SECONDS(9)));
     world.majority_ms = world.now_ms + dice(1, SECONDS(1));
-    return is_deadly ? run_to_end(job) == DEPLOY_INCOMPLETE && job->stages_passed == 0
-                     : run_to_end(job) == DEPLOY_DONE;
+    run_for(SECONDS(16));
+    return job->stages_passed == (is_deadly ? 0 : 1) &&
+           run_to_end(job) == (is_deadly ? DEPLOY_INCOMPLETE : DEPLOY_DONE);
 }
 
-static bool endless_elections_roll_a_change_back(void)
+static bool a_good_change_outlasts_a_series_of_elections(void)
 {
     struct job *job = bake(policy_of("1", "0"), good);
 
@@ -138,7 +141,7 @@ static bool endless_elections_roll_a_change_back(void)
         world.majority_ms = world.now_ms + dice(1, SECONDS(1) / 2);
         run_for(dice(SECONDS(4), SECONDS(9)));
     }
-    return run_to_end(job) == DEPLOY_INCOMPLETE && is_rolled_back();
+    return job->stages_passed == 0 && run_to_end(job) == DEPLOY_DONE;
 }
 
 static bool a_blip_before_its_stage_excuses_no_host(void)
@@ -300,7 +303,7 @@ static const struct {
     SCENARIO(an_abort_ends_a_running_or_dead_deploy),
     SCENARIO(time_without_a_majority_is_no_bake),
     SCENARIO(a_quick_election_hides_no_dead_host),
-    SCENARIO(endless_elections_roll_a_change_back),
+    SCENARIO(a_good_change_outlasts_a_series_of_elections),
     SCENARIO(a_blip_before_its_stage_excuses_no_host),
     SCENARIO(crashes_add_up_although_the_services_restart),
     SCENARIO(stops_count_if_they_are_more_than_half),

@@ -208,9 +208,6 @@ static void print_failure(const struct deploy *deploy)
         print_harm(deploy);
     } else if (verdict->failed_path != NULL) {
         say(deploy, "No %s runs the new version of %s.", who, ESCAPED(verdict->failed_path->path));
-    } else if (verdict->outcome == STAGE_UNSETTLED) {
-        say(deploy, "The leader keeps changing, so the bake might miss dead hosts; see 'quorumctl "
-                    "status'.");
     } else {
         say(deploy, "No %s %s healthy on the new version.", who,
             deploy->machine.is_baking ? "has stayed" : "is");
@@ -364,6 +361,9 @@ void deploy_print_news(void *arg, enum machine_news news)
         break;
     case NEWS_BAKE_RESTARTS:
         say(deploy, "The ensemble was out of reach, so the bake starts again.");
+        break;
+    case NEWS_BAKE_EXTENDED:
+        say(deploy, "The ensemble has elected a leader, so the bake takes a few seconds longer.");
         break;
     case NEWS_STAGE_ENDED:
         print_stage(deploy, machine->result);

@@ -158,9 +158,8 @@ enum err fleet_widen(struct fleet *fleet, struct share share);
 enum outcome_of_stage {
     STAGE_WAITS,
     STAGE_PASSES,
-    STAGE_HARMS,     /* too many hosts have failed, or a canary has */
-    STAGE_UNPROVEN,  /* no host is healthy on the new version, or none has tried a changed path */
-    STAGE_UNSETTLED, /* elections have kept the bake from ending */
+    STAGE_HARMS,    /* too many hosts have failed, or a canary has */
+    STAGE_UNPROVEN, /* no host is healthy on the new version, or none has tried a changed path */
 };
 
 /* Numbers of hosts, of the fleet or of one path. */

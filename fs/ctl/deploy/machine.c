@@ -21,7 +21,7 @@
 /* If the leader answers this late, reports might not have reached it either. An election takes less. */
 #define OUTAGE_MS 3000u
 #define RETRY_MS  500u
-/* A new leader may renew the session of a dead host. It ends that session within this time. */
+/* An agent's session, with a margin. */
 #define RENEWED_MS 12000u
 /* Attempts to roll back an unfinished deploy while others keep changing the path. */
 #define CLEARS_MAX 10u
@@ -390,16 +390,6 @@ static enum machine_state end_stage(struct machine *machine)
     return MACHINE_COMMITTING;
 }
 
-static bool has_baked(const struct machine *machine, uint64_t synced_ms)
-{
-    uint64_t bake_ms = machine->policy->bake_ms;
-    uint64_t renewed_ms = PLANT(ELECTION_HIDES_DEAD_HOST, 0, MIN(bake_ms, RENEWED_MS));
-
-    /* A host that has come late proves nothing until it has baked too. */
-    return synced_ms >= MAX(machine->until_ms, machine->elected_ms + renewed_ms) &&
-           machine->verdict.proven_ms >= bake_ms;
-}
-
 static enum machine_state watch(struct machine *machine, const struct machine_event *event)
 {
     const struct fleet_verdict *verdict = &machine->verdict;
@@ -418,10 +408,11 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
         machine->until_ms = machine->now_ms + bake_ms;
         return machine->feature_level >= FEATURE_STAGES ? MACHINE_RELEASING : MACHINE_WATCHING;
     }
-    bool is_baked = has_baked(machine, event->synced_ms);
+    /* A host that has come late proves nothing until it has baked too. */
+    bool is_baked = event->synced_ms >= machine->until_ms && verdict->proven_ms >= bake_ms;
     if (bakes && !is_baked && event->synced_ms >= machine->until_ms + bake_ms + FLEET_GRACE_MS) {
-        /* The hosts or the leaders take turns at failing, so the proof would never come. */
-        machine->verdict.outcome = verdict->proven_ms < bake_ms ? STAGE_UNPROVEN : STAGE_UNSETTLED;
+        /* The hosts take turns at failing, so the proof would never come. */
+        machine->verdict.outcome = STAGE_UNPROVEN;
     } else if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
         tell(machine, NEWS_PROGRESS);
         return MACHINE_WATCHING;
@@ -439,6 +430,17 @@ static void discount_outage(struct machine *machine)
     fleet_restart_clocks(&machine->fleet);
     machine->fewest_awaited = UINT64_MAX;
     machine->grace_ms = 0;
+}
+
+/* A new leader may have renewed the session of a dead host, so the bake must outlast that session. */
+static void discount_election(struct machine *machine)
+{
+    uint64_t until_ms = machine->now_ms + MIN(machine->policy->bake_ms, RENEWED_MS);
+
+    if (machine->stage != 0 && machine->is_baking && until_ms > machine->until_ms) {
+        machine->until_ms = until_ms;
+        tell(machine, NEWS_BAKE_EXTENDED);
+    }
 }
 
 /* ---- the rollback ---- */
@@ -577,12 +579,11 @@ static void note_contact(struct machine *machine, const struct machine_event *ev
 
     if (PLANT(OUTAGE_BAKES, false, is_late)) {
         discount_outage(machine);
+    } else if (PLANT(ELECTION_HIDES_DEAD_HOST, false, event->term > machine->term)) {
+        discount_election(machine);
     }
     machine->contact_ms = event->now_ms;
-    if (event->term > machine->term) {
-        machine->term = event->term;
-        machine->elected_ms = event->now_ms;
-    }
+    machine->term = MAX(machine->term, event->term);
 }
 
 void machine_init(struct machine *machine, ProtobufCBinaryData path)

@@ -80,6 +80,7 @@ enum machine_news {
     NEWS_BEGINS,        /* the change comes next */
     NEWS_PROGRESS,
     NEWS_BAKE_RESTARTS,
+    NEWS_BAKE_EXTENDED,
     NEWS_STAGE_ENDED, /* `verdict` and `result` */
     NEWS_SUPERSEDED,
     NEWS_CLEARED,         /* `rollback_zxid` */
@@ -123,7 +124,6 @@ struct machine {
     uint64_t now_ms;
     uint64_t contact_ms;     /* the last action that has reached the ensemble */
     uint64_t term;           /* the newest that a poll has seen */
-    uint64_t elected_ms;     /* the first poll in that term */
     uint32_t poll_count;     /* in this state */
     uint64_t fewest_awaited; /* in this state */
     uint64_t grace_ms;       /* since when the deploy has been waiting only out of patience, or 0 */
