@@ -21,7 +21,7 @@ echo "libfuse.sh: testing with $(basename "$(realpath "$libraries/libfuse3.so")"
 # The program names the unpacked loader and libraries itself, so that it can execute itself again.
 linking="-Wl,--dynamic-linker=$(echo "$libraries"/ld-linux*.so.?),-rpath=$libraries,--disable-new-dtags"
 make -s -j"$(nproc)" BUILD="$build" TARGET_FLAGS="-isystem $root/usr/include/fuse3" \
-    LIBS_fuse="$libraries/libfuse3.so -lsystemd $linking,--allow-shlib-undefined" "$build/bin/quorumfs"
+    LIBS_fuse="$libraries/libfuse3.so $linking,--allow-shlib-undefined" "$build/bin/quorumfs"
 make -s -j"$(nproc)" all build/release/tests/{cluster/free_ports,mount/exerciser}
 ln -sf "$PWD"/build/release/bin/quorum{d,ctl} "$build/bin"
 
