@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -36,6 +35,24 @@ ssize_t disk_pread(int fd, void *to, size_t len, off_t offset)
     }
     errno = EIO;
     return -1;
+}
+
+int disk_salvage(int fd, uint8_t *to, size_t len, off_t offset)
+{
+    ssize_t got = disk_pread(fd, to, len, offset);
+
+    for (size_t done = got > 0 ? (size_t)got : 0; done < len;) {
+        size_t part = MIN(len - done, BLOCK_BYTES - ((size_t)offset + done) % BLOCK_BYTES);
+        got = disk_pread(fd, to + done, part, offset + (off_t)done);
+        if (got < 0 && errno != EIO) {
+            return -1;
+        }
+        if (got <= 0) {
+            memset(to + done, DISK_UNREADABLE_BYTE, part);
+        }
+        done += got > 0 ? (size_t)got : part;
+    }
+    return 0;
 }
 
 int disk_open_direct(const char *path)

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* Stands in for an unreadable byte, so that a checksum fails. Zeros would look like an interrupted write. */
@@ -12,6 +13,10 @@
 
 /* Like pread, but retries once if the disk cannot deliver the data. All such errors become EIO. */
 ssize_t disk_pread(int fd, void *to, size_t len, off_t offset);
+
+/* Fills all of `to`, with DISK_UNREADABLE_BYTE for each unreadable block and after the end of the file. Returns 0, or -1
+ * with errno for any other error. */
+int disk_salvage(int fd, uint8_t *to, size_t len, off_t offset);
 
 /* Opens a file for disk_pread_direct: with O_DIRECT if its filesystem allows that. Returns -1 with errno on failure. */
 int disk_open_direct(const char *path);

@@ -153,6 +153,23 @@ is_repaired()
     is_repaired "$sender"
 }
 
+@test "an unreadable sector in deleted data does not spoil a snapshot" {
+    write_configs 3
+    start_replicas
+    outrun_the_log
+    ctl 1 create /deleted "${LARGE/middle/deleted}"
+    ctl 1 create /large "$LARGE"
+    wait_for 60 ctl 1 verify # Both values go into one blob file.
+    ctl 1 rm /deleted
+    for i in 1 2; do
+        damage unreadable "$i" -deleted- "$T/$i"/data/store/*.blob
+    done
+    wipe 3
+    start_replica 3
+    is_repaired 3
+    not has_logged 3 event=not_taken
+}
+
 @test "an unreadable entry that the store holds does not keep a single replica down" {
     write_configs 1
     start_with_files
