@@ -140,6 +140,8 @@ void *ops_name_task(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name, 
     struct named_task *named = ops_change_task(req, parent_nodeid, name, bytes);
     if (named != NULL && named->parent->gone) {
         /* The directory has been removed. A program that is still inside it gets ENOENT, as on a local disk. */
+        named->task.mark = named->task.mount->change_count;
+        retry_note_lookup(&named->task, named->parent, name);
         task_fail(&named->task, ERR_NO_NODE);
         return NULL;
     }

@@ -94,7 +94,7 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
         named->no_node = true;
         lookup_found(named);
     } else if (err == ERR_STALE) {
-        retry_fail_lookup(task, named->parent);
+        retry_fail_lookup(task, named->parent, named->name);
     } else if (err != ERR_OK) {
         task_fail_in_order(task, err);
     } else {

@@ -226,7 +226,7 @@ void ops_create_open(struct task *task)
  * The create fails with ERR_EXISTS, and without O_EXCL the existing file must be opened instead. Replying ESTALE would
  * make the kernel look up the name again and open that file. But the kernel retries only once, and the file may be
  * removed again by then. So the mount looks up the file itself, and repeats the create if the file is gone. It replies
- * ESTALE only if may_open is false or after CREATE_TRIES_MAX tries. */
+ * ESTALE only if may_open is false, if the directory or the found file vanishes, or after CREATE_TRIES_MAX tries. */
 
 #define CREATE_TRIES_MAX 20u
 
@@ -243,19 +243,23 @@ static bool may_open(const struct task *task, const struct inode *inode)
            stat.st_uid == fuse_req_ctx(task->req)->uid && (stat.st_mode & needs) == needs;
 }
 
-static void found_opened(struct task *task, enum err err)
-{
-    if (err == ERR_OK) {
-        err = ops_file_open(task, false /* created */);
-    }
-    ops_finish(task, err, create_reply);
-}
-
 void ops_create_again(struct task *task)
 {
     if (!retry_ask(task, ops_open_purpose(task))) {
         task_fail(task, ERR_STALE);
     }
+}
+
+static void found_opened(struct task *task, enum err err)
+{
+    if (err == ERR_STALE) {
+        task_reply(task, ops_create_again);
+        return;
+    }
+    if (err == ERR_OK) {
+        err = ops_file_open(task, false /* created */);
+    }
+    ops_finish(task, err, create_reply);
 }
 
 static void found_made(struct task *task, enum err err, const Wire__Answer *answer)
@@ -268,7 +272,7 @@ static void found_made(struct task *task, enum err err, const Wire__Answer *answ
         task->inode = inode_ref(inode);
         prefetch_note_open(task->mount, inode, task->caller, false /* reads */);
         ops_open_fetch(task, found_opened);
-    } else if (err != ERR_OK && err != ERR_NO_NODE) {
+    } else if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_STALE) {
         task_fail_in_order(task, err);
     } else {
         task_reply(task, ops_create_again);

@@ -252,7 +252,7 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step)
            (node != NULL && node->rights_mark > step->mark);
 }
 
-void retry_fail_lookup(struct task *task, const struct inode *dir)
+void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name)
 {
     if (tid_of(task) == 0) {
         retry_drop_outdated(task);
@@ -270,6 +270,7 @@ void retry_fail_lookup(struct task *task, const struct inode *dir)
         walk->count = 0;
     }
     if (walk != NULL) {
+        note_name(walk, dir->ino, hash_of(name));
         walk->has_missed = !may_retry;
     }
     task_fail_in_order(task, may_retry ? ERR_STALE : ERR_NO_NODE);

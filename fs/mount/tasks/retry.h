@@ -123,7 +123,7 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step);
 /* Answers a LOOKUP in a directory that another host has removed. The path may lead to a new directory now, so the first
  * try gets ESTALE, and the second ENOENT. But the kernel does not retry the lookup of a name that mkdir(2) and the like
  * will make. Their lookups get ENOENT, and path_check_names asks for the second try. */
-void retry_fail_lookup(struct task *task, const struct inode *dir);
+void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name);
 
 /* True if the thread of a GETATTR holds the directory's lock, and will use no further name. At a closed gate it would wait
  * for an invalidation that waits for this lock. False if that is unknown; the wait then ends with the loan. */
