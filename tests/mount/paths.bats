@@ -347,6 +347,27 @@ for is_replaced in False, True:
 PYTHON
 }
 
+@test "a link into a directory that another host keeps replacing succeeds, or gives ENOENT" {
+    python <<'PYTHON'
+def keep_replacing(new):
+    while True:
+        os.makedirs(new, exist_ok=True)
+        with contextlib.suppress(OSError):  # ENOTEMPTY
+            os.rename(new, f'{A}/d')
+
+os.mkdir(f'{B}/d')
+write(f'{B}/f')
+replacers = [fork(keep_replacing, f'{A}/new{i}') for i in range(2)]
+try:
+    for _ in range(300):
+        with contextlib.suppress(FileNotFoundError):
+            os.link(f'{B}/f', f'{B}/d/g')
+            os.unlink(f'{B}/d/g')
+finally:
+    kill(*replacers)
+PYTHON
+}
+
 @test "the path of a change is checked, also after a call whose second try has ended in the kernel" {
     python <<'PYTHON'
 from concurrent.futures import ThreadPoolExecutor
@@ -527,6 +548,46 @@ with deaf():
     passed[2] += 1
 assert result() in (0, EBUSY, ESTALE), result()
 assert os.listdir(held[1]) == ['result']
+PYTHON
+}
+
+@test "the late answer to a rename does not hide the directory that has the name by then" {
+    python <<'PYTHON'
+def keep_looking(path):
+    while True:
+        os.path.exists(path)
+
+for i in range(25):
+    for name in 'ours', 'theirs/inside', 'target':
+        os.makedirs(f'{A}/{i}/{name}')
+    sync(B)
+    os.stat(f'{B}/{i}/ours'), os.stat(f'{B}/{i}/target')
+    looker = fork(keep_looking, f'{B}/{i}/target')
+    try:
+        with deaf():
+            result = start(os.rename, f'{B}/{i}/ours', f'{B}/{i}/target')
+            wait_until(lambda: not os.path.exists(f'{A}/{i}/ours'))
+            os.rename(f'{A}/{i}/theirs', f'{A}/{i}/target')
+            passed[2] += 1
+        assert not result()
+    finally:
+        kill(looker)
+    sync(B)
+    assert os.path.exists(f'{B}/{i}/target/inside'), i
+PYTHON
+}
+
+@test "a rename onto the name that an open file has lost during a broken connection leaves that file alone" {
+    python <<'PYTHON'
+write(f'{B}/log', 'old')
+held = os.open(f'{B}/log', O_RDONLY)
+with deaf():
+    os.rename(f'{A}/log', f'{A}/log.1')
+    passed[2] += 1
+sync(B)
+write(f'{B}/new')
+os.rename(f'{B}/new', f'{B}/log')
+assert os.stat(f'{B}/log.1').st_nlink == os.fstat(held).st_nlink == 1
 PYTHON
 }
 

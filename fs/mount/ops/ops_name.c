@@ -219,8 +219,11 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         }
         return;
     }
-    if (names_find(mount, dir, rename->to_name, rename->to_name_len, &ino) &&
-        ino != NAMES_NO_NODE) {
+    if (!names_find(mount, dir, rename->to_name, rename->to_name_len, &ino)) {
+        /* The names that the nodes remember are the last resort, because a broken connection can outdate them. */
+        handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
+        lifetime_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
+    } else if (ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
         /* The answer has no replaced_attr, which normally means that the replaced node has no links left. But the field
          * is also missing if the mount tried to cancel the rename and it was committed anyway. So check the cached link
@@ -232,10 +235,6 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         }
         notify_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
     }
-    /* These calls find the replaced node by the target name. They cannot find the renamed node by mistake, because the
-     * cache still has that node under its old name. */
-    handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
-    lifetime_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
 }
 
 static void learn_names(const struct rename_task *rename, const Wire__Answer *answer)
@@ -257,6 +256,9 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     struct rename_task *rename = (void *)task;
     const struct named_task *from = &rename->from;
     struct mount *mount = task->mount;
+    /* A resent call is answered after the reclaim, which has reported the replaced node. The cache may then have a later
+     * node under the target name. */
+    bool is_late = answer != NULL && rename->to_parent->attr.pzxid >= answer->zxid;
     struct inode *inode = ops_take_answer(task, answer);
     if (err != ERR_OK) {
         task_fail_in_order(task, ops_name_error(err));
@@ -269,7 +271,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     bool exchange = (rename->flags & RENAME_EXCHANGE) != 0;
     name_cache_note_rename(mount, (const struct inode *[]){from->parent, rename->to_parent},
                            (const char *[]){from->name, rename->to_name}, exchange);
-    if (!exchange) {
+    if (!exchange && !is_late) {
         note_replaced(rename, answer);
     }
     ops_name_changed(mount, from->parent, from->name, from->name_len);
