@@ -239,6 +239,9 @@ def do_read(descriptor):
 
 
 def do_peek(descriptor):
+    for each in descriptor.file.descriptors():
+        if each.flags & O_APPEND and each.is_dirty and each.file.may_be_replaced:
+            publish(each)  # A known fault: other kernel inodes get the length of an append only at its publish.
     length = min(*map(len, descriptor.contents()), MAPPED_BYTES)  # Any more could raise SIGBUS.
     if length > 0 and not descriptor.is_unread:
         descriptor.observes(lambda data: data[:length], 'peek', descriptor.key, length, 0)
