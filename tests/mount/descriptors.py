@@ -17,7 +17,7 @@ from fcntl import LOCK_EX, LOCK_NB, LOCK_SH, LOCK_UN
 from os import O_APPEND, O_CREAT, O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY
 from random import Random
 
-from mounts import A, B, T, fork, kill, libc, sync
+from mounts import A, B, T, fork, kill, libc, read, sync
 
 HOSTS, STEPS = map(int, sys.argv[1:])
 SEED = int(os.environ.get('SEED', Random().randrange(1 << 30) if os.environ.get('SOAK') else 1))
@@ -120,6 +120,8 @@ class File:
         """Readers keep the content, unless they share a kernel inode with a writer or their host has nothing to keep."""
         if not self.data:
             return
+        if HOSTS == 2:  # On a host that lacks a change in place, readers may keep the content from before it.
+            assert read(f'{A}/{self.name}') == read(f'{B}/{self.name}') == self.data
         for reader in self.descriptors():
             host = reader.process.host
             if reader.flags == O_RDONLY and CURRENT in reader.shows:
