@@ -245,7 +245,10 @@ static bool may_open(const struct task *task, const struct inode *inode)
 
 void ops_create_again(struct task *task)
 {
-    if (!retry_ask(task, ops_open_purpose(task))) {
+    /* The kernel makes no third try, and the program's next call must not pass for a second one. */
+    const struct walk *walk = task->walk;
+    bool is_last = walk != NULL && walk->attempt != ATTEMPT_FIRST && !walk->is_doubtful;
+    if (is_last || !retry_ask(task, ops_open_purpose(task))) {
         task_fail(task, ERR_STALE);
     }
 }
