@@ -495,8 +495,12 @@ static void on_outdated(void *arg)
 static void on_unreported(void *arg, uint64_t zxid)
 {
     struct life *life = arg;
-    if (life->phase == LIFE_SERVING && !life->mount.is_offline) {
-        changes_unreported(&life->mount, zxid);
+    if (life->phase != LIFE_SERVING || life->mount.is_offline) {
+        return;
+    }
+    changes_note_unreported(&life->mount, zxid);
+    if (!mirroring_will_reclaim(&life->mount)) {
+        changes_reclaim(&life->mount);
         copy_switch_resync(&life->mount);
     }
 }

@@ -445,12 +445,11 @@ void changes_reclaim(struct mount *mount)
     free(promises);
 }
 
-void changes_unreported(struct mount *mount, uint64_t zxid)
+void changes_note_unreported(struct mount *mount, uint64_t zxid)
 {
     if (mount->unreported_zxid == 0 || zxid < mount->unreported_zxid) {
         mount->unreported_zxid = zxid;
     }
-    changes_reclaim(mount);
 }
 
 void changes_attached(struct mount *mount)

@@ -17,8 +17,8 @@ void changes_attached(struct mount *mount);
  * changes of these nodes. */
 void changes_reclaim(struct mount *mount);
 
-/* Like changes_reclaim, after the mount has missed a change of its own, whose zxid is at least `zxid`. */
-void changes_unreported(struct mount *mount, uint64_t zxid);
+/* Makes the next reclaim cover a change of its own that the mount has missed, whose zxid is at least `zxid`. */
+void changes_note_unreported(struct mount *mount, uint64_t zxid);
 
 /* Brings an inode to a state that a mirror has learned. That state can be older than the inode's, after a restore.
  * The caller must hold a reference to the inode. */

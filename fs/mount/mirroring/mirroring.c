@@ -522,6 +522,11 @@ bool mirroring_attached(struct mount *mount)
     return mount->copy != NULL;
 }
 
+bool mirroring_will_reclaim(const struct mount *mount)
+{
+    return mount->copy != NULL && mount->mirror->state == BEHIND;
+}
+
 void mirroring_detached(struct mount *mount)
 {
     struct mirror *mirror = mount->mirror;

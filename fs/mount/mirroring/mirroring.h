@@ -38,6 +38,9 @@ void mirroring_saved_limits(const struct mount *mount, struct client_status *sta
 bool mirroring_attached(struct mount *mount);
 void mirroring_detached(struct mount *mount);
 
+/* True during that catch-up. An earlier reclaim would make the old copy count as up to date. */
+bool mirroring_will_reclaim(const struct mount *mount);
+
 /* The hook client_options.holds. Only for a mount with a mirror. */
 bool mirroring_holds(struct mount *mount, Wire__ToClient *message);
 
