@@ -359,9 +359,11 @@ os.mkdir(f'{B}/d')
 write(f'{B}/f')
 replacers = [fork(keep_replacing, f'{A}/new{i}') for i in range(2)]
 try:
-    for _ in range(300):
+    links = 0
+    while links < 20:
         with contextlib.suppress(FileNotFoundError):
             os.link(f'{B}/f', f'{B}/d/g')
+            links += 1
             os.unlink(f'{B}/d/g')
 finally:
     kill(*replacers)

@@ -256,8 +256,8 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     struct rename_task *rename = (void *)task;
     const struct named_task *from = &rename->from;
     struct mount *mount = task->mount;
-    /* A resent call is answered after the reclaim, which has reported the replaced node. The cache may then have a later
-     * node under the target name. */
+    /* A resent call is answered after the reclaim, which reports the replaced node if it was promised. The cache may
+     * then have a later node under the target name. */
     bool is_late = answer != NULL && rename->to_parent->attr.pzxid >= answer->zxid;
     struct inode *inode = ops_take_answer(task, answer);
     if (err != ERR_OK) {
