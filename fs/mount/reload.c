@@ -32,6 +32,8 @@ static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
         {mount->publishes->first != NULL, "unpublished_data",
          "close the files that are being written"},
         {mount->own->streams != NULL, "event_readers", "close .quorumfs/events"},
+        {mount->own->open_texts > 0, "status_readers",
+         "close .quorumfs/status, metrics and members"},
         {lease_is_needed(mount), "locks", "close the files that have a lock or the lifetime fd"},
         {mount->lifetimes->nodes > 0, "ephemeral_nodes",
          "remove this mount's nodes that have a lifetime, or stop their owners"},

@@ -163,6 +163,17 @@ PYTHON
 }
 
 # bats test_tags=large
+@test "a reload waits for a reader of the status" {
+    wait_for 20 is_served a
+    {
+        kill -HUP "${HOLDERS[a]}"
+        wait_for 10 contains "$T/a.log" 'reload_waits reason=status_readers'
+        grep -q '^leader ' <&5
+    } 5<"$A/.quorumfs/status"
+    wait_for 20 test ! -e "/proc/${MOUNT_PIDS[a]}"
+}
+
+# bats test_tags=large
 @test "writes beside a chmod that changes nothing succeed, also in a path with an ACL and a repeated name" {
     mkdir -p "$A/log/app" "$A/acl/app"
     chmod 777 "$A/log/app"

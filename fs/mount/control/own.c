@@ -164,6 +164,8 @@ void own_reply_text(struct task *task, struct buffer *text, enum err err)
     if (fuse_reply_open(task->req, &task->fi) != 0) {
         buffer_done(copy);
         free(copy);
+    } else {
+        task->mount->own->open_texts++;
     }
     task_end(task);
 }
@@ -197,6 +199,7 @@ static void text_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_inf
     (void)nodeid;
     buffer_done(text);
     free(text);
+    task_mount(req)->own->open_texts--;
     (void)fuse_reply_err(req, 0);
 }
 

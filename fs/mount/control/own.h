@@ -13,6 +13,7 @@ struct own {
     struct stream *streams; /* the open `events` files */
     struct relay *relays;   /* the open relay files */
     struct relay_session *relay_sessions;
+    size_t open_texts; /* status, metrics and members */
 };
 
 /* The operations on the nodeids that satisfy inode_is_own(). An operation is looked up in two tables. The first is the
