@@ -43,6 +43,9 @@ fill() { fill_folder "$T/disk$1"; }
 
 make_room() { rm "$T/disk$1/filler"; }
 
+# If the store has met the full disk too, the replica can reopen it before its log has measured the disk again.
+notices_room() { logs "$1" 'event=disk_has_space |reopening the store'; }
+
 make_leader()
 {
     wait_for 10 takes_lead "$1"
@@ -62,7 +65,7 @@ make_leader()
     goes_on y 75 # The clients of replica 2 are still served, by it or by another replica.
     [ "$(leaderships)" -le "$before" ]
     make_room 2
-    logs 2 "event=disk_has_space "
+    notices_room 2
     catches_up 2 1
     end_load x
     end_load y
@@ -89,7 +92,7 @@ make_leader()
     goes_on x 75
     goes_on y 75
     make_room 1
-    logs 1 "event=disk_has_space "
+    notices_room 1
     catches_up 1 2
     end_load x
     end_load y
