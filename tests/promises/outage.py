@@ -59,6 +59,7 @@ def majority_is_lost(world, path, random):
 
 def all_replicas_are_lost(world, path, _):
     for host in world.near, world.far:
+        wait_until(host.has_reloaded, f'{host.name} has no reload pending, which would empty its cache')
         expect_files(f'{host.root}/{path}')
     world.far.link.delay(0.02)
     with open(f'{world.far.root}/{path}/large', 'rb') as large:

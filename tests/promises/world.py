@@ -133,6 +133,10 @@ class Host:
     def reload(self):
         self.holder.send_signal(signal.SIGHUP)
 
+    def has_reloaded(self):
+        log = read(f'{self.root}.log')
+        return log.rfind(b'event=mounted ') > log.rfind(b'event=signal number=1\n')
+
     @contextlib.contextmanager
     def crashed(self):
         """Kills the serving process. Its successor starts after the block."""
