@@ -11,7 +11,7 @@ load ../lib/mounts
 
 teardown()
 {
-    umount "$B/d" 2>/dev/null || true
+    umount "$B/d" "$B/app/private" "$B/app/covered" 2>/dev/null || true
     ensemble_teardown
 }
 
@@ -67,6 +67,22 @@ PYTHON
     wait_for 20 is_idle
     umount "$B/d"
     wait_for 20 has_events 1 'CREATE,ISDIR d/new'
+}
+
+@test "an event that cannot be delivered leaves the mounts and working directories in its directory alone" {
+    mkdir -p "$B/app/private"
+    touch "$B/app/private/key" "$B/app/covered"
+    sync "$A"
+    mount -t tmpfs hiding "$B/app/private"
+    mount --bind /dev/null "$B/app/covered"
+    (
+        cd "$B/app"
+        mv "$A/app/covered" "$A/app/moved" # The kernel refuses to repeat this on a mount point.
+        sync "$B"
+        wait_for 20 is_idle
+        [ "$(env pwd -P)" = "$B/app" ]
+    )
+    [ ! -e "$B/app/private/key" ]
 }
 
 # `make test` runs only the main cases above.

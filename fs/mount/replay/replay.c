@@ -322,8 +322,9 @@ static bool is_superseded(const struct replay_op *op)
     return replay_makes_node(op->what.kind) && op->at.parent == REPLAY_NOWHERE;
 }
 
-void replay_answered(struct replay *replay, struct replay_op *op, int error)
+void replay_answered(struct replay *replay, struct replay_op *op, struct replay_result result)
 {
+    int error = result.error;
     replay_order_ended(replay, op->order);
     /* Keep op->order set during the calls that queue operations, so that no other worker takes `op` meanwhile. */
     bool is_done = error == 0 || is_superseded(op) || (error == ENOENT && follow_node(replay, op));
@@ -332,6 +333,7 @@ void replay_answered(struct replay *replay, struct replay_op *op, int error)
         (op->changed_here || (error == ESTALE && ++op->collisions < REPLAY_COLLISIONS_MAX) ||
          ++op->failures < REPLAY_TRIES)) {
         op->order = NULL;
+        op->has_bad_path = result.has_bad_path;
         op->is_moved = false;
         op->changed_here = false;
         return;
@@ -411,8 +413,16 @@ void replay_touch(struct mount *mount, uint64_t parent, const char *name, size_t
 
 bool replay_will_move(const struct mount *mount, const struct inode *dir)
 {
-    return mount->replay != NULL && mount->replay->moves > 0 && dir->name != NULL &&
-           inode_face(&dir->attr) == FACE_DIR &&
+    if (mount->replay == NULL || mount->replay->moves == 0 || inode_face(&dir->attr) != FACE_DIR) {
+        return false;
+    }
+    /* Its present name is not pending if this host has renamed it since. */
+    for (const struct replay_op *op = dir->replays; op != NULL; op = op->node_next) {
+        if (replay_moves_dir(op)) {
+            return true;
+        }
+    }
+    return dir->name != NULL &&
            pending_find(mount->replay, dir->attr.parent, dir->name, strlen(dir->name)) != NULL;
 }
 

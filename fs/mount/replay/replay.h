@@ -52,8 +52,9 @@ struct replay_op {
     const struct replay_order *order; /* the order sent to a worker; NULL until then */
     unsigned failures;
     unsigned collisions;
-    bool is_rescan; /* stands for lost events, and gets no replacement if it is lost too */
-    bool is_moved;  /* the kernel has already performed the rename */
+    bool has_bad_path; /* the last try has not reached a directory */
+    bool is_rescan;    /* stands for lost events, and gets no replacement if it is lost too */
+    bool is_moved;     /* the kernel has already performed the rename */
     /* True if this host has changed one of the names since `order` was sent. The worker's requests then fail. */
     bool changed_here;
 };

@@ -88,8 +88,7 @@ struct replay {
 void replay_queue(struct replay *replay, struct replay_op *op);
 /* Returns the first operation that can start now, or NULL. */
 struct replay_op *replay_next(const struct replay *replay);
-/* Handles a worker's result, which is an errno or 0. */
-void replay_answered(struct replay *replay, struct replay_op *op, int error);
+void replay_answered(struct replay *replay, struct replay_op *op, struct replay_result result);
 void replay_op_free(struct replay *replay, struct replay_op *op);
 /* Drops a queued operation that has not started. Records the operation's event as lost. */
 void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);

@@ -99,7 +99,8 @@ static void set_place(struct replay *replay, const struct replay_name *name, uin
                       bool by_node, struct replay_place *out)
 {
     struct mount *mount = replay->mount;
-    if (replay_is_referenced_dir(mount, name->parent)) {
+    bool is_dir_itself = name->parent != REPLAY_NOWHERE && strcmp(name->name, ".") == 0;
+    if (is_dir_itself || replay_is_referenced_dir(mount, name->parent)) {
         out->nodeid = inode_nodeid(mount, name->parent, FACE_DIR);
         memcpy(out->name, name->name, sizeof out->name);
         set_path(replay, name->parent, by_node, out->path, sizeof out->path);
@@ -134,7 +135,8 @@ static bool is_running(const struct replay_op *op)
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order)
 {
-    bool by_node = op->failures + 1 >= REPLAY_TRIES;
+    /* A path by nodeid takes the directory from its place, and detaches all mounts below it. */
+    bool by_node = op->has_bad_path && op->failures + 1 >= REPLAY_TRIES;
     memset(order, 0, sizeof *order);
     order->what = op->what;
     order->device = replay->device;

@@ -42,7 +42,7 @@ static void worker_end(struct worker *worker)
     (void)close(worker->fd);
     process_close(&worker->process);
     if (op != NULL) {
-        replay_answered(replay, op, EIO);
+        replay_answered(replay, op, (struct replay_result){.error = EIO});
     }
 }
 
@@ -79,7 +79,7 @@ static void on_result(uv_poll_t *poll, int status, int events)
     worker->op = NULL;
     worker->greets = false;
     if (op != NULL) {
-        replay_answered(replay, op, result.error);
+        replay_answered(replay, op, result);
     }
     replay_workers_start(replay);
 }

@@ -166,13 +166,9 @@ static int do_create(int dir, const struct replay_order *order)
     return close(fd);
 }
 
-static int do_rename(int root, int dir, const struct replay_order *order)
+static int do_rename(int dir, int to, const struct replay_order *order)
 {
     struct stat found;
-    int to = open_place(root, order, &order->to);
-    if (to < 0) {
-        return -1;
-    }
     /* Look up the node first, so that the kernel knows it. */
     (void)fstatat(dir, order->at.name, &found, AT_SYMLINK_NOFOLLOW);
     int result = renameat2(dir, order->at.name, to, order->to.name,
@@ -182,10 +178,11 @@ static int do_rename(int root, int dir, const struct replay_order *order)
          * programs inside it get a valid path again. */
         (void)fstatat(to, order->to.name, &found, AT_SYMLINK_NOFOLLOW);
     }
-    return disk_close(to, result);
+    return result;
 }
 
-static int do_in(int root, int dir, const struct replay_order *order)
+/* `to` is the directory of the second place, if the order has one. */
+static int do_in(int dir, int to, const struct replay_order *order)
 {
     const char *name = order->at.name;
     switch (order->what.kind) {
@@ -209,7 +206,7 @@ static int do_in(int root, int dir, const struct replay_order *order)
         return unlinkat(dir, name, AT_REMOVEDIR);
     case REPLAY_RENAME:
     case REPLAY_EXCHANGE:
-        return do_rename(root, dir, order);
+        return do_rename(dir, to, order);
     case REPLAY_GREETING:
         (void)fstatat(dir, name, &(struct stat){0}, AT_SYMLINK_NOFOLLOW);
         return 0; /* The name never exists; only the lookup matters. */
@@ -218,31 +215,42 @@ static int do_in(int root, int dir, const struct replay_order *order)
     return -1;
 }
 
-/* Returns an errno, or 0. */
-static int try_order(const char *mountpoint, const struct replay_order *order, bool as_clone)
+static struct replay_result try_order(const char *mountpoint, const struct replay_order *order,
+                                      bool as_clone)
 {
     int root = open_root(mountpoint, order, as_clone);
     if (root < 0) {
-        return errno;
+        return (struct replay_result){.error = errno};
     }
     int dir = open_place(root, order, &order->at);
-    int error = dir >= 0 && disk_close(dir, do_in(root, dir, order)) == 0 ? 0 : errno;
+    int to = dir >= 0 && replay_has_two_places(order->what.kind)
+                 ? open_place(root, order, &order->to)
+                 : dir;
+    int error = to >= 0 && do_in(dir, to, order) == 0 ? 0 : errno;
+    if (to >= 0 && to != dir) {
+        (void)close(to);
+    }
+    if (dir >= 0) {
+        (void)close(dir);
+    }
     (void)close(root);
-    return error;
+    return (struct replay_result){.error = error, .has_bad_path = to < 0};
 }
 
-/* Carries out an order and returns an errno, or 0. If the mount point has been made read-only (remount.c), the worker
- * switches permanently to a writable clone of the mount. A clone also shows the nodes that other mounts cover; EXDEV
- * means that it has not helped. */
-static int work_on(const char *mountpoint, const struct replay_order *order)
+/* Carries out an order. If the mount point has been made read-only (remount.c), the worker switches permanently to a
+ * writable clone of the mount. A clone also shows the nodes that other mounts cover; EXDEV means that it has not helped. */
+static struct replay_result work_on(const char *mountpoint, const struct replay_order *order)
 {
     static bool uses_clone;
-    int error = try_order(mountpoint, order, uses_clone);
-    if (error == EROFS && !uses_clone) {
+    const struct replay_result result = try_order(mountpoint, order, uses_clone);
+    if (result.error == EROFS && !uses_clone) {
         uses_clone = true;
         return try_order(mountpoint, order, true /* as_clone */);
     }
-    return error == EXDEV && try_order(mountpoint, order, true /* as_clone */) == 0 ? 0 : error;
+    if (result.error == EXDEV && try_order(mountpoint, order, true /* as_clone */).error == 0) {
+        return (struct replay_result){.error = 0};
+    }
+    return result;
 }
 
 /* Runs until the daemon closes its end of the socket. Between orders the worker has no file of the mount open. */
@@ -258,7 +266,7 @@ static _Noreturn void worker_run(const char *mountpoint)
     }
     (void)close(self);
     while (recv(CONTROL_FD, &order, sizeof order, 0) == (ssize_t)sizeof order) {
-        const struct replay_result result = {.error = work_on(mountpoint, &order)};
+        const struct replay_result result = work_on(mountpoint, &order);
         if (send(CONTROL_FD, &result, sizeof result, MSG_NOSIGNAL) < 0) {
             break;
         }

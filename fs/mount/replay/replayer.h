@@ -80,7 +80,8 @@ struct replay_order {
 
 /* A worker's reply. */
 struct replay_result {
-    int error; /* an errno, or 0 */
+    int error;         /* an errno, or 0 */
+    bool has_bad_path; /* the error is from the path of a place, not from the operation */
 };
 
 /* Forks the zygote for this absolute mount point. Call before starting threads and before mounting. Returns the
