@@ -181,6 +181,43 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     return handle;
 }
 
+void adopt_prepare(const struct mount *mount)
+{
+    versions_save(mount);
+    size_t count = 0;
+    struct handover_place *places = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *places);
+    if (places == NULL) {
+        return;
+    }
+    for (const struct inode *dir = mount->inodes; dir != NULL; dir = dir->hh.next) {
+        if (dir->nlookup[FACE_DIR] > 0) {
+            /* No path leads through OWN_NODEID, so the next process expects a move too. */
+            places[count++] = (struct handover_place){
+                .ino = dir->ino,
+                .parent_nodeid = dir->dentry.is_moving ? OWN_NODEID : dir->dentry.parent};
+        }
+    }
+    handover_save_places(mount->handover, places, count);
+    free(places);
+}
+
+/* A killed process saves no places. Each dentry is then assumed to be where the tree has its directory. */
+static void adopt_places(struct mount *mount)
+{
+    for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
+        inode->dentry.parent = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
+    }
+    size_t count = 0;
+    struct handover_place *places = handover_load_places(mount->handover, &count);
+    for (size_t i = 0; i < count; i++) {
+        struct inode *dir = inode_find(mount, places[i].ino);
+        if (dir != NULL) {
+            dir->dentry.parent = places[i].parent_nodeid;
+        }
+    }
+    free(places);
+}
+
 void adopt_files(struct mount *mount)
 {
     struct handover *handover = mount->handover;
@@ -203,12 +240,12 @@ void adopt_files(struct mount *mount)
             inode->record->unpublished = 0;
             mount->publishes->lost_closes++;
         }
-        inode->dentry.parent = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
         if (inode->handles != NULL) {
             resume_readers(mount, inode);
         }
         stale_inode(mount, inode, false /* attr_only */);
     }
+    adopt_places(mount);
     handover_drop_saved(handover);
     retries_adopt(mount);
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);

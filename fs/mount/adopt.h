@@ -8,6 +8,9 @@
 #include "common/base/err.h"
 #include "fs/mount/base/mount.h"
 
+/* Before a reload, saves the state that is not in the handover all the time. */
+void adopt_prepare(const struct mount *mount);
+
 /* Step 1: creates the inodes recorded in mount->handover and requests their state from the replica. The event loop
  * calls `done` later, with ERR_CLOSED if the connection to the replica was lost meanwhile. */
 enum err adopt_nodes(struct mount *mount, void (*done)(void *arg, enum err err), void *arg);

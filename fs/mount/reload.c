@@ -7,13 +7,13 @@
 #include <sys/param.h>
 
 #include "common/base/logging.h"
+#include "fs/mount/adopt.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
-#include "fs/mount/nodes/version.h"
 #include "fs/mount/replay/replay.h"
 
 #define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */
@@ -84,7 +84,7 @@ bool reload_tick(struct reload *reload, const struct mount *mount)
         return true;
     }
     if (now_ms < reload->passed_until_ms) {
-        versions_save(mount);
+        adopt_prepare(mount);
         holder_restart();
         handover_drop_saved(mount->handover);
         return false;

@@ -193,6 +193,20 @@ SHELL
     has "$A/inner/outer/below/g" new
 }
 
+@test "a directory that another host has moved can be renamed after a reload" {
+    mkdir -p "$A/new/job" "$A/taken" "$A/done"
+    mount_with c "$(servers)" -o inotify=off
+    (
+        cd "$T/c/new/job"
+        mv "$A/new/job" "$A/taken"
+        sync "$T/c"
+        kill -HUP "${HOLDERS[c]}"
+        wait_for 10 grep -q event=renewed "$T/c.log"
+        python <<<"os.rename(f'{T}/c/taken/job', f'{T}/c/done/job')" # mv would look it up first.
+    )
+    lists "$T/c/done" job
+}
+
 @test "an unmount, or SIGTERM to either process, ends the mount for good" {
     local how
     for how in "umount $T/c" 'kill "${HOLDERS[c]}"' 'kill "${MOUNT_PIDS[c]}"'; do

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tables of records in a sparse memfd. Each table has its maximum size from the start and never grows or moves.
- * So a kill cannot interrupt a resize. The messages of handover_save follow the tables, and are not mapped.
+ * So a kill cannot interrupt a resize. Saved messages and places follow the tables, and are not mapped.
  */
 #include "fs/mount/base/handover.h"
 
@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/disk.h"
+#include "common/base/table.h"
 
 #define HEAD_BYTES 4096u
 #define NODES_MAX  (16ull << 20)
@@ -167,16 +168,33 @@ void handover_file_free(struct handover *handover, struct handover_file *file)
     handover->free_file = (uint64_t)(file - handover->files) + 1;
 }
 
+/* Returns the position of the bytes, or 0 after an error. */
+static uint64_t append(struct handover *handover, const void *bytes, size_t len)
+{
+    off_t at = lseek(handover->fd, 0, SEEK_END);
+    return at > 0 && disk_write_all(handover->fd, bytes, len) == 0 ? (uint64_t)at : 0;
+}
+
+/* Returns a copy of appended bytes, or NULL. */
+static void *read_back(const struct handover *handover, uint64_t at, size_t len)
+{
+    void *bytes = at != 0 && len > 0 ? malloc(len) : NULL;
+    if (bytes != NULL && pread(handover->fd, bytes, len, (off_t)at) != (ssize_t)len) {
+        free(bytes);
+        return NULL;
+    }
+    return bytes;
+}
+
 void handover_save(struct handover *handover, struct handover_content *record,
                    const Wire__Answer *answer)
 {
     size_t len = wire__answer__get_packed_size(answer);
     uint8_t *bytes = malloc(len);
-    off_t at = lseek(handover->fd, 0, SEEK_END);
-    if (bytes != NULL && at > 0) {
+    if (bytes != NULL) {
         wire_pack_to(&answer->base, bytes, len);
         record->saved_bytes = len;
-        record->saved_at = disk_write_all(handover->fd, bytes, len) == 0 ? (uint64_t)at : 0;
+        record->saved_at = append(handover, bytes, len);
     }
     free(bytes);
 }
@@ -185,12 +203,30 @@ Wire__Answer *handover_load(const struct handover *handover, const struct handov
 {
     ProtobufCMessage *message = NULL;
     size_t len = record->saved_bytes;
-    uint8_t *bytes = record->saved_at != 0 ? malloc(len) : NULL;
-    bool is_loaded = bytes != NULL &&
-                     pread(handover->fd, bytes, len, (off_t)record->saved_at) == (ssize_t)len &&
-                     wire_unpack(&wire__answer__descriptor, bytes, len, &message) == ERR_OK;
+    uint8_t *bytes = read_back(handover, record->saved_at, len);
+    bool is_loaded =
+        bytes != NULL && wire_unpack(&wire__answer__descriptor, bytes, len, &message) == ERR_OK;
     free(bytes);
     return is_loaded ? (Wire__Answer *)message : NULL;
+}
+
+void handover_save_places(struct handover *handover, const struct handover_place *places,
+                          size_t count)
+{
+    struct handover_head *head = handover->head;
+    head->places_at = append(handover, places, count * sizeof *places);
+    head->places_count = count;
+    head->places_hash = XXH3_64bits(places, count * sizeof *places);
+}
+
+struct handover_place *handover_load_places(const struct handover *handover, size_t *out_count)
+{
+    const struct handover_head *head = handover->head;
+    size_t len = head->places_count * sizeof(struct handover_place);
+    struct handover_place *places = read_back(handover, head->places_at, len);
+    *out_count =
+        places != NULL && XXH3_64bits(places, len) == head->places_hash ? head->places_count : 0;
+    return places;
 }
 
 void handover_drop_saved(struct handover *handover)
