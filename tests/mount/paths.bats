@@ -347,7 +347,7 @@ for is_replaced in False, True:
 PYTHON
 }
 
-@test "a link into a directory that another host keeps replacing succeeds, or gives ENOENT" {
+@test "a link or rename into a directory that another host keeps replacing succeeds, or gives ENOENT" {
     python <<'PYTHON'
 def keep_replacing(new):
     while True:
@@ -356,15 +356,16 @@ def keep_replacing(new):
             os.rename(new, f'{A}/d')
 
 os.mkdir(f'{B}/d')
-write(f'{B}/f')
 replacers = [fork(keep_replacing, f'{A}/new{i}') for i in range(2)]
 try:
-    links = 0
-    while links < 20:
-        with contextlib.suppress(FileNotFoundError):
-            os.link(f'{B}/f', f'{B}/d/g')
-            links += 1
-            os.unlink(f'{B}/d/g')
+    for call in os.link, os.rename:
+        done = 0
+        while done < 50:
+            write(f'{B}/f')
+            with contextlib.suppress(FileNotFoundError):
+                call(f'{B}/f', f'{B}/d/g')
+                done += 1
+                os.unlink(f'{B}/d/g')
 finally:
     kill(*replacers)
 PYTHON
@@ -467,6 +468,51 @@ exchange(f'{A}/p/d', f'{A}/q/d')
 sync(B)
 os.rename(f'{B}/p/d', f'{B}/q/d')  # The rename itself holds the lock that the kernel needs for their dentries.
 assert os.path.samestat(os.stat(f'{B}/q/d'), os.fstat(held[1]))
+PYTHON
+}
+
+@test "a rename that spends its second try on a moved directory still reaches the newest target" {
+    mkdir -p "$A/new/job" "$A/taken" "$A/done" "$A/next"
+    sync "$B"
+    python <<'PYTHON'
+os.chdir(f'{B}/new/job')
+os.rename(f'{A}/new/job', f'{A}/taken/job')
+sync(B)
+assert not os.path.exists(f'{B}/taken/other')  # This reads the directory ahead, without a lookup of the job.
+assert not os.path.exists(f'{B}/done/job')
+with deaf():
+    exchange(f'{A}/done', f'{A}/next')
+    result = start(os.rename, f'{B}/taken/job', f'{B}/done/job')
+assert not result()
+sync(A)
+assert (os.listdir(f'{A}/done'), os.listdir(f'{A}/next')) == (['job'], [])
+PYTHON
+}
+
+@test "a change that spends its second try on a moved directory still reaches the newest file" {
+    mkdir "$A/one" "$A/two"
+    python <<'PYTHON'
+def state(path):
+    return os.path.exists(path) and (os.stat(path).st_mode, read(path))
+
+for i, (call, *arguments) in enumerate([(write, 'more', 'a'), (os.chmod, 0o600), (os.unlink,)]):
+    for name in 'new/job', 'next', 'taken':
+        os.makedirs(f'{A}/{i}/{name}')
+        write(f'{A}/{i}/{name}/f', 'data')
+    write(f'{B}/one/f')
+    sync(B)
+    os.chdir(f'{B}/{i}/new/job')
+    before = state('f')
+    os.rename(f'{A}/{i}/new/job', f'{A}/{i}/taken/job')
+    sync(B)
+    assert not os.path.exists(f'{B}/{i}/taken/other') and not os.path.exists(f'{B}/two/{i}')
+    with deaf():
+        exchange(f'{A}/{i}/taken/job', f'{A}/{i}/next')
+        renamed = start(os.rename, f'{B}/one/f', f'{B}/two/{i}')  # It keeps the kernel from moving the dentry.
+        result = start(call, f'{B}/{i}/taken/job/f', *arguments)
+    assert not renamed() and not result(), call
+    sync(B)
+    assert state(f'{B}/{i}/next/f') == before != state(f'{B}/{i}/taken/job/f'), call
 PYTHON
 }
 

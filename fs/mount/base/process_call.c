@@ -25,6 +25,7 @@ enum {
 
 /* From the ABIs of 32 bits. */
 enum {
+    OPEN_32 = 5,
     SOCKETCALL_32 = 102,
     SETLK64_32 = 13,
     SETLKW64_32 = 14,
@@ -42,7 +43,7 @@ static const struct {
     long numbers[5];
 } calls_32[] = {
     {SYS_read, {3, 145}},
-    {SYS_openat, {5, X86_OR_ARM(295, 322)}},
+    {SYS_openat, {OPEN_32, X86_OR_ARM(295, 322)}},
     {SYS_mount, {21}},
     {SYS_fcntl, {55, 221}},
     {SYS_fchmodat, {15, X86_OR_ARM(306, 333)}},
@@ -54,12 +55,14 @@ static const struct {
     {SYS_mknodat, {14, X86_OR_ARM(297, 324)}},
     {SYS_symlinkat, {83, X86_OR_ARM(304, 331)}},
     {SYS_linkat, {9, X86_OR_ARM(303, 330)}},
+    {SYS_unlinkat, {10, 40 /* rmdir */, X86_OR_ARM(301, 328)}},
+    {SYS_renameat2, {38, X86_OR_ARM(302, 329), X86_OR_ARM(353, 382)}},
     {SYS_bind, {X86_OR_ARM(361, 282)}},
 };
 
 struct system_call {
     long number; /* -1 if unknown */
-    unsigned long arguments[2];
+    unsigned long arguments[3];
     uint64_t hash; /* of the number, all arguments and the caller's address; 0 if unknown */
 };
 
@@ -97,9 +100,12 @@ static struct system_call system_call_of(pid_t tid)
         struct system_call call = {.number = (long)strtoul(text, &at, 10)};
         if (at != text) {
             call.arguments[0] = strtoul(at, &at, 16);
-            call.arguments[1] = strtoul(at, NULL, 16);
+            call.arguments[1] = strtoul(at, &at, 16);
+            call.arguments[2] = strtoul(at, NULL, 16);
             call.hash = XXH3_64bits(text, strlen(text));
             if (is_call_32(tid, text)) {
+                /* open(2) becomes openat(2), which has its flags one place later. */
+                call.arguments[2] = call.arguments[call.number == OPEN_32 ? 1 : 2];
                 call.number = native_number(&call);
             }
             return call;
@@ -184,6 +190,35 @@ bool process_makes_name(pid_t tid)
 #endif
     return number == SYS_mkdirat || number == SYS_mknodat || number == SYS_symlinkat ||
            number == SYS_linkat || number == SYS_bind;
+}
+
+static bool is_rename(long number)
+{
+#ifdef SYS_rename
+    if (number == SYS_rename) {
+        return true;
+    }
+#endif
+    return number == SYS_renameat || number == SYS_renameat2;
+}
+
+bool process_renames(pid_t tid)
+{
+    return is_rename(system_call_of(tid).number);
+}
+
+bool process_removes_or_opens_to_write(pid_t tid)
+{
+    const unsigned long writing = O_WRONLY | O_RDWR | O_CREAT | O_TRUNC;
+    struct system_call call = system_call_of(tid);
+#ifdef SYS_open
+    if (call.number == SYS_unlink || call.number == SYS_rmdir || call.number == SYS_creat ||
+        (call.number == SYS_open && (call.arguments[1] & writing) != 0)) {
+        return true;
+    }
+#endif
+    return is_rename(call.number) || call.number == SYS_unlinkat ||
+           (call.number == SYS_openat && (call.arguments[2] & writing) != 0);
 }
 
 bool process_locks_for_itself(pid_t tid)

@@ -32,3 +32,7 @@ uint64_t process_call_hash(pid_t tid);
 
 /* True if thread `tid` is blocked in mkdir, mknod, symlink, link or bind. Returns false without ptrace access. */
 bool process_makes_name(pid_t tid);
+/* Likewise for rename. */
+bool process_renames(pid_t tid);
+/* Likewise for rename, unlink, rmdir, and an open that may write or create. The flags of openat2(2) are unknown. */
+bool process_removes_or_opens_to_write(pid_t tid);

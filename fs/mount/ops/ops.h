@@ -48,6 +48,7 @@ struct named_task {
 struct rename_task {
     struct named_task from;
     struct inode *to_parent; /* one reference */
+    uint64_t to_parent_nodeid;
     size_t to_name_len;
     char to_name[NAME_BYTES_SHOWN + 1];
     unsigned flags;
@@ -141,6 +142,8 @@ void ops_create_again(struct task *task);
 
 /* ops_lookup.c */
 void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
+/* Drops the result of a LOOKUP that has no reply yet, and starts it over. */
+void ops_lookup_again(struct task *task);
 void ops_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t count);
 void ops_opendir(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void ops_readdir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t offset,

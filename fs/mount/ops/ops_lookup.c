@@ -131,6 +131,34 @@ static void lookup_send(struct task *task)
     task_look_up(task, named->parent->ino, named->name, named->name_len, lookup_done);
 }
 
+static void lookup_start(struct named_task *named)
+{
+    struct mount *mount = named->task.mount;
+    if (mount->options->linearizable) {
+        task_barrier(&named->task, lookup_send);
+    } else if (lookup_known(named)) {
+        lookup_found(named);
+    } else {
+        /* A replay looks up only the name that has changed. Another listing would not show that a name is missing. */
+        if (!replay_is_worker(mount, ops_tid(&named->task)) &&
+            !names_is_unlisted(mount, named->parent, named->name, named->name_len)) {
+            prefetch_note_miss(
+                mount, named->parent, task_caller(&named->task),
+                names_has_changed(mount, named->parent, named->name, named->name_len));
+        }
+        lookup_send(&named->task);
+    }
+}
+
+void ops_lookup_again(struct task *task)
+{
+    struct named_task *named = (void *)task;
+    inode_unref(task->mount, task->inode);
+    task->inode = NULL;
+    named->is_learned = false;
+    lookup_start(named);
+}
+
 /* ---- "." and "..": for a file handle (open_by_handle_at(2), NFS) whose inode the kernel has forgotten ---- */
 
 struct ino_task {
@@ -198,22 +226,9 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
     if (named == NULL) {
         return;
     }
-    struct mount *mount = named->task.mount;
     named->is_lookup = true;
-    name_cache_note_request(mount, ops_tid(&named->task));
-    if (mount->options->linearizable) {
-        task_barrier(&named->task, lookup_send);
-    } else if (lookup_known(named)) {
-        lookup_found(named);
-    } else {
-        /* A replay looks up only the name that has changed. Another listing would not show that a name is missing. */
-        if (!replay_is_worker(mount, ops_tid(&named->task)) &&
-            !names_is_unlisted(mount, named->parent, name, named->name_len)) {
-            prefetch_note_miss(mount, named->parent, task_caller(&named->task),
-                               names_has_changed(mount, named->parent, name, named->name_len));
-        }
-        lookup_send(&named->task);
-    }
+    name_cache_note_request(named->task.mount, ops_tid(&named->task));
+    lookup_start(named);
 }
 
 void ops_forget_nodeid(struct mount *mount, uint64_t nodeid, uint64_t count)

@@ -119,8 +119,8 @@ static void reply_moved(struct task *task)
     bool has_failed = walk != NULL && walk->offered != 0 &&
                       !(walk->offered == nodeid && has_returned_offer(task->mount, walk, dir));
     if (has_failed && walk->attempt == ATTEMPT_FIRST) {
-        walk->attempt = ATTEMPT_UNASKED;
-        walk->call_hash = process_call_hash(walk->tid);
+        retry_note_restart(task, walk, named->parent, ops_lookup_again);
+        return;
     }
     bool is_elsewhere = ops_moved_is_elsewhere(task->mount, dir, named->parent_nodeid);
     bool needs_alias =
@@ -129,6 +129,7 @@ static void reply_moved(struct task *task)
     if (walk != NULL && (is_elsewhere || walk->offered == nodeid)) {
         walk->offered = is_elsewhere && !needs_alias ? nodeid : 0;
         walk->offered_parent = named->parent_nodeid;
+        walk->offered_name = walk->shape.name;
         walk->offered_call = walk->offered != 0 ? process_call_hash(walk->tid) : 0;
         walk->aliases = task->mount->handover->head->aliases;
     }

@@ -36,8 +36,7 @@ void ops_name_made(struct named_task *named, const Wire__Answer *answer)
 /* ---- names that are locks ---- */
 
 /* Returns the node that the kernel has found under the name, or NULL. */
-static const struct inode *find_named(const struct task *task, const struct inode *dir,
-                                      const char *name)
+static struct inode *find_named(const struct task *task, const struct inode *dir, const char *name)
 {
     const struct walk_step *step =
         task->walk != NULL ? retry_find_step(task->walk, dir->ino, name) : NULL;
@@ -251,6 +250,17 @@ static void learn_names(const struct rename_task *rename, const Wire__Answer *an
     }
 }
 
+/* The kernel moves the dentry of the node that it has found, even if the replica has renamed a newer one. It may have
+ * found an alias instead. `found` may be NULL. */
+static void move_dentry(struct inode *found, uint64_t parent)
+{
+    if (found != NULL && *found->dentry.aliases == 0) {
+        ops_moved_renamed(found, parent);
+    } else if (found != NULL) {
+        ops_moved_offer(found, parent);
+    }
+}
+
 static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct rename_task *rename = (void *)task;
@@ -269,6 +279,10 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         inode_ref(inode);
     }
     bool exchange = (rename->flags & RENAME_EXCHANGE) != 0;
+    move_dentry(find_named(task, from->parent, from->name), rename->to_parent_nodeid);
+    if (exchange) {
+        move_dentry(find_named(task, rename->to_parent, rename->to_name), from->parent_nodeid);
+    }
     name_cache_note_rename(mount, (const struct inode *[]){from->parent, rename->to_parent},
                            (const char *[]){from->name, rename->to_name}, exchange);
     if (!exchange && !is_late) {
@@ -280,9 +294,6 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
         inode->gone = false;
-        if (*inode->dentry.aliases == 0 && *rename->to_parent->dentry.aliases == 0) {
-            ops_moved_renamed(inode, inode_nodeid(mount, rename->to_parent->ino, FACE_DIR));
-        }
         notify_other_kinodes(mount, inode, REPLAY_RENAME);
         inode_unref(mount, inode);
     }
@@ -399,6 +410,7 @@ void ops_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t 
     }
     rename->flags = flags;
     rename->to_parent = inode_ref(to_parent);
+    rename->to_parent_nodeid = to_parent_nodeid;
     rename->to_name_len = strlen(to_name);
     memcpy(rename->to_name, to_name, rename->to_name_len + 1);
     rename->from.task.ended = rename_ended;

@@ -33,6 +33,8 @@ static void end_second_try(struct walk *walk)
     walk->asked = (struct call_shape){0};
     walk->repeats = 0;
     walk->may_be_denied = false;
+    walk->displaced.name = 0;
+    walk->awaits_second_path = false;
 }
 
 void retry_free_walk(struct walk *walk)
@@ -115,17 +117,47 @@ static void notice_later_call(struct walk *walk)
     }
 }
 
-/* True if the lookup of `ino` in `dir` can belong to the same system call as the walk's last lookup. The kernel looks up
- * a name twice if its dentry was out of date. For a rename it walks to both directories before it looks into them. */
-static bool continues(const struct walk *walk, const struct inode *dir, uint64_t ino)
+static const struct walk_step *find_node(const struct walk *walk, uint64_t ino)
 {
     for (size_t i = 0; i < walk->count; i++) {
-        if (walk->steps[i].ino == dir->ino) {
-            return true;
+        if (walk->steps[i].ino == ino) {
+            return &walk->steps[i];
         }
     }
+    return NULL;
+}
+
+/* True if the current try has looked up `dir`. */
+static bool has_reached(const struct walk *walk, const struct inode *dir)
+{
+    const struct walk_step *step = find_node(walk, dir->ino);
+    return step != NULL && !step->is_early;
+}
+
+/* True if the lookup of `name` in `dir` can go on with a path of the current try. The kernel looks up a name twice if its
+ * dentry was out of date. */
+static bool continues(const struct walk *walk, const struct inode *dir, uint64_t name)
+{
     const struct walk_step *last = walk->count > 0 ? &walk->steps[walk->count - 1] : NULL;
-    return last == NULL || last->is_symlink || last->ino == ino;
+    return has_reached(walk, dir) || last == NULL || last->is_early || last->is_symlink ||
+           (last->dir == dir->ino && last->name == name);
+}
+
+/* True if a missing name has ended the system call before this lookup in `dir`. If the kernel had a dentry for that name,
+ * it looks into the same directory again. */
+static bool has_ended_by_miss(const struct walk *walk, const struct inode *dir)
+{
+    return walk->has_missed && (walk->missed_dir != dir->ino || !has_reached(walk, dir));
+}
+
+/* A rename walks to both directories before it comes back to the name that has failed. Any other new path belongs to
+ * the next system call, or to one that still has its second try: a failure before the last name does not spend it. */
+static void note_new_path(struct walk *walk)
+{
+    if (!walk->awaits_second_path || walk->repeats > 0) {
+        end_second_try(walk);
+    }
+    walk->awaits_second_path = false;
 }
 
 /* Appends a step, in place of an earlier one for the same node or else of the oldest. */
@@ -143,8 +175,7 @@ static void add_step(struct walk *walk, struct walk_step step)
     walk->steps[walk->count++] = step;
 }
 
-/* True if the walk has just reached `dir`. A miss there need not end the system call: if the kernel had a dentry for the
- * name, it looks again, and another host may have brought the name back meanwhile. */
+/* True if the walk has just reached `dir`. */
 static bool stands_in(const struct walk *walk, const struct inode *dir)
 {
     return walk->count > 0 && walk->steps[walk->count - 1].ino == dir->ino;
@@ -185,6 +216,7 @@ void retry_note_lookup(const struct task *task, const struct inode *dir, const c
         name_cache_find_node(task->mount, dir->ino) != NULL) {
         end_second_try(walk); /* The next system call has come here without a lookup. */
     }
+    bool is_new_path = !continues(walk, dir, hash_of(name));
     note_name(walk, dir->ino, hash_of(name));
     walk->mark = task->mark;
     if (found == NULL) {
@@ -195,13 +227,17 @@ void retry_note_lookup(const struct task *task, const struct inode *dir, const c
                                 : 0;
         return;
     }
-    /* A second try can end without a request, for example with ENOENT. The next system call is a first try again. */
-    if ((walk->has_missed && !stands_in(walk, dir)) ||
-        (walk->attempt == ATTEMPT_UNASKED && !continues(walk, dir, found->ino))) {
+    if (has_ended_by_miss(walk, dir)) {
         end_second_try(walk);
+    } else if (walk->attempt == ATTEMPT_UNASKED && is_new_path) {
+        note_new_path(walk);
     }
     walk->may_be_denied |= walk->shape.name == walk->asked.name && is_closed_to(task, found);
     walk->has_missed = false;
+    const struct walk_step *former = find_node(walk, found->ino);
+    if (former != NULL && former->name != 0) {
+        walk->displaced = *former;
+    }
     add_step(walk, step_to(found, dir->ino, name, task->mark));
 }
 
@@ -252,6 +288,60 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step)
            (node != NULL && node->rights_mark > step->mark);
 }
 
+/* ---- unasked second tries ---- */
+
+static void caught_up(struct task *task)
+{
+    struct walk *walk = retry_find_walk(task->mount, tid_of(task));
+    if (walk != NULL) {
+        walk->path = (struct path_age){.is_synced = true, .mark = task->mount->change_count};
+    }
+    task->then(task);
+}
+
+/* The lookup goes on after an error, because a failed lookup detaches the mounts below its name. */
+static void barrier_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    (void)answer;
+    task_reply(task, err == ERR_OK ? caught_up : task->then);
+}
+
+/* `name` is the hash of the name that has failed. */
+static void begin_unasked(struct walk *walk, uint64_t name)
+{
+    end_second_try(walk);
+    walk->attempt = ATTEMPT_UNASKED;
+    walk->call_hash = process_call_hash(walk->tid);
+    walk->asked.name = name;
+    walk->path.is_synced = false;
+    for (size_t i = 0; i < walk->count; i++) {
+        walk->steps[i].is_early = true;
+    }
+}
+
+/* Readers must not wait for the replica. The other changes keep their second try after a failed lookup. */
+static void catch_up(struct task *task, void (*then)(struct task *task))
+{
+    task->then = then;
+    if (mount_is_without_leader(task->mount) || !process_removes_or_opens_to_write(tid_of(task)) ||
+        task_try_call(task, REQUEST_SYNC(), barrier_answered) != ERR_OK) {
+        then(task);
+    }
+}
+
+void retry_note_restart(struct task *task, struct walk *walk, const struct inode *dir,
+                        void (*then)(struct task *task))
+{
+    begin_unasked(walk, walk->offered_name);
+    walk->awaits_second_path = find_node(walk, dir->ino) == NULL && process_renames(walk->tid);
+    catch_up(task, then);
+}
+
+static void fail_as_stale(struct task *task)
+{
+    task_fail_in_order(task, ERR_STALE);
+}
+
 void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name)
 {
     if (tid_of(task) == 0) {
@@ -261,19 +351,23 @@ void retry_fail_lookup(struct task *task, const struct inode *dir, const char *n
         return;
     }
     struct walk *walk = use_walk(task->mount, tid_of(task));
-    bool may_retry = walk != NULL && (walk->attempt == ATTEMPT_FIRST || walk->has_missed) &&
+    bool may_retry = walk != NULL &&
+                     (walk->attempt == ATTEMPT_FIRST || has_ended_by_miss(walk, dir)) &&
                      !process_makes_name(walk->tid);
-    if (may_retry) {
-        end_second_try(walk);
-        walk->attempt = ATTEMPT_UNASKED;
-        walk->call_hash = process_call_hash(walk->tid);
-        walk->count = 0;
-    }
     if (walk != NULL) {
         note_name(walk, dir->ino, hash_of(name));
         walk->has_missed = !may_retry;
+        walk->missed_dir = dir->ino;
     }
-    task_fail_in_order(task, may_retry ? ERR_STALE : ERR_NO_NODE);
+    if (!may_retry) {
+        task_fail_in_order(task, ERR_NO_NODE);
+        return;
+    }
+    begin_unasked(walk, hash_of(name));
+    walk->awaits_second_path = process_renames(walk->tid);
+    /* The kernel may repeat only the second path of a rename, so the first one still counts. */
+    walk->count = walk->awaits_second_path ? walk->count : 0;
+    catch_up(task, fail_as_stale);
 }
 
 bool retry_holds_lock(struct mount *mount, pid_t tid, const struct inode *dir)
@@ -308,7 +402,7 @@ static bool is_doubtful(const struct walk *walk, bool changes_names, unsigned pa
     const struct call_shape *shape = &walk->shape;
     bool has_hash = walk->call_hash != 0;
     if (walk->asked.kind == 0) {
-        return walk->attempt == ATTEMPT_UNASKED && !has_hash;
+        return walk->attempt == ATTEMPT_UNASKED && (!has_hash || !walk->path.is_synced);
     }
     unsigned namesakes = MIN(shape->namesakes, walk->asked.namesakes);
     /* Under the lock of its directory, a name is looked up at most twice. */
@@ -320,16 +414,6 @@ static bool is_doubtful(const struct walk *walk, bool changes_names, unsigned pa
     bool is_same_name = shape->name == 0 || shape->name == walk->asked.name ||
                         (has_hash && shape->kind == KIND_OPEN && !walk->may_be_denied);
     return !is_same_name || (!has_hash && shape->kind != walk->asked.kind);
-}
-
-static const struct walk_step *find_node(const struct walk *walk, uint64_t ino)
-{
-    for (size_t i = 0; i < walk->count; i++) {
-        if (walk->steps[i].ino == ino) {
-            return &walk->steps[i];
-        }
-    }
-    return NULL;
 }
 
 /* Counts the directories in the walk to `end` that are named like its last name, as in log/app/app. */
@@ -430,6 +514,14 @@ static void add_lent_path(struct mount *mount, struct walk *walk, const struct i
     }
 }
 
+/* A name has no step if it was missing, or if a rename's second try has then found its node under the other name. */
+static bool was_looked_up_without_step(const struct walk *walk, uint64_t dir, uint64_t name)
+{
+    return (walk->has_missed && walk->missed_dir == dir && walk->shape.name == name) ||
+           (walk->attempt != ATTEMPT_FIRST && walk->displaced.dir == dir &&
+            walk->displaced.name == name);
+}
+
 /* Returns the last name of one of the request's paths if the kernel may have used it without a lookup, or else NULL. */
 static const struct lent_name *find_lent_end(const struct task *task,
                                              const struct walk_change *change, size_t i)
@@ -438,8 +530,7 @@ static const struct lent_name *find_lent_end(const struct task *task,
     const struct lent_name *lent = NULL;
     const struct walk_step *known = NULL;
     if (change->names[i] != NULL) {
-        if (walk->has_missed && walk->missed_dir == change->ends[i]->ino &&
-            walk->shape.name == hash_of(change->names[i])) {
+        if (was_looked_up_without_step(walk, change->ends[i]->ino, hash_of(change->names[i]))) {
             return NULL;
         }
         lent = name_cache_find_name(task->mount, change->ends[i]->ino, change->names[i]);

@@ -13,6 +13,9 @@
  *     LOOKUP dir, f   ->   answers with the new file
  *     SETATTR         ->   changes it
  *
+ * The kernel also spends the second try "unasked", when a lookup gives ESTALE. A change then waits for the newest state
+ * before it walks again, because it can get no third try.
+ *
  * The kernel does not say where a system call begins. So a walk can include lookups of the thread's earlier calls, which
  * costs at most a needless retry. And a second try can end without a request. A request that may or may not be a second
  * try is "doubtful". Its path is checked like that of a first try, so the program can get ESTALE.
@@ -73,6 +76,7 @@ struct walk {
     struct call_shape asked; /* the shape of the first try */
     unsigned repeats;        /* lookups of asked.name since then */
     bool may_be_denied;      /* the kernel may end the second try with EACCES */
+    bool awaits_second_path; /* the unasked second try of a rename has not begun that path */
     bool is_doubtful;
     struct walk_change change;
     uint64_t mark;        /* mount->change_count at the last lookup */
@@ -82,6 +86,7 @@ struct walk {
     uint64_t
         offered; /* a moved directory that the thread has not entered yet (ops_moved.c), or 0 */
     uint64_t offered_parent; /* the nodeid in which the thread has found it */
+    uint64_t offered_name;   /* the hash of its name there */
     uint64_t offered_call;   /* process_call_hash at that time */
     uint64_t aliases;        /* handover_head.aliases at that time */
     size_t count;
@@ -93,8 +98,10 @@ struct walk {
         uint64_t name; /* its hash; 0 if a later lookup has found something else there */
         uint32_t uid;
         bool is_symlink;
+        bool is_early; /* it precedes an unasked second try */
         bool is_alias; /* the kernel has got an alias of the directory (ops_moved.c) */
     } steps[WALK_STEPS_MAX];
+    struct walk_step displaced; /* the last step whose node was then found under another name */
 };
 
 /* ---- lookups ---- */
@@ -124,6 +131,11 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step);
  * try gets ESTALE, and the second ENOENT. But the kernel does not retry the lookup of a name that mkdir(2) and the like
  * will make. Their lookups get ENOENT, and path_check_names asks for the second try. */
 void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name);
+
+/* Records that the kernel has failed to move walk->offered, and that this LOOKUP in `dir` belongs to its second try. If
+ * the system call is a change, waits until the cache is current. Then calls `then`, which must repeat the lookup. */
+void retry_note_restart(struct task *task, struct walk *walk, const struct inode *dir,
+                        void (*then)(struct task *task));
 
 /* True if the thread of a GETATTR holds the directory's lock, and will use no further name. At a closed gate it would wait
  * for an invalidation that waits for this lock. False if that is unknown; the wait then ends with the loan. */
