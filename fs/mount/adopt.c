@@ -185,37 +185,37 @@ void adopt_prepare(const struct mount *mount)
 {
     versions_save(mount);
     size_t count = 0;
-    struct handover_place *places = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *places);
-    if (places == NULL) {
+    struct handover_dentry *dentries = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *dentries);
+    if (dentries == NULL) {
         return;
     }
     for (const struct inode *dir = mount->inodes; dir != NULL; dir = dir->hh.next) {
         if (dir->nlookup[FACE_DIR] > 0) {
             /* No path leads through OWN_NODEID, so the next process expects a move too. */
-            places[count++] = (struct handover_place){
+            dentries[count++] = (struct handover_dentry){
                 .ino = dir->ino,
                 .parent_nodeid = dir->dentry.is_moving ? OWN_NODEID : dir->dentry.parent};
         }
     }
-    handover_save_places(mount->handover, places, count);
-    free(places);
+    handover_save_dentries(mount->handover, dentries, count);
+    free(dentries);
 }
 
-/* A killed process saves no places. Each dentry is then assumed to be where the tree has its directory. */
-static void adopt_places(struct mount *mount)
+/* A killed process saves no dentries. Each dentry is then assumed to be where the tree has its directory. */
+static void adopt_dentries(struct mount *mount)
 {
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
         inode->dentry.parent = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
     }
     size_t count = 0;
-    struct handover_place *places = handover_load_places(mount->handover, &count);
+    struct handover_dentry *dentries = handover_load_dentries(mount->handover, &count);
     for (size_t i = 0; i < count; i++) {
-        struct inode *dir = inode_find(mount, places[i].ino);
+        struct inode *dir = inode_find(mount, dentries[i].ino);
         if (dir != NULL) {
-            dir->dentry.parent = places[i].parent_nodeid;
+            dir->dentry.parent = dentries[i].parent_nodeid;
         }
     }
-    free(places);
+    free(dentries);
 }
 
 void adopt_files(struct mount *mount)
@@ -245,7 +245,7 @@ void adopt_files(struct mount *mount)
         }
         stale_inode(mount, inode, false /* attr_only */);
     }
-    adopt_places(mount);
+    adopt_dentries(mount);
     handover_drop_saved(handover);
     retries_adopt(mount);
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);

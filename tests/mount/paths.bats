@@ -516,6 +516,59 @@ for i, (call, *arguments) in enumerate([(write, 'more', 'a'), (os.chmod, 0o600),
 PYTHON
 }
 
+@test "a rename that spends its second try on a moved directory follows the newest symlink" {
+    mkdir -p "$A/new/job" "$A/taken" "$A/done" "$A/next/job"
+    ln -s taken "$A/current"
+    ln -s next "$A/link"
+    sync "$B"
+    python <<'PYTHON'
+os.chdir(f'{B}/new/job')
+os.rename(f'{A}/new/job', f'{A}/taken/job')
+sync(B)
+assert not os.path.exists(f'{B}/current/other') and not os.path.exists(f'{B}/done/job')
+with deaf():
+    os.rename(f'{A}/link', f'{A}/current')
+    result = start(os.rename, f'{B}/current/job', f'{B}/done/job')
+assert not result()
+sync(A)
+assert (os.listdir(f'{A}/taken'), os.listdir(f'{A}/next')) == (['job'], [])
+PYTHON
+}
+
+@test "a rename checks its first path if the kernel repeats only the second" {
+    mkdir -p "$A/current" "$A/next/out" "$A/spool"
+    ln -s ../spool/out "$A/current/out"
+    echo old >"$A/current/f"
+    echo new >"$A/next/f"
+    sync "$B"
+    python <<'PYTHON'
+assert os.stat(f'{B}/current/f') and os.readlink(f'{B}/current/out') and os.stat(f'{B}/spool')
+with deaf():
+    exchange(f'{A}/current', f'{A}/next')
+    os.rmdir(f'{A}/spool')
+    result = start(os.rename, f'{B}/current/f', f'{B}/current/out/g')
+assert not result()
+assert read(f'{B}/current/out/g') == b'new\n'
+PYTHON
+}
+
+@test "the rename of a moved directory succeeds although the paths of the thread's earlier calls have changed" {
+    mkdir -p "$A/jobs/"{new/job,taken,done}
+    ln -s v1 "$A/current"
+    sync "$B"
+    python <<'PYTHON'
+held, root = os.open(f'{B}/jobs/new/job', O_RDONLY), os.open(B, O_RDONLY)
+os.chdir(f'{B}/jobs')
+os.readlink(f'{B}/current')
+os.unlink(f'{A}/current')
+os.rename(f'{A}/jobs/new/job', f'{A}/jobs/taken/job')
+os.rename(f'{A}/jobs', f'{A}/queue')
+os.fsync(root)
+os.rename('taken/job', 'done/job')
+assert os.path.samestat(os.stat('done/job'), os.fstat(held))
+PYTHON
+}
+
 @test "a lookup whose reply is overtaken by a change on its own host does not bring the old name back" {
     [ -z "${NAME_CACHE:-}" ] || skip "freezes the invalidations for which paths wait with name_cache"
     python "${MOUNT_PIDS[b]}" <<'PYTHON'

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tables of records in a sparse memfd. Each table has its maximum size from the start and never grows or moves.
- * So a kill cannot interrupt a resize. Saved messages and places follow the tables, and are not mapped.
+ * So a kill cannot interrupt a resize. Saved messages and dentries follow the tables, and are not mapped.
  */
 #include "fs/mount/base/handover.h"
 
@@ -210,23 +210,24 @@ Wire__Answer *handover_load(const struct handover *handover, const struct handov
     return is_loaded ? (Wire__Answer *)message : NULL;
 }
 
-void handover_save_places(struct handover *handover, const struct handover_place *places,
-                          size_t count)
+void handover_save_dentries(struct handover *handover, const struct handover_dentry *dentries,
+                            size_t count)
 {
     struct handover_head *head = handover->head;
-    head->places_at = append(handover, places, count * sizeof *places);
-    head->places_count = count;
-    head->places_hash = XXH3_64bits(places, count * sizeof *places);
+    head->dentries_at = append(handover, dentries, count * sizeof *dentries);
+    head->dentries_count = count;
+    head->dentries_hash = XXH3_64bits(dentries, count * sizeof *dentries);
 }
 
-struct handover_place *handover_load_places(const struct handover *handover, size_t *out_count)
+struct handover_dentry *handover_load_dentries(const struct handover *handover, size_t *out_count)
 {
     const struct handover_head *head = handover->head;
-    size_t len = head->places_count * sizeof(struct handover_place);
-    struct handover_place *places = read_back(handover, head->places_at, len);
-    *out_count =
-        places != NULL && XXH3_64bits(places, len) == head->places_hash ? head->places_count : 0;
-    return places;
+    size_t len = head->dentries_count * sizeof(struct handover_dentry);
+    struct handover_dentry *dentries = read_back(handover, head->dentries_at, len);
+    *out_count = dentries != NULL && XXH3_64bits(dentries, len) == head->dentries_hash
+                     ? head->dentries_count
+                     : 0;
+    return dentries;
 }
 
 void handover_drop_saved(struct handover *handover)

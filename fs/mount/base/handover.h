@@ -111,10 +111,10 @@ struct handover_head {
      * (name_cache.c). */
     uint64_t lent_until_ms;
     int32_t borrowers[HANDOVER_BORROWERS_MAX];
-    /* The list of handover_save_places. An older program drops the list and leaves these fields, which the hash shows. */
-    uint64_t places_at;
-    uint64_t places_count;
-    uint64_t places_hash;
+    /* The list of handover_save_dentries. These fields outlive it, and the hash tells it from later data at its position. */
+    uint64_t dentries_at;
+    uint64_t dentries_count;
+    uint64_t dentries_hash;
 };
 
 /* A new process reaches the replicas with this data if the key file, the name server or a named replica fails. */
@@ -172,12 +172,12 @@ Wire__Answer *handover_load(const struct handover *handover, const struct handov
 void handover_drop_saved(struct handover *handover);
 
 /* The directory in which the kernel has the dentry of a directory (ops_moved.c). */
-struct handover_place {
+struct handover_dentry {
     uint64_t ino;
     uint64_t parent_nodeid;
 };
 
-/* These store and return a list of places, like the functions above. The caller frees the result with free. */
-void handover_save_places(struct handover *handover, const struct handover_place *places,
-                          size_t count);
-struct handover_place *handover_load_places(const struct handover *handover, size_t *out_count);
+/* These store and return a list of dentries, like the functions above. The caller frees the result with free. */
+void handover_save_dentries(struct handover *handover, const struct handover_dentry *dentries,
+                            size_t count);
+struct handover_dentry *handover_load_dentries(const struct handover *handover, size_t *out_count);

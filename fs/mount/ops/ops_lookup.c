@@ -42,6 +42,10 @@ static void reply_found(struct task *task)
         ops_moved_reply(named);
         return;
     }
+    if (task->inode != NULL && task->inode->attr.kind == WIRE__KIND__KIND_SYMLINK &&
+        ops_moved_begins_second_try(named)) {
+        return;
+    }
     struct handle *cached =
         task->inode != NULL ? recognized_note_lookup(task->inode, ops_tid(task)) : NULL;
     if (cached != NULL) {

@@ -107,21 +107,31 @@ static void reply_alias(struct named_task *named)
                      inode_nodeid(mount, task->inode->ino, FACE_DIR) + slot * NODEID_SLOT_ONE);
 }
 
-static void reply_moved(struct task *task)
+bool ops_moved_begins_second_try(struct named_task *named)
 {
-    struct named_task *named = (void *)task;
-    struct inode *dir = task->inode;
-    uint64_t nodeid = inode_nodeid(task->mount, dir->ino, FACE_DIR);
+    struct task *task = &named->task;
+    uint64_t nodeid = inode_nodeid(task->mount, task->inode->ino, FACE_DIR);
     struct walk *walk = retry_find_walk(task->mount, ops_tid(task));
     if (walk != NULL && walk->offered != 0 && is_in_later_call(walk)) {
         walk->offered = 0;
     }
-    bool has_failed = walk != NULL && walk->offered != 0 &&
-                      !(walk->offered == nodeid && has_returned_offer(task->mount, walk, dir));
-    if (has_failed && walk->attempt == ATTEMPT_FIRST) {
-        retry_note_restart(task, walk, named->parent, ops_lookup_again);
+    if (walk == NULL || walk->offered == 0 || walk->attempt != ATTEMPT_FIRST ||
+        (walk->offered == nodeid && has_returned_offer(task->mount, walk, task->inode))) {
+        return false;
+    }
+    retry_note_failed_move(task, walk, named->parent, ops_lookup_again);
+    return true;
+}
+
+static void reply_moved(struct task *task)
+{
+    struct named_task *named = (void *)task;
+    if (ops_moved_begins_second_try(named)) {
         return;
     }
+    struct inode *dir = task->inode;
+    uint64_t nodeid = inode_nodeid(task->mount, dir->ino, FACE_DIR);
+    struct walk *walk = retry_find_walk(task->mount, ops_tid(task));
     bool is_elsewhere = ops_moved_is_elsewhere(task->mount, dir, named->parent_nodeid);
     bool needs_alias =
         is_elsewhere && (is_last_try(walk) || is_above(task->mount, dir, named->parent));

@@ -321,7 +321,7 @@ static bool has_lost_path(struct open_task *open)
     bool writes = handle_may_change(task->fi.flags);
     bool is_doubtful = task->walk != NULL && task->walk->is_doubtful;
     if (open->attempt != ATTEMPT_FIRST && !is_doubtful) {
-        return writes && path_check_has_early_change(task);
+        return false;
     }
     if (writes && path_check_has_new_rights(task, inode)) {
         return true;

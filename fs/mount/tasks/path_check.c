@@ -68,19 +68,6 @@ bool path_check_has_moved(const struct task *task, const struct inode *node)
     return false;
 }
 
-bool path_check_has_early_change(const struct task *task)
-{
-    const struct walk *walk = task->walk;
-    for (size_t i = 0; walk->attempt == ATTEMPT_UNASKED && i < walk->count; i++) {
-        const struct walk_step *step = &walk->steps[i];
-        if (step->mark < walk->path.mark && step->name != 0 && is_on_path(task, step) &&
-            (retry_has_moved(task->mount, step) || retry_has_new_rights(task->mount, step))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* True if the node has got rights since `mark` that are worth a second try. They are not for an owner who may do
  * everything. Root is spared if the ESTALE might reach the program. */
 static bool may_shut_out(const struct task *task, uint64_t ino, uint64_t mark)
@@ -238,7 +225,6 @@ static bool begin(struct task *task, const struct walk_change *change)
         return false;
     }
     walk->change = *change;
-    walk->is_doubtful |= path_check_has_early_change(task);
     walk->change.is_checked =
         (!is_first && !walk->is_doubtful) || mount_is_without_leader(task->mount);
     return !walk->change.is_checked;

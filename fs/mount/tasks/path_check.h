@@ -19,11 +19,7 @@ bool path_check_has_moved(const struct task *task, const struct inode *node);
 /* Likewise for the rights of `node` and of the directories that lead to it. */
 bool path_check_has_new_rights(struct task *task, const struct inode *node);
 
-/* True if an unasked second try relies on a lookup from before its barrier, whose name or rights have changed. The task
- * must have a walk. */
-bool path_check_has_early_change(const struct task *task);
-
-/* Call after a barrier. Calls `then` once the functions above can tell, which takes more calls after a reconnect. */
+/* Call after a barrier. Calls `then` once the two functions above can tell, which takes more calls after a reconnect. */
 void path_check_settle(struct task *task, void (*then)(struct task *task));
 
 /* Calls `then` once the path to task->inode is confirmed, or at once for a change through a descriptor. */

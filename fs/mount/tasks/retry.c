@@ -63,6 +63,18 @@ struct walk *retry_find_walk(struct mount *mount, pid_t tid)
     return tid != 0 ? find_walk(mount, tid) : NULL;
 }
 
+/* Puts a walk into the table for the full time. Frees it and returns NULL if memory runs out. */
+static struct walk *keep_walk(struct mount *mount, struct walk *walk)
+{
+    walk->used_ms = uv_now(mount->loop);
+    HASH_ADD(hh, mount->tasks->walks, tid, sizeof walk->tid, walk);
+    if (walk->hh.tbl == NULL) {
+        retry_free_walk(walk);
+        return NULL;
+    }
+    return walk;
+}
+
 /* Finds or makes the thread's walk, and keeps it for the full time. Returns NULL if memory runs out. */
 static struct walk *use_walk(struct mount *mount, pid_t tid)
 {
@@ -76,13 +88,7 @@ static struct walk *use_walk(struct mount *mount, pid_t tid)
         return NULL;
     }
     walk->tid = tid;
-    walk->used_ms = uv_now(mount->loop);
-    HASH_ADD(hh, mount->tasks->walks, tid, sizeof walk->tid, walk);
-    if (walk->hh.tbl == NULL) {
-        retry_free_walk(walk);
-        return NULL;
-    }
-    return walk;
+    return keep_walk(mount, walk);
 }
 
 static pid_t tid_of(const struct task *task)
@@ -290,20 +296,23 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step)
 
 /* ---- unasked second tries ---- */
 
-static void caught_up(struct task *task)
+static void resume_walk(struct task *task)
 {
-    struct walk *walk = retry_find_walk(task->mount, tid_of(task));
-    if (walk != NULL) {
-        walk->path = (struct path_age){.is_synced = true, .mark = task->mount->change_count};
-    }
+    (void)keep_walk(task->mount, task->walk);
+    task->walk = NULL;
     task->then(task);
 }
 
-/* The lookup goes on after an error, because a failed lookup detaches the mounts below its name. */
+/* The lookup goes on after a timeout, because a failed lookup detaches the mounts below its name. */
 static void barrier_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)answer;
-    task_reply(task, err == ERR_OK ? caught_up : task->then);
+    if (task->gave_up) {
+        task_fail(task, ERR_CANCELED);
+        return;
+    }
+    task->walk->path.is_synced = err == ERR_OK;
+    task_reply(task, resume_walk);
 }
 
 /* `name` is the hash of the name that has failed. */
@@ -319,22 +328,43 @@ static void begin_unasked(struct walk *walk, uint64_t name)
     }
 }
 
-/* Readers must not wait for the replica. The other changes keep their second try after a failed lookup. */
-static void catch_up(struct task *task, void (*then)(struct task *task))
+/* Readers must not wait for the replica. chmod(2), truncate(2) and the like need not, because the kernel gives them
+ * another try after a failed lookup. The task holds the walk meanwhile, so that it cannot expire. */
+static void catch_up(struct task *task, struct walk *walk, void (*then)(struct task *task))
 {
-    task->then = then;
-    if (mount_is_without_leader(task->mount) || !process_removes_or_opens_to_write(tid_of(task)) ||
+    if (mount_is_without_leader(task->mount) || !process_removes_or_opens_to_write(walk->tid) ||
         task_try_call(task, REQUEST_SYNC(), barrier_answered) != ERR_OK) {
         then(task);
+        return;
     }
+    HASH_DEL(task->mount->tasks->walks, walk);
+    task->walk = walk;
+    task->then = then;
 }
 
-void retry_note_restart(struct task *task, struct walk *walk, const struct inode *dir,
-                        void (*then)(struct task *task))
+static bool has_looked_into(const struct walk *walk, const struct inode *dir)
 {
+    for (size_t i = 0; i < walk->count; i++) {
+        if (walk->steps[i].dir == dir->ino) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void retry_note_failed_move(struct task *task, struct walk *walk, const struct inode *dir,
+                            void (*then)(struct task *task))
+{
+    /* A directory among the steps is in the middle of the path, or else a new working directory. */
+    bool may_be_midway = find_node(walk, dir->ino) != NULL;
+    bool may_be_last_name = may_be_midway && !has_looked_into(walk, task->inode);
     begin_unasked(walk, walk->offered_name);
-    walk->awaits_second_path = find_node(walk, dir->ino) == NULL && process_renames(walk->tid);
-    catch_up(task, then);
+    walk->awaits_second_path = !may_be_last_name && process_renames(walk->tid);
+    if (may_be_midway && walk->offered == inode_nodeid(task->mount, task->inode->ino, FACE_DIR)) {
+        then(task); /* The kernel may repeat only this lookup, so the path must be checked. */
+    } else {
+        catch_up(task, walk, then);
+    }
 }
 
 static void fail_as_stale(struct task *task)
@@ -367,7 +397,7 @@ void retry_fail_lookup(struct task *task, const struct inode *dir, const char *n
     walk->awaits_second_path = process_renames(walk->tid);
     /* The kernel may repeat only the second path of a rename, so the first one still counts. */
     walk->count = walk->awaits_second_path ? walk->count : 0;
-    catch_up(task, fail_as_stale);
+    catch_up(task, walk, fail_as_stale);
 }
 
 bool retry_holds_lock(struct mount *mount, pid_t tid, const struct inode *dir)
@@ -583,6 +613,17 @@ static bool add_lent_steps(struct task *task, const struct walk_change *change)
     return lasts[0] != NULL || lasts[1] != NULL;
 }
 
+/* True if the unasked second try of a rename may not have walked both paths. If it has, it has looked up the source, and
+ * the name that had failed. */
+static bool is_partial(const struct walk *walk, const struct walk_change *change)
+{
+    if (walk->attempt != ATTEMPT_UNASKED || change->ends[1] == NULL) {
+        return false;
+    }
+    const struct walk_step *source = retry_find_step(walk, change->ends[0]->ino, change->names[0]);
+    return walk->repeats == 0 || (source != NULL && source->is_early);
+}
+
 enum attempt retry_take(struct task *task, uintptr_t kind, const struct walk_change *change)
 {
     struct mount *mount = task->mount;
@@ -602,7 +643,8 @@ enum attempt retry_take(struct task *task, uintptr_t kind, const struct walk_cha
     HASH_DEL(mount->tasks->walks, walk);
     task->walk = walk;
     notice_later_call(walk);
-    bool lacks_lookup = has_loans && add_lent_steps(task, change);
+    bool lacks_lookup = is_partial(walk, change);
+    lacks_lookup |= has_loans && add_lent_steps(task, change);
     walk->shape.kind = kind;
     walk->shape.namesakes = count_namesakes(task, ends[0]) + count_namesakes(task, ends[1]);
     /* A second try looks up even lent names. */

@@ -13,8 +13,8 @@
  *     LOOKUP dir, f   ->   answers with the new file
  *     SETATTR         ->   changes it
  *
- * The kernel also spends the second try "unasked", when a lookup gives ESTALE. A change then waits for the newest state
- * before it walks again, because it can get no third try.
+ * The kernel also spends the second try "unasked", when a lookup gives ESTALE. A rename, a removal or an open for writing
+ * then waits for a barrier before it walks again, because it can get no third try. Without that barrier its path is checked.
  *
  * The kernel does not say where a system call begins. So a walk can include lookups of the thread's earlier calls, which
  * costs at most a needless retry. And a second try can end without a request. A request that may or may not be a second
@@ -129,13 +129,13 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step);
 
 /* Answers a LOOKUP in a directory that another host has removed. The path may lead to a new directory now, so the first
  * try gets ESTALE, and the second ENOENT. But the kernel does not retry the lookup of a name that mkdir(2) and the like
- * will make. Their lookups get ENOENT, and path_check_names asks for the second try. */
+ * will make. Their lookups get ENOENT, and path_check_names asks for the second try. ESTALE can wait for a barrier. */
 void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name);
 
-/* Records that the kernel has failed to move walk->offered, and that this LOOKUP in `dir` belongs to its second try. If
- * the system call is a change, waits until the cache is current. Then calls `then`, which must repeat the lookup. */
-void retry_note_restart(struct task *task, struct walk *walk, const struct inode *dir,
-                        void (*then)(struct task *task));
+/* Records that the kernel has failed to move walk->offered, and that this LOOKUP in `dir` belongs to its second try. Calls
+ * `then`, after the barrier if one is needed. `then` must repeat the lookup. */
+void retry_note_failed_move(struct task *task, struct walk *walk, const struct inode *dir,
+                            void (*then)(struct task *task));
 
 /* True if the thread of a GETATTR holds the directory's lock, and will use no further name. At a closed gate it would wait
  * for an invalidation that waits for this lock. False if that is unknown; the wait then ends with the loan. */
