@@ -241,6 +241,23 @@ PYTHON
 # `make test` runs only the main cases above.
 # bats file_tags=large
 
+@test "a mount that sees no pids opens a lock file for reading although the link stalls after a reconnect" {
+    without_pids
+    python <<'PYTHON'
+os.mkdir(f'{B}/locks')
+write(f'{B}/locks/lock', '')
+os.chdir(f'{B}/locks')
+with deaf():
+    os.mkdir(f'{A}/other')  # The mount misses this change, and must then confirm the name `locks`.
+    passed[2] += 1
+sync(B)
+os.stat('lock')
+with deaf():
+    passed[1] += 1  # Only the answer to the barrier arrives.
+    os.open('lock', O_RDONLY)
+PYTHON
+}
+
 @test "ctl refuses a caller with unknown groups only where a group could be shut out" {
     without_pids
     for name in open acl mode; do

@@ -139,12 +139,33 @@ static bool is_outdated(struct task *task)
 
 static void settle(struct task *task);
 
+/* A task with a timeout of its own is a reader, which goes on with the cached state. */
+static void settling_failed(struct task *task, enum err err)
+{
+    if (task->call_ms == 0 || task->gave_up) {
+        task_fail(task, task_refusal(err));
+        return;
+    }
+    task->path.is_synced = false;
+    task_reply(task, task->walk->change.settled);
+}
+
+static void reconnected(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    (void)answer;
+    if (err != ERR_OK) {
+        settling_failed(task, err);
+    } else {
+        task_reply(task, settle);
+    }
+}
+
 static void name_answered(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct walk_step *step = &task->walk->steps[task->walk->change.settling_step];
     (void)task_take_answer(task->mount, answer, false /* make */);
     if (err != ERR_OK && err != ERR_NO_NODE && err != ERR_STALE && err != ERR_ACCESS) {
-        task_fail(task, task_refusal(err));
+        settling_failed(task, err);
         return;
     }
     if (err == ERR_OK && answer->attr != NULL && answer->attr->ino == step->ino) {
@@ -161,12 +182,12 @@ static void settle(struct task *task)
     struct mount *mount = task->mount;
     struct walk *walk = task->walk;
     if (++walk->change.settling_calls > SETTLING_CALLS_MAX) {
-        task_fail(task, ERR_NO_LEADER);
+        settling_failed(task, ERR_NO_LEADER);
         return;
     }
     if (mount->events_missing &&
         !mount_status(mount).is_attached) { /* The connection has broken again. */
-        task_barrier_for_change(task, settle);
+        task_call(task, REQUEST_SYNC(), reconnected);
         return;
     }
     for (size_t i = 0; i < walk->count && walk->is_doubtful; i++) {
