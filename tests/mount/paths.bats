@@ -488,21 +488,58 @@ assert os.path.samestat(os.stat(f'{B}/q/d'), os.fstat(held[1]))
 PYTHON
 }
 
-@test "a rename that spends its second try on a moved directory still reaches the newest target" {
+# with_moved_job: runs Python from stdin while the kernel of B still has taken/job under its former name.
+with_moved_job()
+{
     mkdir -p "$A/new/job" "$A/taken" "$A/done" "$A/next"
     sync "$B"
-    python <<'PYTHON'
+    python <<PYTHON
 os.chdir(f'{B}/new/job')
 os.rename(f'{A}/new/job', f'{A}/taken/job')
 sync(B)
 assert not os.path.exists(f'{B}/taken/other')  # This reads the directory ahead, without a lookup of the job.
 assert not os.path.exists(f'{B}/done/job')
+$(cat)
+PYTHON
+}
+
+@test "a rename that spends its second try on a moved directory still reaches the newest target" {
+    with_moved_job <<'PYTHON'
 with deaf():
     exchange(f'{A}/done', f'{A}/next')
     result = start(os.rename, f'{B}/taken/job', f'{B}/done/job')
 assert not result()
 sync(A)
 assert (os.listdir(f'{A}/done'), os.listdir(f'{A}/next')) == (['job'], [])
+PYTHON
+}
+
+@test "the rename of a moved directory outlasts a long stall of the link" {
+    with_moved_job <<'PYTHON'
+with deaf():
+    result = start(os.rename, f'{B}/taken/job', f'{B}/done/job')
+    time.sleep(11)  # The mount forgets the lookups of an idle thread after 10 s.
+assert not result()
+assert os.listdir(f'{B}/done') == ['job']
+PYTHON
+}
+
+@test "the rename of a moved directory can be killed while the link stalls" {
+    with_moved_job <<'PYTHON'
+with deaf():
+    calls = figure(B, 'calls')
+    pid = fork(os.rename, f'{B}/taken/job', f'{B}/done/job')
+    wait_until(lambda: figure(B, 'calls') > calls)
+    passed[2] += 1
+    wait_until(lambda: b'replica_left' in read(f'{T}/b.log'))
+    # Only the handshake passes. The mount cannot confirm its cache, so another lookup would wait again.
+    while read(f'{T}/b.log').count(b'session_attached') < 2:
+        passed[1] = passed[0] + 1
+        time.sleep(0.2)  # poll
+    os.kill(pid, 9)
+    wait_until(lambda: os.waitpid(pid, os.WNOHANG)[0], seconds=5)  # The mount leaves the silent link after 10 s.
+sync(B)
+assert os.listdir(f'{B}/taken') + os.listdir(f'{B}/done') == ['job']
 PYTHON
 }
 
