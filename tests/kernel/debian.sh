@@ -69,6 +69,7 @@ if $share; then
     load() { . "tests/mount/\$1.bash"; }
     load ../lib/shared
     share_ensemble 1
+    export IDLE
 fi
 tests/bats.bash $(cat "$work/arguments")
 echo \$? >/run/out/status

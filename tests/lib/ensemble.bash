@@ -23,8 +23,8 @@ export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 [ -z "${NAME_CACHE:-}" ] || export QUORUMFS_NAME_CACHE=eager
 
 # A descriptor that never has data: `read -t` on it sleeps without starting a process. It also marks the processes of
-# this test file, which inherit it.
-exec {IDLE}<> <(:)
+# this test file, which inherit it. Files that share a replica must share the mark too, to be able to end that replica.
+[ -n "${SHARED:+${IDLE:-}}" ] || exec {IDLE}<> <(:)
 
 # pause SECONDS: sleeps without starting a process.
 pause() { read -r -t "$1" -u "$IDLE" || true; }
