@@ -1,8 +1,9 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# Runs the README's examples and a short tests/promises with the static programs on Debian 11's real kernel 5.10, in
-# qemu with software emulation. A stage of `make soak`. Unlike user-mode Linux, this kernel has /proc/PID/syscall.
+# Runs the README's examples, a short tests/promises and renamed_lookups.bats with the static programs on Debian 11's
+# real kernel 5.10, in qemu with software emulation. A stage of `make soak`.
+# Unlike user-mode Linux, this kernel has /proc/PID/syscall.
 #
 # The guest reads this machine's files, writes only to its own memory, and has no network.
 set -eu
@@ -46,7 +47,8 @@ mount -t fusectl fusectl /sys/fs/fuse/connections
 ip link set lo up
 cd "$PWD"
 uname -r
-tests/bats.bash -f '^each example|^programs get the promises' -t '!large' tests/cluster/demo.bats tests/promises/promises.bats </dev/null
+tests/bats.bash -f '^each example|^programs get the promises' -t '!large' tests/cluster/demo.bats tests/promises/promises.bats </dev/null &&
+    tests/bats.bash tests/mount/renamed_lookups.bats </dev/null
 echo "status \$?"
 echo o >/proc/sysrq-trigger
 sleep 1000

@@ -549,6 +549,11 @@ void device_forget_attr(struct device *device, uint64_t nodeid)
     env.attr_drops++;
 }
 
+void device_drop_dentry(struct device *device)
+{
+    (void)device;
+}
+
 bool device_lists_attrs(const struct device *device)
 {
     (void)device;

@@ -80,6 +80,7 @@ struct device {
     struct latency latency;
     bool kill_privilege;    /* the current request asks to clear suid and sgid */
     uint64_t stream_unique; /* id of an OPEN whose reply gets FOPEN_STREAM */
+    bool drops_dentry;      /* the next reply is that of device_drop_dentry */
 };
 
 /* ---- inspecting and patching messages ---- */
@@ -164,6 +165,15 @@ static bool is_old_worker(const struct device *device, pid_t pid)
     return false;
 }
 
+/* True for a LOOKUP whose name does not have the stated length. The kernel has renamed the dentry while its request was
+ * queued (docs/decisions.md, "Renamed lookups"). After an error it looks up the name that the program has asked for. */
+static bool is_renamed_lookup(const struct fuse_in_header *header, size_t len)
+{
+    size_t body_len = len - sizeof *header;
+    return header->opcode == FUSE_LOOKUP &&
+           strnlen((const char *)(header + 1), body_len) + 1 != body_len;
+}
+
 /* Like read(2). Some requests must not reach libfuse. This function answers such a request itself and then fails with
  * EINTR. */
 static ssize_t read_request(struct device *device)
@@ -173,7 +183,7 @@ static ssize_t read_request(struct device *device)
     if (got < (ssize_t)sizeof *header) {
         return got;
     }
-    int result = is_old_worker(device, (pid_t)header->pid)
+    int result = is_old_worker(device, (pid_t)header->pid) || is_renamed_lookup(header, (size_t)got)
                      ? -EIO
                      : opened_request(&device->opened, device->request, (size_t)got);
     if (result == OPENED_PASS) {
@@ -262,6 +272,12 @@ static ssize_t write_answer(struct device *device, const struct iovec *iov, int 
         struct fuse_open_out *out = iov[1].iov_base;
         out->open_flags |= FOPEN_STREAM; /* libfuse 3.14 does not know this flag. */
     }
+    if (device->drops_dentry && body_len == sizeof(struct fuse_entry_out)) {
+        /* No dentry matches this flag, and only virtiofs heeds it for a new one. */
+        struct fuse_entry_out *out = iov[1].iov_base;
+        out->attr.flags |= FUSE_ATTR_SUBMOUNT;
+    }
+    device->drops_dentry = false;
     if (device->init == INIT_AWAITED && header->unique == device->init_unique &&
         header->error == 0 && body_len == sizeof(struct fuse_init_out)) {
         device->init = INIT_ANSWERED;
@@ -661,4 +677,9 @@ bool device_lists_attrs(const struct device *device)
 void device_mark_stream(struct device *device)
 {
     device->stream_unique = device->request->unique;
+}
+
+void device_drop_dentry(struct device *device)
+{
+    device->drops_dentry = true;
 }

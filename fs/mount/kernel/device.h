@@ -87,6 +87,10 @@ void device_forget_attr(struct device *device, uint64_t nodeid);
  * concurrently. */
 void device_mark_stream(struct device *device);
 
+/* Call right before the reply to a LOOKUP. If the kernel has asked about a dentry that it has, it drops that dentry and
+ * asks again (since Linux 5.10). Otherwise it accepts the reply. */
+void device_drop_dentry(struct device *device);
+
 /* True if the current request asks to clear suid and sgid. */
 bool device_kills_privilege(const struct device *device);
 

@@ -10,6 +10,7 @@
 #include "common/base/limits.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/stat.h"
+#include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/name_cache.h"
@@ -225,7 +226,7 @@ static double lend_name(const struct named_task *named, const struct fuse_entry_
         .nodeid = entry->ino,
         .tid = ops_tid(task),
         .may_lend = entry->attr_timeout > 0.0 && !inode_is_alias(named->parent_nodeid) &&
-                    task->inode->replays == NULL &&
+                    !named->may_be_renamed && task->inode->replays == NULL &&
                     !replay_is_pending(mount, named->parent->ino, named->name) &&
                     !replay_is_worker(mount, ops_tid(task))};
     return name_cache_lend(mount, &offer);
@@ -237,6 +238,9 @@ void ops_reply_nodeid(struct named_task *named, uint64_t nodeid)
     struct fuse_entry_param entry;
     ops_fill_entry(named, nodeid, &entry);
     entry.entry_timeout = lend_name(named, &entry);
+    if (named->may_be_renamed) {
+        device_drop_dentry(task->mount->device);
+    }
     if (fuse_reply_entry(task->req, &entry) != 0) {
         /* The caller has been killed: the kernel did not count this lookup. */
         ops_forget_nodeid(task->mount, nodeid, 1);

@@ -38,9 +38,10 @@ struct named_task {
     bool no_node; /* the name is known not to exist */
     /* Another change of the directory may have followed the task's own, so the name must not be cached. */
     bool may_have_changed;
-    bool is_lookup;  /* the request is the LOOKUP of an ordinary name */
-    bool is_learned; /* ops_learn_name has run */
-    bool is_data;    /* the name is DATA_NAME, and task.inode == parent */
+    bool may_be_renamed; /* the program may have asked for another name (replay_note_lookup) */
+    bool is_lookup;      /* the request is the LOOKUP of an ordinary name */
+    bool is_learned;     /* ops_learn_name has run */
+    bool is_data;        /* the name is DATA_NAME, and task.inode == parent */
     /* ops_data.c: the next step, once the directory's attributes are known */
     void (*known)(struct named_task *named);
 };

@@ -231,6 +231,8 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
         return;
     }
     named->is_lookup = true;
+    named->may_be_renamed = replay_note_lookup(named->task.mount, named->parent->ino, named->name,
+                                               ops_tid(&named->task));
     name_cache_note_request(named->task.mount, ops_tid(&named->task));
     lookup_start(named);
 }

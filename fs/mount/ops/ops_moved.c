@@ -137,7 +137,10 @@ static void reply_moved(struct task *task)
         is_elsewhere && (is_last_try(walk) || is_above(task->mount, dir, named->parent));
     /* The offer stays while the second try passes other directories, because a rename walks two paths. */
     if (walk != NULL && (is_elsewhere || walk->offered == nodeid)) {
-        walk->offered = is_elsewhere && !needs_alias ? nodeid : 0;
+        /* The kernel repeats a lookup whose dentry it has dropped. That is no second try if no move can have failed. */
+        bool only_repeats = named->may_be_renamed && !dir->dentry.is_moving &&
+                            dir->dentry.parent == named->parent_nodeid;
+        walk->offered = is_elsewhere && !needs_alias && !only_repeats ? nodeid : 0;
         walk->offered_parent = named->parent_nodeid;
         walk->offered_name = walk->shape.name;
         walk->offered_call = walk->offered != 0 ? process_call_hash(walk->tid) : 0;

@@ -207,6 +207,7 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
             replay_has_two_places(op->what.kind) && is_place(&op->order->to, to_parent, to_name);
     }
     if (op != NULL && op->is_moved && op->stand_in == 0) {
+        op->mover = fuse_req_ctx(req)->pid;
         ops_moved_renamed(op->node, to_parent);
     }
     if (op != NULL && op->is_moved && op->kinode == 0) {
@@ -247,6 +248,10 @@ static void replay_open_node(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file
 static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     (void)fi;
+    struct replay_op *op = replay_op_of(task_mount(req), fuse_req_ctx(req)->pid);
+    if (op != NULL && op->is_moved) {
+        op->mover = 0; /* The worker has renamed the dentry (replayer.c). */
+    }
     struct inode *inode = ops_inode(req, nodeid, NULL);
     if (inode != NULL) {
         shown_withhold_length(task_mount(req), inode, nodeid);

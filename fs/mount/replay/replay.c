@@ -24,6 +24,9 @@
 
 #define LOOK_MAX 64u /* how many queued operations are searched for one that can start */
 
+#define MINOR_WITH_STABLE_NAMES 42u  /* protocol version of Linux 6.14 */
+#define ANY_THREAD              (-1) /* as replay_op.mover: several threads, or an unseen one */
+
 /* A name that queued operations will change. `count` is the number of those operations. */
 struct pending {
     UT_hash_handle hh;
@@ -440,6 +443,58 @@ bool replay_will_open(const struct mount *mount, const struct inode *file)
         op = op->node_next;
     }
     return op != NULL;
+}
+
+/* Returns the node that the operation renames to this name, or NULL. */
+static const struct inode *renamed_to(const struct replay_op *op, uint64_t parent, const char *name)
+{
+    if (is_to(op, parent, name)) {
+        return op->node;
+    }
+    return op->what.kind == REPLAY_EXCHANGE && is_at(op, parent, name) ? op->other : NULL;
+}
+
+/* True if a queued LOOKUP would show no sign of a rename between these names. */
+static bool look_alike(const struct replay_name *one, const struct replay_name *other)
+{
+    return one->parent == other->parent && strlen(one->name) == strlen(other->name);
+}
+
+/* A lookup takes the dentry of a directory straight to its last name, so the earlier queued renames count too. */
+static bool may_leave_no_trace(const struct replay_op *op)
+{
+    for (const struct replay_op *older = op->node->replays; older != op; older = older->node_next) {
+        if (replay_moves_dir(older) && look_alike(&older->at, &op->to)) {
+            return true;
+        }
+    }
+    return look_alike(&op->at, &op->to);
+}
+
+bool replay_note_lookup(struct mount *mount, uint64_t parent, const char *name, pid_t tid)
+{
+    if (mount->fuse_minor >= MINOR_WITH_STABLE_NAMES || mount->replay == NULL ||
+        pending_find(mount->replay, parent, name, strlen(name)) == NULL ||
+        replay_is_worker(mount, tid)) {
+        return false;
+    }
+    bool may_be_renamed = false;
+    for (struct replay_op *op = mount->replay->queue; op != NULL; op = op->next) {
+        const struct inode *node = renamed_to(op, parent, name);
+        bool is_dir = node != NULL && inode_face(&node->attr) == FACE_DIR;
+        /* Dropping the dentry of a directory detaches the mounts below it. */
+        if (node == NULL || (is_dir && !may_leave_no_trace(op))) {
+            continue;
+        }
+        if (op->mover != 0 && op->mover != tid) {
+            may_be_renamed = true;
+        }
+        /* A directory has only one dentry, so this lookup can rename it. */
+        if (is_dir && !op->is_moved) {
+            op->mover = tid == 0 || may_be_renamed ? ANY_THREAD : tid;
+        }
+    }
+    return may_be_renamed;
 }
 
 enum face replay_face(const struct replay_op *op)

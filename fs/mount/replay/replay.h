@@ -55,6 +55,7 @@ struct replay_op {
     bool has_bad_path; /* the last try has not reached a directory */
     bool is_rescan;    /* stands for lost events, and gets no replacement if it is lost too */
     bool is_moved;     /* the kernel has already performed the rename */
+    pid_t mover;       /* a thread that may rename the dentry, until the worker has; or 0 */
     /* True if this host has changed one of the names since `order` was sent. The worker's requests then fail. */
     bool changed_here;
 };
@@ -113,6 +114,10 @@ bool replay_will_move(const struct mount *mount, const struct inode *dir);
 
 /* True if a replay will change this name, or if missed changes are still to be replayed. */
 bool replay_is_pending(const struct mount *mount, uint64_t parent, const char *name);
+
+/* Call for each LOOKUP when it arrives. Returns true if thread `tid` may have asked for the node's previous name instead
+ * (docs/decisions.md, "Renamed lookups"). */
+bool replay_note_lookup(struct mount *mount, uint64_t parent, const char *name, pid_t tid);
 
 /* True if a worker is about to open the file for writing, or has it open. */
 bool replay_will_open(const struct mount *mount, const struct inode *file);

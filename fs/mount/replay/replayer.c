@@ -173,6 +173,10 @@ static int do_rename(int dir, int to, const struct replay_order *order)
     (void)fstatat(dir, order->at.name, &found, AT_SYMLINK_NOFOLLOW);
     int result = renameat2(dir, order->at.name, to, order->to.name,
                            order->what.kind == REPLAY_EXCHANGE ? RENAME_EXCHANGE : 0);
+    if (result == 0) {
+        /* This request queues behind all lookups that the rename has overtaken (replay_note_lookup). */
+        (void)statx(dir, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
+    }
     if (result == 0 && S_ISDIR(order->what.mode)) {
         /* The directory that was moved may have been an empty stand-in (replay.h). Look up the real directory, so that
          * programs inside it get a valid path again. */
