@@ -132,7 +132,7 @@ setup() { :; }
 
 teardown()
 {
-    [ -n "${BATS_TEST_COMPLETED:-}" ] || at 2 journalctl --boot --no-pager --lines 40
+    [ -n "${BATS_TEST_COMPLETED:-}" ] || on_both 'journalctl --boot --no-pager --lines 40'
     on_both "systemctl stop 'quorumfs-watch@*'; rm -f $WATCHES/*"
 }
 
@@ -349,6 +349,21 @@ SCRIPT
     deploy sshd
     both_print '*second*' 'ssh-keyscan -t ed25519 127.0.0.1 2>&1'
     [ "$(on_both 'ssh-keyscan -t ed25519 127.0.0.1' | grep -v '^#')" = "$(grep -v '^#' <<<"$keys")" ]
+}
+
+@test "sshd's check judges only the files, while systemd keeps making and removing /run/sshd" {
+    check=$(at 3 sed -n 's/^check = //p' /usr/share/quorumfs/watches/sshd.conf)
+    check_with() { save 3 /etc/ssh/sshd_config <<<"$1" && at 3 sh -c "$check"; }
+    at 3 sh -ec 'ssh-keygen -A; systemctl stop ssh; rm -rf /run/sshd'
+    fails 1 '*Bad configuration option*' check_with 'Prot 22'
+    fails 1 '*without AuthorizedKeysCommandUser*' check_with 'AuthorizedKeysCommand /bin/true'
+    fails 1 '*no hostkeys*' check_with 'HostKey /missing'
+    run -0 check_with 'HostCertificate /missing'
+    matches "$output" '*Could not load host certificate*'
+    check_with 'Port 22'
+    at 3 systemd-run -u crashing -p RuntimeDirectory=sshd -p Restart=always -p RestartSec=0 -p StartLimitIntervalSec=0 false
+    at 3 sh -ec 'trap "systemctl stop crashing" EXIT
+        until [ "$(systemctl show -P NRestarts crashing)" -ge 50 ]; do sh -c "$0"; done' "$check"
 }
 
 @test "Postfix answers from a compiled table, and runs again after a change has killed its instance" {
