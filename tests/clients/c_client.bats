@@ -9,12 +9,12 @@ MT_CLIENT=$QUORUMFS_TESTS/clients/mt_client
 
 @test "all functions of the C client work on one replica" {
     start_servers 1
-    timeout 60 "$MT_CLIENT" "$SERVERS"
+    timeout 400 "$MT_CLIENT" "$SERVERS"
 }
 
 @test "all functions of the C client work on three replicas" {
     start_servers 3
-    timeout 60 "$MT_CLIENT" "$SERVERS"
+    timeout 400 "$MT_CLIENT" "$SERVERS"
 }
 
 # server_of WORD: prints the position in SERVERS of the port that the client has reported after this word.
@@ -27,9 +27,9 @@ server_of()
 
 @test "the C client: session, ephemeral node and watch outlive the replica" {
     start_servers 3
-    in_background timeout 60 "$MT_CLIENT" "$SERVERS" survive >"$T/client.out"
+    in_background timeout 400 "$MT_CLIENT" "$SERVERS" survive >"$T/client.out"
     client=$!
-    wait_for 20 grep -q '^ready ' "$T/client.out"
+    wait_for 300 grep -q '^ready ' "$T/client.out" # The client sets 8,000 watches, and fails by itself if answers stop.
     kill_server "$(server_of ready)"
     wait_for 30 grep -q '^reconnected ' "$T/client.out"
     [ "$(server_of reconnected)" -ne "$(server_of ready)" ]

@@ -183,6 +183,7 @@ END
 }
 
 @test "put and restore take a flat directory that needs several log entries" {
+    q() { ctl 1 --timeout 300 "$@"; } # One transaction is seconds of work for a replica on a busy machine.
     start
     head -c $((${FILES:-2500} * 2000)) /dev/urandom | split -a 5 -b 2000 - "$T/new/$(printf 'n%.0s' {1..200})"
     q create --dir /config/app

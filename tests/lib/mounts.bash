@@ -53,7 +53,7 @@ own_replicas()
 # mount_with NAME ARGUMENT...: mounts at $T/NAME with exactly these arguments. PROGRAM replaces quorumfs.
 mount_with()
 {
-    mkdir -p "$T/$1"
+    is_mounted "$1" || mkdir -p "$T/$1" # stat of a dead mount fails
     "${PROGRAM:-$QUORUMFS_BIN/quorumfs}" -f "${@:2}" "$T/$1" >>"$T/$1.log" 2>&1 </dev/null 3>&- 8>&- &
     mount_comes "$1" $!
 }
