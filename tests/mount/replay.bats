@@ -23,6 +23,7 @@ watch_b()
 }
 
 is_idle() { is_figure "$B" replay_waiting 0; }
+queues_at_most() { [ "$(figure "$B" replay_waiting)" -le "$1" ]; }
 
 # has_events COUNT START: true if at least COUNT events begin with START.
 has_events() { [ "$(grep -c "^$2" "$T/events")" -ge "$1" ]; }
@@ -278,7 +279,11 @@ for _ in range(9):
 PYTHON
     sync "$B"
     kill -CONT $(pgrep -P "$zygote")
-    wait_for 120 has_events 1 'ATTRIB,ISDIR a dir/$'
+    # A busy machine needs minutes for the full queue, so only a lack of progress fails.
+    for events in {4000..0..200}; do
+        wait_for 60 queues_at_most "$events"
+    done
+    wait_for 60 has_events 1 'ATTRIB,ISDIR a dir/$'
     [ "$(figure "$B" replay_dropped)" -gt 0 ]
     # On a busy machine the stopped workers time out, which also loses events (reason EIO).
     grep -qE "event=event_lost path=$B/a.x20dir/f[0-9]* reason=(too_many|EIO)" "$T/b.log"
