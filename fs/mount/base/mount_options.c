@@ -69,6 +69,8 @@ const char mount_options_help[] =
     "                         linearizable: every open and lookup asks the leader\n"
     "  session_timeout=S      end the session after S seconds without contact\n"
     "                         (default 10)\n"
+    "  stop_jobs              end a job before it loses a lock in a directory with\n"
+    "                         the lifetime 'lock'\n"
     "  cache=BYTES            memory for contents of closed files (default 64M)\n"
     "  name_cache             let the kernel cache names that rarely change: cheaper\n"
     "                         reads, which can pause for a second in an outage\n"
@@ -335,6 +337,7 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
         {"noprotect", &out->protect, false},
         {"name_cache", &out->name_cache, true},
         {"nolock", &out->nolock, true},
+        {"stop_jobs", &out->stop_jobs, true},
         {"mirror_private", &out->mirror_private, true},
         {"sync", &out->sync, true},
         {"async", &out->sync, false},

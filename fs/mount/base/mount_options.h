@@ -36,6 +36,7 @@ struct mount_options {
     bool versions_off; /* readers keep no old content when a file is replaced */
     bool name_cache;   /* the kernel may cache quiet names */
     bool nolock;       /* flock and fcntl answer ENOLCK */
+    bool stop_jobs;    /* jobs end before their locks do */
     bool background;   /* if the ensemble is away, let the caller go on, and mount later */
     bool protect;      /* make the directory beneath the mount immutable (mountpoint.h) */
     bool protect_given;

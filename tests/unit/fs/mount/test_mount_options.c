@@ -86,6 +86,14 @@ TEST_F(options_set_the_shown_owner_group_and_mode_and_the_size_of_the_cache)
     expect_refused(true, "quorumfs h /m -o cache=2T", "cache");
 }
 
+TEST_F(jobs_are_stopped_only_with_the_option)
+{
+    expect_accepted(true, "quorumfs h /m");
+    assert_false(options.stop_jobs);
+    expect_accepted(false, "quorumfs h /m -o stop_jobs,session_timeout=60");
+    assert_true(options.stop_jobs);
+}
+
 static void expect_key(const char *line, const char *fsname, const char *subtree)
 {
     expect_accepted(true, line);
