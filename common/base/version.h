@@ -78,6 +78,10 @@ void version_print(const char *program);
 #define FEATURE_PATH_CHECKS 16u /* a change carries its path as a condition */
 #define FEATURE_JOBS        16u /* a node can live as long as a process group */
 /* A stage admits hosts only while the session of its deploy lives, and a deploy can be aborted. */
-#define FEATURE_LIVE_STAGES 17u
-#define FEATURE_LOCK_DIRS   17u /* only the job that made a directory may remove it */
-#define FEATURE_LEVEL_MAX   FEATURE_LIVE_STAGES
+#define FEATURE_LIVE_STAGES    17u
+#define FEATURE_LOCK_DIRS      17u /* only the job that made a directory may remove it */
+#define FEATURE_ROLLBACKS      18u /* a pin marks a rollback */
+#define FEATURE_DEPLOY_WRITERS 18u /* every key sees which changes a deploy has made */
+/* An offline host can be forgotten, a restarted agent always replaces its old report, and agents follow a new history. */
+#define FEATURE_KNOWN_HOSTS 18u
+#define FEATURE_LEVEL_MAX   FEATURE_ROLLBACKS

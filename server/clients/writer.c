@@ -94,6 +94,9 @@ size_t writer_mark(uint64_t key, char *text, size_t len)
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored)
 {
     static const char hidden[] = "- - -";
+    /* The next deploy must find the change of an unfinished one, whichever key that has used. */
+    static const char deploy[] = "- - " DEPLOY_PROGRAM;
+    static const size_t program_len = sizeof " " DEPLOY_PROGRAM - 1;
     /* The first zero byte separates the text from the key id. The text contains no zero bytes, but the key id might
      * contain some. */
     const uint8_t *mark = stored->len == 0 ? NULL : memchr(stored->data, '\0', stored->len);
@@ -102,7 +105,9 @@ ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer
     uint64_t key = has_key ? get_be64(mark + 1) : 0;
 
     if (len != 0 && asker->origin.is_bound && key != asker->origin.key) {
-        return wire_bytes(hidden, sizeof hidden - 1);
+        bool is_deploy = len > program_len && memcmp(stored->data + len - program_len,
+                                                     " " DEPLOY_PROGRAM, program_len) == 0;
+        return wire_text(is_deploy ? deploy : hidden);
     }
     return wire_bytes(stored->data, len);
 }

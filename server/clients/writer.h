@@ -25,6 +25,6 @@ ProtobufCBinaryData writer_of(const struct replica *replica, const struct client
  * text must have room for KEY_MARK_BYTES more bytes. */
 size_t writer_mark(uint64_t key, char *text, size_t len);
 
-/* Returns the stored text without its key id. Returns "- - -" if this writer is hidden from `asker`. The result points
- * into `stored` or to a constant. */
+/* Returns the stored text without its key id. Returns "- - -" or "- - quorumctl deploy" if this writer is hidden from
+ * `asker`. The result points into `stored` or to a constant. */
 ProtobufCBinaryData writer_shown(const struct client *asker, const struct buffer *stored);

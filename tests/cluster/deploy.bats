@@ -286,7 +286,23 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     done
 }
 
-@test "a key that hides the writer of a killed deploy undoes it with a warning, also after a failed attempt" {
+@test "a key rolls back no change of another key after a deploy that was killed during its rollback" {
+    q key add ci --path /config/app >"$T/ci.key"
+    two_hosts
+    stall web1 v2 --canary web1
+    kill -INT "$DEPLOY"
+    wait_for 10 prints v1 q get /config/app/conf
+    wait_for 10 gives '.paths[0].pin.zxid > '"$(newest)" q --json rollout status /config/app
+    kill -KILL "$DEPLOY"
+    expire
+    rm "$T/web1.slow"
+    q create /config/app/mine text
+    remote --key "$T/ci.key" deploy --abort /config/app
+    prints text q get /config/app/mine
+    prints '*- - quorumctl deploy*- - - *mine*' remote --key "$T/ci.key" log /config/app
+}
+
+@test "a key that hides the writer of a killed deploy undoes it, also after a failed attempt" {
     needs_root
     q key add ci --path /config/app >"$T/ci.key"
     q key add weak --path /config/app --no-root >"$T/weak.key"
@@ -295,16 +311,40 @@ has the version of zxid $good, as zxid $undo.*2 hosts run zxid $undo.*"
     q put -r "$T/new" /config/app
     two_hosts
     kill_at_canary
-    killed=$(newest)
     echo v3 >"$T/new/conf"
 
     # This key may take the turn, but may not bring root's files back.
     for _ in 1 2; do
-        fails 1 "*rolling back zxid $killed*" remote --key "$T/weak.key" deploy --canary web1 "$T/new" /config/app
+        run -1 remote --key "$T/weak.key" deploy --canary web1 "$T/new" /config/app
         not grep v2 "$T/web2"
     done
     prints '*Rolled back an unfinished deploy*' remote --key "$T/ci.key" deploy --canary web1 "$T/new" /config/app
     not grep v2 "$T/web2"
+}
+
+@test "forget retires an offline agent for a key that may deploy, and for no other" {
+    q key add ci --path /config/app >"$T/ci.key"
+    q key add reader --path /config/app --read-only >"$T/reader.key"
+    in_background quorumctl --server "unix:$T/1/sock" watch -r --name old --exec true /config/app
+    old=$!
+    q rollout wait -w 20 /config/app
+    fails 1 '*old is online*' q rollout forget old /config/app
+    kill "$old"
+    wait "$old"
+    fails 1 '*read-only*' remote --key "$T/reader.key" rollout forget old /config/app
+    remote --key "$T/ci.key" rollout forget old /config/app
+    fails 1 "*no host 'old' is known*" q rollout forget old /config/app
+    fails 2 '*one host*' q rollout forget a,b /config/app
+}
+
+@test "agents follow their directory to a history of its own, and back, without running a command" {
+    in_background quorumctl --server "unix:$T/1/sock" watch -r --name web1 --exec "echo >>$T/runs" /config/app
+    q rollout wait -w 20 /config/app
+    q history --keep 90d /config/app
+    q rollout wait -w 20 /config/app
+    q history --inherit /config/app
+    q rollout wait -w 20 /config/app
+    prints 1 grep -c '' "$T/runs"
 }
 
 @test "a deploy that only switches a link waits for the watches behind it" {

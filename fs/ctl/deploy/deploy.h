@@ -87,8 +87,8 @@ bool deploy_excludes_change(const struct deploy *deploy, const Wire__LoggedChang
 
 /* Sorts the changes since deploy->machine.base_zxid into those of an unfinished deploy and those of others. Adds the paths that
  * only others have changed to `kept`, in the form of subtree.skipped. Warns of each change of others that cannot be kept.
- * `has_own_key` says that the unfinished deploy is known to have used the key of this one. Prints no error. */
-enum err deploy_find_kept(const struct deploy *deploy, bool has_own_key, struct omap *kept);
+ * `sees_deploys` says that the history shows this key which change the unfinished deploy has made. Prints no error. */
+enum err deploy_find_kept(const struct deploy *deploy, bool sees_deploys, struct omap *kept);
 
 /* ---- deploy_hosts.c ---- */
 

@@ -121,14 +121,15 @@ static bool is_excluded(const struct deploy *deploy, const struct entry *entry)
     return true;
 }
 
-/* Undoes the entry that might be the deploy. A key for one directory does not see the writers that have used another key. */
-static enum err undo_deploy(const struct deploy *deploy, bool has_own_key, struct entry *entries,
+/* Undoes the entry that might be the deploy. Below FEATURE_DEPLOY_WRITERS, a key for one directory cannot tell
+ * whether another key has deployed. */
+static enum err undo_deploy(const struct deploy *deploy, bool sees_deploys, struct entry *entries,
                             size_t count, const struct undone *undone)
 {
     for (struct entry *entry = entries; entry < entries + count; entry++) {
         ProtobufCBinaryData writer = entry->changes[0].logged->writer;
-        bool is_in_doubt =
-            !has_own_key && ctl_is_equal(writer, wire_text("- - -")) && !is_excluded(deploy, entry);
+        bool is_in_doubt = !sees_deploys && ctl_is_equal(writer, wire_text("- - -")) &&
+                           !is_excluded(deploy, entry);
         if (is_in_doubt) {
             warn(deploy, entry, "which this key cannot tell from an unfinished deploy");
         }
@@ -176,7 +177,7 @@ static size_t group(const struct journal *journal, size_t count, struct entry *o
     return entry_count;
 }
 
-enum err deploy_find_kept(const struct deploy *deploy, bool has_own_key, struct omap *kept)
+enum err deploy_find_kept(const struct deploy *deploy, bool sees_deploys, struct omap *kept)
 {
     struct journal journal = {.ctl = deploy->ctl, .scope = (const char *)deploy->ctl->path.data};
     const struct undone undone = {.paths = omap_new(), .renamed = omap_new()};
@@ -189,7 +190,7 @@ enum err deploy_find_kept(const struct deploy *deploy, bool has_own_key, struct 
     }
     if (err == ERR_OK && count != 0) {
         count = group(&journal, count, entries);
-        err = undo_deploy(deploy, has_own_key, entries, count, &undone);
+        err = undo_deploy(deploy, sees_deploys, entries, count, &undone);
     }
     if (err == ERR_OK) {
         err = undo_touching(deploy, entries, count, &undone);

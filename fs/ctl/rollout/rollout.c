@@ -366,6 +366,47 @@ static enum ctl_exit run_all(struct ctl *ctl, char **argv)
     return pin(ctl, argv[0], wire_bytes(NULL, 0));
 }
 
+/* ---- forget ---- */
+
+static enum ctl_exit fail_to_forget(const struct ctl *ctl, const char *host, const char *argument,
+                                    enum err err)
+{
+    if (err == ERR_EXISTS) {
+        return ctl_fail_because(
+            ctl, argument, err,
+            "%s is online; stop its agent first, and wait 10 s if it was killed", ctl_quote(host));
+    }
+    if (err == ERR_NO_WATCHER) {
+        return ctl_fail_because(ctl, argument, err,
+                                "no host '%s' is known at or below this path; 'quorumctl rollout "
+                                "status --long' lists the hosts",
+                                ctl_quote(host));
+    }
+    return rollout_pin_failed(ctl, argument, err);
+}
+
+static enum ctl_exit run_forget(struct ctl *ctl, char **argv)
+{
+    const char *host = argv[0];
+
+    if (host[0] == '\0' || strlen(host) > HOST_NAME_BYTES_MAX || strpbrk(host, ", ") != NULL) {
+        return ctl_usage(ctl, "'%s' is not the name of one host", ctl_quote(host));
+    }
+    if (!rollout_open(ctl, argv[1], SESSION_TIMEOUT_MS_DEFAULT, FEATURE_KNOWN_HOSTS)) {
+        return CTL_FAILED;
+    }
+    Wire__RolloutOp *op =
+        WIRE(RolloutOp, rollout_op, .at = AT_TARGET(ctl), .forgets = wire_text(host));
+    enum err err = ctl_ask(ctl, REQUEST_OP(ROLLOUT, rollout, op), NULL);
+    if (err != ERR_OK) {
+        return fail_to_forget(ctl, host, argv[1], err);
+    }
+    if (ctl->json) {
+        ctl_json_print(OBJECT(FIELD("host", op->forgets), FIELD("path", ctl->path)));
+    }
+    return CTL_OK;
+}
+
 /* ---- the command ---- */
 
 static const struct action {
@@ -379,6 +420,7 @@ static const struct action {
     {"wait", "PATH", 1, {'l', 'n', 'w', UNDO, CHANGE}, run_wait},
     {"only", "HOSTS PATH", 2, {0}, run_only},
     {"all", "PATH", 1, {CHANGE}, run_all},
+    {"forget", "HOST PATH", 2, {0}, run_forget},
 };
 
 static enum ctl_exit run(struct ctl *ctl)
@@ -387,7 +429,8 @@ static enum ctl_exit run(struct ctl *ctl)
 
     while (strcmp(ctl->argv[0], action->name) != 0) {
         if (++action == actions + sizeof actions / sizeof actions[0]) {
-            return ctl_usage(ctl, "expected status, wait, only or all, not '%s'", ctl->argv[0]);
+            return ctl_usage(ctl, "expected status, wait, only, all or forget, not '%s'",
+                             ctl->argv[0]);
         }
     }
     if (ctl->argc - 1 != action->argument_count) {
@@ -403,7 +446,7 @@ static enum ctl_exit run(struct ctl *ctl)
 
 const struct command command_rollout = {
     .name = "rollout",
-    .arguments = "status|wait|only HOSTS|all PATH",
+    .arguments = "status|wait|only HOSTS|all|forget HOST PATH",
     .summary = "show which hosts run the newest change, or wait for them",
     .help = "Show the hosts whose agent watches PATH or a path below it. An agent is\n"
             "'quorumctl watch' with --file, --install, --service or --exec. The path needs a\n"
@@ -419,6 +462,7 @@ const struct command command_rollout = {
             "                         others to the present state; HOSTS are names or\n"
             "                         patterns, such as 'web1?,db3'\n"
             "  all                    let all hosts take the newest change again\n"
+            "  forget HOST            retire the offline agents of this host\n"
             "\n"
             "  -l, --long             status, wait: also print a line for each host\n"
             "  -n, --hosts N          status, wait: succeed once N hosts have applied the\n"

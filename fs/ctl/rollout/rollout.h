@@ -7,8 +7,7 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/rollout_table.h"
 
-#define DEPLOY_PROGRAM      "quorumctl deploy" /* program name that the history records */
-#define PIN_NOBODY          ","                /* patterns that match no host */
+#define PIN_NOBODY          "," /* patterns that match no host */
 #define ROLLOUT_WAIT_MS_MAX (366 * UINT64_C(86400000))
 #define ROLLOUT_UNDO_PROGRAM \
     "quorumctl undo" /* program name that the history records for an undo */

@@ -195,6 +195,27 @@ bool history_is_valid(const void *message)
             (op->keep_ms == 0 && op->bytes_max == 0));
 }
 
+/* Agents report to the history of their path, so they must notice when it passes to another one. */
+static enum err change_setting(struct apply *apply, const struct node_attr *attr,
+                               const Wire__HistoryOp *op)
+{
+    struct tree *tree = apply->tree;
+    const struct watched_path dir = {.dir = attr->ino};
+    const struct history *history = history_of_dir(tree, dir.dir);
+    uint64_t before = history != NULL ? history->state.ino : UINT64_MAX;
+    enum err err = op->action == WIRE__HISTORY_ACTION__HISTORY_INHERIT ? inherit(apply, attr)
+                                                                       : set(apply, attr, op);
+
+    if (err != ERR_OK || before == UINT64_MAX || tree->feature_level < FEATURE_KNOWN_HOSTS) {
+        return err;
+    }
+    history = history_of_dir(tree, dir.dir);
+    if (history != NULL && history->state.ino != before) {
+        pins_wake_hosts(apply, &dir);
+    }
+    return ERR_OK;
+}
+
 enum err tree_history_set(struct apply *apply, const void *message)
 {
     const Wire__HistoryOp *op = message;
@@ -214,8 +235,7 @@ enum err tree_history_set(struct apply *apply, const void *message)
     if (op->action == WIRE__HISTORY_ACTION__HISTORY_FORGET) {
         return forget_past(apply, attr->ino);
     }
-    return op->action == WIRE__HISTORY_ACTION__HISTORY_INHERIT ? inherit(apply, attr)
-                                                               : set(apply, attr, op);
+    return change_setting(apply, attr, op);
 }
 
 /* ---- the end of an entry ---- */

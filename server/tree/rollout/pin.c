@@ -11,7 +11,7 @@
  *   5. From FEATURE_LIVE_STAGES on, the entry that ends that session also closes the pin, which then admits no host.
  *
  * A row has pin_fields and the patterns. For a deploy there follow a NUL, turn_fields and the deployer. A stage
- * comes before turn_fields, as STAGE_MARK, stage_fields and the scouts.
+ * comes before turn_fields, as STAGE_MARK, stage_fields, the scouts and, with STAGE_IS_ROLLBACK, be64(rollback_zxid).
  */
 #include "server/tree/rollout/pin.h"
 
@@ -152,6 +152,11 @@ static void split_turn(struct pin *pin)
         pin->stage.scouts.bytes = at + 1 + STAGE_BYTES;
         at = pin->stage.scouts.bytes + pin->stage.scouts.len;
     }
+    if ((pin->stage.flags & STAGE_IS_ROLLBACK) != 0) {
+        CHECK(end - at >= 8);
+        pin->stage.rollback_zxid = get_be64(at);
+        at += 8;
+    }
     CHECK(end - at >= TURN_BYTES);
     fields_decode(turn_fields, at, TURN_BYTES, pin);
     pin->only.len = (size_t)(nul - pin->only.bytes);
@@ -182,12 +187,17 @@ static size_t stage_encode(const struct pin_stage *stage, uint8_t *to)
     to[0] = STAGE_MARK;
     fields_encode(stage_fields, stage, to + 1);
     memcpy(to + 1 + STAGE_BYTES, stage->scouts.bytes, stage->scouts.len);
-    return 1 + STAGE_BYTES + stage->scouts.len;
+    size_t len = 1 + STAGE_BYTES + stage->scouts.len;
+    if ((stage->flags & STAGE_IS_ROLLBACK) != 0) {
+        put_be64(to + len, stage->rollback_zxid);
+        len += 8;
+    }
+    return len;
 }
 
 static void pin_store(struct tree *tree, const struct pin *pin)
 {
-    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 2 + STAGE_BYTES + SCOUTS_BYTES_MAX +
+    uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 2 + STAGE_BYTES + SCOUTS_BYTES_MAX + 8 +
                 TURN_BYTES + DEPLOYER_BYTES_MAX];
     size_t len = PIN_ONLY + pin->only.len;
 
@@ -413,13 +423,19 @@ static bool has_valid_stage(const Wire__RolloutOp *op)
                              stage->n_scouts <= STAGE_SCOUTS_MAX && stage->left_ms <= LEFT_MS_MAX);
 }
 
+static bool has_valid_forgets(const Wire__RolloutOp *op)
+{
+    return op->forgets.len == 0 || (report_host_is_valid(op->forgets) && op->only.len == 0 &&
+                                    op->turn == 0 && op->change_zxid == 0 && !op->advances);
+}
+
 bool rollout_is_valid(const void *message)
 {
     const Wire__RolloutOp *op = message;
 
     return address_is_valid(op->at) && op->only.len <= PIN_PATTERNS_BYTES_MAX &&
            (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL) &&
-           op->deployer.len <= DEPLOYER_BYTES_MAX && has_valid_stage(op) &&
+           op->deployer.len <= DEPLOYER_BYTES_MAX && has_valid_stage(op) && has_valid_forgets(op) &&
            (!op->aborts || op->deployer.len != 0) && (!op->same_session || op->turn != 0) &&
            (op->deployer.len == 0 || (op->only.len != 0 && op->turn == 0 && !op->advances));
 }
@@ -468,8 +484,11 @@ static struct pin_stage next_stage(const struct apply *apply, const struct pin *
     return (struct pin_stage){.rank = stage->rank,
                               .number = stage->number,
                               .count = stage->count,
-                              .flags = (uint8_t)((stage->is_baking ? STAGE_IS_BAKING : 0) |
-                                                 (stage->is_repair ? STAGE_IS_REPAIR : 0)),
+                              .flags =
+                                  (uint8_t)((stage->is_baking ? STAGE_IS_BAKING : 0) |
+                                            (stage->is_repair ? STAGE_IS_REPAIR : 0) |
+                                            (stage->rollback_zxid != 0 ? STAGE_IS_ROLLBACK : 0)),
+                              .rollback_zxid = stage->rollback_zxid,
                               .end_ns = end_ns,
                               .scouts = name_of(room, 8 * stage->n_scouts)};
 }
@@ -566,6 +585,29 @@ static enum err change_pin(struct apply *apply, const struct pins *pins,
     return ERR_OK;
 }
 
+/* A running deploy counts on its hosts: to forget one that it has lost would hide a failure. */
+static enum err forget_host(struct tree *tree, const struct pins *pins,
+                            const struct watched_path *at, ProtobufCBinaryData host)
+{
+    for (const struct pin *pin = pins->pin; pin < pins->pin + pins->count; pin++) {
+        if (overlaps(pin, at) && pin_is_held(tree, pin)) {
+            return ERR_BUSY;
+        }
+    }
+    return reports_forget_host(tree, at, name_from_wire(host));
+}
+
+static enum err change_pin_if_allowed(struct apply *apply, const struct pins *pins,
+                                      const struct watched_path *at, const Wire__RolloutOp *op)
+{
+    enum err err = check_others(apply, pins, at, op);
+
+    if (err == ERR_OK) {
+        err = check_conditions(apply->tree, pins, at, op->turn, op->change_zxid);
+    }
+    return err == ERR_OK ? change_pin(apply, pins, at, op) : err;
+}
+
 enum err tree_rollout(struct apply *apply, const void *message)
 {
     const Wire__RolloutOp *op = message;
@@ -577,12 +619,10 @@ enum err tree_rollout(struct apply *apply, const void *message)
         return err;
     }
     pins_load(apply->tree, &pins);
-    err = check_others(apply, &pins, &at, op);
-    if (err == ERR_OK) {
-        err = check_conditions(apply->tree, &pins, &at, op->turn, op->change_zxid);
-    }
-    if (err == ERR_OK) {
-        err = change_pin(apply, &pins, &at, op);
+    if (op->forgets.len != 0) {
+        err = forget_host(apply->tree, &pins, &at, op->forgets);
+    } else {
+        err = change_pin_if_allowed(apply, &pins, &at, op);
     }
     buffer_done(&pins.rows);
     return err;
@@ -598,7 +638,7 @@ struct node_name pin_aborted_by(struct tree *tree, uint64_t session)
 }
 
 /* An entry names only one path to the hosts. So the root stands for the second pin of a session. */
-static void tell_of_closing(struct apply *apply, const struct watched_path *at)
+void pins_wake_hosts(struct apply *apply, const struct watched_path *at)
 {
     struct buffer path = {0};
 
@@ -610,7 +650,6 @@ static void tell_of_closing(struct apply *apply, const struct watched_path *at)
         buffer_clear(&path);
         append(&path, "/", 1);
     }
-    watched_note_pin(apply, at);
     apply->out->pin_path = tree_event_name(apply->tree, name_of(path.data, path.len));
     apply->out->pin_change = PIN_CHANGED;
     buffer_done(&path);
@@ -632,7 +671,8 @@ void pins_end_session(struct apply *apply, uint64_t session)
         if (pin->turn != 0 && pin->session == session) {
             pin_close(pin);
             pin_store(tree, pin);
-            tell_of_closing(apply, &pin->at);
+            watched_note_pin(apply, &pin->at);
+            pins_wake_hosts(apply, &pin->at);
         }
     }
     buffer_done(&pins.rows);

@@ -16,8 +16,9 @@ struct watched_path {
     struct node_name path; /* relative: empty, or with a slash before each name */
 };
 
-#define STAGE_IS_BAKING 0x01u
-#define STAGE_IS_REPAIR 0x02u
+#define STAGE_IS_BAKING   0x01u
+#define STAGE_IS_REPAIR   0x02u
+#define STAGE_IS_ROLLBACK 0x04u /* the row has rollback_zxid */
 
 /* As in wire.proto. All zero if the pin has no stage. */
 struct pin_stage {
@@ -26,6 +27,7 @@ struct pin_stage {
     uint32_t count;
     uint8_t flags;
     int64_t end_ns;
+    uint64_t rollback_zxid;
     struct node_name scouts; /* be64 ranks */
 };
 
@@ -63,6 +65,8 @@ enum err pin_check(const struct apply *apply, const Wire__CheckOp *op);
 void pins_end_session(struct apply *apply, uint64_t session);
 /* Returns who has aborted the session's deploy, or an empty name. It is valid until the next read of a row. */
 struct node_name pin_aborted_by(struct tree *tree, uint64_t session);
+/* Makes the agents at, above and below the path read their paths again, as after the change of a pin. */
+void pins_wake_hosts(struct apply *apply, const struct watched_path *at);
 /* Removes the pins of a history that has ended. */
 void pins_drop(struct tree *tree, uint64_t dir);
 /* True if a pin forbids this directory to gain, lose or switch its history setting. Always false below
@@ -135,6 +139,9 @@ void reports_load(struct tree *tree, uint64_t after, size_t count_max, struct re
 void reports_find(struct tree *tree, const struct report *name, struct report_batch *out);
 /* Call when a session ends. Notes the entry in the session's report, if it has one. */
 void report_end_session(struct tree *tree, uint64_t session, bool is_in_order);
+/* RolloutOp.forgets. Fails with ERR_EXISTS or ERR_NO_WATCHER. */
+enum err reports_forget_host(struct tree *tree, const struct watched_path *at,
+                             struct node_name host);
 /* Removes the output of each report whose path has changed since. It might quote data that is to be forgotten. */
 void reports_forget_output(struct tree *tree);
 /* Converts all reports when the level has risen to FEATURE_ROLLOUTS. */

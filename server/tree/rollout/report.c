@@ -17,6 +17,7 @@
  *      REPORTS_KEPT_MAX reports, the cursor removes every visited report whose session has ended. The cursor visits two
  *      reports for each report that is added.
  */
+#include "common/node/path.h"
 #include "server/tree/ops/operation.h"
 #include "server/tree/rollout/watched.h"
 
@@ -448,6 +449,47 @@ bool reports_drop(struct tree *tree, uint64_t dir)
     return count < REPORT_BATCH_MAX;
 }
 
+static bool is_of_host(const struct report *report, const struct watched_path *top,
+                       struct node_name host)
+{
+    const struct node_name path = report->at.path;
+
+    return report->at.dir == top->dir && name_equals(report->host, host) &&
+           path_is_within(path.bytes, path.len, top->path.bytes, top->path.len);
+}
+
+/* The index has the key and the uid before the name, so it is of no help here. */
+enum err reports_forget_host(struct tree *tree, const struct watched_path *at,
+                             struct node_name host)
+{
+    struct report_batch batch = {.count = 0};
+    struct sweep sweep = sweep_load(tree);
+    uint64_t count_before = sweep.count;
+    bool is_known = false;
+    uint64_t after = 0;
+
+    do {
+        reports_load(tree, after, REPORT_BATCH_MAX, &batch);
+        for (const struct report *report = batch.report; report < batch.report + batch.count;
+             report++) {
+            after = report->session;
+            if (!is_of_host(report, at, host)) {
+                continue;
+            }
+            is_known = true;
+            if (report_is_away(tree, report)) {
+                report_remove(tree, report, &sweep);
+            }
+        }
+    } while (batch.count == REPORT_BATCH_MAX);
+    buffer_done(&batch.rows);
+    if (sweep.count == count_before) {
+        return is_known ? ERR_EXISTS : ERR_NO_WATCHER;
+    }
+    sweep_store(tree, &sweep);
+    return ERR_OK;
+}
+
 /* ---- the operation ---- */
 
 bool report_host_is_valid(ProtobufCBinaryData host)
@@ -583,7 +625,7 @@ enum err tree_report(struct apply *apply, const void *message)
 
 /* ---- the end of a session ---- */
 
-/* True if a live watch of the same name began after this report. The session of a killed watch lasts until its timeout,
+/* True if a watch of the same name began after this report. The session of a killed watch lasts until its timeout,
  * so the next watch often comes first. A running watch that has namesakes reports again before it runs a command. */
 static bool has_successor(struct tree *tree, const struct report *report)
 {
@@ -593,8 +635,9 @@ static bool has_successor(struct tree *tree, const struct report *report)
     reports_find(tree, report, &namesakes);
     for (size_t i = 0; i < namesakes.count; i++) {
         const struct report *other = &namesakes.report[i];
-        is_found = is_found || (other->session != report->session &&
-                                other->session > report->sent_zxid && !report_is_away(tree, other));
+        bool counts = tree->feature_level >= FEATURE_KNOWN_HOSTS || !report_is_away(tree, other);
+        is_found = is_found || (counts && other->session != report->session &&
+                                other->session > report->sent_zxid);
     }
     buffer_done(&namesakes.rows);
     return is_found;

@@ -34,7 +34,7 @@ struct group {
     bool is_counted;
     bool is_readable;
     enum output_access output;
-    /* The path has passed to another history. Its hosts report there after the next change. */
+    /* The path has passed to another history. Its hosts report there after their next round. */
     bool has_moved;
     bool is_listed;
     uint64_t since_zxid;    /* since_zxid of the path's history */
@@ -262,6 +262,7 @@ static void show_pin(struct page *page, struct group *group)
                     (path.len <= group->path.len || may_read(page, path));
     group->rollout.only_zxid = pin->zxid;
     group->rollout.only_ns = pin->time_ns;
+    group->rollout.rollback_zxid = pin->stage.rollback_zxid;
     group->rollout.only_path = is_shown ? to_wire(path) : wire_bytes(NULL, 0);
     bool shows_names = is_shown && !is_of_other_key(page, pin->key);
     group->rollout.only = shows_names ? to_wire(pin->only) : wire_text("-");
@@ -424,7 +425,9 @@ static struct standing standing_of(struct page *page, const struct group *group,
                                    const struct report *report)
 {
     bool is_away = report_is_away(page->tree, report);
-    bool has_tried = report->zxid >= group->rollout.zxid;
+    /* The new history has woken the host, and the host counts as waiting until it has reported there. */
+    bool is_moving = group->has_moved && page->tree->feature_level >= FEATURE_KNOWN_HOSTS;
+    bool has_tried = report->zxid >= group->rollout.zxid && !is_moving;
     struct standing standing = {.state = WIRE__HOST_STATE__HOST_WAITING, .is_away = is_away};
 
     if (is_pinned(page, group, report)) {

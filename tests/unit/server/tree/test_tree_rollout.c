@@ -214,9 +214,15 @@ TEST_F(a_host_is_awaited_after_its_path_has_got_a_history_of_its_own)
 
     add_host("slow", NGINX, "");
     keep_history(NGINX);
+    expect_name(RESULT.pin_path, NGINX);
+    expect_hosts(NGINX, "fast waiting;slow waiting;");
     change(MAIN);
     assert_ok(report(fast, "fast", NGINX, last_zxid(), ""));
     expect_hosts(NGINX, "fast applied;slow waiting;");
+    keep_history(NGINX);
+    expect_name(RESULT.pin_path, "");
+    assert_ok(set_history(NGINX, INHERIT));
+    expect_name(RESULT.pin_path, NGINX);
 }
 
 TEST_F(reports_of_an_older_level_are_kept_and_then_follow_the_newer_rules)
@@ -322,6 +328,16 @@ TEST_F(a_session_has_one_report_and_a_new_watch_replaces_one_that_has_ended)
     assert_ok(close_session(killed));
     expect_hosts("/config", "b waiting;");
     assert_int_equal(count_tree_rows("Yr") + count_tree_rows("Yn") + count_tree_rows("Yw"), 3);
+}
+
+TEST_F(a_killed_watch_is_replaced_even_if_its_successor_has_left_first)
+{
+    uint64_t killed = add_host("a", NGINX, "");
+
+    assert_ok(close_session(add_host("a", NGINX, "")));
+    assert_ok(close_session(killed));
+    add_host("a", NGINX, "");
+    expect_hosts(NGINX, "a applied;");
 }
 
 TEST_F(hosts_that_share_a_name_do_not_hide_each_other)
@@ -470,6 +486,49 @@ static enum err check_turn(uint64_t turn, uint64_t change_zxid)
                                           .change_zxid = change_zxid));
 
     return apply(REQUEST_MULTI(&part, 1));
+}
+
+TEST_F(only_the_offline_agents_of_a_host_are_forgotten_and_not_during_a_deploy)
+{
+    uint64_t online = add_host("a", MAIN, "");
+
+    assert_ok(close_session(add_host("a", NGINX, "")));
+    assert_ok(close_session(add_host("a", OLD, "")));
+    assert_ok(close_session(add_host("b", NGINX, "")));
+    assert_ok(take_turn(MAIN, ","));
+    uint64_t turn = last_zxid();
+    assert_err(PIN_OP(NGINX, .forgets = wire_text("a")), ERR_BUSY);
+    assert_ok(PIN_OP(MAIN, .turn = turn));
+
+    assert_ok(pin(NGINX, "a"));
+    assert_ok(PIN_OP(NGINX, .forgets = wire_text("a")));
+    expect_hosts("/config", "a applied;a away;b away;");
+    assert_int_equal(count_tree_rows("Yp"), 1);
+    assert_err(PIN_OP(NGINX, .forgets = wire_text("a")), ERR_EXISTS);
+    assert_err(PIN_OP(NGINX, .forgets = wire_text("c")), ERR_NO_WATCHER);
+
+    assert_ok(pin(NGINX, ""));
+    assert_ok(close_session(online));
+    assert_ok(PIN_OP("/config", .forgets = wire_text("a")));
+    assert_ok(PIN_OP("/config", .forgets = wire_text("b")));
+    assert_int_equal(count_tree_rows("Y"), 0);
+}
+
+TEST_F(a_pin_shows_the_state_that_its_rollback_has_restored)
+{
+    struct tree_rollout_page *page = NULL;
+    uint64_t scouts[] = {5};
+
+    assert_ok(take_turn(NGINX, ","));
+    uint64_t turn = last_zxid();
+    assert_ok(PIN_OP(NGINX, .turn = turn, .only = wire_text(","), .advances = true,
+                     .stage = WIRE(Stage, stage, .count = 1, .n_scouts = 1, .scouts = scouts,
+                                   .rollback_zxid = turn)));
+    reopen();
+    assert_ok(read_as_host("a", NGINX, &page));
+    assert_int_equal(page->rollouts[0]->rollback_zxid, turn);
+    assert_int_equal(page->rollouts[0]->turn, turn);
+    tree_rollout_page_free(page);
 }
 
 TEST_F(a_deploy_keeps_others_out_until_its_session_ends_and_then_its_pin_is_taken_over)
