@@ -3,12 +3,14 @@
  * Prints the state of rollouts as text or JSON. Names and output come from other hosts, so they are escaped.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clock.h"
 #include "common/base/text.h"
 #include "fs/ctl/rollout/rollout.h"
 
-#define HOSTS_SHOWN 10u /* without --long */
+#define HOSTS_SHOWN      10u /* without --long */
+#define CHANGE_NAMES_MAX 64u
 
 static const char *state_name(Wire__HostState state)
 {
@@ -83,6 +85,19 @@ static void print_counts(const struct rollout_table *table)
     }
 }
 
+/* APPLIED says nothing about a service, and a list of ten hosts nothing about their number. */
+static void print_health_counts(const struct rollout_table *table)
+{
+    for (size_t i = 0; i < table->row_count; i++) {
+        const Wire__Rollout *row = table->rows[i];
+        if (row->unhealthy != 0) {
+            print_word(row->path, 0);
+            (void)printf(" has %" PRIu64 " unhealthy %s\n", row->unhealthy,
+                         row->unhealthy == 1 ? "host" : "hosts");
+        }
+    }
+}
+
 static void print_stage(const Wire__Stage *stage)
 {
     int64_t left_ms = (stage->end_ns - clock_realtime_ns()) / 1000000;
@@ -148,8 +163,41 @@ void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table)
     }
 }
 
-static void print_hosts(const struct rollout_table *table)
+/* The last answers of rollout_change_name for one path. A fleet runs few versions, under many zxids. */
+struct change_names {
+    ProtobufCBinaryData path;
+    size_t count;
+    struct {
+        uint64_t change_zxid;
+        uint64_t last_zxid; /* the path has not changed up to here */
+    } known[CHANGE_NAMES_MAX];
+};
+
+static uint64_t name_change(struct ctl *ctl, struct change_names *names, const Wire__Rollout *row,
+                            const Wire__HostReport *report)
 {
+    uint64_t zxid = report->running_zxid;
+
+    if (row != NULL && zxid >= row->zxid) {
+        return row->zxid;
+    }
+    if (!ctl_is_equal(names->path, report->path)) {
+        *names = (struct change_names){.path = report->path};
+    }
+    for (size_t i = 0; i < MIN(names->count, CHANGE_NAMES_MAX); i++) {
+        if (names->known[i].change_zxid <= zxid && zxid <= names->known[i].last_zxid) {
+            return names->known[i].change_zxid;
+        }
+    }
+    size_t at = names->count++ % CHANGE_NAMES_MAX;
+    names->known[at].change_zxid = rollout_change_name(ctl, report->path, zxid);
+    names->known[at].last_zxid = zxid;
+    return names->known[at].change_zxid;
+}
+
+static void print_hosts(struct ctl *ctl, const struct rollout_table *table)
+{
+    struct change_names names = {.count = 0};
     int host_width = (int)strlen("HOST");
     int path_width = (int)strlen("PATH");
 
@@ -157,15 +205,18 @@ static void print_hosts(const struct rollout_table *table)
         host_width = ctl_widen(host_width, table->reports[i]->host.len);
         path_width = ctl_widen(path_width, table->reports[i]->path.len);
     }
-    (void)printf("\n%-*s  %-*s  STATE    %10s  %10s  REPORTED (UTC)\n", host_width, "HOST",
-                 path_width, "PATH", "READ", "RUNS");
+    (void)printf("\n%-*s  %-*s  STATE    %10s  %10s  REPORTED (UTC)       %10s  HEALTH\n",
+                 host_width, "HOST", path_width, "PATH", "READ", "RUNS", "CHANGE");
     for (size_t i = 0; i < table->report_count; i++) {
         const Wire__HostReport *report = table->reports[i];
         print_word(report->host, host_width);
         (void)fputs("  ", stdout);
         print_word(report->path, path_width);
-        (void)printf("  %-7s  %10" PRIu64 "  %10" PRIu64 "  %.19s\n", state_name(report->state),
-                     report->zxid, report->running_zxid, ctl_time_text(report->time_ns).text);
+        (void)printf("  %-7s  %10" PRIu64 "  %10" PRIu64 "  %.19s  %10" PRIu64 "  %s\n",
+                     state_name(report->state), report->zxid, report->running_zxid,
+                     ctl_time_text(report->time_ns).text,
+                     name_change(ctl, &names, rollout_table_find(table, report->path), report),
+                     report->is_away ? "-" : health_name(report->health));
     }
 }
 
@@ -319,9 +370,10 @@ static void print_services(const struct rollout_table *table, bool is_long)
 void rollout_print(struct ctl *ctl, const struct rollout_table *table, bool is_long)
 {
     print_counts(table);
+    print_health_counts(table);
     rollout_print_pins(ctl, table);
     if (is_long) {
-        print_hosts(table);
+        print_hosts(ctl, table);
     }
     print_refusals(ctl, table, is_long);
     print_stuck(table, is_long);
