@@ -24,7 +24,7 @@ kill_at_canary()
     installed web1 v1
     run -0 deploy v2 --canary web1 -m $'why\nnot'
     zxid=$(newest)
-    matches "$output" "conf *as zxid $zxid."$'\n'"1 canary runs zxid $zxid."$'\n'"2 hosts run zxid $zxid."
+    matches "$output" "conf *as zxid $zxid.*stage 1/2 begins"$'\n'"1 canary runs zxid $zxid.*stage 2/2 begins"$'\n'"2 hosts run zxid $zxid."
     installed web2 v1 v2
     is_unpinned
     prints '*quorumctl deploy  app/conf*note: why\x0anot' q log /config/app

@@ -110,6 +110,16 @@ lose()
     ends_with 4 v3 '*web3 has gone offline*Rolled back*'
 }
 
+@test "a canary that dies late in its bake has not passed it, and the log shows what has begun" {
+    fleet 2
+    start_deploy v2 --canary web1 --bake 5
+    DEPLOY=$!
+    wait_for 20 status_has baking
+    kill -KILL "${WATCHES[web1]}"
+    ends_with 4 v2 '*stage 1/2 begins*stage 1/2 bakes for 5s*web1 has gone offline*Rolled back*'
+    prints web1 have_had v2
+}
+
 @test "an election does not hide a dead canary until its bake is over" {
     fleet 2
     start_deploy v2 --canary web1 --bake 16
@@ -266,7 +276,7 @@ lose()
     q rollout wait -w 20 -n 2 /config/app
     touch "$T/web2.sick"
     wait_for 20 path_has '.unhealthy == 1'
-    fails 5 '*web2 is unhealthy*already unhealthy*kept, but 1 host lacks it' deploy v2
+    fails 5 '*web2 is unhealthy*already unhealthy*kept; 1 host has it, but is unhealthy, as before' deploy v2
     fails 4 '*web2 is unhealthy*' q rollout wait /config/app
     rm "$T/web2.sick"
     q rollout wait -w 20 /config/app
@@ -276,6 +286,8 @@ lose()
     fleet 1
     q key add ci --path /config/app --output "$T/ci.key"
     fails 3 '*web1 failed to apply*    bad*' deploy bad --key "$T/ci.key"
+    q put -r "$T/new" /config/app
+    fails 3 '*CHANGE  HEALTH*web1 *refused*web1 failed to apply*    bad*' q --key "$T/ci.key" rollout wait -l -w 20 /config/app
     q key add reader --path /config/app --read-only --output "$T/reader.key"
     run q --key "$T/reader.key" rollout status -l /config/app
     matches "$output" '*/config/app*'

@@ -37,7 +37,6 @@ static enum err poll_hosts(struct job *job, struct machine_event *event)
     }
     event->table = &job->table;
     event->synced_ms = world.now_ms;
-    event->term = world.majority_ms + 1; /* Each loss of the majority ends with an election. */
     event->is_superseded = ensemble_files(0)->zxid > job->machine.state_zxid;
     return ERR_OK;
 }

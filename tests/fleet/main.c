@@ -28,7 +28,7 @@ static const struct bug {
     BUG(STAGE_OUTLIVES_DEPLOY, "3:"),
     BUG(LAST_STAGE_MOVES_PIN, "3:"),
     BUG(OUTAGE_BAKES, "time_without"),
-    BUG(ELECTION_HIDES_DEAD_HOST, "a_quick_election"),
+    BUG(SILENCE_PASSES_BAKE, "a_quick_election"),
     BUG(BAKE_SKIPPED, "2:"),
     BUG(PATHS_JUDGED_TOGETHER, "1:"),
     BUG(BLIP_EXCUSES_HOST, "a_blip"),

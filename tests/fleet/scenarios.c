@@ -133,7 +133,7 @@ static bool a_quick_election_hides_no_dead_host(void)
            run_to_end(job) == (is_deadly ? DEPLOY_INCOMPLETE : DEPLOY_DONE);
 }
 
-static bool a_good_change_outlasts_a_series_of_elections(void)
+static bool a_series_of_quick_elections_prolongs_no_bake(void)
 {
     struct job *job = bake(policy_of("1", "0"), good);
 
@@ -141,7 +141,7 @@ static bool a_good_change_outlasts_a_series_of_elections(void)
         world.majority_ms = world.now_ms + dice(1, SECONDS(1) / 2);
         run_for(dice(SECONDS(4), SECONDS(9)));
     }
-    return job->stages_passed == 0 && run_to_end(job) == DEPLOY_DONE;
+    return job->state == JOB_EXITED && job->machine.result == DEPLOY_DONE;
 }
 
 static bool a_blip_before_its_stage_excuses_no_host(void)
@@ -303,7 +303,7 @@ static const struct {
     SCENARIO(an_abort_ends_a_running_or_dead_deploy),
     SCENARIO(time_without_a_majority_is_no_bake),
     SCENARIO(a_quick_election_hides_no_dead_host),
-    SCENARIO(a_good_change_outlasts_a_series_of_elections),
+    SCENARIO(a_series_of_quick_elections_prolongs_no_bake),
     SCENARIO(a_blip_before_its_stage_excuses_no_host),
     SCENARIO(crashes_add_up_although_the_services_restart),
     SCENARIO(stops_count_if_they_are_more_than_half),

@@ -49,16 +49,6 @@ static enum err find_other_change(struct deploy *deploy, struct machine_event *e
     return event->is_superseded ? ERR_OK : err;
 }
 
-static enum err read_term(struct ctl *ctl, uint64_t *out_term)
-{
-    Wire__Answer *answer = NULL;
-    enum err err = ctl_ask(ctl, REQUEST_STATUS(), &answer);
-
-    *out_term = err == ERR_OK && answer->status != NULL ? answer->status->term : 0;
-    ctl_free(answer);
-    return err;
-}
-
 /* Replaces deploy->table only on success, because the machine points into it. */
 static enum err poll_hosts(struct deploy *deploy, struct machine_event *event)
 {
@@ -67,11 +57,8 @@ static enum err poll_hosts(struct deploy *deploy, struct machine_event *event)
     const struct client_status before = status_of(deploy);
 
     event->synced_ms = clock_monotonic_ms();
-    if (err == ERR_OK && deploy->options->policy.bake_ms != 0) {
-        err = read_term(deploy->ctl, &event->term);
-    }
     if (err == ERR_OK) {
-        err = rollout_read_hosts(deploy->ctl, deploy->machine.state_zxid, &table);
+        err = rollout_read(deploy->ctl, deploy->machine.state_zxid, /* all_reports */ true, &table);
     }
     if (err == ERR_OK && deploy->machine.fleet.change.zxid != 0) {
         err = find_other_change(deploy, event);
@@ -173,7 +160,7 @@ static enum deploy_result drive(struct deploy *deploy, uint64_t turn)
 static enum deploy_result check_hosts(struct deploy *deploy)
 {
     struct fleet *fleet = &deploy->machine.fleet;
-    enum err err = rollout_read_hosts(deploy->ctl, 0, &deploy->table);
+    enum err err = rollout_read(deploy->ctl, 0, /* all_reports */ true, &deploy->table);
 
     if (err == ERR_OK) {
         err = fleet_survey(fleet, &deploy->table);

@@ -143,6 +143,23 @@ static void print_progress(const struct deploy *deploy)
                  counts[STANDING_PENDING], left);
 }
 
+/* A pipeline has no line of progress. Its stdout may be the JSON, so this goes to stderr too. */
+static void print_beginning(const struct deploy *deploy)
+{
+    const struct machine *machine = &deploy->machine;
+    uint32_t count = policy_stage_count(machine->policy);
+
+    if (count == 1 && machine->policy->bake_ms == 0) {
+        return;
+    }
+    if (machine->is_baking) {
+        (void)fprintf(stderr, "quorumctl: deploy: stage %u/%u bakes for %s\n", machine->stage,
+                      count, rollout_duration_text(machine->policy->bake_ms).text);
+    } else {
+        (void)fprintf(stderr, "quorumctl: deploy: stage %u/%u begins\n", machine->stage, count);
+    }
+}
+
 static void print_away(const struct fleet *fleet, FILE *file)
 {
     uint64_t away = fleet_count_away(fleet);
@@ -356,14 +373,15 @@ void deploy_print_news(void *arg, enum machine_news news)
     case NEWS_BEGINS:
         deploy_warn_of_hosts(deploy);
         break;
+    case NEWS_STAGE_BEGINS:
+    case NEWS_BAKE_BEGINS:
+        print_beginning(deploy);
+        break;
     case NEWS_PROGRESS:
         print_progress(deploy);
         break;
     case NEWS_BAKE_RESTARTS:
         say(deploy, "The ensemble was out of reach, so the bake starts again.");
-        break;
-    case NEWS_BAKE_EXTENDED:
-        say(deploy, "The ensemble has elected a leader, so the bake takes a few seconds longer.");
         break;
     case NEWS_STAGE_ENDED:
         print_stage(deploy, machine->result);
@@ -407,13 +425,24 @@ static void print_pin_left(const struct deploy *deploy)
 
 static void print_partial(const struct deploy *deploy)
 {
-    uint64_t lacking = deploy->machine.verdict.score.lacking;
+    uint64_t unhealthy = deploy->machine.fleet.counts[STANDING_UNHEALTHY];
+    uint64_t failed = deploy->machine.verdict.score.lacking;
+    uint64_t lacking = failed > unhealthy ? failed - unhealthy : 0;
     const char *outcome = deploy->machine.policy->aborts ? "the tree has the previous version again"
                                                          : "this version is kept";
 
-    (void)fprintf(stderr, "quorumctl: deploy %s: %s, but %" PRIu64 " %s it",
-                  ESCAPED(deploy->ctl->path), outcome, lacking,
-                  lacking == 1 ? "host lacks" : "hosts lack");
+    (void)fprintf(stderr, "quorumctl: deploy %s: %s", ESCAPED(deploy->ctl->path), outcome);
+    if (lacking != 0) {
+        (void)fprintf(stderr, ", but %" PRIu64 " %s it", lacking,
+                      lacking == 1 ? "host lacks" : "hosts lack");
+    }
+    if (unhealthy != 0) {
+        (void)fprintf(stderr, "; %" PRIu64 " %s unhealthy", unhealthy,
+                      unhealthy == 1 ? "host has it, but is" : "hosts have it, but are");
+    }
+    if (unhealthy != 0 && deploy->machine.verdict.score.harmed == 0) {
+        (void)fputs(", as before", stderr);
+    }
     print_away(&deploy->machine.fleet, stderr);
     (void)fputc('\n', stderr);
 }

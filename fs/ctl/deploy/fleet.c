@@ -251,6 +251,15 @@ static enum standing standing_of_silent(const struct look *look, const Wire__Rol
     return is_late ? STANDING_SLOW : STANDING_PENDING;
 }
 
+/* A host that another pin holds back reads no newer state, so it cannot answer a roll call. */
+static bool owes_answer(const struct fleet *fleet, const struct fleet_host *host)
+{
+    const Wire__HostReport *report = host->report;
+
+    return !host->has_tried ||
+           (report->zxid < fleet->roll_call_zxid && report->state != WIRE__HOST_STATE__HOST_PINNED);
+}
+
 static enum standing standing_of_reached(const struct look *look, const Wire__Rollout *row,
                                          const struct fleet_host *host, const struct memory *memory)
 {
@@ -274,7 +283,7 @@ static enum standing standing_of_reached(const struct look *look, const Wire__Ro
                                                   : report->stuck == WIRE__STUCK__STUCK_LOST;
         return is_lost ? STANDING_LOST : STANDING_LEFT;
     }
-    if (!host->has_tried) {
+    if (owes_answer(look->fleet, host)) {
         return standing_of_silent(look, row, host, memory);
     }
     return report->health == WIRE__SERVICE_HEALTH__SERVICE_STOPPED ? STANDING_STOPPED
@@ -328,6 +337,9 @@ static void note_answer(const struct fleet *fleet, const Wire__HostReport *repor
 
 static void note_health(const struct look *look, struct fleet_host *host, struct memory *memory)
 {
+    if (host->standing == STANDING_PENDING && host->has_tried) {
+        return; /* The wait for its answer to a roll call does not start its bake again. */
+    }
     if (host->standing != STANDING_WELL) {
         memory->well_since_ms = 0;
         return;
@@ -363,7 +375,7 @@ static void look_at_reached(const struct look *look, struct fleet_host *host, st
     }
     host->standing = standing_of_reached(look, row, host, memory);
     memory->is_slow = host->standing == STANDING_SLOW;
-    if (host->has_tried) {
+    if (!owes_answer(fleet, host)) {
         memory->asked_ms = 0;
     }
 }

@@ -82,6 +82,8 @@ struct fleet {
     bool needs_proof;    /* false if no host was there, and the user has allowed that */
     uint64_t overdue_ms; /* without a limit: a silent host is slow if it was asked by then */
     uint64_t turn;
+    uint64_t
+        roll_call_zxid; /* a reached host is pending until it reports on this state or a later one */
     struct fleet_change change;
     struct fleet_reach reach;
 

@@ -9,6 +9,7 @@
  *      the machine may exit at any point. Below FEATURE_LIVE_STAGES, the last stage advances the pin instead.
  *   3. Only the session that has watched a stage widens or commits it. After that session, the hosts have rolled back.
  *   4. The action depends only on the state, so the machine can repeat it after an outage.
+ *   5. A bake ends with a roll call. A host passes it only with a report on a state that it has read after the bake.
  */
 #include "fs/ctl/deploy/machine.h"
 
@@ -21,8 +22,6 @@
 /* If the leader answers this late, reports might not have reached it either. An election takes less. */
 #define OUTAGE_MS 3000u
 #define RETRY_MS  500u
-/* An agent's session, with a margin. */
-#define RENEWED_MS 12000u
 /* Attempts to roll back an unfinished deploy while others keep changing the path. */
 #define CLEARS_MAX 10u
 
@@ -94,6 +93,8 @@ static Wire__Stage *describe_stage(struct machine *machine)
         stage->is_baking = machine->is_baking;
         stage->left_ms =
             machine->until_ms > machine->now_ms ? machine->until_ms - machine->now_ms : 0;
+    } else {
+        stage->rollback_zxid = PLANT(ROLLBACK_UNMARKED, 0, machine->restored_zxid);
     }
     return machine->feature_level >= FEATURE_STAGES ? stage : NULL;
 }
@@ -115,7 +116,8 @@ static Wire__RolloutOp *op_of_state(struct machine *machine)
     *op = *WIRE(RolloutOp, rollout_op, .turn = machine->turn);
     if (state != MACHINE_COMMITTING && state != MACHINE_UNPINNING) {
         op->only = patterns_of_stage(machine);
-        op->stage = describe_stage(machine);
+        /* Without a stage the pin stays as it is, but the replicas wake its hosts, and each of them reports. */
+        op->stage = machine->calls_roll ? NULL : describe_stage(machine);
     }
     if (state == MACHINE_RELEASING || state == MACHINE_COMMITTING) {
         op->change_zxid = machine->state_zxid;
@@ -163,6 +165,7 @@ static void note_failure(struct machine *machine, enum deploy_result result)
         machine->result = result;
     }
     machine->stage = 0;
+    machine->calls_roll = false;
 }
 
 static enum machine_state fail(struct machine *machine, enum deploy_result result)
@@ -335,6 +338,7 @@ static enum machine_state after_survey(struct machine *machine, const Wire__Roll
 static void begin_wait(struct machine *machine)
 {
     machine->is_baking = false;
+    machine->calls_roll = false;
     machine->until_ms = machine->policy->has_limit ? machine->now_ms + machine->policy->wait_ms : 0;
 }
 
@@ -344,11 +348,18 @@ static enum machine_state begin_stage(struct machine *machine, uint32_t stage)
 
     machine->stage = stage;
     begin_wait(machine);
-    return err == ERR_OK ? MACHINE_RELEASING : after_error(machine, err);
+    if (err != ERR_OK) {
+        return after_error(machine, err);
+    }
+    tell(machine, NEWS_STAGE_BEGINS);
+    return MACHINE_RELEASING;
 }
 
 static enum machine_state after_release(struct machine *machine, uint64_t zxid)
 {
+    if (machine->calls_roll) {
+        machine->fleet.roll_call_zxid = zxid;
+    }
     machine->fleet.reach.zxid = zxid;
     machine->fleet.reach.all_zxid = machine->state_zxid;
     if (machine->op.advances) {
@@ -406,16 +417,23 @@ static enum machine_state watch(struct machine *machine, const struct machine_ev
     if (bakes && !machine->is_baking) {
         machine->is_baking = true;
         machine->until_ms = machine->now_ms + bake_ms;
+        tell(machine, NEWS_BAKE_BEGINS);
         return machine->feature_level >= FEATURE_STAGES ? MACHINE_RELEASING : MACHINE_WATCHING;
     }
     /* A host that has come late proves nothing until it has baked too. */
     bool is_baked = event->synced_ms >= machine->until_ms && verdict->proven_ms >= bake_ms;
+    if (bakes && !is_baked) {
+        machine->calls_roll = false;
+    }
     if (bakes && !is_baked && event->synced_ms >= machine->until_ms + bake_ms + FLEET_GRACE_MS) {
         /* The hosts take turns at failing, so the proof would never come. */
         machine->verdict.outcome = STAGE_UNPROVEN;
     } else if (verdict->outcome == STAGE_WAITS || (bakes && !is_baked)) {
         tell(machine, NEWS_PROGRESS);
         return MACHINE_WATCHING;
+    } else if (bakes && PLANT(SILENCE_PASSES_BAKE, false, !machine->calls_roll)) {
+        machine->calls_roll = true;
+        return MACHINE_RELEASING;
     }
     return end_stage(machine);
 }
@@ -432,17 +450,6 @@ static void discount_outage(struct machine *machine)
     machine->grace_ms = 0;
 }
 
-/* A new leader may have renewed the session of a dead host, so the bake must outlast that session. */
-static void discount_election(struct machine *machine)
-{
-    uint64_t until_ms = machine->now_ms + MIN(machine->policy->bake_ms, RENEWED_MS);
-
-    if (machine->stage != 0 && machine->is_baking && until_ms > machine->until_ms) {
-        machine->until_ms = until_ms;
-        tell(machine, NEWS_BAKE_EXTENDED);
-    }
-}
-
 /* ---- the rollback ---- */
 
 static enum machine_state after_restore(struct machine *machine)
@@ -454,6 +461,7 @@ static enum machine_state after_restore(struct machine *machine)
     } else if (machine->rollback_zxid != 0) {
         tell(machine, NEWS_CLEARED);
     }
+    machine->restored_zxid = machine->base_zxid;
     machine->base_zxid = machine->state_zxid;
     return MACHINE_REBASING;
 }
@@ -461,6 +469,7 @@ static enum machine_state after_restore(struct machine *machine)
 static enum machine_state begin_return(struct machine *machine)
 {
     begin_wait(machine);
+    machine->fleet.roll_call_zxid = 0;
     machine->fleet.reach.is_all = true;
     machine->fleet.reach.all_zxid = machine->state_zxid;
     fleet_restart_clocks(&machine->fleet);
@@ -579,11 +588,8 @@ static void note_contact(struct machine *machine, const struct machine_event *ev
 
     if (PLANT(OUTAGE_BAKES, false, is_late)) {
         discount_outage(machine);
-    } else if (PLANT(ELECTION_HIDES_DEAD_HOST, false, event->term > machine->term)) {
-        discount_election(machine);
     }
     machine->contact_ms = event->now_ms;
-    machine->term = MAX(machine->term, event->term);
 }
 
 void machine_init(struct machine *machine, ProtobufCBinaryData path)

@@ -24,21 +24,23 @@
  * A lost session leads from any state through RESUMING, and a lost lock through INQUIRING to ENDED.
  */
 enum machine_state {
-    MACHINE_LOCKING,
-    MACHINE_SURVEYING, /* finds the pinned version, and checks the hosts */
-    MACHINE_CLEARING,  /* rolls back an unfinished deploy */
-    MACHINE_REBASING,  /* moves the pin to the restored version */
-    MACHINE_SETTLING,  /* lets the hosts finish an earlier change */
-    MACHINE_CHANGING,
-    MACHINE_RELEASING, /* publishes a stage, or the start of its bake */
-    MACHINE_WATCHING,
-    MACHINE_COMMITTING, /* removes the pin after the last bake */
-    MACHINE_ROLLING_BACK,
-    MACHINE_RETURNING, /* waits until the hosts run the restored version */
-    MACHINE_UNPINNING,
-    MACHINE_RESUMING,  /* passes the lock to a new session */
-    MACHINE_INQUIRING, /* finds out who has taken the lock */
-    MACHINE_ENDED,
+    MACHINE_LOCKING, /* The driver is taking the lock. Nothing has changed. */
+    /* The deploy has the lock. It does not know yet whether the pin is its own or that of an unfinished deploy. */
+    MACHINE_SURVEYING,
+    MACHINE_CLEARING, /* The path may have the change of an unfinished deploy, which the pin keeps from the hosts. */
+    MACHINE_REBASING, /* The path is restored, and the pin still names the older state. */
+    MACHINE_SETTLING, /* All hosts are pinned, and some may be at work on an earlier change. */
+    MACHINE_CHANGING, /* All hosts are pinned, and the transaction may have been applied. */
+    /* The path has the change. The pin does not show the stage, its bake or the roll call yet. */
+    MACHINE_RELEASING,
+    MACHINE_WATCHING, /* The pin admits the hosts of the stage, which has neither passed nor failed. */
+    MACHINE_COMMITTING, /* The last stage has passed. Until the pin is gone, the end of the session still rolls back. */
+    MACHINE_ROLLING_BACK, /* The deploy has failed, and the path still has its change. */
+    MACHINE_RETURNING, /* The pin names the restored state and marks it as a rollback. Some hosts may lack it. */
+    MACHINE_UNPINNING, /* The path has no untested change, so the pin may go. */
+    MACHINE_RESUMING,  /* The session may have ended, so the lock must pass to the present one. */
+    MACHINE_INQUIRING, /* The lock is lost, and the deploy changes nothing more. */
+    MACHINE_ENDED,     /* `result` is final. A pin is left if `turn` is not 0. */
 };
 
 /* Each transaction has `turn` and `state_zxid` as its conditions, and the driver describes it in fleet.change. */
@@ -68,7 +70,6 @@ struct machine_event {
     /* The other fields belong to a DO_POLL that has succeeded. The table must last until the next such event. */
     const struct rollout_table *table;
     uint64_t synced_ms; /* when the leader answered */
-    uint64_t term;      /* of Raft, after that answer; may be 0 if the policy has no bake */
     bool is_superseded;
     bool is_rolled_back; /* the change that supersedes the deploy is a rollback */
 };
@@ -78,9 +79,10 @@ enum machine_news {
     NEWS_ERROR,         /* `err` */
     NEWS_HOSTS_MISSING, /* `result` */
     NEWS_BEGINS,        /* the change comes next */
+    NEWS_STAGE_BEGINS,  /* also if a stage grows */
+    NEWS_BAKE_BEGINS,
     NEWS_PROGRESS,
     NEWS_BAKE_RESTARTS,
-    NEWS_BAKE_EXTENDED,
     NEWS_STAGE_ENDED, /* `verdict` and `result` */
     NEWS_SUPERSEDED,
     NEWS_CLEARED,         /* `rollback_zxid` */
@@ -112,18 +114,19 @@ struct machine {
     uint64_t state_zxid;
     uint64_t change_zxid; /* the deploy's transaction, or 0 */
     uint64_t rollback_zxid;
+    uint64_t restored_zxid; /* the state that the last rollback has brought back, or 0 */
     bool is_untested; /* the path might have a version that only the pin keeps from the hosts */
     uint32_t clear_count;
 
     uint32_t stage; /* from 1; 0 before the first stage, and after a failure */
     bool is_baking;
+    bool calls_roll;   /* the time of the bake is over, and each host must answer once more */
     uint64_t until_ms; /* the end of the bake or of the limit of the wait; 0: none */
     struct fleet fleet;
     struct fleet_verdict verdict; /* of the last poll */
 
     uint64_t now_ms;
     uint64_t contact_ms;     /* the last action that has reached the ensemble */
-    uint64_t term;           /* the newest that a poll has seen */
     uint32_t poll_count;     /* in this state */
     uint64_t fewest_awaited; /* in this state */
     uint64_t grace_ms;       /* since when the deploy has been waiting only out of patience, or 0 */

@@ -31,17 +31,10 @@ static enum err read_table(struct ctl *ctl, Wire__RolloutRead *read, struct roll
 enum err rollout_read(struct ctl *ctl, uint64_t begin_zxid, bool all_reports,
                       struct rollout_table *table)
 {
+    /* A key that may deploy the path sees as much here as in its deploy. */
     return read_table(ctl,
                       WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl),
-                           .all_reports = all_reports, .begin_zxid = begin_zxid),
-                      table);
-}
-
-enum err rollout_read_hosts(struct ctl *ctl, uint64_t begin_zxid, struct rollout_table *table)
-{
-    return read_table(ctl,
-                      WIRE(RolloutRead, rollout_read, .at = AT_TARGET(ctl), .all_reports = true,
-                           .begin_zxid = begin_zxid,
+                           .all_reports = all_reports, .begin_zxid = begin_zxid,
                            .for_deploy = ctl->feature_level >= FEATURE_STAGES),
                       table);
 }
