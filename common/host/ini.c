@@ -12,10 +12,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/base/limits.h"
-
 #define FILE_BYTES_READ (64u * KIB) /* bytes per read */
-#define TEXT_BYTES_MAX  (1u * MIB)
+#define TOO_LARGE       "is too large for a configuration file"
 
 /* ---- reading ---- */
 
@@ -42,9 +40,9 @@ static enum err read_all(const char *path, bool is_secret, struct buffer *to, st
         return ERR_CONFIG;
     }
     while (len > 0) {
-        uint8_t *room = to->len <= TEXT_BYTES_MAX ? buffer_reserve(to, FILE_BYTES_READ) : NULL;
+        uint8_t *room = to->len <= INI_BYTES_MAX ? buffer_reserve(to, FILE_BYTES_READ) : NULL;
         if (room == NULL) {
-            (void)buffer_printf(error, "is too large for a configuration file");
+            (void)buffer_printf(error, TOO_LARGE);
             break;
         }
         len = read(fd, room, FILE_BYTES_READ);
@@ -165,13 +163,11 @@ static enum err refuse_zeros(struct ini *text, struct buffer *error)
     return ERR_CONFIG;
 }
 
-enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error)
+/* Turns the content of a file in text->bytes into a C string. */
+static enum err decode(struct ini *text, struct buffer *error)
 {
-    *text = (struct ini){.line = 0};
-    enum err err = read_all(path, is_secret, &text->bytes, error);
-    if (err == ERR_OK) {
-        err = to_utf8(text, error);
-    }
+    enum err err = to_utf8(text, error);
+
     if (err == ERR_OK) {
         err = refuse_zeros(text, error);
     }
@@ -180,6 +176,24 @@ enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buf
     }
     text->rest = (char *)text->bytes.data;
     return err;
+}
+
+enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error)
+{
+    *text = (struct ini){.line = 0};
+    enum err err = read_all(path, is_secret, &text->bytes, error);
+    return err == ERR_OK ? decode(text, error) : err;
+}
+
+enum err ini_parse(const void *bytes, size_t len, struct ini *text, struct buffer *error)
+{
+    *text = (struct ini){.line = 0};
+    if (len > INI_BYTES_MAX) {
+        (void)buffer_printf(error, TOO_LARGE);
+        return ERR_CONFIG;
+    }
+    enum err err = buffer_append(&text->bytes, bytes, len);
+    return err == ERR_OK ? decode(text, error) : err;
 }
 
 void ini_done(struct ini *text)
@@ -298,7 +312,7 @@ static bool take_line(struct ini *text, char *line, struct ini_line *out, struct
     }
     *end = '\0';
     if (is_section) {
-        *out = (struct ini_line){.section = trim(line + 1)}; /* the rest of the line is ignored */
+        *out = (struct ini_line){.section = trim(line + 1), .after_section = skip_blanks(end + 1)};
         return true;
     }
     *out = (struct ini_line){.key = trim(line), .literal = take_literal(text, end + 1)};

@@ -12,6 +12,9 @@
 
 #include "common/base/buffer.h"
 #include "common/base/err.h"
+#include "common/base/limits.h"
+
+#define INI_BYTES_MAX (1u * MIB) /* far more than anybody writes by hand */
 
 struct ini {
     struct buffer bytes; /* UTF-8, NUL-terminated */
@@ -24,7 +27,8 @@ struct ini {
 };
 
 struct ini_line {
-    char *section; /* NULL if the line holds a key and a value */
+    char *section;             /* NULL if the line holds a key and a value */
+    const char *after_section; /* what follows the ], without leading blanks */
     char *key;
     char *value;
     /* The value as older releases parsed it, cut to 511 bytes. Those releases supported neither quotes nor a trailing #
@@ -36,6 +40,9 @@ struct ini_line {
  * puts the reason into `error`. If a line is at fault, text->line is its number. Can also fail with ERR_MEMORY. Call
  * ini_done in any case. */
 enum err ini_read(const char *path, bool is_secret, struct ini *text, struct buffer *error);
+
+/* The same for the content of a file, which it copies. Does no I/O. */
+enum err ini_parse(const void *bytes, size_t len, struct ini *text, struct buffer *error);
 
 /* Reads the next line, skipping blank lines and comments. out->literal is valid until the next call, and the other
  * strings until ini_done. Returns false at the end of the file. Also returns false for a malformed line, and then writes the reason to `error`. */

@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Splits a template into literal text and names. See template.h.
+ */
+#include "fs/ctl/template/template.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+/* template_find_secrets compares each line that has a secret with each changed line. This bounds its time. */
+#define COMPARISONS_MAX 100000u
+
+/* Bytes without a zero at their end. */
+struct span {
+    const char *at;
+    size_t len;
+};
+
+enum piece_kind {
+    PIECE_NAME,
+    PIECE_LAST, /* only literal text */
+    PIECE_INVALID,
+};
+
+/* Literal text, and the placeholder that follows it. */
+struct piece {
+    enum piece_kind kind;
+    struct span literal;
+    struct span name;
+};
+
+/* ---- the syntax ---- */
+
+static struct span span_of(const struct buffer *buffer)
+{
+    return (struct span){.at = buffer->len != 0 ? (const char *)buffer->data : "",
+                         .len = buffer->len};
+}
+
+static struct span take(struct span *rest, size_t len)
+{
+    const struct span taken = {.at = rest->at, .len = len};
+
+    rest->at += len;
+    rest->len -= len;
+    return taken;
+}
+
+static struct span take_any_of(struct span *rest, const char *letters)
+{
+    size_t len = 0;
+
+    while (len < rest->len && rest->at[len] != '\0' && strchr(letters, rest->at[len]) != NULL) {
+        len++;
+    }
+    return take(rest, len);
+}
+
+/* Takes the text before the first `end`, or all of it. */
+static struct span take_until(struct span *rest, struct span end)
+{
+    const char *found = memmem(rest->at, rest->len, end.at, end.len);
+
+    return take(rest, found != NULL ? (size_t)(found - rest->at) : rest->len);
+}
+
+static bool take_exactly(struct span *rest, struct span wanted)
+{
+    if (rest->len < wanted.len || memcmp(rest->at, wanted.at, wanted.len) != 0) {
+        return false;
+    }
+    (void)take(rest, wanted.len);
+    return true;
+}
+
+#define SPAN(literal) ((struct span){.at = (literal), .len = sizeof(literal) - 1})
+
+static struct piece take_piece(struct span *rest)
+{
+    struct piece piece = {.kind = PIECE_LAST, .literal = take_until(rest, SPAN("{{"))};
+
+    if (take_exactly(rest, SPAN("{{"))) {
+        (void)take_any_of(rest, " \t");
+        piece.name = take_any_of(rest, VALUES_NAME_LETTERS);
+        (void)take_any_of(rest, " \t");
+        bool is_valid = piece.name.len != 0 && take_exactly(rest, SPAN("}}"));
+        piece.kind = is_valid ? PIECE_NAME : PIECE_INVALID;
+    }
+    return piece;
+}
+
+/* As in ini.h, a line ends with LF, CR LF or CR. */
+static int line_of(const struct template_file *file, const char *place)
+{
+    int line = 1;
+
+    for (const char *at = span_of(file->text).at; at < place; at++) {
+        line += *at == '\n' || (*at == '\r' && (at + 1 == place || at[1] != '\n'));
+    }
+    return line;
+}
+
+/* Its placeholders would be installed as they are. */
+static enum err refuse_utf16(const struct template_file *file, struct buffer *problem)
+{
+    const struct span text = span_of(file->text);
+    const char *braces = memmem(text.at, text.len, "{\0{", 3);
+
+    return braces == NULL ? ERR_OK
+                          : values_refuse(problem, file->name, line_of(file, braces),
+                                          "this is UTF-16; save the file as UTF-8");
+}
+
+/* ---- rendering ---- */
+
+struct rendering {
+    const struct template_file *file;
+    struct values *values;
+    struct buffer *problem;
+    struct buffer *out; /* NULL: only check */
+    bool has_secret;
+};
+
+static enum err put(struct rendering *rendering, struct span bytes)
+{
+    struct buffer *out = rendering->out;
+
+    if (bytes.len > TEMPLATE_RESULT_BYTES_MAX - out->len) {
+        return values_refuse(rendering->problem, rendering->file->name, 0,
+                             "the result exceeds %u MiB; split the file",
+                             TEMPLATE_RESULT_BYTES_MAX / MIB);
+    }
+    return buffer_append(out, bytes.at, bytes.len);
+}
+
+static enum err render_piece(struct rendering *rendering, const struct piece *piece)
+{
+    const struct template_file *file = rendering->file;
+    const struct span name = piece->name;
+
+    if (piece->kind == PIECE_INVALID) {
+        return values_refuse(rendering->problem, file->name, line_of(file, name.at),
+                             "expected {{ NAME }}; for two braces, define a value '{{'");
+    }
+    if (piece->kind == PIECE_LAST) {
+        return rendering->out != NULL ? put(rendering, piece->literal) : ERR_OK;
+    }
+    const struct value *value = values_use(rendering->values, name.at, name.len);
+    if (rendering->out == NULL) {
+        return ERR_OK;
+    }
+    if (value == NULL) {
+        return values_refuse(rendering->problem, file->name, line_of(file, name.at),
+                             "'%.*s' has no value for this host; define it in " VALUES_NAME
+                             ", or in the host's file 'values'",
+                             (int)MIN(name.len, VALUES_NAME_BYTES_MAX), name.at);
+    }
+    rendering->has_secret = rendering->has_secret || value->is_secret;
+    enum err err = put(rendering, piece->literal);
+    return err == ERR_OK ? put(rendering, (struct span){.at = value->text, .len = value->len})
+                         : err;
+}
+
+static enum err render_all(struct rendering *rendering)
+{
+    struct span rest = span_of(rendering->file->text);
+    enum err err = refuse_utf16(rendering->file, rendering->problem);
+
+    while (err == ERR_OK && rest.len != 0) {
+        const struct piece piece = take_piece(&rest);
+        err = render_piece(rendering, &piece);
+    }
+    return err;
+}
+
+/* ---- earlier secrets ---- */
+
+static struct span take_line(struct span *rest)
+{
+    const struct span line = take_until(rest, SPAN("\n"));
+
+    (void)take_exactly(rest, SPAN("\n"));
+    return line;
+}
+
+static bool is_secret_of_host(struct values *values, const struct piece *piece)
+{
+    const struct value *value =
+        piece->kind == PIECE_NAME ? values_use(values, piece->name.at, piece->name.len) : NULL;
+
+    return value != NULL && value->is_secret && value->origin == VALUES_OF_HOST;
+}
+
+static bool has_secret_of_host(struct values *values, struct span line)
+{
+    while (line.len != 0) {
+        const struct piece piece = take_piece(&line);
+        if (is_secret_of_host(values, &piece)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Takes the text that stands for a placeholder. `next` has the literal text that follows it. */
+static struct span take_value(struct span *line, const struct piece *next)
+{
+    if (next->kind == PIECE_NAME && next->literal.len != 0) {
+        return take_until(line, next->literal);
+    }
+    return take(line, line->len - MIN(next->literal.len, line->len));
+}
+
+/* Fails with ERR_INVALID if the line is no result of the pattern. Adds its secrets to `out`, unless that is NULL. */
+static enum err match_line(struct values *values, struct span pattern, struct span line,
+                           struct omap *out)
+{
+    struct piece piece = take_piece(&pattern);
+
+    while (take_exactly(&line, piece.literal)) {
+        if (piece.kind != PIECE_NAME) {
+            return ERR_OK;
+        }
+        const struct piece next = take_piece(&pattern);
+        const struct span text = take_value(&line, &next);
+        if (out != NULL && text.len != 0 && is_secret_of_host(values, &piece) &&
+            omap_put(out, text.at, text.len, "", 0) != ERR_OK) {
+            return ERR_MEMORY;
+        }
+        piece = next;
+    }
+    return ERR_INVALID;
+}
+
+/* Sets `out` to the lines of `earlier` that `result` lacks. */
+static enum err find_changed_lines(struct span earlier, struct span result, struct omap *out)
+{
+    while (earlier.len != 0) {
+        const struct span line = take_line(&earlier);
+        if (line.len != 0 && omap_put(out, line.at, line.len, "", 0) != ERR_OK) {
+            return ERR_MEMORY;
+        }
+    }
+    while (result.len != 0) {
+        const struct span line = take_line(&result);
+        omap_remove(out, line.at, line.len);
+    }
+    return ERR_OK;
+}
+
+static enum err match_lines(struct values *values, struct span pattern, const struct omap *lines,
+                            size_t *comparisons)
+{
+    enum err err = ERR_OK;
+
+    for (const struct omap_entry *entry = omap_seek(lines, "", 0);
+         err == ERR_OK && entry != NULL && ++*comparisons <= COMPARISONS_MAX;
+         entry = omap_next(lines, entry)) {
+        const struct span line = {.at = (const char *)entry->key, .len = entry->key_len};
+        if (match_line(values, pattern, line, /* out */ NULL) == ERR_OK) {
+            err = match_line(values, pattern, line, values->secrets);
+        }
+    }
+    return err;
+}
+
+/* ---- the interface ---- */
+
+size_t template_result_len(const char *path)
+{
+    size_t len = strlen(path);
+
+    if (len <= strlen(TEMPLATE_SUFFIX)) {
+        return 0;
+    }
+    len -= strlen(TEMPLATE_SUFFIX);
+    return strcmp(path + len, TEMPLATE_SUFFIX) == 0 && path[len - 1] != '/' ? len : 0;
+}
+
+enum err template_check(const struct template_file *file, struct values *values,
+                        struct buffer *problem)
+{
+    return render_all(&(struct rendering){.file = file, .values = values, .problem = problem});
+}
+
+enum err template_render(const struct template_file *file, struct values *values,
+                         struct buffer *problem, struct buffer *out, bool *out_has_secret)
+{
+    struct rendering rendering = {.file = file, .values = values, .problem = problem, .out = out};
+
+    buffer_clear(out);
+    enum err err = render_all(&rendering);
+    *out_has_secret = rendering.has_secret;
+    return err;
+}
+
+enum err template_find_secrets(const struct template_file *file, struct values *values,
+                               const struct buffer *earlier, const struct buffer *result)
+{
+    struct omap *lines = omap_new();
+    size_t comparisons = 0;
+    enum err err =
+        lines != NULL ? find_changed_lines(span_of(earlier), span_of(result), lines) : ERR_MEMORY;
+
+    for (struct span rest = span_of(file->text); err == ERR_OK && rest.len != 0;) {
+        const struct span pattern = take_line(&rest);
+        if (has_secret_of_host(values, pattern)) {
+            err = match_lines(values, pattern, lines, &comparisons);
+        }
+    }
+    omap_free(lines);
+    return err;
+}

@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The values that one host gives to templates (docs/using/templates.md, "Values"). Does no I/O.
+ *
+ * A `problem` gets one line with the file, the line number and the remedy. It never has a value, which may be a secret.
+ */
+#pragma once
+
+#include "common/base/omap.h"
+#include "common/host/ini.h"
+
+#define VALUES_NAME           ".qvalues"
+#define VALUES_NAME_BYTES_MAX 255u /* keeps problems short */
+#define VALUES_NAME_LETTERS   "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
+
+/* In the order in which the files are added. */
+enum values_origin {
+    VALUES_OF_VERSION,
+    VALUES_OF_HOST,
+    VALUES_ORIGINS,
+};
+
+struct value {
+    const char *text; /* NULL if only other hosts have a value */
+    size_t len;
+    enum values_origin origin;
+    bool is_secret;
+    bool is_used;
+    const char *name;
+    int version_line; /* its first line in the version's file, or 0 */
+};
+
+struct values_file {
+    const char *name; /* for problems */
+    const struct buffer *bytes;
+    enum values_origin origin;
+    bool is_secret; /* others cannot read it */
+};
+
+struct values {
+    const char *host;
+    struct ini files[VALUES_ORIGINS];
+    struct buffer list;   /* array of struct value, one for each name */
+    struct omap *indexes; /* from a name to its index in `list` */
+    struct omap *secrets; /* for mask.h: this host's secret values of VALUES_OF_HOST */
+};
+
+/* Defines `host`, which must outlive the values. Fails with ERR_MEMORY. Call values_done in any case. */
+enum err values_init(struct values *values, const char *host);
+
+/* Adds at most one file of each origin. The last value of a name wins. Fails with ERR_CONFIG and a problem, or with
+ * ERR_MEMORY. */
+enum err values_add(struct values *values, const struct values_file *file, struct buffer *problem);
+
+/* Returns the value with this name, or NULL, and notes that a template uses it. Valid until values_add. */
+const struct value *values_use(struct values *values, const char *name, size_t len);
+
+/* Fails with ERR_CONFIG and a problem if no template has used a name of the version's file, for whichever host. */
+enum err values_check_use(const struct values *values, const char *file, struct buffer *problem);
+
+void values_done(struct values *values);
+
+/* Appends "FILE:LINE: " and the text to `problem`, without the line if that is 0. Returns ERR_CONFIG or ERR_MEMORY. */
+enum err values_refuse(struct buffer *problem, const char *file, int line, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));

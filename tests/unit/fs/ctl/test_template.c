@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of templates, their values, and the mask for secrets.
+ */
+#include <string.h>
+
+#include "fs/ctl/template/mask.h"
+#include "fs/ctl/template/template.h"
+#include "tests/lib/asserts.h"
+#include "tests/lib/test.h"
+
+/* One host, and what it has made of a template. */
+struct host {
+    struct values values;
+    struct buffer problem;
+    struct buffer result;
+    bool has_secret;
+};
+
+static struct buffer view_of(const char *text, size_t len)
+{
+    return (struct buffer){.data = (uint8_t *)(uintptr_t)text, .len = len};
+}
+
+#define VIEW(text) (&(const struct buffer[]){view_of(text, strlen(text))}[0])
+
+/* The host's own file is private. Either file may be NULL. */
+static enum err open_host(struct host *host, const char *name, const struct buffer *shared,
+                          const char *own)
+{
+    *host = (struct host){.has_secret = false};
+    enum err err = values_init(&host->values, name);
+
+    if (err == ERR_OK && shared != NULL) {
+        err = values_add(&host->values, &(struct values_file){.name = "shared", .bytes = shared},
+                         &host->problem);
+    }
+    if (err == ERR_OK && own != NULL) {
+        const struct values_file file = {
+            .name = "own", .bytes = VIEW(own), .origin = VALUES_OF_HOST, .is_secret = true};
+        err = values_add(&host->values, &file, &host->problem);
+    }
+    return err;
+}
+
+static enum err render(struct host *host, const struct buffer *text)
+{
+    return template_render(&(struct template_file){.name = "t", .text = text}, &host->values,
+                           &host->problem, &host->result, &host->has_secret);
+}
+
+static void close_host(struct host *host)
+{
+    values_done(&host->values);
+    buffer_done(&host->problem);
+    buffer_done(&host->result);
+}
+
+static void expect_text(struct buffer *actual, const char *expected)
+{
+    assert_int_equal(buffer_append_u8(actual, '\0'), ERR_OK);
+    assert_string_equal((const char *)actual->data, expected);
+}
+
+static void expect_result(const char *name, const char *shared, const char *own, const char *text,
+                          const char *expected)
+{
+    struct host host;
+
+    assert_int_equal(open_host(&host, name, VIEW(shared), own), ERR_OK);
+    assert_int_equal(render(&host, VIEW(text)), ERR_OK);
+    assert_int_equal(values_check_use(&host.values, "shared", &host.problem), ERR_OK);
+    expect_text(&host.result, expected);
+    close_host(&host);
+}
+
+/* No problem may show the value "hunter2". */
+static void expect_problem(const char *shared, const char *own, const char *text, const char *start)
+{
+    struct host host;
+    enum err err = open_host(&host, "web1", VIEW(shared), own);
+
+    if (err == ERR_OK) {
+        err = render(&host, VIEW(text));
+    }
+    if (err == ERR_OK) {
+        err = values_check_use(&host.values, "shared", &host.problem);
+    }
+    assert_int_equal(err, ERR_CONFIG);
+    assert_null(strstr((const char *)host.problem.data, "hunter2"));
+    assert_true(host.problem.len >= strlen(start));
+    host.problem.len = strlen(start);
+    expect_text(&host.problem, start);
+    close_host(&host);
+}
+
+TEST(a_name_is_replaced_once_and_verbatim)
+{
+    expect_result("web1", "a = x&\\1 $y {{ host }}", NULL, "{{a}}|{{\ta }}}\r\n}} { {",
+                  "x&\\1 $y {{ host }}|x&\\1 $y {{ host }}}\r\n}} { {");
+    expect_result("web1", "open = {{\nnone = ''", NULL, "{{ open }} .Title }}{{ none }}",
+                  "{{ .Title }}");
+    expect_result("web1", "", NULL, "", "");
+}
+
+TEST(the_last_value_for_the_host_wins)
+{
+    static const char shared[] = "a = 1\n[web*, db1]\na = 2\n[db? WEB2]  # large\na = 3\n";
+
+    expect_result("mail", shared, NULL, "{{host}} {{a}}", "mail 1");
+    expect_result("web1", shared, NULL, "{{a}}", "2");
+    expect_result("web2", shared, NULL, "{{a}}", "3");
+    expect_result("web2", shared, "a = 4\n[db1]\na = 5\nunused = 6", "{{a}}", "4");
+    expect_result("db1", shared, "a = 4\n[db1]\na = 5\nhost = other", "{{a}} {{host}}", "5 other");
+}
+
+TEST(values_are_read_as_editors_save_them)
+{
+    static const char utf16[] = "\xFF\xFE"
+                                "a\0=\0\xE4\0\r\0\n\0";
+    const struct buffer bytes = view_of(utf16, sizeof utf16 - 1);
+    struct host host;
+
+    expect_result("db1",
+                  "\xEF\xBB\xBF a\t: 1 \r\n\r\n [ x,\xC2\xA0"
+                  "db1 ] \r\na = \" #2\" ; c",
+                  NULL, "{{a}}", " #2");
+    assert_int_equal(open_host(&host, "db1", &bytes, NULL), ERR_OK);
+    assert_int_equal(render(&host, VIEW("{{a}}")), ERR_OK);
+    expect_text(&host.result, "\xC3\xA4");
+    close_host(&host);
+}
+
+TEST(a_mistake_in_a_template_names_its_line)
+{
+    static const char *const wrong[] = {"{{",       "{{}}",      "{{ a }",   "{{ a | b }}",
+                                        "{{ a\n}}", "{{{ a }}}", "{{ .a }}", "{{ a b }}"};
+
+    for (size_t i = 0; i < COUNT(wrong); i++) {
+        expect_problem("a = hunter2", NULL, wrong[i], "t:1: expected {{ NAME }}");
+    }
+    expect_problem("a = hunter2", NULL, "{{a}}\r\n\r\n{{ A }}", "t:3: 'A' has no value");
+    expect_problem("[db*]\na = hunter2", NULL, "\r{{ a }}", "t:2: 'a' has no value");
+}
+
+TEST(a_template_in_utf16_is_refused)
+{
+    const struct buffer text = view_of("\xFF\xFE{\0{\0a\0}\0}\0", 12);
+    struct host host;
+
+    assert_int_equal(open_host(&host, "db1", NULL, NULL), ERR_OK);
+    assert_int_equal(render(&host, &text), ERR_CONFIG);
+    expect_text(&host.problem, "t:1: this is UTF-16; save the file as UTF-8");
+    close_host(&host);
+}
+
+TEST(a_mistake_in_the_values_names_its_line_and_no_value)
+{
+    static const char *const sections[] = {"[web[12]]",  "[]",         "[db1], [web1]",
+                                           "[web1] a=1", "[\"web1\"]", "[db1; web1]"};
+
+    for (size_t i = 0; i < COUNT(sections); i++) {
+        expect_problem(sections[i], NULL, "", "shared:1: expected a line such as");
+    }
+    expect_problem("a = 1\n[db1]\nb = hunter2", NULL, "{{a}}",
+                   "shared:3: no template (*.qtmpl) uses 'b'");
+    expect_problem("[db1]\na = #hunter2", NULL, "", "shared:2: 'a' has no value");
+    expect_problem("", "a =", "", "own:1: 'a' has no value");
+    expect_problem("", "a = x\nhunter2=", "", "own:2: '***' has no value");
+    expect_problem("", "a = \"hunter2", "", "own:1: expected NAME = VALUE");
+    expect_problem("", "a = 'hunter2'x", "", "own:1: expected NAME = VALUE");
+    expect_problem("", "hunter2", "", "own:1: expected NAME = VALUE");
+    expect_problem("", "export hunter2=1", "", "own:1: a name has");
+}
+
+TEST(only_a_secret_that_is_used_makes_a_result_secret)
+{
+    struct host host;
+
+    assert_int_equal(open_host(&host, "db1", VIEW("a = 1\nb = 2"), "b = 3\n[db2]\na = 4"), ERR_OK);
+    assert_int_equal(render(&host, VIEW("{{b}}{{a}}")), ERR_OK);
+    assert_true(host.has_secret);
+    assert_int_equal(render(&host, VIEW("{{a}}{{host}}")), ERR_OK);
+    assert_false(host.has_secret);
+    close_host(&host);
+}
+
+TEST(a_result_may_reach_its_limit_but_not_exceed_it)
+{
+    const size_t value_bytes = 64 * KIB;
+    struct buffer shared = {0};
+    struct buffer text = {0};
+    struct host host;
+
+    assert_int_equal(buffer_printf(&shared, "a = %0*d", (int)value_bytes, 0), ERR_OK);
+    for (size_t i = 0; i < TEMPLATE_RESULT_BYTES_MAX / value_bytes; i++) {
+        assert_int_equal(buffer_printf(&text, "{{a}}"), ERR_OK);
+    }
+    assert_int_equal(open_host(&host, "db1", &shared, NULL), ERR_OK);
+    assert_int_equal(render(&host, &text), ERR_OK);
+    assert_int_equal(host.result.len, TEMPLATE_RESULT_BYTES_MAX);
+    assert_int_equal(buffer_printf(&text, "\n"), ERR_OK);
+    assert_int_equal(render(&host, &text), ERR_CONFIG);
+    expect_text(&host.problem, "t: the result exceeds 64 MiB; split the file");
+    close_host(&host);
+    buffer_done(&shared);
+    buffer_done(&text);
+}
+
+TEST(only_a_name_before_the_suffix_makes_a_template)
+{
+    assert_int_equal(template_result_len("/d/a.qtmpl"), strlen("/d/a"));
+    assert_int_equal(template_result_len("/d/.qtmpl"), 0);
+    assert_int_equal(template_result_len("/d.qtmpl/a"), 0);
+    assert_int_equal(template_result_len("/a.tmpl"), 0);
+    assert_int_equal(template_result_len(""), 0);
+}
+
+/* Tries pieces of each size. */
+static void expect_masked(const struct omap *secrets, const char *text, const char *expected)
+{
+    struct mask mask = {0};
+    size_t len = strlen(text);
+
+    for (size_t piece = 1; piece <= len; piece++) {
+        struct buffer out = {0};
+        for (size_t at = 0; at < len; at += piece) {
+            mask_add(&mask, secrets, text + at, piece < len - at ? piece : len - at,
+                     /* is_end */ false, &out);
+        }
+        mask_add(&mask, secrets, NULL, 0, /* is_end */ true, &out);
+        expect_text(&out, expected);
+        buffer_done(&out);
+    }
+    mask_done(&mask);
+}
+
+TEST(secrets_are_masked_wherever_the_stream_is_cut)
+{
+    struct host host;
+
+    assert_int_equal(open_host(&host, "db1", VIEW("open = shown"),
+                               "a = abcd\nb = abcdxy\nc = cdef\nd = 12\ne = ''"),
+                     ERR_OK);
+    expect_masked(host.values.secrets, "shown:aabcd abcdx abcdxy abcdef abc",
+                  "shown:a*** ***x *** *** abc");
+    expect_masked(host.values.secrets, "12 123 x12 '12' 12", "*** 123 x12 '***' ***");
+    close_host(&host);
+}
+
+TEST(an_earlier_result_tells_the_earlier_secrets)
+{
+    const struct template_file file = {
+        .name = "t", .text = VIEW("port 1\r\nurl {{user}}:{{ a }}@db\r\n{{ b }}\r\n")};
+    struct host host;
+
+    assert_int_equal(open_host(&host, "db1", VIEW("user = app"), "a = new-a\nb = same"), ERR_OK);
+    assert_int_equal(render(&host, file.text), ERR_OK);
+    assert_int_equal(template_find_secrets(&file, &host.values,
+                                           VIEW("port 1\r\nurl app:old@a@db\r\nsame\r\n"),
+                                           &host.result),
+                     ERR_OK);
+    expect_masked(host.values.secrets, "port 1, app, old@a, new-a", "port 1, app, ***, ***");
+    close_host(&host);
+}
