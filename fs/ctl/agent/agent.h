@@ -124,11 +124,13 @@ enum agent_view {
 };
 
 struct agent_event {
-    /* The driver sets these four in every event. */
+    /* The driver sets these five in every event. */
     uint64_t now_ms;
     uint64_t random;
     bool is_stopping;     /* a signal or an error ends the agent */
     bool has_transaction; /* one is open, possibly from an earlier process */
+    bool
+        has_new_templates; /* the prepared version has other templates or values than the last commit */
 
     enum agent_result result;
     int status; /* the exit status of a failure */

@@ -115,6 +115,8 @@ const struct command command_watch = {
             "                         give the installed files this local owner;\n"
             "                         implies --permissions host\n"
             "      --exclude PATTERN  leave these names to the host; may be repeated\n"
+            "      --values FILE      this host's own values for the templates; --install\n"
+            "                         renders each X.qtmpl into X\n"
             "      --dry-run          only list what --install would do to each file\n"
             "      --service UNIT     reload this systemd unit, or start it if it has failed;\n"
             "                         with --exec, that command reloads it\n"
@@ -167,6 +169,7 @@ const struct command command_watch = {
                 {WATCH_PERMISSIONS, "permissions", true},
                 {WATCH_OWNER, "owner", true},
                 {WATCH_EXCLUDE, "exclude", true},
+                {WATCH_VALUES, "values", true},
                 {WATCH_DRY_RUN, "dry-run", false},
                 {WATCH_SERVICE, "service", true},
                 {WATCH_HEALTH, "health", true},

@@ -78,7 +78,8 @@ enum agent_result context_run(struct context *context, const char *step, const c
     struct buffer note = {0};
 
     undoer_offer(context->options->may_undo && !context->undoes, &note);
-    int status = shell_run(shell, command, /* captures */ context->has_history);
+    int status =
+        shell_run(shell, command, /* captures */ context->has_history || context->secrets != NULL);
     context->undoes = undoer_has_accepted(&note) || context->undoes;
     if (status == SHELL_NOT_RUN) {
         return context_fail(context, AGENT_TRANSIENT, "cannot start /bin/sh: %s",

@@ -16,6 +16,8 @@ struct context {
     const struct watch_options *options;
     struct workdir workdir;
     struct shell shell;
+    /* Each secret of the host's values that this process has seen, as in mask.h; NULL without that file. */
+    struct omap *secrets;
     bool has_history; /* the path had one at the last query, so the agent reports */
     bool undoes;      /* a command has run `rollout wait --undo` (undoer.h) */
 

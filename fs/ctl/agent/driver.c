@@ -392,6 +392,7 @@ static enum ctl_exit run(struct driver *driver)
         event.random = jitter_below(driver->agent.config.splay_ms + 1);
         event.is_stopping = watching_is_over(driver->context.watching);
         event.has_transaction = driver->files.install.is_open;
+        event.has_new_templates = install_has_new_templates(&driver->files.install);
         event.status = driver->context.status;
         struct agent_action action = agent_step(&driver->agent, &event);
         take_notes(driver, action.notes);
@@ -467,6 +468,7 @@ enum ctl_exit driver_run(struct watching *watching, const struct watch_options *
     source_done(&driver.source);
     host_files_close(&driver.files);
     buffer_done(&driver.context.output);
+    omap_free(driver.context.secrets);
     watching->owner = NULL;
     return code;
 }

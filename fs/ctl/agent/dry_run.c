@@ -78,6 +78,10 @@ static enum ctl_exit show(struct ctl *ctl, const struct watch_options *options,
     }
     if (!install_open(install, options->path) || !install_prepare(install) ||
         !install_show(install, options->check != NULL)) {
+        if (install->problem.len != 0) {
+            return ctl_fail_because(ctl, options->path, ERR_INVALID, "%s",
+                                    ctl_quote((const char *)install->problem.data));
+        }
         return ctl_fail_because(ctl, install->failed, ERR_IO, "%s",
                                 install_explain(install->error));
     }

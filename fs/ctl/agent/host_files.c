@@ -113,6 +113,26 @@ static bool keeps_states(const struct host_files *files)
     return files->context->options->goes_back && files->context->options->exec != NULL;
 }
 
+/* The first probe may print a secret before any version is rendered. */
+static bool open_secrets(struct host_files *files)
+{
+    struct context *context = files->context;
+    const struct host_rules *rules = &context->options->rules;
+
+    if (rules->values_file == NULL) {
+        return true;
+    }
+    context->secrets = omap_new();
+    files->install.secrets = omap_new();
+    if (context->secrets == NULL || files->install.secrets == NULL) {
+        context_log(context, "%s", strerror(ENOMEM));
+        return false;
+    }
+    context->shell.secrets = context->secrets;
+    render_read_secrets(rules->host, rules->values_file, context->secrets);
+    return true;
+}
+
 bool host_files_open(struct host_files *files, struct context *context)
 {
     const struct watch_options *options = context->options;
@@ -135,7 +155,7 @@ bool host_files_open(struct host_files *files, struct context *context)
         return false;
     }
     kept_open(&files->kept);
-    return true;
+    return open_secrets(files);
 }
 
 static enum agent_result prepare(struct host_files *files, const struct state *state,
@@ -145,8 +165,19 @@ static enum agent_result prepare(struct host_files *files, const struct state *s
 
     install->source = state_root(state);
     install->is_file = state->copy.is_file;
-    return run_step(files, step) ? AGENT_OK
-                                 : host_files_fail(files, install->failed, install->error);
+    bool is_done = run_step(files, step);
+    /* The other thread has a map of its own, because the loop goes on relaying output. */
+    if (install->secrets != NULL) {
+        omap_take(files->context->secrets, install->secrets);
+    }
+    if (is_done) {
+        return AGENT_OK;
+    }
+    if (install->problem.len != 0) {
+        return context_fail(files->context, AGENT_FAILED, "%s",
+                            (const char *)install->problem.data);
+    }
+    return host_files_fail(files, install->failed, install->error);
 }
 
 enum agent_result host_files_admit(struct host_files *files, struct state *state)
@@ -195,7 +226,7 @@ enum agent_result host_files_commit(struct host_files *files, struct state *stat
 {
     struct install *install = &files->install;
 
-    if (install->is_open && !run_step(files, install_commit)) {
+    if (install->place != NULL && !run_step(files, install_commit)) {
         return host_files_fail(files, install->failed, install->error);
     }
     if (keeps && keeps_states(files)) {
@@ -250,5 +281,6 @@ void host_files_close(struct host_files *files)
 {
     kept_close(&files->kept);
     install_close(&files->install);
+    omap_free(files->install.secrets);
     workdir_close(&files->context->workdir);
 }

@@ -230,7 +230,10 @@ static enum probe run_health_check(struct service *service)
     uint64_t limit_ms = MIN(MAX(options->health_interval_ms, PROBE_MS_MIN), PROBE_MS_MAX);
 
     shell->timeout_ms = options->timeout_ms != 0 ? MIN(options->timeout_ms, limit_ms) : limit_ms;
+    /* A value such as "active" must not change what systemctl says through this shell. */
+    shell->secrets = service->context->secrets;
     int status = shell_run(shell, options->health, /* captures */ true);
+    shell->secrets = NULL;
     if (status == 0) {
         return PROBE_HEALTHY;
     }

@@ -48,6 +48,29 @@ static void forward(int to, const uint8_t *bytes, size_t len)
     }
 }
 
+static void keep_and_forward(struct shell_relay *relay, const uint8_t *bytes, size_t len)
+{
+    size_t added = MIN(len, sizeof relay->tail);
+    size_t kept = MIN(relay->tail_len, sizeof relay->tail - added);
+
+    memmove(relay->tail, relay->tail + relay->tail_len - kept, kept);
+    memcpy(relay->tail + kept, bytes + len - added, added);
+    relay->tail_len = kept + added;
+    forward(relay->to, bytes, len);
+}
+
+/* The mask comes before the tail, whose start could cut a secret in two. */
+static void relay_masked(struct shell_relay *relay, const uint8_t *bytes, size_t len, bool is_end)
+{
+    struct buffer masked = {0};
+
+    mask_add(&relay->mask, relay->secrets, bytes, len, is_end, &masked);
+    if (masked.len != 0) {
+        keep_and_forward(relay, masked.data, masked.len);
+    }
+    buffer_done(&masked);
+}
+
 /* Relays the bytes that are available in the pipe. Returns false if the pipe is empty. */
 static bool relay_some(struct shell_relay *relay)
 {
@@ -57,12 +80,11 @@ static bool relay_some(struct shell_relay *relay)
     if (count <= 0) {
         return false;
     }
-    size_t len = (size_t)count;
-    size_t kept = relay->tail_len < sizeof bytes - len ? relay->tail_len : sizeof bytes - len;
-    memmove(relay->tail, relay->tail + relay->tail_len - kept, kept);
-    memcpy(relay->tail + kept, bytes, len);
-    relay->tail_len = kept + len;
-    forward(relay->to, bytes, len);
+    if (relay->secrets != NULL) {
+        relay_masked(relay, bytes, (size_t)count, /* is_end */ false);
+    } else {
+        keep_and_forward(relay, bytes, (size_t)count);
+    }
     return true;
 }
 
@@ -79,6 +101,9 @@ static void drain(struct shell *shell)
         bool has_more = relay->poll.data != NULL;
         for (unsigned reads = 0; has_more && reads < DRAIN_READS; reads++) {
             has_more = relay_some(relay);
+        }
+        if (relay->secrets != NULL) {
+            relay_masked(relay, NULL, 0, /* is_end */ true);
         }
     }
 }
@@ -332,8 +357,10 @@ int shell_run(struct shell *shell, const char *command, bool captures)
         outputs[fd - 1] = captures ? relay_open(shell, &shell->relays[fd - 1], fd) : fd;
     }
     drain(shell);
-    shell->relays[0].tail_len = 0;
-    shell->relays[1].tail_len = 0;
+    for (size_t i = 0; i < 2; i++) {
+        shell->relays[i].tail_len = 0;
+        shell->relays[i].secrets = shell->secrets;
+    }
     (void)uv_signal_init(&shell->ctl->loop, &exits);
     (void)uv_signal_start(&exits, on_child, SIGCHLD);
     shell->start_errno = spawn(shell, command, outputs, &child.pid);
@@ -373,5 +400,6 @@ void shell_done(struct shell *shell)
             (void)close(relay->ends[0]);
             (void)close(relay->ends[1]);
         }
+        mask_done(&relay->mask);
     }
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "fs/ctl/core/ctl.h"
+#include "fs/ctl/template/mask.h"
 
 #define SHELL_TAIL_BYTES 4096u
 #define SHELL_LONG_MS    10000u /* a command that runs longer is worth a report */
@@ -14,9 +15,11 @@
 
 /* Relays one output stream of the commands to the same stream of quorumctl. */
 struct shell_relay {
-    uv_poll_t poll; /* `data` is NULL while the relay is closed */
-    int ends[2];    /* read and write end of the pipe */
-    int to;         /* -1: nowhere */
+    uv_poll_t poll;             /* `data` is NULL while the relay is closed */
+    int ends[2];                /* read and write end of the pipe */
+    int to;                     /* -1: nowhere */
+    const struct omap *secrets; /* shell.secrets of the last command */
+    struct mask mask;
     size_t tail_len;
     uint8_t tail[SHELL_TAIL_BYTES]; /* the end of the last command's output */
 };
@@ -27,7 +30,8 @@ struct shell {
     uint64_t timeout_ms;          /* 0: none */
     void (*runs_long)(void *arg); /* called once for a command, after SHELL_LONG_MS; may be NULL */
     void *arg;
-    bool is_quiet; /* captured output is not relayed */
+    bool is_quiet;              /* captured output is not relayed */
+    const struct omap *secrets; /* if not NULL, captured output shows these as *** */
     /* If not NULL, the new process calls this before it becomes the shell. On failure it returns false and sets errno. */
     bool (*enter)(void *arg);
     /* If not NULL, this is asked a few times a second. The command is killed once it returns true. It may run the loop. */

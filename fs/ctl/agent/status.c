@@ -29,6 +29,22 @@ static void set_output(struct report *report, const uint8_t *text, size_t len)
     }
 }
 
+/* A probe before a change runs before the agent has found the secrets of the installed files. */
+static void set_masked_output(struct report *report, const struct omap *secrets,
+                              const struct buffer *text)
+{
+    struct mask mask = {.skips_short = true};
+    struct buffer masked = {0};
+
+    if (secrets != NULL) {
+        mask_add(&mask, secrets, text->data, text->len, /* is_end */ true, &masked);
+        text = &masked;
+    }
+    set_output(report, text->data, text->len);
+    buffer_done(&masked);
+    mask_done(&mask);
+}
+
 static bool has_trouble(const struct report *report)
 {
     return report->edited || report->health != WIRE__SERVICE_HEALTH__SERVICE_WELL;
@@ -90,7 +106,7 @@ bool status_set_trouble(struct status *status, const struct agent *agent, const 
                        now.crashed != last->crashed || now.unproven != last->unproven;
 
     if (now.health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
-        set_output(&now, why->data, why->len);
+        set_masked_output(&now, context->secrets, why);
     } else {
         set_output(&now, edited->data, MIN(edited->len, sizeof now.output));
     }

@@ -15,6 +15,7 @@
 #include <xxhash.h>
 
 #include "common/base/disk.h"
+#include "fs/ctl/local/excludes.h"
 #include "fs/ctl/local/originals.h"
 
 bool incoming_open(struct incoming *incoming)
@@ -217,10 +218,11 @@ bool incoming_settle(const struct incoming *incoming, struct manifest_entry *ent
 
 /* ---- the tree's names ---- */
 
-/* git keeps neither permissions nor empty directories, and `git revert` must give the same version. */
+/* git keeps neither permissions nor empty directories, and `git revert` must give the same version. So must
+ * other values of the host: a template counts in place of its result. */
 static void add_to_version(struct incoming *incoming, const char *path, struct fingerprint file)
 {
-    if (file.type != S_IFDIR) {
+    if (file.type != S_IFDIR && manifest_find(&incoming->render.templates, path) == NULL) {
         incoming->version += XXH3_64bits_withSeed(path, strlen(path), file.content);
     }
 }
@@ -410,6 +412,29 @@ static bool collect_all(struct incoming *incoming)
     return disk_close(root, is_done);
 }
 
+static bool render_and_check_excludes(struct incoming *incoming)
+{
+    const struct host_rules *rules = incoming->rules;
+    struct render *render = &incoming->render;
+
+    render->host = rules->host;
+    render->values_file = rules->values_file;
+    render->excludes = rules->excludes;
+    render->copy = incoming->source;
+    render->copy_fd = incoming->source_fd;
+    render->place_fd = incoming->place_fd;
+    render->installed = incoming->installed;
+    if (!render_copy(render)) {
+        return false;
+    }
+    incoming->version = render->version;
+    if (!excludes_check(rules->excludes, incoming->source, incoming->root, render->problem)) {
+        errno = EINVAL;
+        return false;
+    }
+    return true;
+}
+
 bool incoming_prepare(struct incoming *incoming)
 {
     bool is_dir = incoming->top[0] == '\0';
@@ -417,7 +442,8 @@ bool incoming_prepare(struct incoming *incoming)
     incoming->is_root_new = incoming->place_fd < 0;
     incoming->is_empty = is_dir;
     files_remove_all(incoming->returning_dir);
-    if (!files_walk(incoming->source, incoming->top, take_name, incoming)) {
+    if ((is_dir && !render_and_check_excludes(incoming)) ||
+        !files_walk(incoming->source, incoming->top, take_name, incoming)) {
         return false;
     }
     manifest_sort(&incoming->names);
@@ -426,6 +452,7 @@ bool incoming_prepare(struct incoming *incoming)
 
 void incoming_done(struct incoming *incoming)
 {
+    render_done(&incoming->render);
     manifest_done(&incoming->names);
     manifest_done(&incoming->returning);
 }

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "fs/ctl/local/manifest.h"
+#include "fs/ctl/local/render.h"
 
 /* The watch file's rules for the host's files. All zeros are the defaults. */
 struct host_rules {
@@ -16,6 +16,8 @@ struct host_rules {
     bool has_owner;
     struct owner owner;
     const char *excludes[CTL_LIST_MAX + 1]; /* patterns as in subtree.h, and then NULL */
+    const char *host;                       /* the agent's name */
+    const char *values_file;                /* the host's values for templates; may be NULL */
 };
 
 /* The caller sets the fields before `version`, and zeroes the rest. */
@@ -27,6 +29,8 @@ struct incoming {
     char root[PATH_MAX];          /* its counterpart on the host */
     const char *top;              /* the path of a single file below both, or else "" */
     char returning_dir[PATH_MAX]; /* a private directory that need not exist */
+    /* The caller sets its fields from is_current to `notes`. `problem` also gets the other mistakes of a version. */
+    struct render render;
 
     uint64_t version;
     bool is_empty; /* the version has no files, or only hidden ones */
@@ -42,7 +46,7 @@ struct incoming {
 bool incoming_open(struct incoming *incoming);
 void incoming_close(struct incoming *incoming);
 
-/* Call this once, before the check. Removes the excluded names from the copy. */
+/* Call this once, before the check. Renders the templates, and removes the excluded names from the copy. */
 bool incoming_prepare(struct incoming *incoming);
 
 /* Call this after the check, for each directory before its content. Gives a name of the copy its final permissions, and

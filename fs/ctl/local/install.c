@@ -316,23 +316,30 @@ bool install_open(struct install *install, const char *name)
     return true;
 }
 
-static bool prepare_source(struct install *install, const char *returning_name)
+static bool prepare_source(struct install *install, bool is_current)
 {
     size_t root_len = install->is_file ? files_parent_len(install->place) : strlen(install->place);
     struct incoming *incoming = &install->incoming;
 
     manifest_done(&install->ignored);
+    buffer_clear(&install->problem);
     incoming_done(incoming);
     *incoming = (struct incoming){.rules = install->rules,
                                   .installed = &install->installed,
                                   .store = store_of(install),
                                   .source = install->source,
-                                  .top = install->place + root_len};
+                                  .top = install->place + root_len,
+                                  .render = {.is_current = is_current,
+                                             .reads_earlier = !install->has_committed,
+                                             .secrets = install->secrets,
+                                             .problem = &install->problem,
+                                             .notes = &install->notes}};
     (void)files_format(incoming->root, "%.*s", root_len != 0 ? (int)root_len : 1, install->place);
     if (strcmp(incoming->root, install->installed.root) != 0) {
         manifest_done(&install->installed);
     }
-    if (!workdir_path(install->workdir, returning_name, incoming->returning_dir)) {
+    if (!workdir_path(install->workdir, is_current ? RETURNING_OTHER : RETURNING,
+                      incoming->returning_dir)) {
         return fail_in_workdir(install);
     }
     bool is_done = (incoming_open(incoming) && incoming_prepare(incoming)) ||
@@ -343,14 +350,14 @@ static bool prepare_source(struct install *install, const char *returning_name)
 
 bool install_prepare(struct install *install)
 {
-    return prepare_source(install, RETURNING);
+    return prepare_source(install, /* is_current */ false);
 }
 
 bool install_prepare_other(struct install *install)
 {
     install->set_aside = install->incoming;
     install->incoming = (struct incoming){0};
-    return prepare_source(install, RETURNING_OTHER);
+    return prepare_source(install, /* is_current */ true);
 }
 
 void install_resume(struct install *install)
@@ -416,7 +423,12 @@ static bool end(struct install *install, bool commits)
 
 bool install_commit(struct install *install)
 {
-    return end(install, /* commits */ true);
+    if (!end(install, /* commits */ true)) {
+        return false;
+    }
+    install->has_committed = true;
+    install->committed_templates = install->incoming.render.stamp;
+    return true;
 }
 
 /* Saves a file that the host has written since the transaction began. */
@@ -520,6 +532,11 @@ bool install_abort(struct install *install)
 
 /* ---- questions ---- */
 
+bool install_has_new_templates(const struct install *install)
+{
+    return install->incoming.render.stamp != install->committed_templates;
+}
+
 bool install_keeps(const struct install *install, const char *path, uint64_t type)
 {
     return incoming_excludes(&install->incoming, path, type) ||
@@ -613,4 +630,5 @@ void install_close(struct install *install)
     incoming_done(&install->incoming);
     buffer_done(&install->edited);
     buffer_done(&install->notes);
+    buffer_done(&install->problem);
 }

@@ -19,6 +19,8 @@ struct install {
     const struct host_rules *rules;
     const char
         *store; /* NULL, except in a dry run: the agent's private directory, which is only read */
+    /* The caller may set this. It gets the host's secrets that the results of templates have, as in mask.h. */
+    struct omap *secrets;
 
     /* The input of install_prepare: a folder with the new content. If the place is a file, this folder has its namesake. */
     const char *source;
@@ -29,15 +31,19 @@ struct install {
     struct incoming set_aside; /* see install_prepare_other */
     uint64_t watched;
     bool is_open;
-    size_t changes;            /* the files that install_begin has set out to change */
-    struct manifest installed; /* the last committed transaction */
-    struct manifest pending;   /* the open one */
-    struct buffer edited;      /* see install_find_edits */
+    bool has_committed;           /* in this process */
+    uint64_t committed_templates; /* render.stamp of that version */
+    size_t changes;               /* the files that install_begin has set out to change */
+    struct manifest installed;    /* the last committed transaction */
+    struct manifest pending;      /* the open one */
+    struct buffer edited;         /* see install_find_edits */
     struct buffer
         notes; /* lines for the log, each with a zero byte; the caller prints and clears them */
     char staging[40];
     int error;             /* an errno */
     char failed[PATH_MAX]; /* the file at fault */
+    /* After a failure of install_prepare or install_prepare_other: the mistake in the version, or empty. */
+    struct buffer problem;
 };
 
 /* Loads what an earlier watch has left, which may be an open transaction. `name` tells this watch from others that use
@@ -48,7 +54,7 @@ bool install_open(struct install *install, const char *name);
  * then change to a copy of the result. An open transaction must have been undone. */
 bool install_prepare(struct install *install);
 
-/* The same for a source that is only checked. Call install_resume in any case, to go on with the previous one. */
+/* The same for the current version, which is only checked. Call install_resume in any case, to go on with the previous one. */
 bool install_prepare_other(struct install *install);
 void install_resume(struct install *install);
 
@@ -63,6 +69,9 @@ bool install_commit(struct install *install);
 /* Puts the saved files back, with new times. Can be repeated. */
 bool install_undo(struct install *install);
 bool install_abort(struct install *install);
+
+/* True if the prepared version has other templates, or another .qvalues, than the last commit. */
+bool install_has_new_templates(const struct install *install);
 
 /* True if the host's file at this path stays as it is, although the source lacks it. Any other directory stays only if it
  * has such a file. */

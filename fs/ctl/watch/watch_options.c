@@ -12,7 +12,9 @@
 #include <unistd.h>
 
 #include "common/host/parse.h"
+#include "common/node/path.h"
 #include "fs/ctl/local/files.h"
+#include "fs/ctl/template/template.h"
 
 #define DEBOUNCE_MS_DEFAULT 100u
 #define DEBOUNCE_MS_MAX     3600000u
@@ -151,6 +153,43 @@ static bool excludes_full_path(const struct watch_options *options)
     return false;
 }
 
+/* Resolves the links in the part of the path that exists. Takes the first `len` bytes as that part, or fewer. */
+static void resolve_from(const char *path, size_t len, char out[static PATH_MAX])
+{
+    char head[PATH_MAX];
+    char real[PATH_MAX] = "";
+
+    (void)files_format(head, "%.*s", (int)len, path);
+    while (head[0] != '\0' && realpath(head, real) == NULL) {
+        head[files_parent_len(head)] = '\0';
+    }
+    (void)files_format(out, "%s%s", head[0] != '\0' ? real : "", path + strlen(head));
+}
+
+/* A version could replace or remove such a file, or a link on the way to it. */
+static bool is_inside_place(const struct watch_options *options, const char *given)
+{
+    char file[PATH_MAX];
+    char place[PATH_MAX];
+    char real[PATH_MAX];
+
+    if (!take_place(given, file)) {
+        return false;
+    }
+    resolve_from(options->place, strlen(options->place), place);
+    for (size_t len = 1; len <= strlen(file); len++) {
+        if (file[len] != '/' && file[len] != '\0') {
+            continue;
+        }
+        resolve_from(file, len, real);
+        if (strstr(real, "/../") == NULL &&
+            path_is_within(real, strlen(real), place, strlen(place))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Checks each value by itself. */
 static bool take_values(const struct ctl *ctl, struct watch_options *out)
 {
@@ -195,6 +234,16 @@ static const char *find_conflict(const struct ctl *ctl, const struct watch_optio
         !given[WATCH_INSTALL]) {
         return "--owner, --exclude and --dry-run require --install";
     }
+    if (given[WATCH_VALUES] && !given[WATCH_INSTALL]) {
+        return "--values requires --install";
+    }
+    if (given[WATCH_VALUES] && is_inside_place(options, options->rules.values_file)) {
+        return "the file of --values is inside --install, where a deploy could replace it; move it "
+               "to a directory such as /etc/quorumfs";
+    }
+    if (given[WATCH_INSTALL] && template_result_len(options->path) != 0) {
+        return "a template is rendered only in a directory; give that as the path, and install it";
+    }
     if (excludes_full_path(options)) {
         return "a pattern of --exclude begins below the directory of --install; leave that out";
     }
@@ -233,6 +282,8 @@ static bool combine(struct ctl *ctl, struct watch_options *out)
     out->health = ctl->value[WATCH_HEALTH];
     out->service = ctl->value[WATCH_SERVICE];
     out->state = ctl->given[WATCH_STATE] ? ctl->value[WATCH_STATE] : getenv(STATE_VARIABLE);
+    out->rules.host = out->host;
+    out->rules.values_file = ctl->value[WATCH_VALUES];
     out->install = installs ? out->place : NULL;
     out->reloads = installs || out->exec != NULL || out->service != NULL;
     out->may_undo = ctl->given[WATCH_NO_COPY];
@@ -320,7 +371,8 @@ static bool take_line(struct ctl *ctl, const struct ini_line *line, bool *seen)
         return REFUSE(ctl, "'%s' must be true or false", line->key);
     }
     /* A relative path would depend on where the watch was started. */
-    if ((id == KEY_PATH || id == WATCH_INSTALL || id == WATCH_STATE) && line->value[0] != '/') {
+    if ((id == KEY_PATH || id == WATCH_INSTALL || id == WATCH_STATE || id == WATCH_VALUES) &&
+        line->value[0] != '/') {
         return REFUSE(ctl, "'%s' must begin with /", line->key);
     }
     if (!ctl->given[id]) {

@@ -1,0 +1,206 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016 # commands for other shells
+#
+# Templates and the host's own values (docs/using/templates.md). Each host installs at $T/NAME.
+
+load ../lib/deploy
+
+configure()
+{
+    cd "$T" || return 1
+    printf '%s\n' "server = unix:$T/1/sock" 'path = /config/app' "install = $T/$1" "state = $T/$1.state" "name = $1" \
+        'debounce = 0' 'health-interval = 100ms' "${@:2}" >"$1.conf"
+}
+
+# start NAME LINE...: sets AGENT.
+start()
+{
+    configure "$@"
+    # shellcheck disable=SC2086 # several words
+    in_background ${AS:-} quorumctl watch --file "$1.conf" >>"$1.log" 2>&1
+    AGENT=$!
+}
+
+reports() { wait_for 20 gives "[.hosts[] | select(.host == \"$1\")][-1] | $2" q --json rollout status --long /config/app; }
+settle() { start "$@" && reports "$1" '.state == "applied"'; }
+send() { q deploy -w 20 "$@" "$T/new" /config/app; }
+own_values() { printf '%s\n' "$@" | install -m 600 /dev/stdin "$T/values"; }
+
+# version NAME TEXT...: gives the checkout exactly these files.
+version()
+{
+    rm -rf "$T/new"
+    while (($#)); do
+        printf '%b\n' "$2" | install -D -m 644 /dev/stdin "$T/new/$1"
+        shift 2
+    done
+}
+
+@test "each host checks and installs its own results, and a rollback to before the template works" {
+    first=$(newest)
+    settle web1 'check = ! grep -r "{{" "$QUORUMFS_DIR"'
+    settle db1 'exclude = web'
+    version conf.qtmpl '{{ host }} {{size}}' web/site.qtmpl '{{ port }}' .qvalues 'size = 1\n[web*]\nsize = 2\nport = 80'
+    chmod 555 new/conf.qtmpl
+    send
+    prints $'web1 2\n80\ndb1 1' cat web1/conf web1/web/site db1/conf
+    prints 'conf, web' ls -Am web1
+    prints conf ls -A db1
+    prints 555 stat -c %a web1/conf
+    q deploy -w 20 --at "$first" /config/app
+    prints $'v1\nv1' cat web1/conf db1/conf
+}
+
+@test "a mistake fails the version with its place, and changes no file" {
+    settle web1 "values = $T/values"
+    version conf.qtmpl '{{ host }}'
+    fails 3 "*$T/values: No such file*" send
+    mkfifo values
+    fails 3 "*$T/values: must be a regular file*" send
+    own_values 'a = 1'
+    version d/conf.qtmpl '\n{{ b }}'
+    fails 3 "*d/conf.qtmpl:2: 'b' has no value*" send
+    version conf.qtmpl '' .qvalues '[db1]\nb = 1'
+    fails 3 "*failed*.qvalues:2: no template*'b'*" send
+    version conf.qtmpl '' conf ''
+    fails 3 '*failed*conf.qtmpl: the same name*' send
+    for name in conf.qtmpl .qvalues; do
+        version other ''
+        ln -s "$T/values" "new/$name"
+        fails 3 "*failed*$name: must be a regular file*" send
+    done
+    prints v1 cat web1/conf
+    prints conf ls -A web1
+}
+
+@test "a change of templates or values runs exec only where a file changes, but a reload of the agent always does" {
+    version conf.qtmpl '{{ a }}' .qvalues 'a = 1'
+    send --no-hosts
+    settle db1 'exec = cat db1/conf >>db1.runs'
+    settle web1 'exec = cat web1/conf >>web1.runs' 'exclude = own'
+    version conf.qtmpl '{{a}}' .qvalues 'a = 1\n[db1]\na = 2'
+    send
+    installed db1.runs 1 2
+    installed web1.runs 1
+    chmod 600 new/.qvalues new/conf.qtmpl
+    send
+    chmod 400 new/.qvalues
+    send
+    installed web1.runs 1 1
+    kill -HUP "$AGENT"
+    wait_for 20 installed web1.runs 1 1 1
+    touch new/own
+    send
+    installed web1.runs 1 1 1 1
+}
+
+@test "a secret closes its result to others, and a private template stays private" {
+    chmod 755 "$T"
+    mkdir -m 700 "$T/closed"
+    echo 'password = hunter2' >"$T/closed/values"
+    version own.qtmpl '{{ password }}' key.qtmpl '{{ password }}' shared.qtmpl '{{ token }}' open.qtmpl '{{ host }}' \
+        .qvalues 'token = x'
+    send --no-hosts --private key.qtmpl --private .qvalues
+    settle web1 "values = $T/closed/values"
+    settle web2 "values = $T/closed/values" 'permissions = host'
+    prints '640 600 640 644 640 600 640 644 ' stat --printf '%a ' web{1,2}/{own,key,shared,open}
+}
+
+# bats test_tags=large
+@test "an agent that is not root renders a read-only template" {
+    needs_root
+    chmod 777 "$T"
+    own_values 'password = hunter2'
+    chown 1000 "$T/values"
+    version conf.qtmpl '{{ password }}'
+    chmod 444 "$T/new/conf.qtmpl"
+    send --no-hosts
+    AS='setpriv --reuid 1000 --regid 1000 --clear-groups' start web1 "values = $T/values"
+    wait_for 20 prints hunter2 cat web1/conf
+    prints 440 stat -c %a web1/conf
+}
+
+@test "a reload rotates a secret, a bad one is rolled back with its table, and no report or log has either" {
+    own_values 'password = first-secret'
+    version conf.qtmpl 'pass {{ password }}'
+    send --no-hosts
+    settle web1 "values = $T/values" 'check = tee table <"$QUORUMFS_DIR/conf"' \
+        'exec = cat web1/conf; ! grep deadly web1/conf || { cat runs; false; } && cat web1/conf >runs'
+    own_values 'password = second-secret'
+    kill -HUP "$AGENT"
+    wait_for 20 prints 'pass second-secret' cat runs
+    own_values 'password = deadly-secret'
+    kill -HUP "$AGENT"
+    reports web1 '.state == "refused" and .output == "pass ***\npass ***\npass ***"'
+    prints $'pass second-secret\npass second-secret' cat web1/conf table
+    grep -F 'pass ***' web1.log
+    run -1 grep -r -e -secret web1.log 1
+}
+
+@test "an agent masks the installed secret, although the file of values has changed before its start" {
+    own_values 'password = first-secret'
+    version conf.qtmpl 'pass "{{ password }}"'
+    send --no-hosts
+    settle web1 "values = $T/values"
+    end_process "$AGENT"
+    own_values 'password = second-secret'
+    start web1 "values = $T/values" 'check = false' 'health = cat web1/conf; false'
+    reports web1 '.state == "refused"'
+    wait_for 20 grep -F 'pass "***"' web1.log
+    run -1 grep -r -e -secret web1.log 1
+}
+
+@test "a rollback after a rotation gives the host its own file back, with the new secret" {
+    own_values 'password = first'
+    version conf.qtmpl '{{ password }}'
+    send --no-hosts
+    first=$(newest)
+    echo mine | install -D /dev/stdin "$T/web1/users"
+    settle web1 "values = $T/values"
+    echo shared >new/users
+    send
+    own_values 'password = second'
+    kill -HUP "$AGENT"
+    wait_for 20 prints second cat web1/conf
+    q deploy -w 20 --at "$first" /config/app
+    prints $'second\nmine' cat web1/conf web1/users
+}
+
+@test "an agent refuses values that a deploy could replace, and the path of a single template" {
+    mkdir "$T/web1" "$T/safe"
+    ln -s web1 "$T/into"
+    ln -s ../safe "$T/web1/out"
+    for file in web1/values into/missing/values web1/out/values safe/../web1/values; do
+        configure web1 "values = $T/$file"
+        fails 2 '*is inside --install*' quorumctl watch --file web1.conf
+    done
+    configure web1 "values = $T/web1.values"
+    quorumctl watch --file web1.conf --dry-run
+    fails 2 '*requires --install*' q watch /config/app --exec true --values "$T/values"
+    fails 2 '*only in a directory*' q watch /config/app/conf.qtmpl --install "$T/conf"
+}
+
+@test "the agent's dry run lists the results, or the mistake" {
+    version conf.qtmpl '{{ a }}'
+    send --no-hosts
+    configure web1
+    fails 1 "*conf.qtmpl:1: 'a' has no value*" quorumctl watch --file web1.conf --dry-run
+    own_values 'a = 1'
+    matches "$(quorumctl watch --file web1.conf --values values --dry-run)" "*create  $T/web1/conf; mode 640*"
+}
+
+@test "an exclude that is a list fails the version, but a name with a space and a set of letters work" {
+    version conf v2 a.key v2 'old conf' v2
+    send --no-hosts
+    echo mine | install -D /dev/stdin "$T/web1/own"
+    for pattern in 'a.key b.key' 'none own' '["a.key"]' '[*.key]' 'none "a.key"' '“a.key”'; do
+        configure web1 "exclude = $pattern" 'delete = true'
+        fails 1 "*matches no name, but*one line 'exclude' for each*" quorumctl watch --file web1.conf --dry-run
+    done
+    start web1 'exclude = a.key b.key'
+    reports web1 '.state == "refused" and (.output | test("matches no name"))'
+    prints own ls web1
+    settle web2 'exclude = old conf' 'exclude = b[0-9]*' 'exclude = backup *' 'exclude = new\ conf' 'exclude = x y'
+    prints 'a.key, conf' ls -m web2
+}
