@@ -113,6 +113,13 @@ serves_all()
     prints lock getfattr --absolute-names --only-values -n user.znode.lifetime "$T/a/locks"
 }
 
+@test "a data folder of feature level 18 is served with the pin of a rollback, and without a forgotten host" {
+    serves_all 18
+    gives '[.hosts[].host] == ["hung"] and .paths[0].pin.deployer != null' ctl 1 --json rollout status --long /returning
+    ctl 1 deploy --abort -w 1 /returning/conf || [ $? -eq 5 ]
+    prints v1 ctl 1 get /returning/conf
+}
+
 @test "a check outside of a transaction is answered, as by earlier releases" {
     start_ensemble 1
     timeout 60 "$PYTHON" - "${CLIENT_PORTS[1]}" <<'PYTHON'

@@ -67,6 +67,31 @@ deploy()
     ctl 1 deploy --no-hosts --wait 60 --message "deploy $1" "$T/service" /past/service
 }
 
+# Leaves a deploy that waits for a hung host to take its rollback, and forgets another host.
+begin_rollback()
+{
+    local program=("$QUORUMFS_BIN/quorumctl" --server "$(servers)") pid
+    ctl 1 create --dir /returning
+    ctl 1 history --keep 3650d /returning
+    ctl 1 create /returning/conf v1
+    in_background "${program[@]}" watch --name retired --exec true /returning/conf
+    pid=$!
+    wait_for 20 ctl 1 rollout status /returning
+    end_process "$pid"
+    ctl 1 rollout forget retired /returning
+    # shellcheck disable=SC2016 # for the agent's shell
+    in_background "${program[@]}" watch --name hung --exec 'grep v1 "$QUORUMFS_FILE" || exec sleep 1000' /returning/conf
+    wait_for 20 ctl 1 rollout status /returning
+    echo v2 >"$T/conf"
+    in_background "${program[@]}" deploy --wait 1h "$T/conf" /returning/conf
+    pid=$!
+    wait_for 30 is_true '.hosts[0].reason != null'
+    kill -INT "$pid"
+    wait_for 20 is_true '.paths[0].pin.zxid > .paths[0].zxid'
+}
+
+is_true() { { ctl 1 --json rollout status /returning || true; } | jq -e "$1"; }
+
 change_files()
 (
     cd "$T/a"
@@ -101,6 +126,7 @@ in_background "$QUORUMFS_BIN/quorumctl" --server "$(servers)" watch --name web1 
 wait_for 20 ctl 1 rollout status --hosts 1 /past/service
 deploy v2 >/dev/null
 ctl 1 rollout only 'web1,db?' /past >/dev/null
+begin_rollback >/dev/null
 change_files
 sync "$T/a"
 dump_tree extended >"$T/listing"
