@@ -343,3 +343,13 @@ has_polled() { page_has status '.sessions[3].reads > 3'; }
     wait_for 10 page_has status ".rollouts[0].applied == $count"
     ctl 1 key rm many
 }
+
+@test "without a majority, a deploy says that the replica has no leader" {
+    kill_replica 2
+    kill_replica 3
+    wait_for 20 gives '.leader == 0' ctl 1 --json status
+    run -1 ctl 1 --timeout 2 deploy --at now /config/app
+    revive 2
+    revive 3
+    matches "$output" '*has no leader, and reaches 1 of 3 replicas; nothing was changed*'
+}

@@ -46,6 +46,33 @@ void rollout_pause(struct ctl *ctl, const struct rollout_table *table)
     }
 }
 
+/* Returns false unless the replica answers that it has no leader. */
+static bool explain_no_leader(struct ctl *ctl, const char *argument, enum err err)
+{
+    struct client_status client;
+    Wire__Answer *answer = NULL;
+    size_t reachable = 0;
+
+    client_status(ctl->client, &client);
+    if (client.server[0] == '\0' || ctl_ask(ctl, REQUEST_STATUS(), &answer) != ERR_OK) {
+        return false;
+    }
+    const Wire__Health *health = answer->status != NULL ? answer->status->health : NULL;
+    bool has_none = health != NULL && answer->status->leader == 0;
+    for (size_t i = 0; has_none && i < health->n_members; i++) {
+        reachable += !health->members[i]->unreachable;
+    }
+    if (has_none) {
+        client_status(ctl->client, &client);
+        (void)ctl_fail_because(
+            ctl, argument, err,
+            "%s has no leader, and reaches %zu of %zu replicas; nothing was changed", client.server,
+            reachable, health->n_members);
+    }
+    ctl_free(answer);
+    return has_none;
+}
+
 bool rollout_open(struct ctl *ctl, const char *argument, uint32_t session_ms, uint32_t level)
 {
     const struct client_options options = {.session = session_ms != 0, .timeout_ms = session_ms};
@@ -62,6 +89,9 @@ bool rollout_open(struct ctl *ctl, const char *argument, uint32_t session_ms, ui
     }
     if (err == ERR_OK) {
         err = ctl_ask(ctl, REQUEST_SYNC(), NULL);
+    }
+    if ((err == ERR_TIMEOUT || err == ERR_NO_LEADER) && explain_no_leader(ctl, argument, err)) {
+        return false;
     }
     if (err == ERR_OK) {
         err = resolve_now(ctl, resolve_default(ctl), /* changes */ options.session, &ctl->path);
