@@ -141,8 +141,63 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     [ ! -e etc/conf ]
 }
 
+@test "only the check sees a new place, beside the host's other names, and a table that it compiles there stays" {
+    needs_root
+    own sub/other -m 644
+    ln -s sub/other "$T/etc/link"
+    chmod 751 "$T/etc"
+    for place in conf deep/conf; do
+        WATCHED=/config/app/conf PLACE=etc/$place settle "check = cat etc/$place etc/link >etc/$place.db &&$(
+            ) stat -c %a etc >>etc/$place.db && test ! -e /proc/\$PPID/root$T/etc/${place%/*}"
+        prints $'v1\nmine\n751' cat "etc/$place.db"
+        prints v1 cat "etc/$place"
+    done
+}
+
+@test "a check sees a new place in the root directory" {
+    needs_root
+    place=/quorumfs-test-$$
+    cd "$T"
+    in_background quorumctl --server "unix:$T/1/sock" watch /config/app --install $place --state state \
+        --check "cat $place/conf >>$T/seen; false"
+    wait_for 20 grep v1 seen
+    [ ! -e $place ]
+}
+
+@test "a file replaces a dangling link after its check, and a directory waits for the link's target" {
+    needs_root
+    mkdir "$T/etc"
+    ln -s ../missing "$T/etc/conf"
+    ln -s ../volume "$T/etc/dir"
+    WATCHED=/config/app/conf PLACE=etc/conf settle 'check = grep v1 etc/conf'
+    prints 'regular file' stat -c %F etc/conf
+    [ ! -e missing ]
+    PLACE=etc/dir start 'check = grep v1 etc/dir/conf'
+    wait_for 20 grep "link to a missing directory.*trying again" log
+    mkdir volume
+    wait_for 20 grep v1 volume/conf
+}
+
+@test "a failed check changes no file of the host, however large, and what a good one writes is installed" {
+    needs_root
+    for name in large uploads/{large,deep/small,deep/opened,removed} sockets/small; do
+        own $name -m 644
+    done
+    truncate -s 5M "$T"/etc/{large,uploads/large}
+    mkfifo "$T/etc/sockets/fifo"
+    before=$(cd "$T" && find etc -type f -exec cksum {} + | sort)
+    writes='cd etc && test -p sockets/fifo && sed -i s/mine/ours/ large uploads/large && rm -f uploads/removed'
+    writes+=' && echo new | tee large uploads/deep/small sockets/small && : >>uploads/deep/opened'
+    start "check = $writes && echo written && false"
+    reports '.state == "refused" and (.output | test("written"))'
+    prints "$before" eval 'find etc -type f -exec cksum {} + | sort'
+    settle "check = $writes"
+    prints $'new\nnew\nnew\nmine' cat etc/{large,uploads/deep/small,sockets/small,uploads/removed}
+    [ ! -e state/watch/replaced/uploads/deep/opened ]
+}
+
 # bats test_tags=large
-@test "a check that fails or is killed leaves no placeholder" {
+@test "a check that fails or is killed leaves no directory on the host" {
     needs_root
     for path in /config/app{,/conf}; do
         WATCHED=$path PLACE=etc/deep/name start 'check = kill -KILL $PPID'

@@ -198,8 +198,10 @@ enum agent_result host_files_admit_other(struct host_files *files, const struct 
 
 enum agent_result host_files_fail(struct host_files *files, const char *file, int error)
 {
+    bool is_missing = error == ENOENT || error == ENOLINK;
+
     return context_fail(files->context,
-                        is_transient(error) || error == ENOENT ? AGENT_TRANSIENT : AGENT_FAILED,
+                        is_transient(error) || is_missing ? AGENT_TRANSIENT : AGENT_FAILED,
                         "cannot install %s: %s", file, install_explain(error));
 }
 

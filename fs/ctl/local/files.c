@@ -76,6 +76,11 @@ bool files_make_root(const char *folder, mode_t mode)
     return true;
 }
 
+bool files_make_mount_point(int dir, const char *name, bool is_dir)
+{
+    return (is_dir ? mkdirat(dir, name, S_IRWXU) : mknodat(dir, name, S_IFREG | 0600, 0)) == 0;
+}
+
 int files_open_deepest(int root, const char *path, size_t *len)
 {
     char name[PATH_MAX];

@@ -35,6 +35,9 @@ int files_open_root(const char *folder);
 /* Creates the folder unless it exists. Missing ancestors get the mode 0755. */
 bool files_make_root(const char *folder, mode_t mode);
 
+/* Creates an empty private file or directory. */
+bool files_make_mount_point(int dir, const char *name, bool is_dir);
+
 /* Opens the deepest directory that exists among the first *len bytes of the path, and sets *len to its length. */
 int files_open_deepest(int root, const char *path, size_t *len);
 

@@ -24,7 +24,6 @@
 #include "common/base/limits.h"
 #include "fs/ctl/local/changes.h"
 #include "fs/ctl/local/originals.h"
-#include "fs/ctl/local/placeholder.h"
 #include "fs/ctl/local/replace.h"
 
 /* Names in the private folder. */
@@ -82,6 +81,9 @@ static bool work_open(struct work *work, struct install *install, struct manifes
     work->returning = files_open_root(install->incoming.returning_dir);
     work->source = files_open_root(source != NULL ? source : work->undo_folder);
     work->place = files_make_root(manifest->root, 0755) ? files_open_root(manifest->root) : -1;
+    if (work->place < 0 && errno == ENOENT && lstat(manifest->root, &(struct stat){0}) == 0) {
+        errno = ENOLINK;
+    }
     return work->place >= 0 || fail(install, manifest->root, "");
 }
 
@@ -301,9 +303,6 @@ bool install_open(struct install *install, const char *name)
                    XXH3_64bits_withSeed(name, strlen(name),
                                         XXH3_64bits(install->place, strlen(install->place))));
     install->watched = XXH3_64bits(name, strlen(name));
-    if (install->store == NULL) {
-        placeholder_remove(install->place);
-    }
     if ((install->workdir->is_lasting || install->store != NULL) &&
         (!load(install, INSTALLED, &install->installed) ||
          !load(install, PENDING, &install->pending))) {
@@ -548,6 +547,9 @@ const char *install_explain(int error)
     if (error == EMPTY_PATH) {
         return "'path' is new on this host and has no files, so nothing is removed; correct "
                "'path', or deploy to it";
+    }
+    if (error == ENOLINK) {
+        return "it is a link to a missing directory; create that, or remove the link";
     }
     if (error == ENOSPC) {
         return "No space left on device; free some on its filesystem, or on that of 'state'";

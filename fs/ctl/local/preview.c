@@ -6,8 +6,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <mntent.h>
 #include <sched.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/wait.h>
@@ -15,9 +17,9 @@
 
 #include "common/base/disk.h"
 #include "common/base/limits.h"
-#include "fs/ctl/local/placeholder.h"
+#include "common/node/path.h"
 
-/* A file or directory of the host that exceeds this is mounted, not copied. It may be a folder of uploads. */
+/* A directory or an excluded file that exceeds this is mounted, not copied. It may have uploads, or be a log. */
 #define BORROWED_BYTES_MAX (4u * MIB)
 #define NODE_BYTES         (4u * KIB) /* what each node counts beyond its data */
 
@@ -46,17 +48,45 @@ bool preview_is_possible(void)
 static enum walk_step weigh(void *arg, const char *path, const struct stat *status)
 {
     uint64_t *bytes = arg;
-    bool can_copy =
-        S_ISREG(status->st_mode) || S_ISDIR(status->st_mode) || S_ISLNK(status->st_mode);
     (void)path;
 
     *bytes += NODE_BYTES + (uint64_t)status->st_size;
-    return can_copy && *bytes <= BORROWED_BYTES_MAX ? WALK_ON : WALK_FAIL;
+    return *bytes <= BORROWED_BYTES_MAX ? WALK_ON : WALK_FAIL;
 }
 
-static bool make_mount_point(int dir, const char *name, bool is_dir)
+static bool can_copy(const struct install *install, const char *path, const struct stat *status)
 {
-    return (is_dir ? mkdirat(dir, name, 0755) : mknodat(dir, name, S_IFREG | 0600, 0)) == 0;
+    uint64_t bytes = 0;
+
+    if (S_ISLNK(status->st_mode) ||
+        (S_ISREG(status->st_mode) && !incoming_excludes(&install->incoming, path, S_IFREG))) {
+        return true;
+    }
+    return (S_ISREG(status->st_mode) || S_ISDIR(status->st_mode)) &&
+           files_walk(install->place, path, weigh, &bytes);
+}
+
+/* An overlay would hide the filesystems that are mounted below its directory. */
+static bool can_overlay(const char *place, const char *path)
+{
+    char dir[PATH_MAX];
+    char real[PATH_MAX];
+    char line[4 * PATH_MAX];
+    struct mntent entry;
+    FILE *mounts = files_format(dir, "%s%s", place, path) && realpath(dir, real) != NULL
+                       ? setmntent("/proc/self/mounts", "re")
+                       : NULL;
+    bool has_mount = false;
+
+    if (mounts == NULL) {
+        return false;
+    }
+    while (!has_mount && getmntent_r(mounts, &entry, line, sizeof line) != NULL) {
+        has_mount = strcmp(entry.mnt_dir, real) != 0 &&
+                    path_is_within(entry.mnt_dir, strlen(entry.mnt_dir), real, strlen(real));
+    }
+    (void)endmntent(mounts);
+    return !has_mount;
 }
 
 static bool clone_from(const char *folder, const char *path, int copy)
@@ -87,8 +117,9 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
     bool is_made = false;
     if (folder == NULL) {
         /* A directory is installed with these rights if the check renders a file into it. */
-        is_made = manifest_add(&preview->mounted, path, OWNED_BY_HOST) != NULL &&
-                  make_mount_point(from->copy, path + 1, is_dir) &&
+        bool overlays = is_dir && can_overlay(preview->install->place, path);
+        is_made = manifest_add(&preview->mounted, path, overlays ? OWNED : OWNED_BY_HOST) != NULL &&
+                  files_make_mount_point(from->copy, path + 1, is_dir) &&
                   (!is_dir || clone_from(preview->install->place, path, from->copy) ||
                    fchmodat(from->copy, path + 1, S_IRWXU, 0) == 0);
     } else {
@@ -114,7 +145,6 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
     const struct borrowing *from = arg;
     struct install *install = from->preview->install;
     const char *folder = install->place;
-    uint64_t bytes = 0;
 
     if (has_dir(from, path)) {
         return WALK_ON;
@@ -125,8 +155,9 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
     if (!install_keeps(install, path, status->st_mode & S_IFMT)) {
         return WALK_ON;
     }
-    bool copies = files_walk(folder, path, weigh, &bytes);
-    if (!copies && errno == ENOENT && bytes == 0) {
+    errno = 0;
+    bool copies = can_copy(install, path, status);
+    if (!copies && errno == ENOENT) {
         return WALK_SKIP;
     }
     if (!borrow(from, copies ? folder : NULL, path, S_ISDIR(status->st_mode))) {
@@ -149,12 +180,24 @@ static bool borrow_originals(const struct borrowing *from)
     return true;
 }
 
+/* It lies beside the copy, because an overlay needs its work directory on the same filesystem. */
+static bool make_scratch(struct preview *preview)
+{
+    char name[PATH_MAX];
+
+    return files_format(name, "%s/quorumctl-XXXXXX",
+                        workdir_temporary(preview->install->workdir)) &&
+           mkdtemp(name) != NULL && realpath(name, preview->scratch) != NULL;
+}
+
 bool preview_begin(void *arg)
 {
     struct preview *preview = arg;
     const struct install *install = preview->install;
+    char dir[PATH_MAX];
 
-    if (access(install->place, F_OK) != 0 && !placeholder_make(install->place, !install->is_file)) {
+    if (!make_scratch(preview) || !files_format(dir, "%s/stand-in", preview->scratch) ||
+        !stand_in_make(&preview->stand_in, install->place, !install->is_file, dir)) {
         return false;
     }
     if (install->is_file) {
@@ -163,7 +206,46 @@ bool preview_begin(void *arg)
     struct borrowing from = {.preview = preview, .copy = files_open_root(preview->copy)};
     return from.copy >= 0 &&
            disk_close(from.copy,
-                      borrow_originals(&from) && files_walk(install->place, "", visit, &from));
+                      borrow_originals(&from) && (preview->stand_in.way != NULL ||
+                                                  files_walk(install->place, "", visit, &from)));
+}
+
+/* Shows the host's directory at `target`, and sends the check's writes to the copy. Descriptors name the layers, because a
+ * comma or a colon in a path would split the options. */
+static bool mount_overlay(const struct preview *preview, int copy, size_t index, const char *target)
+{
+    const char *name = preview->mounted.entries[index].path + 1;
+    char text[PATH_MAX];
+
+    if (!files_format(text, "%s/%zu", preview->scratch, index) || mkdir(text, S_IRWXU) != 0) {
+        return false;
+    }
+    int work = files_open_root(text);
+    int lower = files_open_root(name);
+    int upper = openat(copy, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    (void)files_format(
+        text,
+        "lowerdir=/proc/self/fd/%d,upperdir=/proc/self/fd/%d,workdir=/proc/self/fd/%d,"
+        "metacopy=off,redirect_dir=off,index=off",
+        lower, upper, work);
+    bool is_done = mount("overlay", target, "overlay", 0, text) == 0;
+    return disk_close(work, disk_close(lower, disk_close(upper, is_done)));
+}
+
+/* The working directory keeps the host's files within reach after the copy has covered them. */
+static bool mount_large(const struct preview *preview, const char *copy)
+{
+    char target[PATH_MAX];
+    int root = files_open_root(copy);
+    bool is_done = root >= 0;
+
+    for (size_t i = 0; is_done && i < preview->mounted.count; i++) {
+        const struct manifest_entry *entry = &preview->mounted.entries[i];
+        is_done = files_format(target, "%s%s", preview->install->place, entry->path) &&
+                  ((entry->ownership == OWNED && mount_overlay(preview, root, i, target)) ||
+                   mount(entry->path + 1, target, NULL, MS_BIND | MS_REC, NULL) == 0);
+    }
+    return disk_close(root, is_done);
 }
 
 bool preview_enter(void *arg)
@@ -172,22 +254,16 @@ bool preview_enter(void *arg)
     const char *place = preview->install->place;
     char copy[PATH_MAX];
     char cwd[PATH_MAX];
-    char target[PATH_MAX];
 
     if (getcwd(cwd, sizeof cwd) == NULL) {
         (void)files_format(cwd, "/");
     }
-    /* The working directory keeps the host's files within reach after the mount has covered them. */
-    bool is_done = leave_namespace() &&
+    bool is_done = leave_namespace() && stand_in_enter(&preview->stand_in) &&
                    files_format(copy, "%s/%s", preview->copy[0] == '/' ? "" : cwd, preview->copy) &&
                    (preview->install->is_file || chdir(place) == 0) &&
                    mount(copy, place, NULL, MS_BIND, NULL) == 0;
-    for (size_t i = 0; is_done && i < preview->mounted.count; i++) {
-        const char *path = preview->mounted.entries[i].path;
-        is_done = files_format(target, "%s%s", place, path) &&
-                  mount(path + 1, target, NULL, MS_BIND | MS_REC, NULL) == 0;
-    }
-    return is_done && (chdir(cwd) == 0 || chdir("/") == 0);
+    return is_done && (preview->mounted.count == 0 || mount_large(preview, copy)) &&
+           (chdir(cwd) == 0 || chdir("/") == 0);
 }
 
 /* A directory stays if the check has put a file into it. */
@@ -217,12 +293,47 @@ static bool ignore_if_unchanged(int copy, const struct manifest_entry *entry,
            manifest_add(ignored, entry->path, OWNED_BY_HOST) != NULL;
 }
 
+/* An overlay leaves a device for each removed name, and a copy of each file that was opened for writing. */
+static enum walk_step sort_out_overlay(void *arg, const char *path, const struct stat *status)
+{
+    const struct borrowing *from = arg;
+    struct fingerprint live;
+    struct fingerprint now;
+    int place = files_open_root(from->preview->install->place);
+
+    if (!disk_close(place, files_fingerprint(place, path, &live)) ||
+        !files_fingerprint(from->copy, path, &now)) {
+        return WALK_FAIL;
+    }
+    if (S_ISDIR(status->st_mode)) {
+        bool is_done = live.type != S_IFDIR ||
+                       manifest_add(&from->preview->borrowed, path, OWNED_BY_HOST) != NULL;
+        return is_done ? WALK_ON : WALK_FAIL;
+    }
+    bool stays = !S_ISCHR(status->st_mode) && !files_are_same(live, now);
+    return stays || unlinkat(from->copy, path + 1, 0) == 0 ? WALK_ON : WALK_FAIL;
+}
+
+static bool sort_out_overlays(struct preview *preview, int copy)
+{
+    struct borrowing from = {.preview = preview, .copy = copy};
+
+    for (size_t i = 0; i < preview->mounted.count; i++) {
+        const struct manifest_entry *entry = &preview->mounted.entries[i];
+        if (entry->ownership == OWNED &&
+            !files_walk(preview->copy, entry->path, sort_out_overlay, &from) && errno != ENOENT) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool preview_end(void *arg)
 {
     struct preview *preview = arg;
     struct manifest *ignored = &preview->install->ignored;
     int copy = files_open_root(preview->copy);
-    bool is_done = copy >= 0 || preview->borrowed.count == 0;
+    bool is_done = (copy >= 0 || preview->borrowed.count == 0) && sort_out_overlays(preview, copy);
 
     manifest_done(ignored);
     for (size_t i = preview->borrowed.count; is_done && i-- > 0;) {
@@ -230,7 +341,10 @@ bool preview_end(void *arg)
         is_done = ignore_if_unchanged(copy, &preview->borrowed.entries[i], ignored);
     }
     manifest_sort(ignored);
-    placeholder_remove(preview->install->place);
+    is_done = stand_in_end(&preview->stand_in) && is_done;
+    if (preview->scratch[0] != '\0') {
+        files_remove_all(preview->scratch);
+    }
     manifest_done(&preview->borrowed);
     manifest_done(&preview->mounted);
     return disk_close(copy, is_done);

@@ -3,19 +3,24 @@
  * Shows a check the future content at the place of an installation, in a mount namespace of its own.
  *
  * The private copy is mounted over the place, so the files that the check renders appear there at once. The host's own
- * files belong to the future content too. The copy borrows them for the time of the check.
+ * files belong to the future content too. The copy borrows them for the time of the check. So the check writes
+ * to the copy, and never to a live file. The exceptions are mounted as they are: a large excluded file, a device, FIFO or
+ * socket, and a large directory that cannot have an overlay.
  */
 #pragma once
 
 #include "fs/ctl/local/install.h"
+#include "fs/ctl/local/stand_in.h"
 
 /* The caller sets the first two fields and zeroes the rest. The copy has been through install_prepare. */
 struct preview {
     struct install *install;
     const char *copy;         /* the private folder or file */
     struct manifest borrowed; /* what was added to the copy */
-    /* the part of it that is too large, and has only a mount point there */
+    /* The part of it that has only a mount point there. An entry that is OWNED gets an overlay. */
     struct manifest mounted;
+    char scratch[PATH_MAX]; /* a private directory for the stand-in and the overlays */
+    struct stand_in stand_in;
 };
 
 /* True if this process may make a mount namespace. */
