@@ -204,3 +204,42 @@ version()
     settle web2 'exclude = old conf' 'exclude = b[0-9]*' 'exclude = backup *' 'exclude = new\ conf' 'exclude = x y'
     prints 'a.key, conf' ls -m web2
 }
+
+@test "a deploy warns of what fails on every host, for each .qvalues by its own directory" {
+    version a/conf.qtmpl '{{ size }} {{ of_host }}' a/.qvalues 'size = 1' b/conf.qtmpl '{{ port }}' .qvalues 'port = 1'
+    run -0 send --no-hosts
+    [[ $output != *warning* ]]
+    version a/conf.qtmpl '{{ port }}' a/.qvalues 'port = 1\n[db1]\nsize = 1' b/conf.qtmpl '{{ size }}\n{{ a | b }}' b/conf '' \
+        c/.qvalues 'a =' d.qtmpl/file ''
+    expected="*a/.qvalues:3: no template*'size'*b/conf.qtmpl: the same name*b/conf.qtmpl:2: expected*c/.qvalues:1: 'a' has*"
+    expected+='d.qtmpl: must be a regular file*'
+    run -0 send --no-hosts --dry-run
+    matches "$output" "$expected"
+    send --no-hosts
+    run -0 q deploy --no-hosts --dry-run --at "$(newest)" /config/app
+    matches "$output" "$expected"
+}
+
+@test "a deploy calls no name unused if it leaves out templates" {
+    version conf.qtmpl '{{ size }}' .qvalues 'size = 1'
+    send --no-hosts
+    run -0 send --no-hosts --dry-run --exclude conf.qtmpl
+    [[ $output != *warning* ]]
+}
+
+@test "a rollback warns of a file that it makes readable again, and with --private keeps it closed" {
+    first=$(newest)
+    version conf secret
+    send --no-hosts --private conf
+    settle web1
+    run -0 q deploy --dry-run --at "$first" /config/app
+    matches "$output" '*warning: conf: it becomes readable again*--private*'
+    fails 1 '*empty pattern*' q deploy --at "$first" --private '' /config/app
+    run -0 q deploy -w 20 --at "$first" --private conf /config/app
+    [[ $output != *warning* ]]
+    prints v1 cat web1/conf
+    prints 600 stat -c %a web1/conf
+    run -0 q deploy -w 20 --at "$first" --private typo /config/app
+    matches "$output" "*conf: it becomes readable again*'typo' matches no file*"
+    prints 644 stat -c %a web1/conf
+}

@@ -68,6 +68,11 @@ bool deploy_check_history(struct deploy *deploy);
 /* Refuses to remove all files, and warns of a folder that is too large for a watch. `arg` is the deploy. */
 plan_guard deploy_check_content;
 
+/* ---- deploy_templates.c ---- */
+
+/* Warns of the mistakes in the planned version that fail it on every host that renders it. */
+void deploy_warn_of_templates(const struct plan *plan);
+
 /* ---- deploy_changes.c ---- */
 
 /* Moves deploy->machine.state_zxid past the changes of excluded names. Fails with ERR_SUPERSEDED at any other change.

@@ -49,8 +49,8 @@ static bool take_arguments(const struct ctl *ctl)
         problem = "give DIR and PATH, or --at WHEN and PATH";
     } else if (ctl->given[MOMENT_AT] && ctl->argc != 1) {
         problem = "--at takes the place of DIR: give only PATH";
-    } else if (ctl->given[MOMENT_AT] && (ctl->given[MODES] || ctl->given[PRIVATE])) {
-        problem = "--at brings back the earlier modes, so it takes neither --modes nor --private";
+    } else if (ctl->given[MOMENT_AT] && ctl->given[MODES]) {
+        problem = "--at brings back the earlier modes, so it does not take --modes";
     }
     if (problem != NULL) {
         (void)ctl_usage(ctl, "%s", problem);

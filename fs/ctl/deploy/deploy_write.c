@@ -39,6 +39,17 @@ static enum err restore(struct deploy *deploy, struct restore_request *request)
 
 /* ---- the change ---- */
 
+/* A real --at reads no template, because each would hold the rollback up by a round trip. */
+static void show_change(void *arg, const struct plan *plan, uint64_t zxid)
+{
+    const struct deploy *deploy = arg;
+
+    if (plan->folder != NULL || deploy->options->is_dry_run) {
+        deploy_warn_of_templates(plan);
+    }
+    deploy_print_changes(arg, plan, zxid);
+}
+
 static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
 {
     const struct deploy_options *options = deploy->options;
@@ -49,9 +60,10 @@ static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
         struct restore_request request = {.at_zxid = options->moment.zxid,
                                           .options = how,
                                           .excludes = options->excludes,
+                                          .privates = options->privates,
                                           .is_dry_run = options->is_dry_run,
                                           .guard = deploy_check_content,
-                                          .done = deploy_print_changes};
+                                          .done = show_change};
         enum err err = restore(deploy, &request);
         *out_zxid = request.zxid;
         return err;
@@ -62,7 +74,7 @@ static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
     deploy->has_printed_error = err != ERR_OK;
     if (err == ERR_OK) {
         put_warn(deploy->folder);
-        deploy_print_changes(deploy, put_plan(deploy->folder), *out_zxid);
+        show_change(deploy, put_plan(deploy->folder), *out_zxid);
     }
     return err;
 }

@@ -218,6 +218,7 @@ void put_modes_print(const struct put_modes *modes)
 {
     static const char *const kinds[PUT_WARNINGS] = {[PUT_WIDENS] = "modes widen",
                                                     [PUT_NARROWS] = "modes narrow",
+                                                    [PUT_REOPENS] = "files become readable again",
                                                     [PUT_DROPS_GROUP] = "files lose their group",
                                                     [PUT_DROPS_OWNER] = "files lose their owner",
                                                     [PUT_LINK_LEAVES] =
@@ -245,4 +246,57 @@ void put_modes_clear(struct put_modes *modes)
     memset(modes->counts, 0, sizeof modes->counts);
     buffer_done(&modes->warnings);
     modes->warnings = (struct buffer){0};
+}
+
+/* ---- an earlier version ---- */
+
+/* The hard links of a file share its mode, and a plan takes that from any of them. */
+static void hide_file(struct subtree *earlier, size_t index)
+{
+    const Wire__Attr *attr = &earlier->nodes[index].attr;
+    size_t end = attr->links > 1 ? earlier->count : index + 1;
+
+    for (size_t i = attr->links > 1 ? 0 : index; i < end; i++) {
+        struct subtree_node *node = &earlier->nodes[i];
+        if (node->attr.ino == attr->ino) {
+            node->attr.mode = S_IRUSR | S_IWUSR;
+            buffer_clear(&node->acl);
+        }
+    }
+}
+
+void put_modes_hide_earlier(const struct put_modes *modes, struct subtree *earlier)
+{
+    for (size_t i = 0; i < earlier->count; i++) {
+        const struct subtree_node *node = &earlier->nodes[i];
+        if (node->target == NULL && is_private(modes->privates, node->path, subtree_is_dir(node))) {
+            hide_file(earlier, i);
+        }
+    }
+}
+
+/* A later deploy from git keeps the modes of the tree, so it would publish the next secret too. */
+void put_modes_examine_earlier(struct put_modes *modes, const struct subtree *today)
+{
+    struct rights then;
+    struct rights now;
+
+    for (size_t i = 0; i < modes->local->count; i++) {
+        const struct subtree_node *node = &modes->local->nodes[i];
+        size_t found = subtree_find(today, node->path);
+        const struct subtree_node *current = found != SUBTREE_NONE ? &today->nodes[found] : NULL;
+        bool is_dir = subtree_is_dir(node);
+        if (current == NULL || current->is_unrecorded || current->target != NULL ||
+            node->target != NULL || subtree_is_dir(current) != is_dir) {
+            continue;
+        }
+        rights_init(&then, node);
+        rights_init(&now, current);
+        if (rights_withdraws(&then, &now, is_dir ? X_OK : R_OK)) {
+            warn(modes, PUT_REOPENS, node->path,
+                 "it becomes readable again (mode %03o to %03o), and later deploys from git leave "
+                 "it so; if it has a secret, give --private",
+                 now.mode & ACCESSPERMS, then.mode & ACCESSPERMS);
+        }
+    }
 }

@@ -13,6 +13,7 @@ enum put_warning {
     PUT_DROPS_GROUP,
     PUT_DROPS_OWNER,
     PUT_LINK_LEAVES,
+    PUT_REOPENS,
     PUT_WARNINGS,
 };
 
@@ -51,3 +52,11 @@ void put_modes_print(const struct put_modes *modes);
 
 /* Forgets the warnings, and frees their memory. */
 void put_modes_clear(struct put_modes *modes);
+
+/* ---- for --at, where modes->local is an earlier version ---- */
+
+/* Gives the files of `privates` the mode 600 in that version. */
+void put_modes_hide_earlier(const struct put_modes *modes, struct subtree *earlier);
+
+/* Warns of each name that somebody could read in that version, but cannot read today. */
+void put_modes_examine_earlier(struct put_modes *modes, const struct subtree *today);

@@ -12,6 +12,7 @@
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/resolve.h"
 #include "fs/ctl/history/journal.h"
+#include "fs/ctl/restore/put_modes.h"
 #include "fs/ctl/restore/restore_plan.h"
 
 struct restore {
@@ -252,7 +253,21 @@ static enum ctl_exit read_and_restore(struct restore *restore, const char *argum
     if (restore->past.count == 0 && (restore->request == NULL || !restore->request->may_remove)) {
         return moment_end(ctl, argument, restore->moment.zxid, ERR_NO_NODE);
     }
-    return compare_and_send(restore);
+    if (restore->request == NULL || restore->request->privates == NULL) {
+        return compare_and_send(restore);
+    }
+    struct put_modes modes = {.local = &restore->past, .privates = restore->request->privates};
+    if (!put_modes_check_privates(&modes)) {
+        return CTL_FAILED;
+    }
+    put_modes_hide_earlier(&modes, &restore->past);
+    enum ctl_exit code = compare_and_send(restore);
+    if (code == CTL_OK) {
+        put_modes_examine_earlier(&modes, &restore->today);
+        put_modes_print(&modes);
+    }
+    put_modes_clear(&modes);
+    return code;
 }
 
 static enum ctl_exit run(struct restore *restore, const char *argument)

@@ -19,6 +19,8 @@ struct restore_request {
     Wire__CheckOp *condition; /* see struct plan; may be NULL */
     const struct omap *kept;  /* the paths that stay as they are (subtree.skipped); may be NULL */
     const char *const *excludes; /* more of them (subtree.excludes); may be NULL */
+    /* If not NULL, the restore obeys these as put_modes.privates, and warns of each file that it makes readable again. */
+    const char *const *privates;
     bool may_remove; /* if the path did not exist at at_zxid, remove it instead of failing */
     bool is_dry_run;
     plan_guard *guard; /* may be NULL; called after each read of the current state */

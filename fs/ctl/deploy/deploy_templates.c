@@ -1,0 +1,163 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Warns of the mistakes in templates that fail a version on every host, whatever its values.
+ *
+ * They are no errors, because a deploy does not know which agents install the files. Nor does it know the `path` of each
+ * agent, so each .qvalues covers the templates in and below its own directory.
+ */
+#include <string.h>
+#include <sys/stat.h>
+
+#include "fs/ctl/deploy/deploy.h"
+#include "fs/ctl/template/template.h"
+
+#define WARNINGS_SHOWN 10u
+
+struct review {
+    const struct plan *plan;
+    struct buffer data; /* of the node that was read last */
+    struct buffer problem;
+    size_t count; /* of warnings */
+};
+
+/* Prints and clears the problem, if there is one. */
+static void warn(struct review *review)
+{
+    if (review->problem.len != 0 && ++review->count <= WARNINGS_SHOWN) {
+        (void)fprintf(stderr, "quorumctl: deploy: warning: %s; agents with 'install' refuse this\n",
+                      ctl_quote((const char *)review->problem.data));
+    }
+    buffer_clear(&review->problem);
+}
+
+static enum err read_local(struct folder *folder, const struct subtree_node *node,
+                           struct buffer *out)
+{
+    struct buffer chunk = {0};
+    enum err err = ERR_OK;
+
+    buffer_clear(out);
+    for (uint32_t i = 0; err == ERR_OK && (uint64_t)i * DATA_CHUNK_BYTES < node->attr.data_bytes;
+         i++) {
+        err = folder_chunk(folder, node, i, &chunk);
+        if (err == ERR_OK) {
+            err = buffer_append(out, chunk.data, chunk.len);
+        }
+    }
+    buffer_done(&chunk);
+    return err;
+}
+
+/* Sets review->data. Fails with ERR_CONFIG and a problem, or because this user cannot read the node. */
+static enum err read_node(struct review *review, const struct subtree_node *node)
+{
+    const struct plan *plan = review->plan;
+    Wire__Kind kind = node->attr.kind;
+
+    if (subtree_is_dir(node) || (kind != WIRE__KIND__KIND_FILE && kind != WIRE__KIND__KIND_PLAIN)) {
+        return values_refuse(&review->problem, node->path + 1, 0, TEMPLATE_NOT_REGULAR);
+    }
+    return plan->folder != NULL ? read_local(plan->folder, node, &review->data)
+                                : subtree_data(plan->past, node, &review->data);
+}
+
+static enum err check_template(struct review *review, const struct subtree_node *node,
+                               struct values *values)
+{
+    const struct template_file file = {.name = node->path + 1, .text = &review->data};
+    enum err err = read_node(review, node);
+
+    return err == ERR_OK ? template_check(&file, values, &review->problem) : err;
+}
+
+static void review_template(struct review *review, const struct subtree_node *node)
+{
+    char result[PATH_BYTES_MAX + 1];
+    struct values values;
+
+    (void)snprintf(result, sizeof result, "%.*s", (int)template_result_len(node->path), node->path);
+    if (subtree_find(review->plan->past, result) != SUBTREE_NONE ||
+        (subtree_find(review->plan->today, result) != SUBTREE_NONE &&
+         subtree_excludes(review->plan->today, result, /* is_dir */ false))) {
+        (void)values_refuse(&review->problem, node->path + 1, 0, TEMPLATE_HAS_RESULT);
+        warn(review);
+    }
+    if (values_init(&values, "") == ERR_OK) {
+        (void)check_template(review, node, &values);
+    }
+    values_done(&values);
+    warn(review);
+}
+
+static bool is_below(const struct subtree_node *node, const struct subtree_node *dir)
+{
+    size_t len = strlen(dir->path);
+
+    return strncmp(node->path, dir->path, len) == 0 && node->path[len] == '/';
+}
+
+/* True if the directory has templates that this deploy leaves alone, or may have some. */
+static bool has_unread_templates(const struct subtree *today, const struct subtree_node *dir)
+{
+    for (const struct subtree_node *node = today->nodes; node < today->nodes + today->count;
+         node++) {
+        if (node->is_unrecorded && is_below(node, dir) &&
+            (subtree_is_dir(node) || template_result_len(node->path) != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Notes the names that the templates below `dir` use. Returns false if it cannot know all of them. */
+static bool use_values(struct review *review, const struct subtree_node *dir, struct values *values)
+{
+    const struct subtree *wanted = review->plan->past;
+    enum err err = ERR_OK;
+
+    for (const struct subtree_node *node = dir + 1;
+         err == ERR_OK && node < wanted->nodes + wanted->count && is_below(node, dir); node++) {
+        if (template_result_len(node->path) != 0) {
+            err = check_template(review, node, values);
+        }
+    }
+    buffer_clear(&review->problem); /* review_template reports that. */
+    return err == ERR_OK && !has_unread_templates(review->plan->today, dir);
+}
+
+static void review_values(struct review *review, const struct subtree_node *node)
+{
+    const struct values_file file = {.name = node->path + 1,
+                                     .bytes = &review->data,
+                                     .origin = VALUES_OF_VERSION,
+                                     .is_secret = (node->attr.mode & S_IROTH) == 0};
+    struct values values;
+
+    if (values_init(&values, "") == ERR_OK && read_node(review, node) == ERR_OK &&
+        values_add(&values, &file, &review->problem) == ERR_OK &&
+        use_values(review, &review->plan->past->nodes[node->parent], &values)) {
+        (void)values_check_use(&values, file.name, &review->problem);
+    }
+    values_done(&values);
+    warn(review);
+}
+
+void deploy_warn_of_templates(const struct plan *plan)
+{
+    struct review review = {.plan = plan};
+
+    for (size_t i = 1; i < plan->past->count; i++) {
+        const struct subtree_node *node = &plan->past->nodes[i];
+        if (template_result_len(node->path) != 0) {
+            review_template(&review, node);
+        } else if (strcmp(strrchr(node->path, '/') + 1, VALUES_NAME) == 0) {
+            review_values(&review, node);
+        }
+    }
+    if (review.count > WARNINGS_SHOWN) {
+        (void)fprintf(stderr, "quorumctl: deploy: warning: %zu more mistakes in templates\n",
+                      review.count - WARNINGS_SHOWN);
+    }
+    buffer_done(&review.data);
+    buffer_done(&review.problem);
+}
