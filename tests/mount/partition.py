@@ -150,16 +150,16 @@ def can_be_locked(name):
 
 
 def end_waiting(taken, pid, told, lost_sessions):
-    """The lock that the process held is free. It gets the lock that it waited for only if its session has survived, and
-    that lock is free afterwards."""
+    """The process keeps its lock, and gets the one that it waited for, only if its session has survived. Both are free
+    afterwards."""
     os.close(taken)
     number = int(told.readline())
     lost = figure(HOLDER_DIR, 'lost_sessions') != lost_sessions
     assert number == (EIO if lost else 0), (number, lost)
-    wait_until(lambda: can_be_locked('back'))
     if number == 0:
-        assert not can_be_locked('taken')
+        assert not can_be_locked('back') and not can_be_locked('taken')
         os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: can_be_locked('back'))
     wait_until(lambda: can_be_locked('taken'))
     os.kill(pid, signal.SIGKILL)
     os.waitpid(pid, 0)

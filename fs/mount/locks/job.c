@@ -7,15 +7,19 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/base/text.h"
 #include "fs/mount/base/probe.h"
 #include "fs/mount/base/process.h"
 
 /* Bounds the walk to the eldest member. Any member will do, so this only saves searches. */
 #define ANCESTORS_MAX 8u
+
+#define PATH_TEXT_BYTES (JOB_TEXT_BYTES - 48u) /* leaves room for the other fields */
 
 static bool has_leader(pid_t group)
 {
@@ -80,4 +84,25 @@ pid_t job_eldest(pid_t group, pid_t tid)
         family = (struct process_family){family.parent, process_parent(family.parent)};
     }
     return family.tgid;
+}
+
+bool job_has_started_after(pid_t pid, uint64_t ms)
+{
+    return process_started(pid) * 1000u / (uint64_t)sysconf(_SC_CLK_TCK) > ms;
+}
+
+void job_describe(struct mount *mount, const struct inode *inode, pid_t pid, pid_t group,
+                  char out[JOB_TEXT_BYTES])
+{
+    struct buffer path = {0};
+    struct buffer word = {0};
+    bool is_known = inode_path(mount, inode, &path) == ERR_OK &&
+                    text_escape(&word, path.data, path.len, true /* blanks_too */) == ERR_OK;
+    size_t len = is_known ? word.len : 0;
+    size_t skip = len > PATH_TEXT_BYTES ? len - PATH_TEXT_BYTES : 0;
+    (void)snprintf(out, JOB_TEXT_BYTES, "pid=%d job=%d path=%s%.*s", (int)pid, (int)group,
+                   skip > 0 || !is_known ? "..." : "", (int)(len - skip),
+                   is_known ? (const char *)word.data + skip : "");
+    buffer_done(&path);
+    buffer_done(&word);
 }

@@ -6,6 +6,8 @@
 
 #include <sys/types.h>
 
+#include "fs/mount/nodes/inode.h"
+
 enum job_state {
     JOB_RUNS, /* also if /proc does not show its processes */
     JOB_ZOMBIES, /* the search has found only zombies; it can miss a process that was forked meanwhile */
@@ -21,3 +23,12 @@ pid_t job_of(pid_t tid);
 /* Returns the member that is likely to live longest in the group of the blocked thread `tid`: the leader, or else the
  * thread's oldest ancestor in the group. This needs no search. Returns 0 if /proc hides the thread. */
 pid_t job_eldest(pid_t group, pid_t tid);
+
+/* True if the process `pid` has certainly started after `ms` (CLOCK_BOOTTIME). It is then not the process that had this
+ * pid at that time. */
+bool job_has_started_after(pid_t pid, uint64_t ms);
+
+/* Writes `pid=PID job=GROUP path=PATH` for the log. A long path loses its beginning. */
+#define JOB_TEXT_BYTES 320u
+void job_describe(struct mount *mount, const struct inode *inode, pid_t pid, pid_t group,
+                  char out[JOB_TEXT_BYTES]);

@@ -18,6 +18,7 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/locks/job.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/lock.h"
 #include "fs/mount/locks/owner.h"
@@ -36,11 +37,11 @@ bool lease_is_needed(const struct mount *mount)
     const struct handle *handle = NULL;
     DL_FOREACH2(mount->handles, handle, all_next)
     {
-        if (depends_on_session(handle) && !handle->dead) {
+        if (depends_on_session(handle)) {
             return true;
         }
     }
-    return false;
+    return mount->locks->releases != NULL;
 }
 
 /* Uses a timerfd, because the lease's clock keeps running during suspend and the loop's clock does not. */
@@ -50,25 +51,38 @@ static void timer_set(struct mount *mount, uint64_t at_ms)
     CHECK(timerfd_settime(mount->lease->fd, TFD_TIMER_ABSTIME, &at, NULL) == 0);
 }
 
-static void kill_handle(struct mount *mount, struct handle *handle)
+/* `session` says what is known about the session. */
+static void log_lost(struct mount *mount, struct handle *handle, const char *session)
 {
-    bool had_lock = owner_holds(handle);
-    bool had_node = handle->owned != NULL;
+    char holder[JOB_TEXT_BYTES];
+    unsigned long long ino = handle->inode->ino;
+    for (const struct release *noted = handle->locks; noted != NULL; noted = noted->next) {
+        if (noted->state == OWNER_GRANTED) {
+            job_describe(mount, handle->inode, noted->lock.holder.tgid, noted->job, holder);
+            log_error("lease", "lost", "ino=%llu lock=yes node=no session=%s %s", ino, session,
+                      holder);
+        }
+    }
+    if (handle->owned != NULL) {
+        pid_t opener = handle_opener(handle);
+        job_describe(mount, handle->inode, opener, job_of(opener), holder);
+        log_error("lease", "lost", "ino=%llu lock=no node=yes session=%s %s", ino, session, holder);
+    }
+}
+
+static void kill_handle(struct mount *mount, struct handle *handle, const char *session)
+{
     handle_kill(handle);
     mount->lease->fires_at_once = true;
     timer_set(mount, AT_ONCE_MS);
-    mount->lease->lost_locks += had_lock ? 1 : 0;
-    mount->lease->lost_nodes += had_node ? 1 : 0;
-    log_error("lease", "lost", "ino=%llu lock=%s node=%s session=gone",
-              (unsigned long long)handle->inode->ino, had_lock ? "yes" : "no",
-              had_node ? "yes" : "no");
+    mount->lease->lost_locks += owner_holds(handle) ? 1 : 0;
+    mount->lease->lost_nodes += handle->owned != NULL ? 1 : 0;
+    log_lost(mount, handle, session);
     if (handle->unsent != UNSENT_NOTHING || publish_is_guarded(handle->inode)) {
         publish_drop_pending(handle->inode);
     }
     /* The kernel must not answer reads through the dead handle from its cache. */
     order_inode(mount, handle->nodeid, false /* attr_only */);
-    /* Release the handle's locks and node, in case the session is still alive. */
-    owner_release_handle(handle);
     lifetime_closed(mount, handle);
 }
 
@@ -78,7 +92,7 @@ bool lease_is_dead(struct mount *mount, struct handle *handle)
         return handle->dead;
     }
     if (!mount_status(mount).lease_valid) {
-        kill_handle(mount, handle);
+        kill_handle(mount, handle, "unknown");
     }
     return handle->dead;
 }
@@ -115,7 +129,8 @@ void lease_refused(struct mount *mount, const struct inode *inode, uint64_t fenc
     DL_FOREACH2(inode->handles, handle, next)
     {
         if (owner_holds(handle) && !handle->dead) {
-            kill_handle(mount, handle);
+            kill_handle(mount, handle, "alive");
+            owner_release_handle(handle);
         }
     }
 }
@@ -125,13 +140,13 @@ bool lease_forbids_page_cache(const struct inode *inode)
     return inode->dead_handles > 0;
 }
 
-static void kill_all(struct mount *mount)
+static void kill_all(struct mount *mount, const char *session)
 {
     struct handle *handle = NULL;
     DL_FOREACH2(mount->handles, handle, all_next)
     {
         if (depends_on_session(handle) && !handle->dead) {
-            kill_handle(mount, handle);
+            kill_handle(mount, handle, session);
         }
     }
     mount->lease->watched = false;
@@ -157,6 +172,7 @@ void lease_attached(struct mount *mount)
     if (lease_is_needed(mount)) {
         lease_watch(mount);
     }
+    release_resume(mount);
 }
 
 static void on_timer(uv_poll_t *poll, int uv_status, int events)
@@ -169,7 +185,7 @@ static void on_timer(uv_poll_t *poll, int uv_status, int events)
         return; /* The mount is being closed. */
     }
     if (mount->lease->watched && !mount_status(mount).lease_valid) {
-        kill_all(mount);
+        kill_all(mount, "unknown");
     }
     task_lose_dead(mount);
     mount->lease->watched = false;
@@ -180,7 +196,12 @@ static void on_timer(uv_poll_t *poll, int uv_status, int events)
 void lease_session_lost(struct mount *mount)
 {
     mount->lease->lost_sessions++;
-    kill_all(mount);
+    kill_all(mount, "gone");
+    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
+        if (handle->dead) {
+            owner_forget_all(handle);
+        }
+    }
     lock_session_lost(mount);
     lifetime_session_lost(mount);
 }

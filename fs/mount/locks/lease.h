@@ -7,16 +7,19 @@
  * "dead": every call on it fails with EIO, permanently. Calls that are already waiting also fail with EIO, although
  * their outcome is unknown. Files that are opened later work as usual. Merely waiting for a lock does not make an open
  * file dead. Such a wait can last as long as the session.
+ *
+ * A dead descriptor keeps its locks until it is closed or unlocked, or the session ends. The session often
+ * survives its lease, and a program that never uses the descriptor is still at work then.
  */
 #pragma once
 
 #include "fs/mount/base/mount.h"
 #include "fs/mount/files/handle.h"
 
-/* True if open files hold locks or ephemeral nodes of the session. */
+/* True if open files hold locks or ephemeral nodes of the session, even dead ones, or if an unlock is in progress. */
 bool lease_is_needed(const struct mount *mount);
 
-/* Starts watching for the expiry of the lease. Call when a handle acquires a lock or an ephemeral node. */
+/* Starts watching for the expiry of the lease. Call when a program acquires a lock or an ephemeral node. */
 void lease_watch(struct mount *mount);
 
 /* True if the handle has lost its locks or its ephemeral node ("dead"). Call at each use of the handle. When a handle

@@ -21,6 +21,7 @@
 
 #include <utlist.h>
 
+#include "common/base/clock.h"
 #include "fs/mount/files/reader.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/locks/job.h"
@@ -161,6 +162,7 @@ static void reply_granted(struct task *task)
         noted->fence = lock->zxid;
         noted->lock.holder = lock->wanted.holder;
         noted->job = job_of(lock->wanted.holder.tgid);
+        noted->granted_ms = clock_boottime_ms();
         noted->record = lock->record;
         owner_record(task->handle, noted);
         lease_watch(task->mount);
@@ -168,12 +170,17 @@ static void reply_granted(struct task *task)
     task_reply_ok(task);
 }
 
-/* Releases a lock that was granted after the task had been answered with EIO. The owner keeps its other locks. */
+/* Releases a lock that was granted after the task had been answered with EIO. The owner keeps its other locks. If it
+ * still has one through a dead handle, the unlock could release that too, so the close releases both. */
 static void unlock_lost(struct task *task)
 {
     struct release *release = task->release;
     task->release = NULL;
-    release_begin(release, RELEASE_AT_ONCE);
+    if (owner_has_dead_lock(task->inode, release->lock.space, release->lock.owner)) {
+        release_free(release);
+    } else {
+        release_begin(release, RELEASE_AT_ONCE);
+    }
     task_end(task);
 }
 
@@ -388,13 +395,31 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
     return ERR_OK;
 }
 
+void lock_release_dead(struct mount *mount, struct handle *handle, const struct lock_wanted *wanted)
+{
+    const struct release *noted = owner_find(handle, wanted->space, wanted->owner);
+    if (noted == NULL) {
+        return;
+    }
+    if (wanted->start == 0 && wanted->end == UINT64_MAX) {
+        release_begin(owner_take(handle, wanted->space, wanted->owner), RELEASE_BEHIND_WRITES);
+        return;
+    }
+    /* Without memory, the range stays locked until the close. */
+    struct release *release = release_new(mount, handle->inode, wanted);
+    if (release != NULL) {
+        release->lock.holder = noted->lock.holder;
+        release_begin(release, RELEASE_BEHIND_WRITES);
+    }
+}
+
 /* ---- requests ---- */
 
 /* True if the owner might still hold the lock after the task ends, and nothing else would release the lock. There are
  * two such cases:
  * - An unlock gave up while it waited for a publish.
  * - A close removed the owner's note (owner.h) while a lock request was in progress.
- * The result is false if the handle is dead or the session has ended, because both events release the lock. */
+ * The result is false if the session has ended, or if the handle is dead: `lose` undoes such a request. */
 static bool may_leave_lock(const struct lock_task *lock)
 {
     return lock->task.req != NULL && lock->task.err != ERR_SESSION_EXPIRED &&
@@ -471,6 +496,7 @@ void lock_query(fuse_req_t req, const struct fuse_file_info *fi, const struct lo
 static enum err prepare(struct lock_task *lock)
 {
     struct task *task = &lock->task;
+    owner_replace_dead(task->inode, &lock->wanted);
     if (lock->wanted.space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE) {
         task->inode->has_range_locks = true;
         owner_end_gone(task->handle, lock->wanted.owner);

@@ -28,6 +28,10 @@ struct lock_task {
 /* Takes or releases a lock, and replies to the kernel. */
 void lock_change(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted);
 
+/* Unlocks through a dead handle. The caller replies. */
+void lock_release_dead(struct mount *mount, struct handle *handle,
+                       const struct lock_wanted *wanted);
+
 /* Calls `then` with a struct lock_task once this host's unlocks of the file have completed. */
 void lock_query(fuse_req_t req, const struct fuse_file_info *fi, const struct lock_wanted *wanted,
                 void (*then)(struct task *task));

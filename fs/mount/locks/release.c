@@ -98,13 +98,46 @@ static bool release_send(struct release *release)
     return true;
 }
 
-static void on_retry(struct mount *mount)
+static void flushed(struct unlock_flush *flush)
+{
+    struct release *release = (void *)((char *)flush - offsetof(struct release, flush));
+    struct mount *mount = release->mount;
+    if (release_send(release)) {
+        lock_resume(mount);
+    }
+}
+
+/* A publish in a lost session would fail, and other programs would lose their writes. */
+static bool must_hold_back(const struct release *release)
+{
+    struct client_status status = mount_status(release->mount);
+    return release->behind_writes && !status.lease_valid && status.session == release->session;
+}
+
+/* Takes the next steps of a release that is not sent and awaits no publish. Returns false if it has been freed. */
+static bool advance(struct release *release)
+{
+    struct mount *mount = release->mount;
+    if (release->is_held_back && must_hold_back(release)) {
+        release_try_later(mount);
+        return true;
+    }
+    bool publishes = release->is_held_back && release->behind_writes &&
+                     mount_status(mount).session == release->session;
+    release->is_held_back = false;
+    if (publishes && unlock_flush_begin(&release->flush, mount, release->lock.holder)) {
+        return true;
+    }
+    return release_send(release);
+}
+
+void release_resume(struct mount *mount)
 {
     timer_stop(&mount->locks->timer);
     struct release *release = mount->locks->releases;
     while (release != NULL) {
         bool is_ready = !release->sent && release->flush.mount == NULL;
-        bool has_ended = is_ready && !release_send(release);
+        bool has_ended = is_ready && !advance(release);
         /* If the release has ended, restart from the head of the list, because other releases may have ended with
          * it. */
         release = has_ended ? mount->locks->releases : release->next;
@@ -115,41 +148,24 @@ static void on_retry(struct mount *mount)
 
 void release_try_later(struct mount *mount)
 {
-    timer_start(mount, &mount->locks->timer, RETRY_MS, on_retry);
-}
-
-static void flushed(struct unlock_flush *flush)
-{
-    struct release *release = (void *)((char *)flush - offsetof(struct release, flush));
-    struct mount *mount = release->mount;
-    if (release_send(release)) {
-        lock_resume(mount);
-    }
+    timer_start(mount, &mount->locks->timer, RETRY_MS, release_resume);
 }
 
 void release_begin(struct release *release, enum release_behind behind)
 {
     struct mount *mount = release->mount;
-    bool waits = false;
     if (mount->client == NULL) {
         release_free(release);
         return;
     }
-    struct client_status status = mount_status(mount);
     watched_leave(&release->process);
     release->begun = true;
+    release->is_held_back = true;
     release->behind_writes = behind == RELEASE_BEHIND_WRITES;
-    release->session = status.session;
+    release->session = mount_status(mount).session;
     release->flush.done = flushed;
     DL_APPEND2(mount->locks->releases, release, previous, next);
-    if (behind == RELEASE_BEHIND_WRITES) {
-        waits = unlock_flush_begin(&release->flush, mount, release->lock.holder);
-    } else if (behind == RELEASE_BEHIND_SENT) {
-        waits = unlock_flush_await_sent(&release->flush, mount, release->inode);
-    }
-    if (!waits) {
-        (void)release_send(release);
-    }
+    (void)advance(release);
 }
 
 static uint64_t progress_ms(const struct task *task)

@@ -38,9 +38,9 @@ enum owner_state {
 
 /* The future unlock of one owner. Allocated before the lock is requested, so that unlocking needs no memory.
  *
- *   ready --begin--> waiting for publishes -----> to be sent ---> sent --answered--> (freed)
- *                                                   |    ^
- *                                                   +----+ client queue full
+ *   ready --begin--> held back --> waiting for publishes --> to be sent --> sent --answered--> (freed)
+ *                                                              |    ^
+ *                                                              +----+ client queue full
  */
 struct release {
     struct mount *mount;
@@ -51,12 +51,14 @@ struct release {
     enum owner_state state;  /* lock.c: valid until the release begins */
     struct watcher process;  /* watches the process whose exit releases the lock, if any */
     pid_t job;               /* the process group to which the lock was granted, or 0 */
+    uint64_t granted_ms;     /* time of the newest grant (CLOCK_BOOTTIME) */
     bool writes;             /* the owner has held a write lock (lock.c) */
     /* Fence of the owner's newest lock. 0 if the owner might have no lock left (lock.c). */
     uint64_t fence;
     struct handover_file *record; /* of the open file once the lock is granted, or NULL */
     bool only_publishes;          /* publish the writes, but do not unlock */
     bool begun;
+    bool is_held_back;
     bool sent;
     uint64_t session; /* the session at release_begin */
     struct unlock_flush flush;
@@ -74,12 +76,12 @@ void release_free(struct release *release);
 /* The changes that must be published before the unlock. */
 enum release_behind {
     RELEASE_AT_ONCE,
-    RELEASE_BEHIND_SENT,   /* the file's changes that are in flight */
     RELEASE_BEHIND_WRITES, /* all writes made on this host (unlock_flush.h) */
 };
 
 /* Starts the unlock. Takes ownership of `release`, which must not be in any list. If the client is closed, only frees
- * `release`, because the lock has ended with the session. */
+ * `release`, because the lock has ended with the session. Without a lease, the publishes and the unlock are held back
+ * until the mount knows whether its session has survived. */
 void release_begin(struct release *release, enum release_behind behind);
 
 /* Makes the task wait until the ensemble confirms the unlock, and then calls task->done. The wait has the same deadline
@@ -96,6 +98,9 @@ bool release_is_in_flight(const struct mount *mount, const struct inode *inode,
 /* True if an unlock of the inode, by any owner, has not been sent yet. A new lock request would overtake such an
  * unlock. If `sent` is set, also true for unlocks that are sent but not yet confirmed. */
 bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool sent);
+
+/* Continues the unlocks that are held back or not sent yet. Call when the lease is valid again. */
+void release_resume(struct mount *mount);
 
 /* Schedules a retry of the unlocks and lock queries that did not fit into the client's queue. */
 void release_try_later(struct mount *mount);

@@ -154,9 +154,8 @@ static void file_done(struct publish_waiter *waiter, enum err err)
     }
 }
 
-/* Waits for the inode's patch that is in flight. If `publishes` is set, also publishes the pending patch and waits for
- * it. */
-static void wait_for(struct unlock_flush *flush, struct inode *inode, bool publishes)
+/* Waits for the inode's patch that is in flight. Also publishes the pending patch and waits for it. */
+static void wait_for(struct unlock_flush *flush, struct inode *inode)
 {
     struct unlock_flush_file *file = calloc(1, sizeof *file);
     /* Abort rather than unlock too early, which would lose other programs' data. */
@@ -164,10 +163,10 @@ static void wait_for(struct unlock_flush *flush, struct inode *inode, bool publi
     *file = (struct unlock_flush_file){.waiter = {.done = file_done, .ignores_error = true},
                                        .flush = flush,
                                        .inode = inode,
-                                       .publishes_next = publishes};
+                                       .publishes_next = true};
     inode_ref(inode);
     DL_APPEND(flush->files, file);
-    if (publishes ? !file_publish(file) : !publish_await(inode, &file->waiter)) {
+    if (!file_publish(file)) {
         file_free(file);
     }
 }
@@ -187,7 +186,7 @@ static void publish_writes(struct unlock_flush *flush)
     {
         bool is_behind_another = publish->in_flight && publish_is_pending(publish->inode);
         if (is_behind_another || is_staged(publish)) {
-            wait_for(flush, publish->inode, true /* publishes */);
+            wait_for(flush, publish->inode);
         } else if (!publish->in_flight && !stays_unpublished(flush, publish)) {
             (void)publish_now(publish->inode, NULL);
         }
@@ -200,7 +199,7 @@ static void publish_rest(struct unlock_flush *flush)
     struct publish *next = NULL;
     DL_FOREACH_SAFE2(flush->mount->publishes->first, publish, next, next)
     {
-        wait_for(flush, publish->inode, true /* publishes */);
+        wait_for(flush, publish->inode);
     }
 }
 
@@ -257,14 +256,6 @@ bool unlock_flush_begin(struct unlock_flush *flush, struct mount *mount,
     flush->holder = holder;
     flush->phase = PHASE_WRITES;
     flush->pages.done = pages_written_back;
-    return !run(flush);
-}
-
-bool unlock_flush_await_sent(struct unlock_flush *flush, struct mount *mount, struct inode *inode)
-{
-    flush->mount = mount;
-    flush->phase = PHASE_DONE;
-    wait_for(flush, inode, false /* publishes */);
     return !run(flush);
 }
 

@@ -38,8 +38,6 @@ struct unlock_flush {
 bool unlock_flush_begin(struct unlock_flush *flush, struct mount *mount,
                         struct process_family holder);
 
-/* Like unlock_flush_begin, but publishes nothing and waits only for this inode's patch in flight. */
-bool unlock_flush_await_sent(struct unlock_flush *flush, struct mount *mount, struct inode *inode);
 void unlock_flush_cancel(struct unlock_flush *flush);
 
 /* Returns the loop time at which the awaited publishes last made progress, or 0 if the flush awaits none. */

@@ -95,6 +95,10 @@ void ops_flush(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     pid_t tid = fuse_req_ctx(req)->pid;
     (void)nodeid;
     if (task_is_refused(req, handle)) {
+        /* A lock that the process has taken since, through another descriptor, stays. */
+        if (owner_has_dead_lock(inode, WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, fi->lock_owner)) {
+            (void)owner_release(inode, fi->lock_owner, NULL);
+        }
         return;
     }
     if (handle_is_abandoned(mount, handle, tid)) {

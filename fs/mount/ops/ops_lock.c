@@ -24,7 +24,7 @@ static bool can_lock(fuse_req_t req, const struct fuse_file_info *fi, bool is_va
         (void)fuse_reply_err(req, is_valid ? ENOLCK : EINVAL);
         return false;
     }
-    return !task_is_refused(req, task_handle(fi));
+    return true;
 }
 
 /* Like any lock, a lock within the host shows its holder the newest content that the host has. */
@@ -44,8 +44,13 @@ static void change_lock(fuse_req_t req, const struct fuse_file_info *fi,
 {
     struct mount *mount = task_mount(req);
     const struct inode *dir = inode_parent(mount, task_handle(fi)->inode);
-    if (wanted->type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE && dir != NULL &&
-        lifetime_is_reserved(mount, &dir->attr, fuse_req_ctx(req)->pid)) {
+    if (task_is_refused(req, task_handle(fi))) {
+        /* An unlock fails too, because writes under the lock may be lost. But it takes effect. */
+        if (wanted->type == WIRE__LOCK_TYPE__LOCK_TYPE_NONE) {
+            lock_release_dead(mount, task_handle(fi), wanted);
+        }
+    } else if (wanted->type != WIRE__LOCK_TYPE__LOCK_TYPE_NONE && dir != NULL &&
+               lifetime_is_reserved(mount, &dir->attr, fuse_req_ctx(req)->pid)) {
         (void)fuse_reply_err(req, EBUSY);
     } else if (!mount->options->nolock) {
         lock_change(req, fi, wanted);
@@ -147,7 +152,7 @@ void ops_getlk(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi, str
 {
     (void)nodeid;
     const struct lock_wanted wanted = range_of(fi, lock, false /* waits */);
-    if (!can_lock(req, fi, has_valid_type(lock))) {
+    if (!can_lock(req, fi, has_valid_type(lock)) || task_is_refused(req, task_handle(fi))) {
         return;
     }
     if (task_mount(req)->options->nolock) {

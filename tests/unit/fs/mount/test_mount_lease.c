@@ -5,7 +5,10 @@
  */
 #include "fs/mount/locks/lease.h"
 
+#include <sys/file.h>
+
 #include "common/base/clock.h"
+#include "fs/mount/ops/ops.h"
 #include "tests/lib/locks.h"
 
 FIXTURE(void, locks_setup, locks_teardown);
@@ -20,6 +23,22 @@ static void start_fsync(bool uninterruptible)
     task_publish(task, task_fail);
 }
 
+static void renew_lease(void)
+{
+    env.status.lease_valid = true;
+    env.status.lease_until_ms = 0;
+    lease_attached(mount);
+}
+
+/* The lease ends and returns, and the session survives. */
+static void interrupt_lease(void)
+{
+    env.status.lease_valid = false;
+    assert_true(lease_is_dead(mount, locker));
+    renew_lease();
+    locks_invalidate();
+}
+
 /* ---- The end of the lease ---- */
 
 TEST_F(a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease)
@@ -31,7 +50,7 @@ TEST_F(a_waiter_whose_file_has_a_lock_is_told_at_the_end_of_the_lease)
     assert_true(clock_boottime_ms() >= env.status.lease_until_ms);
     assert_true(locker->dead);
     /* The session may live on: the ticket is cancelled, and a grant that came first is released. */
-    expect_events("unlock flock; unlock; fcntl -> EIO; cancel 90");
+    expect_events("fcntl -> EIO; cancel 90");
     locks_answer("cancel");
     expect_events("unlock");
 }
@@ -44,7 +63,7 @@ TEST_F(a_lease_that_is_renewed_ends_later)
     env.status.lease_until_ms += LOCKS_LEASE_MS;
     locks_wait();
     assert_true(clock_boottime_ms() >= env.status.lease_until_ms);
-    expect_events("unlock flock; unlock; fcntl -> EIO; cancel 90");
+    expect_events("fcntl -> EIO; cancel 90");
     answer_error("cancel", ERR_CANCELED);
 }
 
@@ -54,7 +73,7 @@ TEST_F(a_request_that_is_answered_later_leaves_no_lock)
     locks_take_flock();
     locks_lock(locker);
     locks_wait();
-    expect_events("lock; unlock flock; unlock; fcntl -> EIO");
+    expect_events("lock; fcntl -> EIO");
     answer_ok("lock", .queued = true, .zxid = LOCKS_TICKET);
     answer_error("cancel", ERR_CANCELED);
     expect_events("cancel 90");
@@ -67,19 +86,16 @@ TEST_F(an_owner_requests_a_lock_again_only_after_releasing_its_old_one)
     locks_take_flock();
     locks_lock(locker);
     locks_wait();
-    env.status.lease_until_ms = 0;
-    locks_lock(other);
-    expect_events("lock; unlock flock; unlock; fcntl -> EIO");
-    locks_answer("lock");
-    fixture_answer(&env.call[4], ERR_OK, WIRE(Answer, answer, )); /* the newest unlock */
-    expect_events("unlock");
-    fixture_answer(&env.call[3], ERR_OK, WIRE(Answer, answer, )); /* the unlock before it */
-    locks_answer("lock");
-    expect_events("lock");
-    /* The reply waits for an invalidation, because the page cache still holds data that was read under the lost
-     * lock. */
+    renew_lease();
     locks_invalidate();
-    expect_events("fcntl -> OK");
+    locks_lock(other);
+    expect_events("lock; fcntl -> EIO; unlock");
+    locks_answer("lock");
+    fixture_answer(&env.call[3], ERR_OK, WIRE(Answer, answer, )); /* the newest unlock */
+    expect_events("unlock");
+    fixture_answer(&env.call[2], ERR_OK, WIRE(Answer, answer, )); /* the unlock before it */
+    locks_answer("lock");
+    expect_events("lock; fcntl -> OK");
 }
 
 TEST_F(no_program_waits_for_a_publish_after_the_end_of_the_lease)
@@ -91,6 +107,9 @@ TEST_F(no_program_waits_for_a_publish_after_the_end_of_the_lease)
     locks_wait();
     expect_events("write 0:x fence=90; fsync -> EIO");
     /* The publish in flight may still arrive, so the unlock follows it. */
+    owner_release_handle(locker);
+    renew_lease();
+    expect_events("");
     locks_commit();
     expect_events("unlock");
 }
@@ -142,11 +161,106 @@ TEST_F(a_lost_session_does_not_affect_files_without_locks)
     env.status.session = 0;
     env.status.lease_valid = false;
     lease_session_lost(mount);
-    expect_events("unlock flock; unlock; fcntl -> EIO");
+    expect_events("fcntl -> EIO");
     assert_true(locker->dead);
     /* The publish is held back, because it would fail if it were sent in the lost session. */
     assert_true(publish_is_pending(file) && !publish_is_in_flight(file));
     assert_false(lease_is_dead(mount, other));
+}
+
+/* ---- Dead descriptors keep their locks ---- */
+
+TEST_F(a_dead_descriptor_keeps_its_lock_and_delays_a_reload_until_its_close)
+{
+    locks_take_lock();
+    interrupt_lease();
+    expect_events("");
+    assert_true(lease_is_needed(mount));
+    locks_close(locker);
+    expect_events("close -> EIO; unlock");
+    locks_answer("unlock");
+    assert_false(lease_is_needed(mount));
+}
+
+TEST_F(a_dead_descriptor_unlocks)
+{
+    struct fuse_file_info fi = {.fh = (uint64_t)(uintptr_t)locker, .lock_owner = USUAL_OWNER};
+    locks_take_flock();
+    interrupt_lease();
+    ops_flock(fixture_request("flock"), FILE_NODEID, &fi, LOCK_EX);
+    expect_events("flock -> EIO");
+    ops_flock(fixture_request("flock"), FILE_NODEID, &fi, LOCK_UN);
+    expect_events("flock -> EIO; unlock flock");
+    locks_answer("unlock");
+    assert_false(lease_is_needed(mount));
+}
+
+TEST_F(a_lost_session_leaves_no_lock_that_delays_a_reload)
+{
+    locks_take_flock();
+    interrupt_lease();
+    lease_session_lost(mount);
+    assert_false(lease_is_needed(mount));
+    expect_events("");
+}
+
+TEST_F(a_repeated_request_that_fails_at_the_end_of_the_lease_releases_nothing)
+{
+    locks_shorten_lease();
+    locks_take_flock();
+    locks_ask(locker, FLOCK, WRITE, );
+    locks_wait();
+    locks_answer("lock");
+    expect_events("lock flock; flock -> EIO");
+}
+
+TEST_F(the_writes_of_a_job_are_published_before_its_dead_lock_is_released)
+{
+    struct handle *other = file_open(O_RDWR, getpid());
+    locks_take_flock();
+    env.status.lease_valid = false;
+    assert_true(lease_is_dead(mount, locker));
+    locks_write(other);
+    owner_release_handle(locker);
+    expect_events(""); /* The session may be lost. */
+    renew_lease();
+    expect_events("write 0:x");
+    locks_commit();
+    expect_events("unlock flock");
+}
+
+TEST_F(a_new_flock_of_the_same_process_replaces_its_dead_one)
+{
+    struct handle *reopened = file_open(O_RDWR, getpid());
+    locks_take_flock();
+    interrupt_lease();
+    locks_ask(reopened, FLOCK, WRITE, .owner = USUAL_OWNER + 1);
+    expect_events("unlock flock; lock flock owner=6");
+    answer_error("lock", ERR_LOCKED);
+}
+
+TEST_F(a_process_that_has_only_the_pid_of_the_holder_replaces_nothing)
+{
+    struct handle *other = file_open(O_RDWR, getpid());
+    locks_take_flock();
+    locker->locks->granted_ms = 1; /* before this process began */
+    interrupt_lease();
+    locks_ask(other, FLOCK, WRITE, .owner = USUAL_OWNER + 1);
+    expect_events("lock flock owner=6");
+    answer_error("lock", ERR_LOCKED);
+}
+
+TEST_F(a_new_byte_range_lock_survives_the_close_of_the_dead_descriptor)
+{
+    struct handle *reopened = file_open(O_RDWR, getpid());
+    locks_take_lock();
+    interrupt_lease();
+    locks_lock(reopened);
+    locks_answer("unlock");
+    locks_answer("lock");
+    locks_invalidate();
+    locks_close(locker);
+    expect_events("unlock; lock; fcntl -> OK; close -> EIO");
 }
 
 /* ---- Grants ---- */
@@ -284,11 +398,10 @@ TEST_F(a_process_that_lost_a_lock_changes_nothing_by_path_until_it_has_another)
     assert_false(lease_is_lost_to(mount, file, getppid()));
     struct handle *reopened = file_open(O_RDWR, getpid());
     assert_true(lease_is_lost_to(mount, file, getpid()));
-    locks_answer("unlock");
     locks_lock(reopened);
     locks_answer("lock");
     locks_invalidate();
-    expect_events("unlock; lock; fcntl -> OK");
+    expect_events("lock; fcntl -> OK");
     assert_false(lease_is_lost_to(mount, file, getpid()));
 }
 
@@ -349,6 +462,7 @@ TEST_F(a_lock_is_lost_if_a_write_under_it_is_refused)
     assert_true(lease_is_dead(mount, locker));
     assert_int_equal(mount->lease->lost_locks, 1);
     assert_false(publish_is_pending(file));
+    locks_invalidate();
     expect_events("write 0:x fence=90; fsync -> EIO; unlock flock");
     locks_answer("unlock");
 }

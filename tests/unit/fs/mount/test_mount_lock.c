@@ -38,8 +38,7 @@ TEST_F(an_unlock_continues_after_its_caller_is_gone)
     /* The unlock is retried as long as the session lives. */
     assert_int_equal(fixture_call("unlock")->options.timeout_ms, 0);
     locks_wait();
-    /* The second unlock is sent because the lease has ended. */
-    expect_events("unlock; F_UNLCK -> EIO");
+    expect_events("F_UNLCK -> EIO");
     assert_non_null(mount->locks->releases);
     locks_answer("unlock");
 }
