@@ -14,13 +14,31 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/past/view.h"
 #include "fs/mount/replay/replay.h"
 
 #define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */
 #define PAUSE_MS_MAX 60000u
 #define PASSED_MS    2000u /* a busy mount has this long to find an idle moment after a trial */
 
-/* Logs each reason to wait once. */
+/* True if a file in .quorumfs with these operations is open. The next process could not serve it. */
+static bool is_open(const struct mount *mount, const struct fuse_lowlevel_ops *operations)
+{
+    const struct handover *handover = mount->handover;
+    for (uint64_t i = 0; i < handover->head->file_count; i++) {
+        uint64_t nodeid = handover->files[i].nodeid;
+        if (nodeid == 0 || handover->files[i].handle_address == 0) {
+            continue;
+        }
+        if (view_has(nodeid) ? operations == &view_operations
+                             : inode_is_own(nodeid) && operations == own_operations(nodeid)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Logs each reason to wait once. An open relay is no reason, because quorumctl connects again. */
 static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
 {
     const struct {
@@ -31,9 +49,11 @@ static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
         {!device_is_idle(mount->device), "calls", "wait for the calls in progress"},
         {mount->publishes->first != NULL, "unpublished_data",
          "close the files that are being written"},
-        {mount->own->streams != NULL, "event_readers", "close .quorumfs/events"},
-        {mount->own->open_texts > 0, "status_readers",
+        {is_open(mount, &stream_operations), "event_readers", "close .quorumfs/events"},
+        {is_open(mount, &text_operations), "status_readers",
          "close .quorumfs/status, metrics and members"},
+        {is_open(mount, &ctl_operations), "ctl_users", "close .quorumfs/ctl"},
+        {is_open(mount, &view_operations), "history_readers", "close the files in .quorumfs/at"},
         {lease_is_needed(mount), "locks", "close the files that have a lock or the lifetime fd"},
         {mount->lifetimes->nodes > 0, "ephemeral_nodes",
          "remove this mount's nodes that have a lifetime, or stop their owners"},

@@ -223,3 +223,23 @@ PYTHON
     umount "$T/c"
     wait_for 10 test ! -e "$A/q/e"
 }
+
+# bats test_tags=large
+@test "a reload waits for an open ctl file, and for an open file of an earlier version" {
+    local zxid
+    ctl 1 history --keep 1d /q
+    echo old >"$A/q/conf"
+    zxid=$(figure "$A" zxid)
+    echo new >"$A/q/conf"
+    wait_for 20 is_served a
+    {
+        kill -HUP "${HOLDERS[a]}"
+        wait_for 10 contains "$T/a.log" 'reload_waits reason=ctl_users'
+        wait_for 10 contains "$T/a.log" 'reload_waits reason=history_readers'
+        ask 'create /q/made' 'ok /q/made'
+        exec 7>&-
+        prints old cat <&5
+    } 5<"$A/q/.quorumfs/at/$zxid/conf"
+    ctl 1 history --inherit /q
+    wait_for 20 test ! -e "/proc/${MOUNT_PIDS[a]}"
+}

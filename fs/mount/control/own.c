@@ -164,8 +164,6 @@ void own_reply_text(struct task *task, struct buffer *text, enum err err)
     if (fuse_reply_open(task->req, &task->fi) != 0) {
         buffer_done(copy);
         free(copy);
-    } else {
-        task->mount->own->open_texts++;
     }
     task_end(task);
 }
@@ -199,11 +197,10 @@ static void text_release(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_inf
     (void)nodeid;
     buffer_done(text);
     free(text);
-    task_mount(req)->own->open_texts--;
     (void)fuse_reply_err(req, 0);
 }
 
-static const struct fuse_lowlevel_ops text_operations = {
+const struct fuse_lowlevel_ops text_operations = {
     .open = text_open,
     .read = text_read,
     .release = text_release,

@@ -13,7 +13,6 @@ struct own {
     struct stream *streams; /* the open `events` files */
     struct relay *relays;   /* the open relay files */
     struct relay_session *relay_sessions;
-    size_t open_texts; /* status, metrics and members */
 };
 
 /* The operations on the nodeids that satisfy inode_is_own(). An operation is looked up in two tables. The first is the
@@ -59,6 +58,7 @@ uint64_t status_unpublished(const struct mount *mount);
 extern const struct fuse_lowlevel_ops ctl_operations;
 extern const struct fuse_lowlevel_ops relay_operations;
 extern const struct fuse_lowlevel_ops stream_operations;
+extern const struct fuse_lowlevel_ops text_operations; /* status, metrics and members */
 
 /* Ends the watches of all streams. Readers that are waiting are failed separately, by task_fail_all. Call after
  * client_close and before its `done` callback. */
