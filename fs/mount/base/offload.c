@@ -121,8 +121,8 @@ static void wait_a_moment(const struct job *job)
     }
 }
 
-/* The caller must hold the mutex. Returns true if the job is done. */
-static bool wait_for(const struct job *job)
+/* The caller must hold the mutex. */
+static enum offload_end wait_for(const struct job *job)
 {
     uint64_t until_ms = clock_monotonic_ms() + OFFLOAD_MS;
     unsigned asleep = 0;
@@ -135,15 +135,18 @@ static bool wait_for(const struct job *job)
         (void)pthread_mutex_lock(&mutex);
         wait_a_moment(job);
     }
-    return job->is_done;
+    if (job->is_done) {
+        return OFFLOAD_DONE;
+    }
+    return asleep == ASLEEP_CHECKS_MAX ? OFFLOAD_BLOCKED : OFFLOAD_FAILED;
 }
 
-bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
+enum offload_end offload_run(void (*run)(void *job), void *job, size_t job_bytes)
 {
     struct job *copy = calloc(1, sizeof *copy + job_bytes);
-    bool is_done = false;
+    enum offload_end end = OFFLOAD_FAILED;
     if (copy == NULL) {
-        return false;
+        return end;
     }
     copy->run = run;
     memcpy(copy->data, job, job_bytes);
@@ -155,10 +158,10 @@ bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
     if (worker != NULL) {
         worker->job = copy;
         (void)pthread_cond_broadcast(&worker->changed);
-        is_done = wait_for(copy);
-        copy->is_abandoned = !is_done;
+        end = wait_for(copy);
+        copy->is_abandoned = end != OFFLOAD_DONE;
     }
-    if (is_done) {
+    if (end == OFFLOAD_DONE) {
         memcpy(job, copy->data, job_bytes);
     }
     if (copy->is_abandoned) {
@@ -168,5 +171,5 @@ bool offload_run(void (*run)(void *job), void *job, size_t job_bytes)
     }
     (void)pthread_mutex_unlock(&mutex);
     (void)pthread_mutex_unlock(&callers);
-    return is_done;
+    return end;
 }

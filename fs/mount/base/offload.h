@@ -11,7 +11,12 @@
 /* Time limit of a job. It is longer than a runnable thread has to wait for a CPU on a busy machine. */
 #define OFFLOAD_MS 1000u
 
-/* Calls run() on a copy of the job, waits, and copies the result back to *job. Returns false if run() sleeps for 10 ms,
- * if run() takes longer than OFFLOAD_MS, or if memory runs out. *job is then unchanged. Any thread can call this
- * function. */
-bool offload_run(void (*run)(void *job), void *job, size_t job_bytes);
+enum offload_end {
+    OFFLOAD_DONE,
+    OFFLOAD_BLOCKED, /* the job has slept for 10 ms */
+    OFFLOAD_FAILED,  /* the job has taken longer than OFFLOAD_MS, or memory has run out */
+};
+
+/* Calls run() on a copy of the job, and waits. Copies the result back to *job only if it returns OFFLOAD_DONE. Any
+ * thread can call this function. */
+enum offload_end offload_run(void (*run)(void *job), void *job, size_t job_bytes);

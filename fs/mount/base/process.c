@@ -118,7 +118,7 @@ struct query {
 static uint64_t query_on_helper_thread(void (*find)(void *query), struct query query,
                                        uint64_t unknown)
 {
-    return offload_run(find, &query, sizeof query) ? query.answer : unknown;
+    return offload_run(find, &query, sizeof query) == OFFLOAD_DONE ? query.answer : unknown;
 }
 
 static void find_tgid(void *arg)
@@ -435,8 +435,11 @@ static struct descriptor_count run_scan(void (*run)(void *scan), pid_t tgid,
     if (tgid == 0 || !probe_is_proc_ours()) {
         return (struct descriptor_count){.is_partial = true};
     }
-    return offload_run(run, &scan, sizeof scan) ? scan.count
-                                                : (struct descriptor_count){.most = SIZE_MAX};
+    enum offload_end end = offload_run(run, &scan, sizeof scan);
+    if (end == OFFLOAD_BLOCKED) {
+        return (struct descriptor_count){.most = SIZE_MAX};
+    }
+    return end == OFFLOAD_DONE ? scan.count : (struct descriptor_count){.is_partial = true};
 }
 
 size_t process_descriptors(pid_t tgid, struct descriptor_filter filter)

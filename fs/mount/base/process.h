@@ -110,7 +110,7 @@ size_t process_descriptors(pid_t tgid, struct descriptor_filter filter);
 struct descriptor_count {
     size_t
         most; /* SIZE_MAX if /proc blocks, as it does while one of the processes is in execve(2) */
-    bool is_partial; /* /proc hides descriptors, or there are too many to look at all */
+    bool is_partial; /* /proc hides descriptors, there are too many, or the scan got no CPU time */
 };
 
 /* Counts the writing descriptors of the process and of each of its children. Returns the largest count. */
