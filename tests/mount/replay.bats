@@ -59,6 +59,15 @@ PYTHON
     done
 }
 
+@test "a mount on a directory that another host has just made stays, also beside programs that look it up" {
+    mkdir "$A/d"
+    watch_b -e create,attrib d
+    run_script new_dirs.py "$QUORUMFS_BIN/quorumctl" "unix:$T/1/sock"
+    wait_for 20 has_events 300 'CREATE,ISDIR d/'
+    is_figure "$B" replay_dropped 0
+    fails_with 'Invalid argument' mkdir "$B/d/.quorumfs?parked"
+}
+
 @test "a mount on a directory stays, and older watchers get their events, if another host writes into that directory" {
     mkdir "$A/d"
     watch_b d

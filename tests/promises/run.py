@@ -28,7 +28,7 @@ import traceback
 import journal
 import troubles
 from program import Crowd, Program
-from world import World, sync, wait_until
+from world import World, sync
 
 SUBJECTS = [
     'durability',
@@ -59,8 +59,6 @@ def play_round(world, subjects, seed, number):
         if hasattr(subject, 'prepare'):
             subject.prepare(f'{world.near.root}/{path}')
     world.settle()
-    # A known fault: the event for a new directory detaches a mount that names.Resident has already put there.
-    wait_until(lambda: world.far.status('replay_waiting') == '0', 'far has delivered its events')
 
     programs = [kind(world.hosts[host], path, place, f'{seed} {number}')
                 for subject, path in paths.items()

@@ -177,6 +177,10 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         view_operations.lookup(req, parent, name);
         return;
     }
+    if (strcmp(name, REPLAY_PARKING_NAME) == 0) {
+        ops_replay_lookup_parked(req, parent);
+        return;
+    }
     if (is_worker(req) && ops_replay_lookup(req, parent, name)) {
         return;
     }

@@ -48,9 +48,14 @@ bool ops_name_fits(fuse_req_t req, const char *name)
     return true;
 }
 
+bool ops_name_is_private(const char *name)
+{
+    return strcmp(name, RELAY_NAME) == 0 || strcmp(name, REPLAY_PARKING_NAME) == 0;
+}
+
 bool ops_name_is_free(fuse_req_t req, const char *name)
 {
-    if (ops_data_is_name(name) || strcmp(name, OWN_NAME) == 0 || strcmp(name, RELAY_NAME) == 0) {
+    if (ops_data_is_name(name) || strcmp(name, OWN_NAME) == 0 || ops_name_is_private(name)) {
         (void)fuse_reply_err(req, EINVAL);
         return false;
     }

@@ -118,6 +118,9 @@ void ops_name_changed(struct mount *mount, struct inode *parent, const char *nam
 /* Returns true if the name is not too long. Otherwise replies with ENAMETOOLONG and returns false. */
 bool ops_name_fits(fuse_req_t req, const char *name);
 
+/* True for the names that only mounts reserve. */
+bool ops_name_is_private(const char *name);
+
 /* Returns true if the name is not reserved (`.znode-data`, `.quorumfs`). Otherwise replies with EINVAL and returns
  * false. */
 bool ops_name_is_free(fuse_req_t req, const char *name);
@@ -254,6 +257,8 @@ void ops_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 /* ops_replay.c: handles a LOOKUP by a replay worker. Returns false if it has not replied, in which case the normal
  * lookup must run. */
 bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
+/* Handles every LOOKUP of REPLAY_PARKING_NAME. */
+void ops_replay_lookup_parked(fuse_req_t req, fuse_ino_t parent);
 
 /* ops_attr.c */
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);

@@ -290,11 +290,11 @@ static void fill_special_names(struct list_task *list)
 }
 
 /* True if the entry of this child can have attributes, which makes it count as a lookup. Other clients can make a node
- * with the relay's name; the kernel must not take it for the relay. A moved directory is left to a real lookup. */
+ * with a private name; the kernel must not find it there. A moved directory is left to a real lookup. */
 static bool may_look_up(const struct list_task *list, const struct listing_entry *child)
 {
     const struct inode *known = inode_find(list->task.mount, child->attr.ino);
-    return strcmp(child->name, RELAY_NAME) != 0 && !inode_is_alias(list->nodeid) &&
+    return !ops_name_is_private(child->name) && !inode_is_alias(list->nodeid) &&
            (known == NULL || !ops_moved_is_elsewhere(list->task.mount, known, list->nodeid));
 }
 

@@ -81,10 +81,32 @@ static void reply_stand_in(fuse_req_t req, const struct replay_op *op)
     (void)fuse_reply_entry(req, &entry);
 }
 
+void ops_replay_lookup_parked(fuse_req_t req, fuse_ino_t parent)
+{
+    struct mount *mount = task_mount(req);
+    struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
+    struct inode *dir = replay_parked_in(mount, parent);
+    if (dir == NULL) {
+        (void)fuse_reply_err(req, ENOENT);
+        return;
+    }
+    /* Other programs find the directory too, because a failed lookup of theirs would detach its mounts. */
+    reply_entry(req, parent, dir, FACE_DIR);
+    if (op != NULL && op->node == dir) {
+        op->parked_nlookup = dir->nlookup[FACE_DIR];
+    }
+}
+
 bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct mount *mount = task_mount(req);
     const struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
+    if (op != NULL && is_place(&op->order->at, parent, name) && replay_needs_parking(op) &&
+        op->parked_nlookup != op->node->nlookup[FACE_DIR]) {
+        /* A program's lookup may have put the dentry here. The worker gets EEXIST, and tries again. */
+        reply_entry(req, parent, op->node, FACE_DIR);
+        return true;
+    }
     if (op != NULL && op->stand_in != 0 && is_place(&op->order->at, parent, name) &&
         !op->is_moved) {
         reply_stand_in(req, op);

@@ -331,13 +331,15 @@ void replay_answered(struct replay *replay, struct replay_op *op, struct replay_
     replay_order_ended(replay, op->order);
     /* Keep op->order set during the calls that queue operations, so that no other worker takes `op` meanwhile. */
     bool is_done = error == 0 || is_superseded(op) || (error == ENOENT && follow_node(replay, op));
+    bool has_collided = error == ESTALE || (error == EEXIST && op->what.kind == REPLAY_DIR);
     /* The last try goes by nodeid. It would move the dentry of a covered directory, and so detach the mount on top. */
     if (!is_done && error != EXDEV &&
-        (op->changed_here || (error == ESTALE && ++op->collisions < REPLAY_COLLISIONS_MAX) ||
+        (op->changed_here || (has_collided && ++op->collisions < REPLAY_COLLISIONS_MAX) ||
          ++op->failures < REPLAY_TRIES)) {
         op->order = NULL;
         op->has_bad_path = result.has_bad_path;
         op->is_moved = false;
+        op->parked_nlookup = 0;
         op->changed_here = false;
         return;
     }

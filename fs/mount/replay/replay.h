@@ -50,6 +50,7 @@ struct replay_op {
      * the kernel reference it. A program that looks up the new name during the move would then get ESTALE. */
     uint64_t stand_in;
     const struct replay_order *order; /* the order sent to a worker; NULL until then */
+    uint64_t parked_nlookup; /* DIR: the lookup count of `node` when this try parked it, or 0 */
     unsigned failures;
     unsigned collisions;
     bool has_bad_path; /* the last try has not reached a directory */
@@ -141,6 +142,12 @@ void replay_greeted(const struct mount *mount, const char *name, pid_t pid);
 
 /* Returns the current operation of this worker, or NULL. */
 struct replay_op *replay_op_of(const struct mount *mount, pid_t pid);
+
+/* True if the operation makes a directory that the kernel has under that name already (REPLAY_PARKING_NAME). */
+bool replay_needs_parking(const struct replay_op *op);
+
+/* Returns the directory that a worker may have parked in `parent`, or NULL. */
+struct inode *replay_parked_in(const struct mount *mount, uint64_t parent_nodeid);
 
 /* Finds the node that had this name before the oldest pending replay for the name. Returns false if no replay is
  * pending. Otherwise sets *out_node to that node, or to NULL if the name did not exist. *out_face says whether the node

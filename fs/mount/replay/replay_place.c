@@ -132,6 +132,13 @@ static bool is_running(const struct replay_op *op)
     return false;
 }
 
+bool replay_needs_parking(const struct replay_op *op)
+{
+    const struct inode *dir = op->node;
+    return op->what.kind == REPLAY_DIR && dir->nlookup[FACE_DIR] > 0 && !dir->gone &&
+           inode_is_named(dir, op->at.parent, op->at.name, strlen(op->at.name));
+}
+
 void replay_order_fill(struct replay *replay, const struct replay_op *op,
                        struct replay_order *order)
 {
@@ -141,6 +148,7 @@ void replay_order_fill(struct replay *replay, const struct replay_op *op,
     order->what = op->what;
     order->device = replay->device;
     order->is_running = is_running(op);
+    order->parks = replay_needs_parking(op);
     set_place(replay, &op->at, op->kinode != 0 ? op->kinode : op->what.nodeid, by_node, &order->at);
     if (replay_has_two_places(op->what.kind)) {
         uint64_t other =

@@ -347,3 +347,15 @@ struct replay_op *replay_op_of(const struct mount *mount, pid_t pid)
     const struct worker *worker = worker_of(mount->replay, pid);
     return worker != NULL && worker->op != NULL && !worker->op->changed_here ? worker->op : NULL;
 }
+
+struct inode *replay_parked_in(const struct mount *mount, uint64_t parent_nodeid)
+{
+    for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
+        const struct worker *worker = mount->replay->worker[i];
+        if (worker != NULL && worker->op != NULL && worker->order.parks &&
+            worker->order.at.nodeid == parent_nodeid) {
+            return worker->op->node;
+        }
+    }
+    return NULL;
+}

@@ -201,6 +201,10 @@ static int do_in(int dir, int to, const struct replay_order *order)
     case REPLAY_NODE:
         return mknodat(dir, name, order->what.mode, order->what.rdev);
     case REPLAY_DIR:
+        if (order->parks) {
+            /* This fails with EEXIST. Unlike stat(2), it waits until no other lookup can move the dentry back. */
+            (void)mkdirat(dir, REPLAY_PARKING_NAME, 0);
+        }
         return mkdirat(dir, name, order->what.mode & 07777u);
     case REPLAY_SYMLINK:
         return symlinkat("-", dir, name); /* The daemon knows the real target. */

@@ -15,6 +15,12 @@
 
 #include "common/base/limits.h"
 
+/* The injected mkdir(2) of a new directory needs a free name. But a program may have found the directory already, and
+ * mounted something on it. If its lookup failed, the kernel would drop the dentry and detach those mounts. So the worker
+ * first looks the directory up under this reserved name. The kernel then moves ("parks") the dentry with its mounts, and
+ * the reply to MKDIR moves it back. */
+#define REPLAY_PARKING_NAME ".quorumfs?parked"
+
 enum replay_kind {
     REPLAY_GREETING, /* a lookup in the mount's own folder that reveals the worker's pid */
     REPLAY_WRITE,    /* MODIFY, between an open and a close if possible */
@@ -74,6 +80,7 @@ struct replay_order {
     dev_t device; /* the mount's device; every file found must be on it */
     /* The file is being executed. The worker must not open it for writing, which would make execve(2) fail. */
     bool is_running;
+    bool parks; /* DIR: the kernel has a dentry for the directory (REPLAY_PARKING_NAME) */
     struct replay_place at;
     struct replay_place to; /* RENAME, EXCHANGE */
 };
