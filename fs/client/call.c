@@ -376,6 +376,7 @@ struct call *client_call(struct client *client, Wire__Request *request,
         *out_err = ERR_MEMORY;
         return NULL;
     }
+    call->tell_me = request->tell_me;
     call->for_mirror = request->for_mirror;
     enum err early_error = call_early_error(client, write, options->timeout_ms);
     if (early_error == ERR_OK && *call_list(client, call) == NULL && may_send(client, write)) {
@@ -401,6 +402,19 @@ struct call *client_call(struct client *client, Wire__Request *request,
     }
     call_wake(client, call->deadline_ms);
     return call;
+}
+
+bool client_awaits_own_events(const struct client *client)
+{
+    const struct call *lists[] = {client->calls.sent_writes, client->calls.waiting_writes};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+        for (const struct call *call = lists[i]; call != NULL; call = call->next) {
+            if (call->tell_me && call->sequence != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
 }
 
 /* ---- answers ---- */

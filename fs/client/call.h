@@ -34,6 +34,7 @@ struct call {
     struct call *target; /* if this call is a cancel request: the write to be canceled */
     enum err end_err;
     bool write;
+    bool tell_me;        /* as in its request */
     bool for_mirror;     /* its answer is never held back */
     bool is_impatient;   /* see call_options */
     bool is_held;        /* its answer is held back, so the deadline does not apply */

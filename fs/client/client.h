@@ -155,6 +155,9 @@ struct call_options {
 struct call *client_call(struct client *client, Wire__Request *request,
                          const struct call_options *options, enum err *out_err);
 
+/* True if a write with Request.tell_me has been sent and is not answered yet. */
+bool client_awaits_own_events(const struct client *client);
+
 /* Handles a message that was held back. Once its connection is gone, only an event has an effect: the calls are sent
  * again, as if their answers had been lost. */
 void client_deliver(struct client *client, Wire__ToClient *message);

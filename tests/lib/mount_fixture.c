@@ -416,6 +416,12 @@ enum err client_watch(struct client *client, const struct client_watch_options *
     return ERR_OLD_REPLICAS;
 }
 
+bool client_awaits_own_events(const struct client *client)
+{
+    (void)client;
+    return false;
+}
+
 void client_watch_more(struct client_watch *watch)
 {
     (void)watch;

@@ -147,6 +147,30 @@ is_alike() { [ "$(by_watch "$T/expected")" = "$(by_watch "$T/found")" ]; }
     events_are_equal
 }
 
+# Mounts $B through valve.py and replica 2. The next connection goes to replica 1.
+mount_through_valve()
+{
+    mkdir "$A/d"
+    ln -s "$T/2/sock" "$T/valve.to"
+    in_background python3 -S "$BATS_TEST_DIRNAME/valve.py"
+    wait_for 10 test -S "$T/valve.sock"
+    mount_again -o session_timeout=60,timeo=60 "unix:$T/valve.sock"
+    sync "$B"
+    ln -sf "$T/1/sock" "$T/valve.to"
+}
+
+@test "watchers hear of their own host's write to ctl if its answer is lost" {
+    mount_through_valve
+    watch "$B/d" "$T/events" -e create,attrib .
+    run_script lost_answer.py ctl
+    wait_for 20 has_lines "$T/events" 1
+}
+
+@test "an open file counts as removed only if a rename has really replaced it" {
+    mount_through_valve
+    run_script lost_answer.py rename
+}
+
 @test "a reload in the middle of many changes loses and repeats no event" {
     mkdir "$A/d"
     sync "$B"

@@ -378,15 +378,6 @@ bool handle_is_abandoned(const struct mount *mount, const struct handle *handle,
            is_last_copy_closed(mount, handle, process_tgid(tid), false /* if_unknown */);
 }
 
-void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len)
-{
-    for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
-        if (inode_is_named(handle->inode, parent, name, name_len)) {
-            handle->inode->gone = true;
-        }
-    }
-}
-
 bool handle_has_changes(const struct handle *handle)
 {
     return handle->lost == ERR_OK && handle->unsent != UNSENT_NOTHING;

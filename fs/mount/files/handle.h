@@ -183,10 +183,6 @@ void handle_note_page(struct inode *inode);
  *   closes its own copy before the child writes. */
 bool handle_flush_publishes(const struct mount *mount, const struct handle *handle, pid_t tid);
 
-/* Call when a local operation has removed or replaced a node. The cached inode must still have its name. If the node is
- * open, this function marks it as gone. Programs can keep using the open file. */
-void handle_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len);
-
 /* True if the handle's changes should be dropped instead of published. All of these conditions must hold:
  * - The handle has only truncated the file, or its changes are conditional on a version.
  * - A signal is killing thread `tid`.

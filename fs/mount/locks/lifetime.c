@@ -225,18 +225,6 @@ void lifetime_removed(struct mount *mount, uint64_t ino)
     }
 }
 
-void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *name, size_t name_len)
-{
-    struct owned *owned = NULL;
-    DL_FOREACH2(mount->lifetimes->living, owned, next)
-    {
-        if (inode_is_named(owned->inode, parent, name, name_len)) {
-            lifetime_drop(mount, owned);
-            return;
-        }
-    }
-}
-
 bool lifetime_is_ending(struct mount *mount, const struct inode *inode)
 {
     if (inode->attr.owner == 0 || mount->lifetimes->nodes == 0 || !mount_is_up_to_date(mount)) {

@@ -50,11 +50,6 @@ void lifetime_closed(struct mount *mount, struct handle *handle);
 /* Call when a local operation has removed the node `ino`. Does nothing if `ino` is 0. */
 void lifetime_removed(struct mount *mount, uint64_t ino);
 
-/* Call when a local operation has replaced the node that had this name. The mount's tables must still show the old
- * node. */
-void lifetime_note_replaced(struct mount *mount, uint64_t parent, const char *name,
-                            size_t name_len);
-
 /* Frees the lifetime of a node that is gone, or whose creation failed. This might free the inode. `owned` may be
  * NULL. */
 void lifetime_drop(struct mount *mount, struct owned *owned);

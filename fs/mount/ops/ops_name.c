@@ -204,8 +204,20 @@ static void exchanged(struct task *task, enum err err, const Wire__Answer *answe
     task_reply(task, task_reply_ok);
 }
 
-/* Records that the rename has replaced the node at the target name. That node is removed unless it has another name. */
-static void note_replaced(const struct rename_task *rename, const Wire__Answer *answer)
+/* Handles the lookup of the node that the kernel had found under the target name. */
+static void target_checked(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    if (err == ERR_STALE || err == ERR_NO_NODE) {
+        lifetime_removed(task->mount, task->inode->ino);
+    } else if (err == ERR_OK) {
+        (void)inode_take(task->mount, answer->attr, answer->grant, false /* make */);
+    }
+    task_reply(task, task_reply_ok);
+}
+
+/* Records that the rename has replaced the node at the target name. That node is removed unless it has another name.
+ * Returns false if the mount does not know which node had the name. */
+static bool note_replaced(const struct rename_task *rename, const Wire__Answer *answer)
 {
     struct mount *mount = rename->from.task.mount;
     const struct inode *dir = rename->to_parent;
@@ -216,13 +228,12 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
             inode_lose_name(left, dir->ino, rename->to_name, rename->to_name_len);
             notify_other_kinodes(mount, left, REPLAY_UNLINK);
         }
-        return;
+        return true;
     }
     if (!names_find(mount, dir, rename->to_name, rename->to_name_len, &ino)) {
-        /* The names that the nodes remember are the last resort, because a broken connection can outdate them. */
-        handle_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
-        lifetime_note_replaced(mount, dir->ino, rename->to_name, rename->to_name_len);
-    } else if (ino != NAMES_NO_NODE) {
+        return false;
+    }
+    if (ino != NAMES_NO_NODE) {
         struct inode *known = inode_find(mount, ino);
         /* The answer has no replaced_attr, which normally means that the replaced node has no links left. But the field
          * is also missing if the mount tried to cancel the rename and it was committed anyway. So check the cached link
@@ -234,6 +245,7 @@ static void note_replaced(const struct rename_task *rename, const Wire__Answer *
         }
         notify_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
     }
+    return true;
 }
 
 static void learn_names(const struct rename_task *rename, const Wire__Answer *answer)
@@ -285,8 +297,14 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     }
     name_cache_note_rename(mount, (const struct inode *[]){from->parent, rename->to_parent},
                            (const char *[]){from->name, rename->to_name}, exchange);
-    if (!exchange && !is_late) {
-        note_replaced(rename, answer);
+    struct inode *target = NULL;
+    if (!exchange && !is_late && !note_replaced(rename, answer)) {
+        target = find_named(task, rename->to_parent, rename->to_name);
+    }
+    if (target != NULL) {
+        inode_ref(target);
+        inode_unref(mount, task->inode);
+        task->inode = target;
     }
     ops_name_changed(mount, from->parent, from->name, from->name_len);
     ops_name_changed(mount, rename->to_parent, rename->to_name, rename->to_name_len);
@@ -297,10 +315,17 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         notify_other_kinodes(mount, inode, REPLAY_RENAME);
         inode_unref(mount, inode);
     }
-    /* The answer describes only one of the two exchanged nodes, so look up the other. The rename is already committed,
-     * so it succeeds even if that lookup cannot start. */
-    Wire__Request *other = REQUEST_LOOKUP(AT_NAME(from->parent->ino, from->name, from->name_len));
-    if (!exchange || task_try_call(task, other, exchanged) != ERR_OK) {
+    /* The answer describes neither the second of two exchanged nodes nor a removed one, so look them up. The rename is
+     * already committed, so it succeeds even if that lookup cannot start. */
+    bool is_asking = false;
+    if (exchange) {
+        Wire__Address *other = AT_NAME(from->parent->ino, from->name, from->name_len);
+        is_asking = task_try_call(task, REQUEST_LOOKUP(other), exchanged) == ERR_OK;
+    } else if (target != NULL) {
+        is_asking =
+            task_try_call(task, REQUEST_LOOKUP(AT_INO(target->ino)), target_checked) == ERR_OK;
+    }
+    if (!is_asking) {
         task_reply(task, task_reply_ok);
     }
 }

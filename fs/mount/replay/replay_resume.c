@@ -350,6 +350,10 @@ void replay_interrupt(struct mount *mount)
     replay_advance(replay);
     replay->source = REPLAY_INTERRUPTED;
     if (replay->device != 0) {
+        /* The kernel knows nothing of such a change, but another replica's feed calls it this host's own. */
+        if (mount->client != NULL && client_awaits_own_events(mount->client)) {
+            note_gap(replay, "a write to ctl or the end of a lifetime was in flight");
+        }
         replay_save_position(replay);
     }
     end_watch(replay);

@@ -181,20 +181,6 @@ TEST_F(a_pending_removal_is_dropped_if_the_node_is_gone)
     expect_nothing_left();
 }
 
-TEST_F(the_node_that_a_rename_replaces_is_forgotten)
-{
-    struct inode *one = make(10);
-    struct inode *other = make(11);
-    inode_set_name(one, one->attr.parent, "one", 3);
-    inode_set_name(other, other->attr.parent, "other", 5);
-    lifetime_note_replaced(mount, dir->ino, "none", 4);
-    lifetime_note_replaced(mount, dir->ino + 1, "one", 3);
-    assert_int_equal(mount->lifetimes->owned_nodes, 2);
-    lifetime_note_replaced(mount, dir->ino, "one", 3);
-    assert_null(one->owned);
-    assert_non_null(other->owned);
-}
-
 TEST_F(a_node_without_an_owner_is_not_tied_to_a_process)
 {
     const struct lifetime_choice choice = choose(false);
