@@ -6,10 +6,13 @@
 
 #include <errno.h>
 #include <netdb.h>
+#include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "common/base/logging.h"
+#include "common/host/parse.h"
+#include "server/host/config_keys.h"
 #include "server/host/identity.h"
 #include "server/net/listener.h"
 
@@ -97,6 +100,49 @@ enum err ports_check_overlap(const struct config *config, struct buffer *error)
     return ERR_OK;
 }
 
+/* ---- the address for peers ---- */
+
+/* Writes the first address of a name as text, and returns its family. Returns AF_UNSPEC if there is none. */
+static int resolve(const char *host, char out[static NI_MAXHOST])
+{
+    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
+    struct addrinfo *list = NULL;
+
+    out[0] = '\0';
+    if (getaddrinfo(host, NULL, &hints, &list) != 0) {
+        return AF_UNSPEC;
+    }
+    int family = list->ai_family;
+    (void)getnameinfo(list->ai_addr, list->ai_addrlen, out, NI_MAXHOST, NULL, 0, NI_NUMERICHOST);
+    freeaddrinfo(list);
+    return family;
+}
+
+/* Debian maps a host's own name to 127.0.1.1, where members on other hosts cannot connect. The replica then listens on
+ * all addresses. A member whose name does not resolve yet counts as elsewhere. */
+static struct config_address address_for_peers(const struct config *config)
+{
+    struct config_address own = config->peer_listen;
+    char text[NI_MAXHOST];
+
+    if (parse_is_loopback(own.host) || resolve(own.host, text) == AF_UNSPEC ||
+        !parse_is_loopback(text)) {
+        return own;
+    }
+    for (size_t i = 0; i < config->members.count; i++) {
+        const struct raft_member *member = &config->members.member[i];
+        const struct config_address other = config_address_of(member);
+        int family = resolve(other.host, text);
+        if (member->id != config->id && !parse_is_loopback(text)) {
+            log_info("daemon", "peer_listen_widened",
+                     "name=%s reason=\"it has a loopback address here\"", own.host);
+            (void)snprintf(own.host, sizeof own.host, "%s", family == AF_INET6 ? "::" : "0.0.0.0");
+            break;
+        }
+    }
+    return own;
+}
+
 /* ---- listening ---- */
 
 /* Opens a TCP socket, or the unix socket `path` if `address` is NULL. */
@@ -160,7 +206,8 @@ enum err ports_open(struct ports *ports, uv_loop_t *loop, const struct config *c
         err = open_port(ports, loop, PORT_CLIENTS, NULL, config->socket, error);
     }
     if (err == ERR_OK && config->peer_listen.host[0] != '\0') {
-        err = open_port(ports, loop, PORT_PEERS, &config->peer_listen, NULL, error);
+        const struct config_address address = address_for_peers(config);
+        err = open_port(ports, loop, PORT_PEERS, &address, NULL, error);
     }
     if (err == ERR_OK && config->http.host[0] != '\0') {
         err = open_http(ports, loop, config, error);

@@ -241,3 +241,58 @@ has_role() { [ "$(role "$1" "$2")" = "$3" ]; }
     revive 2
     holds /conf v1 2
 }
+
+# Prints the commands of "Members" in operations.md, for the new replica of this test.
+manual_steps()
+{
+    sed -n '/^## Members/,/^## Restarts/s/^    //p' "$BATS_TEST_DIRNAME/../../docs/using/operations.md" |
+        sed "s/^quorumctl/ctl 1/; s/host4:2888/127.0.0.1:${PEER_PORTS[4]}/; s/^systemctl enable --now quorumd$/start_replica 4/"
+}
+
+@test "writes succeed after each step of the manual that replaces a dead replica" {
+    local step steps
+    write_configs 4
+    sed -i '/^4 = /d' "$T"/[123]/conf
+    sed -i '/^3 = /d' "$T/4/conf"
+    COUNT=3 start_replicas
+    kill_replica 3
+    mapfile -t steps < <(manual_steps)
+    [ "${#steps[@]}" = 3 ]
+    for step in "${steps[@]}"; do
+        eval "$step"
+        ctl 1 create --sequential /written
+    done
+    [ "$(voters 1)" = '1 2 4' ]
+    kill_replica 2
+    ctl 1 create /last
+}
+
+@test "members add names a replica that does not answer" {
+    start_ensemble 3
+    fails 1 "*Replica 4 does not answer at 127.0.0.1:*peer_listen*" ctl 1 members add -w 1 4 "127.0.0.1:$(free_ports 1)"
+}
+
+# Prints the address on which replica 2 listens for peers, on a host that maps its own name to 127.0.1.1. Member 1 has
+# the given address.
+peer_address_beside()
+{
+    printf '%s\n' "$1 host1" '127.0.1.1 host2' >"$T/hosts"
+    sed -i '/^[12] = /d' "$T/2/conf"
+    printf '%s\n' '1 = host1:2888' '2 = host2:2888' >>"$T/2/conf"
+    # shellcheck disable=SC2016 # the inner shell expands them
+    in_background unshare --mount --net sh -c 'ip link set lo up && mount --bind "$1" /etc/hosts && exec quorumd --config "$2"' \
+        - "$T/hosts" "$T/2/conf" >"$T/2/log" 2>&1
+    wait_for 20 listens_for_peers $!
+    end_process $!
+}
+
+listens_for_peers() { nsenter --net --target "$1" ss -Hltn 'sport = 2888' | awk '{ print $4 }' | grep . >"$T/address"; }
+
+@test "a replica whose name has a loopback address listens on all addresses, unless all members are on its host" {
+    needs_root
+    write_configs 2
+    peer_address_beside 192.0.2.1
+    prints 0.0.0.0:2888 cat "$T/address"
+    peer_address_beside 127.0.2.1
+    prints 127.0.1.1:2888 cat "$T/address"
+}

@@ -254,6 +254,27 @@ static bool await_completion(struct ctl *ctl, struct wanted *wanted, uint64_t un
     return true;
 }
 
+static enum ctl_exit report_timeout(struct ctl *ctl, const struct wanted *wanted)
+{
+    Wire__Answer *answer = NULL;
+    const Wire__Member *member = ctl_fetch(ctl, REQUEST_MEMBERS(), &answer) == ERR_OK
+                                     ? find(answer, wanted->message.id)
+                                     : NULL;
+
+    (void)fprintf(stderr,
+                  "quorumctl: members %s: --wait timed out, but the change continues; see "
+                  "quorumctl members\n",
+                  wanted->change->name);
+    if (member != NULL && !member->connected && wanted->message.address.len != 0) {
+        (void)fprintf(stderr,
+                      "Replica %" PRIu64 " does not answer at %s. Check that quorumd runs there "
+                      "with this ensemble's peer.key, and that the port is open. If it listens on "
+                      "a loopback address such as 127.0.1.1, set its peer_listen to 0.0.0.0.\n",
+                      member->id, ESCAPED(member->address));
+    }
+    return CTL_FAILED;
+}
+
 /* Requests the change and waits until it is complete. The leader abandons a transfer of leadership that takes too long,
  * so such a transfer is requested again. */
 static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
@@ -274,11 +295,7 @@ static enum ctl_exit apply_change(struct ctl *ctl, struct wanted *wanted)
             break;
         }
         if (clock_monotonic_ms() >= wanted->until_ms) {
-            (void)fprintf(stderr,
-                          "quorumctl: members %s: --wait timed out, but the change continues; see "
-                          "quorumctl members\n",
-                          wanted->change->name);
-            return CTL_FAILED;
+            return report_timeout(ctl, wanted);
         }
         if (tries == TRANSFERS_MAX) {
             (void)fputs("quorumctl: members transfer: the member did not become the leader, or is "
