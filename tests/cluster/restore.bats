@@ -175,3 +175,19 @@ is_clean() { ! ctl 1 ls / | grep restore; }
     ls -A "$T/a"
     [ "$(ls -A "$T/a")" = file ]
 }
+
+@test "root on a replica's host restores to a path in a mount that has a key, and other commands name the remedy" {
+    start_ensemble 1
+    ctl 1 key add host1 --output "$T/host.key"
+    mkdir "$T/a"
+    "$QUORUMFS_BIN/quorumfs" -f -o "key=$T/host.key" "unix:$T/1/sock" "$T/a" >"$T/a.log" 2>&1 </dev/null 3>&- 8>&- &
+    mount_comes a $!
+    echo data >"$T/a/file"
+    ctl 1 snapshot save "$T/snapshot"
+    rm "$T/a/file"
+    fails 1 '*NOT_ADMIN*' quorumctl --key "$T/host.key" restore "$T/snapshot" "$T/a/file"
+    quorumctl restore "$T/snapshot" "$T/a/file"
+    sync "$T/a"
+    prints data cat "$T/a/file"
+    fails 1 "*the mount's key*without --mount*" quorumctl --mount "$T/a" hosts
+}

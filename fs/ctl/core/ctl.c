@@ -78,6 +78,10 @@ enum ctl_exit ctl_fail(const struct ctl *ctl, const char *path, enum err err)
         text = (const char *)reasons.data;
     } else if (err != ERR_OK && err == ctl->link_err) {
         text = (const char *)ctl->link_problem.data;
+    } else if (err == ERR_NOT_ADMIN && ctl->servers_found.len != 0 && !ctl->key_given) {
+        text = "the mount's key or connection is not an administrator's; use a key with --admin, "
+               "or run this as root on the host of a replica, without --mount and with a path in "
+               "the tree";
     } else if (err == ERR_BAD_NAME && path != NULL && path[0] != '/') {
         text = "invalid path: it must begin with / or be inside a mount";
     }

@@ -18,11 +18,9 @@
 #include "common/host/ini.h"
 #include "fs/ctl/core/ctl.h"
 
-#define CONFIGURATION    "/etc/quorumfs/quorumd.conf"
-#define SOCKET_DIRECTORY "/run/quorumfs"
-#define SOCKET           SOCKET_DIRECTORY "/quorumd.sock"
-#define TEXT_BYTES       16384u /* holds a mount's status, or a roster file */
-#define MOUNT_MS         1000
+#define CONFIGURATION "/etc/quorumfs/quorumd.conf"
+#define TEXT_BYTES    16384u /* holds a mount's status, or a roster file */
+#define MOUNT_MS      1000
 
 /* ---- the default servers ---- */
 
@@ -34,12 +32,12 @@ static bool is_socket_configured(void)
     bool is_configured = true;
 
     if (ini_read(CONFIGURATION, /* is_secret */ false, &text, &error) != ERR_OK) {
-        is_configured = access(CONFIGURATION, F_OK) == 0 && access(SOCKET_DIRECTORY, F_OK) == 0;
+        is_configured = access(CONFIGURATION, F_OK) == 0 && access(FAILOVER_SOCKET_DIR, F_OK) == 0;
     } else {
         while (ini_next(&text, &line, &error)) {
             if (line.section == NULL && strcasecmp(line.key, "socket") == 0) {
-                is_configured =
-                    strcmp(line.value, SOCKET) == 0 || strcmp(line.value, "/var" SOCKET) == 0;
+                is_configured = strcmp(line.value, FAILOVER_SOCKET) == 0 ||
+                                strcmp(line.value, "/var" FAILOVER_SOCKET) == 0;
             }
         }
     }
@@ -51,7 +49,8 @@ static bool is_socket_configured(void)
 /* The caller would be anonymous over TCP, so a command waits for the socket of a replica that is just starting. */
 const char *failover_default_servers(void)
 {
-    return is_socket_configured() ? "unix:" SOCKET : "unix:" SOCKET ",127.0.0.1:2181";
+    return is_socket_configured() ? "unix:" FAILOVER_SOCKET
+                                  : "unix:" FAILOVER_SOCKET ",127.0.0.1:2181";
 }
 
 /* ---- the roster of a mount ---- */

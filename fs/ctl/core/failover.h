@@ -17,6 +17,10 @@ struct roster_file {
     uv_work_t work;
 };
 
+/* The socket of a replica from the packages. */
+#define FAILOVER_SOCKET_DIR "/run/quorumfs"
+#define FAILOVER_SOCKET     FAILOVER_SOCKET_DIR "/quorumd.sock"
+
 /* Returns the servers for a command that names none. */
 const char *failover_default_servers(void);
 

@@ -326,6 +326,59 @@ bool ctl_allow_relay(struct ctl *ctl)
     return true;
 }
 
+/* Returns false if no server answers, or if the key sees only a part of the tree. */
+static bool find_ensemble(const struct ctl *ctl, const char *servers, const char *key_file,
+                          uint8_t out_id[static CLIENT_ENSEMBLE_BYTES])
+{
+    struct ctl probe = {.command = ctl->command,
+                        .servers = servers,
+                        .key_file = key_file,
+                        .timeout_ms = ctl->timeout_ms};
+    bool is_found = ctl_connect(&probe, /* session */ false) &&
+                    ctl_ask(&probe, REQUEST_STATUS(), NULL) == ERR_OK;
+
+    if (is_found) {
+        struct client_status status;
+        client_status(probe.client, &status);
+        memcpy(out_id, status.ensemble, CLIENT_ENSEMBLE_BYTES);
+        is_found = strcmp(status.root, "/") == 0;
+    }
+    ctl_close(&probe);
+    return is_found;
+}
+
+void ctl_prefer_socket(struct ctl *ctl)
+{
+    uint8_t mounted[CLIENT_ENSEMBLE_BYTES];
+    uint8_t local[CLIENT_ENSEMBLE_BYTES];
+    struct buffer sockets = {0};
+
+    if (geteuid() != 0 || ctl->key_given || ctl->servers_found.len == 0 ||
+        (ctl->key_file != NULL && access(ctl->key_file, R_OK) != 0)) {
+        return;
+    }
+    for (const char *at = ctl->servers; *at != '\0'; at += strspn(at, ",")) {
+        int len = (int)strcspn(at, ",");
+        if (strncmp(at, "unix:", strlen("unix:")) == 0) {
+            (void)buffer_printf(&sockets, ",%.*s", len, at);
+        }
+        at += len;
+    }
+    if (sockets.len == 0 && access(FAILOVER_SOCKET, F_OK) == 0) {
+        (void)buffer_printf(&sockets, ",unix:%s", FAILOVER_SOCKET);
+    }
+    if (sockets.len != 0 && find_ensemble(ctl, ctl->servers, ctl->key_file, mounted) &&
+        find_ensemble(ctl, (const char *)sockets.data + 1, NULL, local) &&
+        memcmp(mounted, local, sizeof local) == 0) {
+        buffer_done(&ctl->servers_found);
+        ctl->servers_found = sockets;
+        ctl->servers = (const char *)sockets.data + 1;
+        ctl->key_file = NULL;
+        return;
+    }
+    buffer_done(&sockets);
+}
+
 const char *ctl_temporary_folder(const char *fallback)
 {
     const char *folder = getenv("TMPDIR");

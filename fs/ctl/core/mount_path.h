@@ -29,5 +29,9 @@ enum err ctl_path_of_target(const struct ctl *ctl, struct buffer *target);
  * before ctl_connect. If there is no way to the ensemble, prints an error and returns false. */
 bool ctl_allow_relay(struct ctl *ctl);
 
+/* Makes root use the socket of a replica on this host instead of the mount's key, if that replica belongs to the mount's
+ * ensemble. Call after ctl_path and before ctl_connect, in a command that needs an administrator. */
+void ctl_prefer_socket(struct ctl *ctl);
+
 /* Returns $TMPDIR, or `fallback` if that is unset or empty. */
 const char *ctl_temporary_folder(const char *fallback);

@@ -300,6 +300,9 @@ static enum ctl_exit run_to(struct restore *restore, const char *file)
     struct saved *saved = NULL;
     enum ctl_exit code = CTL_FAILED;
 
+    if (ctl_path(ctl, restore->to, &ctl->path) == ERR_OK) {
+        ctl_prefer_socket(ctl);
+    }
     if (!ctl_open(ctl, restore->to, /* session */ true)) {
         return CTL_FAILED;
     }
