@@ -253,3 +253,14 @@ SOURCE
     grep -x user.name=somebody <&7
     [ "$(grep -c 'the name service is asked' "$T/1/log")" -eq 1 ]
 }
+
+@test "create --lifetime makes a directory for locks, or nothing" {
+    start_ensemble 1
+    prints /app/locks ctl 1 create --parents --lifetime lock --mode 1777 /app/locks
+    gives '.lifetime == "lock" and .kind == "dir"' ctl 1 --json stat /app/locks
+    gives '.stat.lifetime == "job"' ctl 1 --json create --lifetime job /jobs
+    fails 1 '*EXISTS*' ctl 1 create --lifetime lock /jobs
+    gives '.lifetime == "job"' ctl 1 --json stat /jobs
+    fails 2 "*'locks' is not a lifetime*" ctl 1 create --lifetime locks /other
+    fails 2 '*ordinary directory*' ctl 1 create --lifetime lock --ephemeral /other
+}

@@ -50,6 +50,17 @@ enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node
     return err == ERR_OK ? ctl_ask(ctl, request, out) : err;
 }
 
+enum err node_create_with_lifetime(struct ctl *ctl, Wire__Address *at, const struct node *node,
+                                   Wire__Lifetime lifetime, Wire__Answer **out)
+{
+    Wire__Part *parts[] = {
+        PART(CREATE, Create, create, .at = at, .kind = node->kind, .mode = node->mode,
+             .uid = geteuid(), .gid = getegid()),
+        PART(SETATTR, Setattr, setattr, .at = at, .set_lifetime = true, .lifetime = lifetime)};
+
+    return ctl_ask(ctl, REQUEST_MULTI(parts, sizeof parts / sizeof parts[0]), out);
+}
+
 enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node)
 {
     char text[HOLDER_TEXT_BYTES];

@@ -24,6 +24,11 @@ uint32_t node_mask(void);
 enum err node_create(struct ctl *ctl, Wire__Address *at, const struct node *node,
                      Wire__Answer **out);
 
+/* Creates a directory and sets the lifetime of its future children, in one transaction. Sets *out as ctl_ask does; its
+ * last part has the directory's attributes. */
+enum err node_create_with_lifetime(struct ctl *ctl, Wire__Address *at, const struct node *node,
+                                   Wire__Lifetime lifetime, Wire__Answer **out);
+
 /* Like node_create, but pipelined with other changes. */
 enum err node_start(struct pipeline *pipeline, Wire__Address *at, const struct node *node);
 

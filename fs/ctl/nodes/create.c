@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "common/host/parse.h"
 #include "common/node/path.h"
+#include "common/node/word.h"
 #include "fs/ctl/core/node.h"
 
 /* Creates the missing ancestors of ctl->path. */
@@ -33,13 +34,15 @@ static void print_made(const struct ctl *ctl, const Wire__Answer *answer)
 {
     const char *path = (const char *)ctl->path.data;
     size_t kept = answer->name.len > 0 ? (size_t)(strrchr(path, '/') + 1 - path) : ctl->path.len;
+    const Wire__Attr *attr =
+        answer->n_parts > 0 ? answer->parts[answer->n_parts - 1]->attr : answer->attr;
     struct buffer made = {0};
 
     (void)buffer_append(&made, path, kept);
     (void)buffer_append(&made, answer->name.data, answer->name.len);
     if (ctl->json) {
         ctl_json_print(OBJECT(FIELD("path", made), FIELD("zxid", answer->zxid),
-                              FIELD_IF(answer->attr != NULL, "stat", ctl_json_attr(answer->attr))));
+                              FIELD_IF(attr != NULL, "stat", ctl_json_attr(attr))));
     } else {
         (void)puts(ESCAPED(made));
     }
@@ -68,7 +71,7 @@ static Wire__Kind kind_of(const struct ctl *ctl)
     if (ctl->given['l']) {
         return WIRE__KIND__KIND_PLAIN;
     }
-    if (ctl->given['d'] || ctl->given['c']) {
+    if (ctl->given['d'] || ctl->given['c'] || ctl->given['L']) {
         return WIRE__KIND__KIND_DIR;
     }
     return ctl->given['t'] ? WIRE__KIND__KIND_PLAIN : WIRE__KIND__KIND_FILE;
@@ -100,8 +103,26 @@ static enum ctl_exit take_node(struct ctl *ctl, struct node *node)
     return ctl_end(ctl, ctl->argv[0], err);
 }
 
-/* Connects and creates the node. */
-static enum ctl_exit make(struct ctl *ctl, const struct node *node)
+static enum ctl_exit take_lifetime(struct ctl *ctl, Wire__Lifetime *out)
+{
+    const char *word = ctl->value['L'];
+
+    if (ctl->given['e'] || ctl->given['s'] || ctl->given['c'] || ctl->given['t'] ||
+        ctl->given['l']) {
+        return ctl_usage(ctl, "--lifetime makes an ordinary directory; it can be used only with "
+                              "--dir, --mode and --parents");
+    }
+    if (word_to_lifetime(word, strlen(word), out) != ERR_OK) {
+        return ctl_usage(ctl,
+                         "'%s' is not a lifetime; use lock, job, group, parent, process, fd, "
+                         "session or persistent",
+                         word);
+    }
+    return CTL_OK;
+}
+
+/* Connects and creates the node. `lifetime` counts only with --lifetime. */
+static enum ctl_exit make(struct ctl *ctl, const struct node *node, Wire__Lifetime lifetime)
 {
     Wire__Answer *answer = NULL;
 
@@ -116,7 +137,9 @@ static enum ctl_exit make(struct ctl *ctl, const struct node *node)
     if (err == ERR_OK && ctl->given['p']) {
         err = create_parents(ctl);
     }
-    if (err == ERR_OK) {
+    if (err == ERR_OK && ctl->given['L']) {
+        err = node_create_with_lifetime(ctl, AT_TARGET(ctl), node, lifetime, &answer);
+    } else if (err == ERR_OK) {
         err = node_create(ctl, AT_TARGET(ctl), node, &answer);
     }
     if (err != ERR_OK) {
@@ -133,10 +156,14 @@ static enum ctl_exit run(struct ctl *ctl)
                         .ephemeral = ctl->given['e'],
                         .sequential = ctl->given['s'],
                         .container = ctl->given['c']};
+    Wire__Lifetime lifetime = WIRE__LIFETIME__LIFETIME_PERSISTENT;
     enum ctl_exit code = take_node(ctl, &node);
 
+    if (code == CTL_OK && ctl->given['L']) {
+        code = take_lifetime(ctl, &lifetime);
+    }
     if (code == CTL_OK) {
-        code = make(ctl, &node);
+        code = make(ctl, &node, lifetime);
     }
     buffer_done(&node.data);
     return code;
@@ -162,6 +189,8 @@ const struct command command_create = {
             "  -m, --mode MODE        the mode, in octal (default 666, or 777 for a\n"
             "                         directory, minus the umask)\n"
             "      --dir              create a directory\n"
+            "      --lifetime WORD    create a directory whose nodes get this lifetime, such\n"
+            "                         as 'lock' for the locks of scripts\n"
             "      --plain            create a node as ZooKeeper clients do: it can have both\n"
             "                         data and children. A mount shows it as a file if it has\n"
             "                         data, otherwise as a directory. Once it has had\n"
@@ -173,7 +202,8 @@ const struct command command_create = {
                 {'p', "parents", false},
                 {'m', "mode", true},
                 {'d', "dir", false},
-                {'l', "plain", false}},
+                {'l', "plain", false},
+                {'L', "lifetime", true}},
     .arguments_min = 1,
     .arguments_max = 2,
     .run = run,
