@@ -45,7 +45,7 @@ to_test="$small lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyf
     $uml lintian rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
     bind9 bind9-dnsutils dnsmasq-base haproxy gnupg ansible-core plocate
-    apache2 postgresql redis-server sudo cpio netbase ssl-cert"
+    apache2 postgresql redis-server sudo cron cpio netbase ssl-cert"
 to_soak="llvm debootstrap qemu-user qemu-system-x86 cpio"
 peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
     ceph-mon ceph-osd ceph-mds ceph-fuse"

@@ -15,6 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/statvfs.h>
@@ -28,6 +29,7 @@
 #include "fs/mount/base/process.h"
 #include "fs/mount/base/timer.h"
 #include "fs/mount/kernel/mountpoint.h"
+#include "fs/mount/locks/stopper.h"
 #include "fs/mount/replay/replayer.h"
 
 /* This environment variable holds the failure count, the descriptors of the shared memory and the device, and
@@ -69,6 +71,8 @@ static struct {
     int device;
     bool lacks_resend; /* the requests that a killed process has read would never be answered */
 } holder = {.folder = -1, .memory = -1, .device = -1};
+
+static struct stopper stopper;
 
 static void keep_over_exec(int fd, bool keep)
 {
@@ -125,6 +129,11 @@ int holder_device(void)
     return holder.device;
 }
 
+struct job_table *holder_jobs(void)
+{
+    return stopper.table;
+}
+
 bool holder_has_restarted(void)
 {
     return holder.has_restarted;
@@ -149,11 +158,23 @@ static sigset_t watched_signals(void)
     return set;
 }
 
+/* The serving process keeps a pidfd for each writer of each open file, and the holder a pipe for each job. */
+static void raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
 pid_t holder_fork(void)
 {
     const sigset_t set = watched_signals();
     holder.memory = holder.memory < 0 ? handover_create() : holder.memory;
-    if (holder.memory < 0 ||
+    stopper.table = job_table_new();
+    raise_descriptor_limit();
+    if (holder.memory < 0 || stopper.table == NULL ||
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, holder.ends) != 0 ||
         sigprocmask(SIG_BLOCK, &set, NULL) != 0) {
         return -1;
@@ -219,7 +240,8 @@ struct watch {
     bool asked_to_end;
     bool is_ending; /* the serving process's main thread had exited at the last check */
     bool is_stuck;
-    uint64_t served_ms; /* when serving began (CLOCK_MONOTONIC); 0 until then */
+    uint64_t checked_ms; /* time of that check (CLOCK_MONOTONIC) */
+    uint64_t served_ms;  /* when serving began (CLOCK_MONOTONIC); 0 until then */
 };
 
 static _Noreturn void exec_trial(void)
@@ -297,6 +319,10 @@ static void take_device(int device)
 static bool is_stuck(struct watch *watch)
 {
     bool was_ending = watch->is_ending;
+    if (clock_monotonic_ms() - watch->checked_ms < STUCK_MS) {
+        return false;
+    }
+    watch->checked_ms = clock_monotonic_ms();
     watch->is_ending = process_started(getpid()) != 0 && process_started(watch->pid) == 0;
     watch->is_stuck = was_ending && watch->is_ending;
     return watch->is_stuck;
@@ -326,10 +352,11 @@ static bool on_message(struct watch *watch)
 static int wait_for_end(struct watch *watch)
 {
     struct pollfd fds[] = {{.fd = watch->signals, .events = POLLIN},
-                           {.fd = holder.ends[0], .events = POLLIN}};
+                           {.fd = holder.ends[0], .events = POLLIN},
+                           {.fd = stopper.table->wake_fd, .events = POLLIN}};
     for (;;) {
         int status = 0;
-        int ready = poll(fds, 2, STUCK_MS);
+        int ready = poll(fds, 3, stopper_step(&stopper, STUCK_MS));
         if (ready == 0 && is_stuck(watch)) {
             return SIGKILL; /* a wait(2) status that means "killed by SIGKILL" */
         }
@@ -397,6 +424,7 @@ int holder_wait(pid_t pid, const char *mountpoint)
     const sigset_t set = watched_signals();
     struct watch watch = {.pid = pid, .signals = signalfd(-1, &set, SFD_CLOEXEC)};
     int status = wait_for_end(&watch);
+    stopper_end(&stopper);
     if (watch.trial != 0) {
         (void)kill(watch.trial, SIGKILL);
     }

@@ -4,6 +4,8 @@
  * is killed, or if the FUSE connection ends without an unmount. The restart uses the binary that is on disk at that
  * time. Without the holder, every program would get ENOTCONN until somebody mounts again. The holder keeps the FUSE
  * connection open, so requests wait during the restart. The new process then takes the connection over (adopt.h).
+ *
+ * The holder also signals the jobs that are about to lose their locks (locks/stopper.h).
  */
 #pragma once
 
@@ -34,6 +36,9 @@ pid_t holder_fork(void);
  * returns the shared memory. holder_device returns the FUSE connection of the previous process, or -1. */
 int holder_memory(void);
 int holder_device(void);
+
+/* Returns the table that the serving process shares with the holder. Call after holder_fork. */
+struct job_table *holder_jobs(void);
 
 /* Runs in the serving process. Tells the holder process that the mount is ready. `device` is the FUSE connection. Unless the
  * kernel can resend requests, the next process takes it over only after holder_restart. */

@@ -13,7 +13,6 @@
 
 #include <signal.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include "common/base/check.h"
 #include "common/base/logging.h"
@@ -32,7 +31,7 @@
 #include "fs/mount/kernel/turn_away.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lock.h"
-#include "fs/mount/locks/shutdown.h"
+#include "fs/mount/locks/owner.h"
 #include "fs/mount/mirror/answers.h"
 #include "fs/mount/mirroring/mirroring.h"
 #include "fs/mount/modules.h"
@@ -79,7 +78,6 @@ struct life {
     bool is_adopting;          /* adopt_nodes is running */
     uv_timer_t timer;          /* shared by three phases: start, reload and shutdown */
     uint64_t drain_until_ms;
-    struct shutdown shutdown;
     uv_timer_t root_timer; /* on_turn_away before the mount is served, and then look_for_root */
     bool looks_for_root;   /* a lookup of the root is in flight */
     uv_signal_t signals[3];
@@ -115,13 +113,13 @@ static void begin_close(struct life *life)
 }
 
 /* Publishes the remaining changes. Starts closing the mount once all changes are published or the deadline has
- * passed, and the jobs of a shutdown have ended. */
+ * passed, and the jobs that are being stopped have ended. */
 static void on_drain(uv_timer_t *timer)
 {
     struct life *life = timer->data;
     uint64_t now_ms = uv_now(&life->loop);
     bool is_drained = !publish_all(&life->mount) || now_ms >= life->drain_until_ms;
-    if (is_drained && !shutdown_waits(&life->shutdown, now_ms)) {
+    if (is_drained && !job_claims_keep_session(&life->mount)) {
         CHECK(uv_timer_stop(timer) == 0);
         begin_close(life);
     }
@@ -135,7 +133,8 @@ static void on_ended(void *arg)
     }
     log_info("life", "unmounted", "mountpoint=%s", life->options->mountpoint);
     life->phase = LIFE_DRAINING;
-    shutdown_begin(&life->shutdown, &life->mount);
+    job_claims_unmounted(&life->mount);
+    owner_release_strict(&life->mount);
     life->drain_until_ms = uv_now(&life->loop) + life->options->timeo_ms;
     CHECK(uv_timer_start(&life->timer, on_drain, 0, DRAIN_TICK_MS) == 0);
 }
@@ -585,6 +584,7 @@ static void on_signal(uv_signal_t *signal, int number)
         life->exit_code = number == SIGTERM ? 0 : 1;
     } else if (life->phase == LIFE_MOUNT || life->phase == LIFE_SERVING) {
         life->phase = LIFE_DETACHING;
+        job_claims_unmount(&life->mount);
         (void)publish_all(&life->mount);
         device_detach(life->mount.device, false /* force */);
         CHECK(uv_timer_start(&life->timer, on_detach_deadline, DETACH_MS, 0) == 0);
@@ -603,16 +603,6 @@ static void start_signals(struct life *life)
 }
 
 /* ---- run ---- */
-
-/* Raises the descriptor limit, because each open file keeps a pidfd for each process that writes to it. */
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
-}
 
 /* Takes what the previous process has left. */
 static enum err inherit(struct life *life)
@@ -674,6 +664,7 @@ static enum err start(struct life *life)
                                      .holds = life->options->mirror != NULL ? on_message : NULL,
                                      .arg = life};
     err = modules_new(mount);
+    mount->locks->claims.table = holder_jobs();
     if (err == ERR_OK && life->given.replay_fd >= 0) {
         err = replay_open(mount, life->given.replay_fd);
     }
@@ -708,7 +699,6 @@ int life_run(struct mount_options *options, const struct life_start *given)
     static struct life life;
     life.options = options;
     life.given = *given;
-    raise_descriptor_limit();
     if (start(&life) == ERR_OK) {
         (void)uv_run(&life.loop, UV_RUN_DEFAULT);
         CHECK(uv_loop_close(&life.loop) == 0);

@@ -72,6 +72,6 @@ start_by_cron()
 }
 
 @test "quorumctl runs the job under a lock" {
-    follow 'A host that is cut off' 1
+    follow 'Without stop_jobs' 1
     has "$T/runs" run
 }

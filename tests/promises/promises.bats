@@ -19,15 +19,22 @@ play()
     write_configs 3
     chmod 755 "$T"
     # The test unmounts these itself, unless it is killed.
-    MOUNTS+=(near far container user cut hasty mirrored crashing)
-    # shellcheck disable=SC2086 # words are wanted
-    T=$T python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
+    MOUNTS+=(near far container user cut hasty mirrored crashing first second)
+    # Mounts send signals, so the test has a pid namespace of its own. The inner shell collects its orphans.
+    # shellcheck disable=SC2016,SC2086 # to be expanded by that shell; words are wanted
+    T=$T unshare --pid --fork --mount-proc --kill-child sh -c '"$@"; exit' sh \
+        python3 -B "$BATS_TEST_DIRNAME/run.py" "$SEED" "$PROMISE_SECONDS" ${SUBJECTS:-} 3>&- 8>&- >"$T/result" ||
         { cat "$T/result"; false; }
     sed 's/^/# /' "$T/result" >&3
 }
 
 @test "programs get the promises of the README while links, replicas and mounts fail" {
     play
+}
+
+# bats test_tags=large
+@test "two jobs never run under one lock, in each kind of trouble" {
+    SUBJECTS=jobs JOB_TROUBLES=8 PROMISE_SECONDS=1 play
 }
 
 # bats test_tags=large

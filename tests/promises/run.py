@@ -38,6 +38,7 @@ SUBJECTS = [
     'paths',
     'watchers',
     'locks',
+    'jobs',
     'outage',
     'mirror',
 ]

@@ -38,10 +38,12 @@
 #include "fs/mount/base/probe.h"
 
 /* The STAT_ values are positions of fields in /proc/PID/stat, counted from the program name. */
+#define STAT_TERMINAL     5u
 #define STAT_FLAGS        7u
 #define STAT_USER_TIME    12u /* the system time follows */
 #define STAT_START        20u
 #define STAT_STACK        26u
+#define STAT_IGNORED      31u /* a mask of signals */
 #define STAT_EXIT_CODE    50u
 #define KERNEL_PF_EXITING 0x4u /* include/linux/sched.h; the same since Linux 2.6 */
 #define ANCESTORS_MAX     64u
@@ -240,6 +242,12 @@ bool process_has_32_bits(pid_t tid)
 {
     uint64_t stack = stat_number(tid, STAT_STACK);
     return stack != 0 && stack <= UINT32_MAX;
+}
+
+bool process_is_interactive_shell(pid_t tgid)
+{
+    const uint64_t stops = 1u << (SIGTSTP - 1) | 1u << (SIGTTOU - 1);
+    return (read_stat(tgid, STAT_IGNORED) & stops) == stops && read_stat(tgid, STAT_TERMINAL) != 0;
 }
 
 uint64_t process_started(pid_t tgid)

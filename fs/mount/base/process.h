@@ -83,6 +83,9 @@ struct thread_progress {
 /* Looks at a thread that is not blocked on this mount. */
 struct thread_progress process_progress(pid_t tid);
 
+/* True if the process has a terminal and ignores the signals that would stop it, as every shell with job control must. */
+bool process_is_interactive_shell(pid_t tgid);
+
 /* Returns the start time of the process in ticks since boot. The pid and this time together identify a process
  * uniquely. Returns 0 if the process has exited or is not visible, or if reading /proc blocks. */
 uint64_t process_started(pid_t tgid);

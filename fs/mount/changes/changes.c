@@ -244,7 +244,7 @@ static void forget_gone(struct mount *mount, uint64_t ino)
 {
     struct inode *inode = inode_find(mount, ino);
     if (inode != NULL && inode->gone) {
-        lifetime_drop(mount, inode->owned);
+        lifetime_vanished(mount, inode);
     }
 }
 

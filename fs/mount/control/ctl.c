@@ -199,6 +199,10 @@ static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
             part->attr != NULL ? inode_take(ctl->mount, part->attr, answer->grant, make) : NULL;
         if (inode != NULL) {
             inode_ref(inode);
+            if (make && inode->name == NULL) { /* for the log of its job */
+                inode_set_name(inode, inode->attr.parent, part->name.data, part->name.len);
+            }
+            line->owned_ino = make ? inode->ino : 0;
             lifetime_made(ctl->mount, inode, line->owned);
             line->owned = NULL;
             inode_unref(ctl->mount, inode);
@@ -206,6 +210,25 @@ static void take_nodes(struct ctl *ctl, const Wire__Answer *answer)
         /* If the line removed a node, record the removal here. No event reports the removal if the same transaction
          * also created the node. */
         lifetime_removed(ctl->mount, part->removed_ino);
+    }
+}
+
+/* Goes on with the next lines once the program may know of its new locks. */
+static void confirm_nodes(struct task *task)
+{
+    struct ctl *ctl = ctl_of(&task->fi);
+    enum err err = ERR_OK;
+    for (size_t i = 0; i < ctl->line_count && err == ERR_OK; i++) {
+        uint64_t ino = ctl->lines[i].owned_ino;
+        err = ino != 0 ? lifetime_confirm(ctl->mount, ino) : ERR_OK;
+    }
+    if (err == ERR_NOT_READY) {
+        task_pause(task, confirm_nodes);
+    } else if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+    } else {
+        lines_clear(ctl);
+        execute_text(ctl);
     }
 }
 
@@ -221,8 +244,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     if (err != ERR_OK) {
         task_fail_in_order(task, err);
     } else {
-        lines_clear(ctl);
-        execute_text(ctl);
+        confirm_nodes(task);
     }
 }
 

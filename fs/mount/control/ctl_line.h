@@ -53,6 +53,7 @@ struct ctl_line {
     /* The following fields are used for `create`. They are set once the directory's lifetime policy is known. */
     pid_t holder;        /* the process that user.znode.holder names */
     struct owned *owned; /* ties the node's lifetime to an owner, or NULL */
+    uint64_t owned_ino;  /* that node, once it has been created; else 0 */
 };
 
 /* Parses a line without its newline. A line that is accepted cannot change anything outside the mount's root. The

@@ -12,6 +12,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/base/clock.h"
 #include "common/base/text.h"
 #include "fs/mount/base/probe.h"
 #include "fs/mount/base/process.h"
@@ -88,7 +89,9 @@ pid_t job_eldest(pid_t group, pid_t tid)
 
 bool job_has_started_after(pid_t pid, uint64_t ms)
 {
-    return process_started(pid) * 1000u / (uint64_t)sysconf(_SC_CLK_TCK) > ms;
+    uint64_t tick_ms = 1000u / (uint64_t)sysconf(_SC_CLK_TCK);
+    /* Start times count in ticks, so /proc need not be read within the same tick. */
+    return clock_boottime_ms() >= ms + tick_ms && process_started(pid) * tick_ms > ms;
 }
 
 void job_describe(struct mount *mount, const struct inode *inode, pid_t pid, pid_t group,

@@ -58,7 +58,7 @@ static void log_lost(struct mount *mount, struct handle *handle, const char *ses
     unsigned long long ino = handle->inode->ino;
     for (const struct release *noted = handle->locks; noted != NULL; noted = noted->next) {
         if (noted->state == OWNER_GRANTED) {
-            job_describe(mount, handle->inode, noted->lock.holder.tgid, noted->job, holder);
+            job_describe(mount, handle->inode, noted->lock.holder.tgid, noted->claim.group, holder);
             log_error("lease", "lost", "ino=%llu lock=yes node=no session=%s %s", ino, session,
                       holder);
         }
@@ -72,6 +72,7 @@ static void log_lost(struct mount *mount, struct handle *handle, const char *ses
 
 static void kill_handle(struct mount *mount, struct handle *handle, const char *session)
 {
+    job_claims_follow_lease(mount);
     handle_kill(handle);
     mount->lease->fires_at_once = true;
     timer_set(mount, AT_ONCE_MS);
@@ -83,7 +84,6 @@ static void kill_handle(struct mount *mount, struct handle *handle, const char *
     }
     /* The kernel must not answer reads through the dead handle from its cache. */
     order_inode(mount, handle->nodeid, false /* attr_only */);
-    lifetime_closed(mount, handle);
 }
 
 bool lease_is_dead(struct mount *mount, struct handle *handle)
@@ -169,7 +169,7 @@ void lease_watch(struct mount *mount)
 
 void lease_attached(struct mount *mount)
 {
-    if (lease_is_needed(mount)) {
+    if (lease_is_needed(mount) || mount->lifetimes->living != NULL) {
         lease_watch(mount);
     }
     release_resume(mount);
@@ -186,6 +186,7 @@ static void on_timer(uv_poll_t *poll, int uv_status, int events)
     }
     if (mount->lease->watched && !mount_status(mount).lease_valid) {
         kill_all(mount, "unknown");
+        lifetime_lease_ended(mount);
     }
     task_lose_dead(mount);
     mount->lease->watched = false;
@@ -196,6 +197,7 @@ static void on_timer(uv_poll_t *poll, int uv_status, int events)
 void lease_session_lost(struct mount *mount)
 {
     mount->lease->lost_sessions++;
+    job_claims_follow_lease(mount);
     kill_all(mount, "gone");
     for (struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
         if (handle->dead) {

@@ -2,12 +2,12 @@
  *
  * Tracks the ephemeral nodes of this mount, and sends a RemoveOp when the owner of one ends.
  *
- *   (task) --made--> living --its owner ends--> ended --> flushing --> ending --sent--> (none)
+ *   (task) --made--> living --its owner ends--> held --> ended --> flushing --> ending --sent--> (none)
  *
  * A node may be a lock, so this host's writes are published while it is flushing. It leaves any state if somebody
  * removes it, or if the session is lost.
  *
- * Invariant: inode->owned exists in all four states, and holds a reference. The reference keeps
+ * Invariant: inode->owned exists in all five states, and holds a reference. The reference keeps
  * the node's promise, so the replica reports any removal.
  */
 #include "fs/mount/locks/lifetime.h"
@@ -22,10 +22,12 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/locks/job.h"
 #include "fs/mount/locks/lease.h"
+#include "fs/mount/locks/owner.h"
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/removed.h"
+#include "fs/mount/tasks/task.h"
 
-/* Delay before a removal is retried when the client's queue is full. */
+/* Delay before a removal is retried when the client's queue is full, or when the node is held. */
 #define RETRY_MS 100u
 
 enum owner_kind {
@@ -40,7 +42,7 @@ struct owned {
     struct inode *inode; /* one reference; NULL while the node is being created */
     enum owner_kind kind;
     bool is_lock;           /* counted in mount->lifetimes->locks */
-    pid_t job;              /* the process group of the creator, or 0 if the mount cannot see it */
+    struct job_claim claim; /* names the process group of the creator */
     uint64_t ended_ms;      /* loop time at which the owner ended, or 0 */
     struct watcher process; /* watches the owning process, if there is one */
     struct handle *handle;  /* the owning open file */
@@ -88,6 +90,7 @@ void lifetime_drop(struct mount *mount, struct owned *owned)
     mount->lifetimes->owned_nodes -= inode != NULL && owned->kind != OWNED_BY_SESSION ? 1 : 0;
     mount->lifetimes->locks -= owned->is_lock ? 1 : 0;
     detach(owned);
+    job_claim_drop(mount, &owned->claim);
     free(owned);
     if (inode != NULL) {
         inode->owned = NULL;
@@ -186,14 +189,43 @@ static void flush_ended(struct mount *mount)
     send_removals(mount);
 }
 
+/* Ends the node's claim, unless its job is being stopped. Without a lease, the node of an open file is held too: the
+ * publishes before its removal would fail in a lost session, and other programs would lose their writes. */
+static bool must_hold(struct mount *mount, struct owned *owned)
+{
+    return !job_claim_end(mount, &owned->claim) ||
+           (owned->kind == OWNED_BY_FILE && !mount_status(mount).lease_valid);
+}
+
+static void release_held(struct mount *mount)
+{
+    struct lifetimes *lifetimes = mount->lifetimes;
+    struct owned *owned = NULL;
+    struct owned *later = NULL;
+    DL_FOREACH_SAFE2(lifetimes->held, owned, later, next)
+    {
+        if (mount->client == NULL || !must_hold(mount, owned)) {
+            owned->ended_ms = uv_now(mount->loop);
+            enter_list(owned, &lifetimes->ended);
+        }
+    }
+    if (lifetimes->held == NULL) {
+        timer_stop(&lifetimes->hold);
+    }
+    flush_ended(mount);
+}
+
 /* Removes the node, because its owner has ended. May free `owned`. */
 static void owned_end(struct mount *mount, struct owned *owned)
 {
-    /* After the lease has ended, another host may hold the lock. So no write is hurried. */
-    bool is_lost = owned->handle != NULL && owned->handle->dead;
     detach(owned);
+    if (mount->client != NULL && must_hold(mount, owned)) {
+        enter_list(owned, &mount->lifetimes->held);
+        timer_start(mount, &mount->lifetimes->hold, RETRY_MS, release_held);
+        return;
+    }
     owned->ended_ms = uv_now(mount->loop);
-    enter_list(owned, is_lost ? &mount->lifetimes->ending : &mount->lifetimes->ended);
+    enter_list(owned, &mount->lifetimes->ended);
     flush_ended(mount);
 }
 
@@ -243,8 +275,19 @@ bool lifetime_is_ending(struct mount *mount, const struct inode *inode)
 
 /* ---- the lifetime `lock` ---- */
 
+static bool is_of_stopping_job(struct mount *mount, uint64_t ino)
+{
+    const struct inode *inode = mount->options->stop_jobs ? inode_find(mount, ino) : NULL;
+    return inode != NULL &&
+           ((inode->owned != NULL && job_claim_is_stopping(mount, &inode->owned->claim)) ||
+            owner_is_stopping(mount, inode));
+}
+
 bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid)
 {
+    if (is_of_stopping_job(mount, attr->ino)) {
+        return true;
+    }
     if ((attr->kind != WIRE__KIND__KIND_DIR && attr->owner == 0) ||
         wire_lifetime(attr) != WIRE__LIFETIME__LIFETIME_LOCK) {
         return false;
@@ -260,7 +303,7 @@ bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid
     if (top->owned == NULL) {
         return find_removal(mount->lifetimes, top->ino) != NULL;
     }
-    return top->owned->job != job_of(tid);
+    return top->owned->claim.group != job_of(tid);
 }
 
 /* ---- new nodes ---- */
@@ -324,14 +367,19 @@ enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, enum made_b
     if (owned == NULL) {
         return ERR_MEMORY;
     }
-    *owned = (struct owned){.mount = mount, .job = job_of(tid), .process.ended = process_ended};
-    enum err err = find_owner(owned, policy, tid);
+    *owned = (struct owned){.mount = mount, .process.ended = process_ended};
+    bool is_strict = mount->options->stop_jobs && policy == WIRE__LIFETIME__LIFETIME_LOCK;
+    enum err err = job_claim_prepare(mount, &owned->claim, tid, job_of(tid), is_strict);
+    if (err == ERR_OK) {
+        err = find_owner(owned, policy, tid);
+    }
     if (err != ERR_OK) {
         free(owned);
         return err;
     }
     if (owned->kind == OWNED_BY_PROCESS) {
         out->holder = watched_tgid(&owned->process);
+        owned->claim.pid = out->holder;
     }
     mount->lifetimes->nodes++;
     out->ephemeral = true;
@@ -357,9 +405,34 @@ void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned
     mount->lifetimes->owned_nodes += owned->kind != OWNED_BY_SESSION ? 1 : 0;
     if (owned->ended_ms != 0) {
         owned_end(mount, owned);
-    } else if (owned->kind != OWNED_BY_FILE) {
+        return;
+    }
+    if ((owned->kind != OWNED_BY_SESSION || owned->is_lock) && !owned->claim.is_strict) {
+        job_claim_list(mount, &owned->claim, inode);
+    }
+    if (owned->kind != OWNED_BY_FILE) {
         enter_list(owned, &mount->lifetimes->living);
+        lease_watch(mount);
     } /* Otherwise lifetime_opened will set the owner. */
+}
+
+enum err lifetime_confirm(struct mount *mount, uint64_t ino)
+{
+    if (!mount->options->stop_jobs) {
+        return ERR_OK;
+    }
+    const struct inode *inode = inode_find(mount, ino);
+    struct owned *owned = inode != NULL ? inode->owned : NULL;
+    if (owned == NULL || owned->list != &mount->lifetimes->living) {
+        /* The node is no lock of a running job, perhaps because the session has ended meanwhile. */
+        return mount_status(mount).lease_valid ? ERR_OK : ERR_LOCK_LOST;
+    }
+    job_claim_list(mount, &owned->claim, inode);
+    enum err err = job_claim_confirm(mount, &owned->claim);
+    if (err != ERR_OK && err != ERR_NOT_READY) {
+        owned_end(mount, owned);
+    }
+    return err;
 }
 
 void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *handle)
@@ -381,53 +454,87 @@ void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *ha
 
 /* ---- the end of the session or the mount ---- */
 
-/* Forgets the nodes of all lists. Returns the number of nodes whose process still ran. */
-static uint64_t forget_all(struct mount *mount)
+static void forget_all(struct mount *mount)
 {
-    uint64_t count = 0;
+    struct handle *handle = NULL;
+    DL_FOREACH2(mount->handles, handle, all_next)
+    {
+        lifetime_drop(mount, handle->owned);
+    }
     while (mount->lifetimes->living != NULL) {
-        count += mount->lifetimes->living->kind == OWNED_BY_PROCESS ? 1 : 0;
         lifetime_drop(mount, mount->lifetimes->living);
     }
+    move_all(&mount->lifetimes->held, &mount->lifetimes->ending);
     unlock_flush_cancel(&mount->lifetimes->flush);
     move_all(&mount->lifetimes->ended, &mount->lifetimes->ending);
     move_all(&mount->lifetimes->flushing, &mount->lifetimes->ending);
     while (mount->lifetimes->ending != NULL) {
         lifetime_drop(mount, mount->lifetimes->ending);
     }
-    return count;
+}
+
+/* True if the loss of the node would hit a job. A lock of a job that the mount cannot see belongs to the session. */
+static bool is_of_job(const struct owned *owned)
+{
+    return owned->kind == OWNED_BY_PROCESS || owned->is_lock;
+}
+
+static void describe(const struct owned *owned, char out[JOB_TEXT_BYTES])
+{
+    pid_t pid = owned->process.process != NULL ? watched_tgid(&owned->process) : 0;
+    job_describe(owned->mount, owned->inode, pid, owned->claim.group, out);
+}
+
+/* The event of a removal can come before the answer to the request that has caused it. */
+static bool has_call_in_flight(const struct mount *mount, pid_t group)
+{
+    const struct task *task = mount->tasks->first;
+    while (task != NULL && (task->call == NULL || task->req == NULL ||
+                            job_of(fuse_req_ctx(task->req)->pid) != group)) {
+        task = task->next;
+    }
+    return task != NULL;
+}
+
+void lifetime_vanished(struct mount *mount, struct inode *inode)
+{
+    char holder[JOB_TEXT_BYTES];
+    struct owned *owned = inode->owned;
+    if (owned != NULL && owned->list == &mount->lifetimes->living && is_of_job(owned) &&
+        !has_call_in_flight(mount, owned->claim.group)) {
+        describe(owned, holder);
+        log_warn("lifetime", "removed_by_other", "%s", holder);
+        job_claim_abandon(mount, &owned->claim); /* The end of the session may follow. */
+    }
+    lifetime_drop(mount, owned);
+}
+
+void lifetime_lease_ended(struct mount *mount)
+{
+    char holder[JOB_TEXT_BYTES];
+    for (const struct owned *owned = mount->lifetimes->living; owned != NULL; owned = owned->next) {
+        if (is_of_job(owned)) {
+            describe(owned, holder);
+            log_warn("lifetime", "may_be_lost", "session=unknown %s", holder);
+        }
+    }
 }
 
 void lifetime_session_lost(struct mount *mount)
 {
-    uint64_t count = forget_all(mount);
-    mount->lease->lost_nodes += count;
-    if (count > 0) {
-        log_error("lifetime", "lost", "nodes=%llu session=gone", (unsigned long long)count);
-    }
-}
-
-void lifetime_visit_jobs(const struct mount *mount, void (*visit)(void *arg, pid_t job), void *arg)
-{
+    char holder[JOB_TEXT_BYTES];
     for (const struct owned *owned = mount->lifetimes->living; owned != NULL; owned = owned->next) {
-        if (owned->kind == OWNED_BY_PROCESS) {
-            visit(arg, owned->job);
+        mount->lease->lost_nodes += owned->kind == OWNED_BY_PROCESS ? 1 : 0;
+        if (is_of_job(owned)) {
+            describe(owned, holder);
+            log_error("lifetime", "lost", "nodes=1 session=gone %s", holder);
         }
     }
-    for (const struct handle *handle = mount->handles; handle != NULL; handle = handle->all_next) {
-        if (handle->owned != NULL) {
-            visit(arg, handle->owned->job);
-        }
-    }
+    forget_all(mount);
 }
 
 void lifetime_done(struct mount *mount)
 {
-    struct handle *handle = NULL;
-    (void)forget_all(mount);
-    DL_FOREACH2(mount->handles, handle, all_next)
-    {
-        lifetime_drop(mount, handle->owned);
-    }
+    forget_all(mount);
     CHECK(mount->lifetimes->owned_nodes == 0);
 }

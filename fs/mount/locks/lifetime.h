@@ -33,26 +33,39 @@ enum made_by {
 };
 
 /* Chooses the lifetime of a node that thread `tid` creates. `policy` is the policy of the node's directory. Fails with
- * ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available to watch the process. */
+ * ERR_MEMORY, or with ERR_LIMIT if no file descriptor is available to watch the process, or with ERR_LOCKS_FULL if the
+ * option stop_jobs could not stop the job. */
 enum err lifetime_choose(struct mount *mount, Wire__Lifetime policy, enum made_by made_by,
                          pid_t tid, struct lifetime_choice *out);
 
 /* Call when the node has been created. Removes it at once if its owner has exited meanwhile. `owned` may be NULL. */
 void lifetime_made(struct mount *mount, struct inode *inode, struct owned *owned);
 
+/* Call after lifetime_made of an ephemeral node, once it has its name. Tell the program of its node only after ERR_OK. Repeat the call after
+ * ERR_NOT_READY. After another error the node is removed, because the option stop_jobs cannot guard it. */
+enum err lifetime_confirm(struct mount *mount, uint64_t ino);
+
 /* Makes `handle` the owner of a node that lives as long as its open file. If `handle` is NULL, the open has failed and
  * the node is removed at once. Does nothing for other nodes. */
 void lifetime_opened(struct mount *mount, struct inode *inode, struct handle *handle);
 
-/* Removes the node that the handle owns. Call when the handle is closed or dead. */
+/* Removes the node that the handle owns. Call when the handle is closed. */
 void lifetime_closed(struct mount *mount, struct handle *handle);
 
 /* Call when a local operation has removed the node `ino`. Does nothing if `ino` is 0. */
 void lifetime_removed(struct mount *mount, uint64_t ino);
 
+/* Call when an event shows that the node is gone. Logs the loss, unless its job may have removed it. This might free the
+ * inode. */
+void lifetime_vanished(struct mount *mount, struct inode *inode);
+
 /* Frees the lifetime of a node that is gone, or whose creation failed. This might free the inode. `owned` may be
  * NULL. */
 void lifetime_drop(struct mount *mount, struct owned *owned);
+
+/* Call when the lease has ended. Logs the nodes of processes, because a host that is cut off does not learn when its
+ * session ends. */
+void lifetime_lease_ended(struct mount *mount);
 
 /* Call when the session has ended; the ensemble has removed its nodes. */
 void lifetime_session_lost(struct mount *mount);
@@ -62,11 +75,9 @@ void lifetime_session_lost(struct mount *mount);
 bool lifetime_is_ending(struct mount *mount, const struct inode *inode);
 
 /* True if the node is a lock, or a directory in one, that belongs to another job of this mount than that of thread
- * `tid`. All threads that the mount cannot see count as one job. The replicas guard the locks of other mounts. */
+ * `tid`. All threads that the mount cannot see count as one job. The replicas guard the locks of other mounts.
+ * Also true for a lock, or a locked file, of a job that is being stopped: its trap must not free the name early. */
 bool lifetime_is_reserved(struct mount *mount, const Wire__Attr *attr, pid_t tid);
-
-/* Calls `visit` with the creator's process group, for each node that a process or an open file owns. */
-void lifetime_visit_jobs(const struct mount *mount, void (*visit)(void *arg, pid_t job), void *arg);
 
 /* Maximum number of removals in flight. A process may own thousands of nodes when it exits. */
 #define LIFETIME_REMOVALS_MAX 64u
@@ -75,6 +86,7 @@ void lifetime_visit_jobs(const struct mount *mount, void (*visit)(void *arg, pid
 struct lifetimes {
     struct mount *mount;    /* for the callback of `flush` */
     struct owned *living;   /* nodes owned by a process or the session */
+    struct owned *held;     /* nodes whose owners have ended, but which must not be removed yet */
     struct owned *ended;    /* nodes that wait for the next flush */
     struct owned *flushing; /* nodes that wait for `flush` */
     struct owned *ending;   /* nodes whose removal is to be sent */
@@ -85,6 +97,7 @@ struct lifetimes {
         uint64_t ended_ms;
     } removals[LIFETIME_REMOVALS_MAX];
     struct timer retry;
+    struct timer hold;    /* runs while there are `held` nodes */
     uint64_t nodes;       /* all ephemeral nodes, also those being created or removed */
     uint64_t owned_nodes; /* number of nodes owned by a process or an open file */
     uint64_t locks;       /* number of nodes that were made with the lifetime `lock` */

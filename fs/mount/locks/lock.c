@@ -139,12 +139,31 @@ void lock_session_lost(struct mount *mount)
     }
 }
 
+static void record_grant(struct lock_task *lock, struct release *noted)
+{
+    struct task *task = &lock->task;
+    noted->state = OWNER_GRANTED;
+    noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
+    noted->fence = lock->zxid;
+    noted->lock.holder = lock->wanted.holder;
+    noted->granted_ms = clock_boottime_ms();
+    noted->record = lock->record;
+    range_set_add(&noted->held, lock->wanted.start, lock->wanted.end);
+    job_claim_drop(task->mount, &noted->claim);
+    noted->claim = lock->claim;
+    lock->claim.slot = 0;
+    owner_record(task->handle, noted);
+    lease_watch(task->mount);
+}
+
+static void show_newest(struct task *task);
+
 /* Replies to a lock request that was granted. The grant is trusted only while the lease of the requesting session is
  * valid. The reason is that a replica reports a waiting request as "not queued" in two cases: after the grant, and
  * after the end of the session. */
 static void reply_granted(struct task *task)
 {
-    const struct lock_task *lock = (void *)task;
+    struct lock_task *lock = (void *)task;
     struct client_status status = mount_status(task->mount);
     bool is_same = lock->session == status.session;
     if (!is_same || (!status.lease_valid && lock->ticket == 0)) {
@@ -152,22 +171,24 @@ static void reply_granted(struct task *task)
         return;
     }
     if (!status.lease_valid) {
+        job_claim_drop(task->mount, &lock->claim);
         return; /* The ticket is queried again after the attach. */
     }
     struct release *noted = note_of(lock);
-    /* The note is missing if a close by another thread has released the lock. */
-    if (noted != NULL) {
-        noted->state = OWNER_GRANTED;
-        noted->writes = noted->writes || lock->wanted.type != WIRE__LOCK_TYPE__LOCK_TYPE_READ;
-        noted->fence = lock->zxid;
-        noted->lock.holder = lock->wanted.holder;
-        noted->job = job_of(lock->wanted.holder.tgid);
-        noted->granted_ms = clock_boottime_ms();
-        noted->record = lock->record;
-        owner_record(task->handle, noted);
-        lease_watch(task->mount);
+    if (noted == NULL) {
+        task_reply_ok(task); /* A close by another thread has released the lock. */
+        return;
     }
-    task_reply_ok(task);
+    job_claim_list(task->mount, &lock->claim, task->inode);
+    enum err err = job_claim_confirm(task->mount, &lock->claim);
+    if (err == ERR_NOT_READY) {
+        task_pause(task, show_newest);
+    } else if (err != ERR_OK) {
+        task_lose(task);
+    } else {
+        record_grant(lock, noted);
+        task_reply_ok(task);
+    }
 }
 
 /* Releases a lock that was granted after the task had been answered with EIO. The owner keeps its other locks. If it
@@ -227,6 +248,7 @@ static void lose(struct task *task)
 {
     struct lock_task *lock = (void *)task;
     lock->awaits_turn = false;
+    job_claim_drop(task->mount, &lock->claim);
     if (lock->ticket != 0) {
         give_up(task);
     } else if (task->has_lock) {
@@ -367,6 +389,12 @@ static void unlocked(struct task *task, enum err err)
 static void unlock(struct task *task)
 {
     struct release *release = task->release;
+    if (!owner_may_unlock(task->mount, task->inode, &release->lock)) {
+        release_free(release);
+        task->release = NULL;
+        task_fail(task, ERR_LOCK_LOST);
+        return;
+    }
     /* Ignore signals, because a program that got EINTR would believe that it still holds the lock. */
     task->uninterruptible = true;
     if (mount_is_without_leader(task->mount)) {
@@ -398,10 +426,10 @@ static enum err publish_before_downgrade(const struct lock_task *lock)
 void lock_release_dead(struct mount *mount, struct handle *handle, const struct lock_wanted *wanted)
 {
     const struct release *noted = owner_find(handle, wanted->space, wanted->owner);
-    if (noted == NULL) {
+    if (noted == NULL || !owner_may_unlock(mount, handle->inode, wanted)) {
         return;
     }
-    if (wanted->start == 0 && wanted->end == UINT64_MAX) {
+    if (noted->held.count == 0) {
         release_begin(owner_take(handle, wanted->space, wanted->owner), RELEASE_BEHIND_WRITES);
         return;
     }
@@ -453,6 +481,7 @@ static void ended(struct task *task)
     struct lock_task *lock = (void *)task;
     struct release *release = task->release;
     DL_DELETE2(task->mount->locks->tasks, lock, previous, next);
+    job_claim_drop(task->mount, &lock->claim);
     if (!lock->asks) {
         return;
     }
@@ -492,16 +521,52 @@ void lock_query(fuse_req_t req, const struct fuse_file_info *fi, const struct lo
     }
 }
 
+/* An flock belongs to its open file. So after `exec 9>FILE; timeout 5 flock 9`, the job is that of the opener. */
+static pid_t find_job(const struct lock_task *lock, pid_t tid)
+{
+    pid_t group = job_of(tid);
+    if (lock->wanted.space != WIRE__LOCK_SPACE__LOCK_SPACE_FLOCK ||
+        job_of(lock->task.handle->opener_tid) == group) {
+        return group;
+    }
+    pid_t opener = handle_opener(lock->task.handle);
+    pid_t locker = lock->wanted.holder.tgid;
+    return opener != 0 && locker != 0 && process_descends_from(locker, opener) ? job_of(opener)
+                                                                               : group;
+}
+
+static enum err claim_job(struct lock_task *lock)
+{
+    struct mount *mount = lock->task.mount;
+    const struct release *noted = note_of(lock);
+    if (noted != NULL && job_claim_is_stopping(mount, &noted->claim)) {
+        return ERR_LOCK_LOST; /* A change of the lock's type could release it. */
+    }
+    const struct inode *dir =
+        mount->options->stop_jobs ? inode_parent(mount, lock->task.inode) : NULL;
+    bool is_strict = dir != NULL && wire_lifetime(&dir->attr) == WIRE__LIFETIME__LIFETIME_LOCK;
+    pid_t tid = fuse_req_ctx(lock->task.req)->pid;
+    pid_t tgid = lock->wanted.holder.tgid;
+    return job_claim_prepare(mount, &lock->claim, tgid != 0 ? tgid : tid,
+                             is_strict ? find_job(lock, tid) : job_of(tgid), is_strict);
+}
+
 /* Prepares a lock request, which is sent after earlier unlocks. */
 static enum err prepare(struct lock_task *lock)
 {
     struct task *task = &lock->task;
+    enum err err = claim_job(lock);
+    if (err != ERR_OK) {
+        release_free(task->release); /* Nothing was requested, so nothing must be undone. */
+        task->release = NULL;
+        return err;
+    }
     owner_replace_dead(task->inode, &lock->wanted);
     if (lock->wanted.space == WIRE__LOCK_SPACE__LOCK_SPACE_RANGE) {
         task->inode->has_range_locks = true;
         owner_end_gone(task->handle, lock->wanted.owner);
     }
-    enum err err = note(lock);
+    err = note(lock);
     if (err == ERR_OK) {
         err = publish_before_downgrade(lock);
     }

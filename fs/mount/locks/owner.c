@@ -189,7 +189,8 @@ bool owner_release(struct inode *inode, uint64_t owner, struct task *task)
     DL_FOREACH2(inode->has_range_locks ? inode->handles : NULL, handle, next)
     {
         struct release *noted = owner_take(handle, WIRE__LOCK_SPACE__LOCK_SPACE_RANGE, owner);
-        if (release == NULL) {
+        if (release == NULL || (noted != NULL && noted->claim.slot != 0)) {
+            release_free(release); /* One unlock serves all, and needs a claim to be held back. */
             release = noted;
         } else {
             release_free(noted);
@@ -257,6 +258,59 @@ void owner_replace_dead(struct inode *inode, const struct lock_wanted *wanted)
         DL_FOREACH_SAFE2(handle->dead ? handle->locks : NULL, noted, later, next)
         {
             if (is_of_requester(noted, wanted)) {
+                DL_DELETE2(handle->locks, noted, previous, next);
+                release_begin(noted, RELEASE_BEHIND_WRITES);
+            }
+        }
+    }
+}
+
+bool owner_may_unlock(struct mount *mount, const struct inode *inode,
+                      const struct lock_wanted *wanted)
+{
+    const struct handle *handle = NULL;
+    DL_FOREACH2(inode->handles, handle, next)
+    {
+        struct release *noted = owner_find(handle, wanted->space, wanted->owner);
+        if (noted == NULL) {
+            continue;
+        }
+        range_set_remove(&noted->held, wanted->start, wanted->end);
+        if (noted->held.count == 0 ? !job_claim_end(mount, &noted->claim)
+                                   : job_claim_is_stopping(mount, &noted->claim)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool has_stopping(struct mount *mount, const struct release *list, const struct inode *inode)
+{
+    while (list != NULL && (list->inode != inode || !job_claim_is_stopping(mount, &list->claim))) {
+        list = list->next;
+    }
+    return list != NULL;
+}
+
+bool owner_is_stopping(struct mount *mount, const struct inode *inode)
+{
+    const struct handle *handle = inode->handles;
+    while (handle != NULL && !has_stopping(mount, handle->locks, inode)) {
+        handle = handle->next;
+    }
+    return handle != NULL || has_stopping(mount, mount->locks->releases, inode);
+}
+
+void owner_release_strict(struct mount *mount)
+{
+    struct handle *handle = NULL;
+    DL_FOREACH2(mount->handles, handle, all_next)
+    {
+        struct release *noted = NULL;
+        struct release *later = NULL;
+        DL_FOREACH_SAFE2(handle->locks, noted, later, next)
+        {
+            if (noted->claim.is_strict) {
                 DL_DELETE2(handle->locks, noted, previous, next);
                 release_begin(noted, RELEASE_BEHIND_WRITES);
             }

@@ -72,3 +72,14 @@ bool owner_has_dead_lock(const struct inode *inode, Wire__LockSpace space, uint6
  * Otherwise a program that opens the file again after EIO would wait for itself, or lose its new lock when it closes the
  * dead descriptor. */
 void owner_replace_dead(struct inode *inode, const struct lock_wanted *wanted);
+
+/* Call before an explicit unlock. Ends the claim of the owner's job (job_claim.h) if no locked byte will be left. Returns
+ * false if the lock must stay, because that job is being stopped. */
+bool owner_may_unlock(struct mount *mount, const struct inode *inode,
+                      const struct lock_wanted *wanted);
+
+/* True if a job that is being stopped holds a lock on the inode. */
+bool owner_is_stopping(struct mount *mount, const struct inode *inode);
+
+/* Call after the unmount, when no close will come. Releases each lock with a strict claim as soon as its job has ended. */
+void owner_release_strict(struct mount *mount);

@@ -38,8 +38,19 @@ void release_free(struct release *release)
 {
     if (release != NULL) {
         watched_leave(&release->process);
+        job_claim_drop(release->mount, &release->claim);
         inode_unref(release->mount, release->inode);
         free(release);
+    }
+}
+
+/* `task` has waited for a release, or is NULL. */
+static void end_wait(struct task *task, enum err err)
+{
+    if (task != NULL) {
+        task->release = NULL;
+        task->deadline_ms = 0;
+        task->done(task, err);
     }
 }
 
@@ -50,11 +61,7 @@ static void release_end(struct release *release, enum err err)
     /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the first has a next unless it is alone. */
     DL_DELETE2(mount->locks->releases, release, previous, next);
     release_free(release);
-    if (task != NULL) {
-        task->release = NULL;
-        task->deadline_ms = 0;
-        task->done(task, err);
-    }
+    end_wait(task, err);
     lock_resume(mount);
 }
 
@@ -118,6 +125,14 @@ static bool must_hold_back(const struct release *release)
 static bool advance(struct release *release)
 {
     struct mount *mount = release->mount;
+    if (!job_claim_end(mount, &release->claim)) {
+        /* The task may be the last close of the very job whose end the release waits for. */
+        struct task *task = release->task;
+        release->task = NULL;
+        release_try_later(mount);
+        end_wait(task, ERR_LOCK_LOST);
+        return true;
+    }
     if (release->is_held_back && must_hold_back(release)) {
         release_try_later(mount);
         return true;
@@ -208,7 +223,9 @@ bool release_is_ahead(const struct mount *mount, const struct inode *inode, bool
     const struct release *release = NULL;
     DL_FOREACH2(mount->locks->releases, release, next)
     {
-        if (release->inode == inode && !release->only_publishes && (sent || !release->sent)) {
+        /* A job that is being stopped still holds its lock. */
+        bool unlocks = !release->only_publishes && release->claim.slot == 0;
+        if (release->inode == inode && unlocks && (sent || !release->sent)) {
             return true;
         }
     }

@@ -5,6 +5,8 @@
  */
 #pragma once
 
+#include "fs/mount/locks/job_claim.h"
+#include "fs/mount/locks/range_set.h"
 #include "fs/mount/locks/unlock_flush.h"
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/inode.h"
@@ -50,7 +52,8 @@ struct release {
     struct lock_wanted lock; /* the unlock to send; its type is NONE */
     enum owner_state state;  /* lock.c: valid until the release begins */
     struct watcher process;  /* watches the process whose exit releases the lock, if any */
-    pid_t job;               /* the process group to which the lock was granted, or 0 */
+    struct job_claim claim;  /* the job to which the lock was granted */
+    struct range_set held;   /* the claim ends with the last of these bytes */
     uint64_t granted_ms;     /* time of the newest grant (CLOCK_BOOTTIME) */
     bool writes;             /* the owner has held a write lock (lock.c) */
     /* Fence of the owner's newest lock. 0 if the owner might have no lock left (lock.c). */
@@ -81,7 +84,8 @@ enum release_behind {
 
 /* Starts the unlock. Takes ownership of `release`, which must not be in any list. If the client is closed, only frees
  * `release`, because the lock has ended with the session. Without a lease, the publishes and the unlock are held back
- * until the mount knows whether its session has survived. */
+ * until the mount knows whether its session has survived. They are also held back while the lock's job is being stopped;
+ * a task that waits for the unlock then gets ERR_LOCK_LOST. */
 void release_begin(struct release *release, enum release_behind behind);
 
 /* Makes the task wait until the ensemble confirms the unlock, and then calls task->done. The wait has the same deadline
@@ -111,6 +115,7 @@ struct locks {
     struct release *releases; /* unlocks in progress */
     struct timer timer;       /* repeats calls that did not fit into the client's queue */
     struct watched *watched;  /* processes watched for their exit, by pid (watched.c) */
+    struct job_claims claims;
 };
 
 /* Call at unmount, after all calls have ended. */

@@ -179,6 +179,10 @@ static enum err take_made(struct make_task *make, enum err err, const Wire__Answ
     if (S_ISDIR(make->mode) && inode->promised && inode->attr.children == 0) {
         names_learn_empty(task->mount, inode);
     }
+    if (make->owned != NULL &&
+        inode->name == NULL) { /* The log of its job needs it before the reply. */
+        inode_set_name(inode, inode->attr.parent, make->at.name, make->at.name_len);
+    }
     lifetime_made(task->mount, inode, make->owned);
     make->owned = NULL;
     ops_name_made(&make->at, answer);
@@ -284,6 +288,23 @@ static void found_made(struct task *task, enum err err, const Wire__Answer *answ
 
 /* ---- operations ---- */
 
+static void reply_made(struct task *task)
+{
+    const struct make_task *make = (void *)task;
+    const Wire__Attr *attr = &task->inode->attr;
+    enum err err = attr->owner != 0 ? lifetime_confirm(task->mount, attr->ino) : ERR_OK;
+    if (err == ERR_NOT_READY) {
+        task->uninterruptible = true; /* The node exists, so EINTR would be wrong. */
+        task_pause(task, reply_made);
+    } else if (err != ERR_OK) {
+        task_fail_in_order(task, err);
+    } else if (make->opens) {
+        ops_create_open(task);
+    } else {
+        task_reply(task, ops_reply_entry);
+    }
+}
+
 static void made(struct task *task, enum err err, const Wire__Answer *answer)
 {
     struct make_task *make = (void *)task;
@@ -292,10 +313,8 @@ static void made(struct task *task, enum err err, const Wire__Answer *answer)
         task_look_up(task, make->at.parent->ino, make->at.name, make->at.name_len, found_made);
     } else if (err != ERR_OK) {
         task_fail_in_order(task, err);
-    } else if (make->opens) {
-        ops_create_open(task);
     } else {
-        task_reply(task, ops_reply_entry);
+        reply_made(task);
     }
 }
 

@@ -13,7 +13,7 @@
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/watched.h"
-#include "tests/lib/mount_fixture.h"
+#include "tests/lib/locks.h"
 
 #define SESSION 77u
 
@@ -283,13 +283,29 @@ TEST_F(a_lost_session_removes_all_nodes_and_kills_the_open_files)
     expect_events("");
 }
 
-TEST_F(an_fd_node_is_dead_without_a_lease)
+TEST_F(an_fd_node_is_dead_without_a_lease_but_stays_until_its_close)
 {
     struct handle *maker = make_open(10);
     env.status.lease_valid = false;
     assert_true(lease_is_dead(mount, maker));
-    /* The mount removes the node in case the session is still alive. */
-    expect_removal();
     env.status.lease_valid = true;
     assert_true(lease_is_dead(mount, maker));
+    expect_events("");
+    assert_true(lease_is_needed(mount));
+    locks_invalidate();
+    lifetime_closed(mount, maker);
+    expect_removal();
+}
+
+TEST_F(an_fd_node_that_is_closed_without_a_lease_is_removed_when_the_lease_returns)
+{
+    struct handle *maker = make_open(10);
+    env.status.lease_valid = false;
+    lifetime_closed(mount, maker);
+    expect_events("");
+    env.status.lease_valid = true;
+    while (mount->lifetimes->held != NULL) {
+        (void)uv_run(&env.loop, UV_RUN_ONCE);
+    }
+    expect_removal();
 }

@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Writes the job table.
+ *
+ * Invariant 1: a lease that has ended in the table is replaced only after its strict slots are STOPPING. So the
+ * supervisor cannot miss the end of a lease that returns.
+ *
+ * Invariant 2: a slot stays STOPPING until the supervisor has finished its job, even if the lock is gone.
+ */
+#include "fs/mount/locks/job_claim.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <signal.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "common/host/systemd.h"
+#include "fs/mount/base/probe.h"
+#include "fs/mount/locks/release.h"
+#include "fs/mount/locks/stop_plan.h"
+
+#define FOLLOW_MS_MAX 100u /* the lease in the table is this old at most */
+/* The supervisor usually answers in a tenth of this time. Blocking for it is cheaper than pausing the request. */
+#define BLOCK_MS  1
+#define ANSWER_MS 10000u /* a supervisor that takes longer counts as frozen */
+/* An unmount goes on after this time, even if the supervisor is frozen. */
+#define UNMOUNT_MS (STOP_GRACE_MS + STOP_KILLED_MS + 1000u)
+
+static struct job_claims *claims_of(const struct mount *mount)
+{
+    return &mount->locks->claims;
+}
+
+static struct job_slot *slot_of(const struct mount *mount, const struct job_claim *claim)
+{
+    return &claims_of(mount)->table->slots[claim->slot - 1];
+}
+
+static enum slot_state state_of(const struct job_slot *slot)
+{
+    const struct slot_status status = slot->status;
+    return status.state;
+}
+
+/* The kernel has killed the strict jobs of a supervisor that is gone. */
+static bool has_supervisor(const struct job_table *table)
+{
+    return getppid() == table->supervisor;
+}
+
+static void wake(const struct job_table *table)
+{
+    (void)eventfd_write(table->wake_fd, 1);
+}
+
+/* ---- slots ---- */
+
+/* Returns false, and does nothing, if the slot's job is being stopped. */
+static bool free_slot(struct job_claims *claims, struct job_slot *slot)
+{
+    struct job_table *table = claims->table;
+    struct slot_status status;
+    do { /* The supervisor moves a slot three times at most. */
+        status = slot->status;
+        if (status.state == SLOT_STOPPING && has_supervisor(table)) {
+            return false;
+        }
+    } while (!job_table_move(slot, status, SLOT_FREE));
+    slot->next_free = claims->first_free;
+    claims->first_free = (uint32_t)(slot - table->slots) + 1;
+    claims->abandoned -= slot->is_abandoned ? 1 : 0;
+    slot->is_abandoned = false;
+    if (--claims->used == 0) {
+        claims->first_free = 0;
+        table->count = 0;
+    }
+    if (slot->is_strict) {
+        claims->strict--;
+        wake(table);
+    }
+    return true;
+}
+
+/* Returns NULL if the table is full. */
+static struct job_slot *find_free_slot(struct job_claims *claims)
+{
+    struct job_table *table = claims->table;
+    if (claims->first_free != 0) {
+        struct job_slot *slot = &table->slots[claims->first_free - 1];
+        claims->first_free = slot->next_free;
+        return slot;
+    }
+    return table->count < JOB_SLOTS_MAX ? &table->slots[table->count++] : NULL;
+}
+
+/* `lapsed_ms` is the end of the lease, or 0 if the jobs are stopped for an unmount. */
+static void stop_strict_jobs(struct job_table *table, uint64_t lapsed_ms)
+{
+    for (uint32_t i = 0; i < table->count; i++) {
+        struct job_slot *slot = &table->slots[i];
+        const struct slot_status status = slot->status;
+        if (!slot->is_strict || (status.state != SLOT_TAKEN && status.state != SLOT_STOPPING)) {
+            continue;
+        }
+        bool is_earlier = lapsed_ms != 0 && (slot->lapsed_ms == 0 || lapsed_ms < slot->lapsed_ms);
+        if (is_earlier) {
+            slot->lapsed_ms = lapsed_ms;
+        }
+        if ((status.state == SLOT_TAKEN && job_table_move(slot, status, SLOT_STOPPING)) ||
+            is_earlier) {
+            wake(table);
+        }
+    }
+}
+
+/* ---- the lease ---- */
+
+static void publish_lease(struct mount *mount)
+{
+    struct job_table *table = claims_of(mount)->table;
+    const struct client_status status = mount_status(mount);
+    uint64_t until_ms = MIN(table->lease_until_ms, status.lease_until_ms);
+    if (clock_boottime_ms() >= until_ms && claims_of(mount)->strict > 0) {
+        stop_strict_jobs(table, MAX(until_ms, 1)); /* The lease of a lost session is 0. */
+    }
+    table->timeout_ms = status.timeout_ms;
+    table->lease_until_ms = status.lease_until_ms;
+}
+
+void job_claims_follow_lease(struct mount *mount)
+{
+    if (claims_of(mount)->strict > 0 && mount->client != NULL) {
+        publish_lease(mount);
+    }
+}
+
+static void on_timer(struct mount *mount)
+{
+    struct job_claims *claims = claims_of(mount);
+    job_claims_follow_lease(mount);
+    for (uint32_t i = 0; claims->abandoned > 0 && i < claims->table->count; i++) {
+        if (claims->table->slots[i].is_abandoned) {
+            (void)free_slot(claims, &claims->table->slots[i]);
+        }
+    }
+    if (claims->strict == 0 && claims->abandoned == 0) {
+        timer_stop(&claims->timer);
+    }
+}
+
+static void start_timer(struct mount *mount)
+{
+    uint32_t timeout_ms = claims_of(mount)->table->timeout_ms; /* 0 before the first strict claim */
+    timer_start(mount, &claims_of(mount)->timer, MIN(FOLLOW_MS_MAX, timeout_ms / 40 + 1), on_timer);
+}
+
+/* ---- claims ---- */
+
+static enum err refuse(const struct job_claim *claim, const char *reason, const char *action)
+{
+    log_warn("life", "lock_refused", "pid=%d job=%d reason=\"with stop_jobs: %s\" action=\"%s\"",
+             (int)claim->pid, (int)claim->group, reason, action);
+    return ERR_LOCKS_FULL;
+}
+
+static enum err check_job(const struct job_table *table, const struct job_claim *claim)
+{
+    static const char own_group[] = "run the job in a process group of its own, as with setsid -w";
+    pid_t group = claim->group;
+    if (table == NULL || !has_supervisor(table)) {
+        return refuse(claim, "the mount has lost its supervisor", "mount again");
+    }
+    if (table->is_unmounting) {
+        return refuse(claim, "the mount is stopping", "try again after its start");
+    }
+    if (group == 0 || !probe_is_proc_ours()) {
+        return refuse(claim, "the mount cannot see the job's process group",
+                      "mount in the pid namespace of the job, with its /proc, and use setsid -w");
+    }
+    if (group == 1 || group == getpgid(1)) {
+        return refuse(claim, "the job shares the process group of process 1", own_group);
+    }
+    if (group == getpgrp()) {
+        return refuse(claim, "the job shares the process group of the mount", own_group);
+    }
+    if ((kill(claim->pid, 0) != 0 && errno == EPERM) || killpg(group, 0) != 0) {
+        return refuse(claim, "the mount may not signal the job",
+                      "mount as root or as the job's user");
+    }
+    if (process_is_interactive_shell(group)) {
+        return refuse(claim, "the job is an interactive shell",
+                      "put the commands in parentheses or in a script");
+    }
+    return ERR_OK;
+}
+
+enum err job_claim_prepare(struct mount *mount, struct job_claim *claim, pid_t tid, pid_t group,
+                           bool is_strict)
+{
+    *claim = (struct job_claim){.pid = tid, .group = group, .is_strict = is_strict};
+    return is_strict ? check_job(claims_of(mount)->table, claim) : ERR_OK;
+}
+
+void job_claim_list(struct mount *mount, struct job_claim *claim, const struct inode *inode)
+{
+    struct job_claims *claims = claims_of(mount);
+    struct job_table *table = claims->table;
+    struct job_slot *slot = table != NULL && claim->slot == 0 ? find_free_slot(claims) : NULL;
+    if (slot == NULL) {
+        return;
+    }
+    claim->slot = (uint32_t)(slot - table->slots) + 1;
+    claims->used++;
+    slot->lapsed_ms = 0;
+    slot->listed_ms = clock_boottime_ms();
+    slot->group = claim->group;
+    slot->is_strict = claim->is_strict;
+    job_describe(mount, inode, claim->pid, claim->group, table->texts[claim->slot - 1]);
+    if (claim->is_strict) {
+        publish_lease(mount);
+        start_timer(mount);
+        claims->strict++;
+    }
+    const struct slot_status before = slot->status;
+    slot->status = (struct slot_status){.serial = before.serial + 1, .state = SLOT_LISTED};
+    if (claim->is_strict) {
+        (void)eventfd_read(table->answer_fd, &(eventfd_t){0});
+        wake(table);
+    }
+}
+
+enum err job_claim_confirm(struct mount *mount, const struct job_claim *claim)
+{
+    const struct job_table *table = claims_of(mount)->table;
+    if (!claim->is_strict) {
+        return ERR_OK;
+    }
+    if (claim->slot == 0) {
+        return refuse(claim, "the mount has too many locks", "release some");
+    }
+    const struct job_slot *slot = slot_of(mount, claim);
+    uint64_t waited_ms = clock_boottime_ms() - slot->listed_ms;
+    if (state_of(slot) == SLOT_LISTED && waited_ms <= BLOCK_MS) {
+        (void)poll(&(struct pollfd){.fd = table->answer_fd, .events = POLLIN}, 1, BLOCK_MS);
+    }
+    job_claims_follow_lease(mount);
+    enum slot_state state = state_of(slot);
+    if (!has_supervisor(table) || (state == SLOT_LISTED && waited_ms >= ANSWER_MS)) {
+        return refuse(claim, "the supervisor does not answer", "mount again");
+    }
+    if (state == SLOT_LISTED) {
+        return ERR_NOT_READY;
+    }
+    if (state == SLOT_REFUSED && mount_status(mount).lease_valid) {
+        return refuse(claim, "the job is being stopped, or the supervisor lacks descriptors",
+                      "start the job again, or raise the mount's limit of open files");
+    }
+    return state == SLOT_TAKEN ? ERR_OK : ERR_LOCK_LOST;
+}
+
+bool job_claim_is_stopping(struct mount *mount, const struct job_claim *claim)
+{
+    if (claim->slot == 0) {
+        return false;
+    }
+    job_claims_follow_lease(mount);
+    return state_of(slot_of(mount, claim)) == SLOT_STOPPING &&
+           has_supervisor(claims_of(mount)->table);
+}
+
+bool job_claim_end(struct mount *mount, struct job_claim *claim)
+{
+    if (claim->slot == 0) {
+        return true;
+    }
+    job_claims_follow_lease(mount);
+    if (!free_slot(claims_of(mount), slot_of(mount, claim))) {
+        return false;
+    }
+    claim->slot = 0;
+    return true;
+}
+
+void job_claim_drop(struct mount *mount, struct job_claim *claim)
+{
+    if (!job_claim_end(mount, claim)) {
+        job_claim_abandon(mount, claim);
+    }
+}
+
+void job_claim_abandon(struct mount *mount, struct job_claim *claim)
+{
+    if (claim->slot != 0) {
+        slot_of(mount, claim)->is_abandoned = true;
+        claims_of(mount)->abandoned++;
+        claim->slot = 0;
+        start_timer(mount);
+    }
+}
+
+/* ---- the end of the mount ---- */
+
+static void log_jobs(const struct job_table *table)
+{
+    for (uint32_t i = 0; i < table->count; i++) {
+        if (job_table_is_held(&table->slots[i])) {
+            log_warn("life", "stops_with_lock", "stop_jobs=%s %s",
+                     table->slots[i].is_strict ? "yes" : "no", table->texts[i]);
+        }
+    }
+}
+
+void job_claims_unmount(struct mount *mount)
+{
+    struct job_table *table = claims_of(mount)->table;
+    if (table != NULL && !table->is_unmounting) {
+        table->is_unmounting = true;
+        stop_strict_jobs(table, 0);
+        log_jobs(table);
+    }
+}
+
+void job_claims_unmounted(struct mount *mount)
+{
+    struct job_claims *claims = claims_of(mount);
+    job_claims_unmount(mount);
+    if (claims->used > claims->strict && systemd_is_stopping()) {
+        claims->table->is_shutdown = true;
+        wake(claims->table);
+    }
+    claims->wait_until_ms = clock_boottime_ms() + UNMOUNT_MS;
+}
+
+bool job_claims_keep_session(struct mount *mount)
+{
+    const struct job_claims *claims = claims_of(mount);
+    const struct job_table *table = claims->table;
+    if (claims->used == 0 || !has_supervisor(table) ||
+        clock_boottime_ms() >= claims->wait_until_ms) {
+        return false;
+    }
+    for (uint32_t i = 0; i < table->count; i++) {
+        enum slot_state state = state_of(&table->slots[i]);
+        bool will_stop = (state == SLOT_LISTED || state == SLOT_TAKEN) &&
+                         (table->slots[i].is_strict || table->is_shutdown);
+        if (will_stop || state == SLOT_STOPPING) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells the supervisor which job holds which lock or node (job_table.h). Runs in the serving process.
+ *
+ * Each lock has a "claim". A claim is "strict" if the option stop_jobs covers its lock:
+ *
+ *     before the request   job_claim_prepare   refuses a job that could not be stopped
+ *     at the grant         job_claim_list      from here on the job gets signals
+ *     before the reply     job_claim_confirm   waits until the supervisor guards the job
+ *     before the release   job_claim_end       holds the lock back while its job is being stopped
+ *
+ * Other claims serve only a shutdown. They never fail or wait, and do not wake the supervisor.
+ */
+#pragma once
+
+#include "fs/mount/base/timer.h"
+#include "fs/mount/locks/job_table.h"
+
+/* Starts zeroed. It may be moved, but only one copy may be used. */
+struct job_claim {
+    pid_t pid;   /* for the log */
+    pid_t group; /* 0 if the mount cannot see it */
+    bool is_strict;
+    uint32_t slot; /* the index + 1 while the claim is listed, else 0 */
+};
+
+/* Fills a claim that is not listed, for the blocked thread `tid`. If a strict claim fails with ERR_LOCKS_FULL, the log has
+ * the reason. */
+enum err job_claim_prepare(struct mount *mount, struct job_claim *claim, pid_t tid, pid_t group,
+                           bool is_strict);
+
+/* Does nothing if the claim is listed. */
+void job_claim_list(struct mount *mount, struct job_claim *claim, const struct inode *inode);
+
+/* Returns ERR_OK if the program may be told of its lock, and ERR_NOT_READY if the call must be repeated. Blocks for a
+ * millisecond at most. After ERR_LOCK_LOST or ERR_LOCKS_FULL the caller must release the lock. */
+enum err job_claim_confirm(struct mount *mount, const struct job_claim *claim);
+
+/* True while the claim's job is being stopped. Its lock must stay then. */
+bool job_claim_is_stopping(struct mount *mount, const struct job_claim *claim);
+
+/* Ends the claim, so that its job gets no signal for this lock. Returns false, and does nothing, while the job is being
+ * stopped. */
+bool job_claim_end(struct mount *mount, struct job_claim *claim);
+
+/* Ends the claim of a lock that is gone. A job that is being stopped still gets its signals. */
+void job_claim_drop(struct mount *mount, struct job_claim *claim);
+
+/* Like job_claim_drop, but the claim ends a moment later. If the session ends meanwhile, the job is stopped. */
+void job_claim_abandon(struct mount *mount, struct job_claim *claim);
+
+/* mount->locks->claims. Starts zeroed. */
+struct job_claims {
+    struct job_table *table; /* without one, no claim is listed */
+    uint32_t used;           /* number of slots */
+    uint32_t strict;
+    uint32_t abandoned;
+    uint32_t first_free; /* an index + 1, or 0 */
+    struct timer timer;  /* runs while there are strict or abandoned slots */
+    uint64_t wait_until_ms;
+};
+
+/* Gives the supervisor the present lease, and stops the strict jobs if their lease has ended. Call when the session has
+ * ended, before its claims are dropped. */
+void job_claims_follow_lease(struct mount *mount);
+
+/* Call when the mount is asked to end. Logs the jobs that hold locks, stops the strict ones, and refuses further strict
+ * claims. Only the first call has an effect. */
+void job_claims_unmount(struct mount *mount);
+
+/* Call after the unmount, when no further lock can be taken. Also stops the other jobs if the host is shutting down. */
+void job_claims_unmounted(struct mount *mount);
+
+/* True while the session must stay open for those jobs. */
+bool job_claims_keep_session(struct mount *mount);

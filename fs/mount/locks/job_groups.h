@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The process groups that the supervisor may have to signal. A job is a tree of groups: the group that holds a lock, and
+ * the groups that its descendants lead, as under timeout(1). Only strict jobs (stop_plan.h) have more than one group.
+ *
+ * The kernel kills each group of a strict job if this process ends in any way.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "common/base/table.h"
+#include "fs/mount/locks/job.h"
+#include "fs/mount/locks/stop_plan.h"
+
+struct job_group {
+    struct job_group *previous;
+    struct job_group *next;
+    UT_hash_handle hh; /* by id, unless `has_ended` */
+    pid_t id;
+    uint64_t since_ms; /* the group had its id at this time */
+    int ends[2];       /* a pipe that the group owns, or -1 */
+    bool is_armed;     /* closing the pipe kills the group */
+    bool has_ended;
+    bool had_only_zombies;    /* at the last look */
+    struct job_group *parent; /* a process of that group has started this one's leader; or NULL */
+    bool is_linked;           /* the present scan has confirmed `parent` */
+
+    /* The caller sets these. */
+    uint32_t locks;
+    uint32_t strict_locks;
+    bool awaits_signal; /* a group that a scan finds inherits this */
+    bool is_killed;
+    /* These count only in the top group of a job. */
+    struct stop_plan plan;
+    uint64_t lapsed_ms; /* see struct job_slot */
+    bool has_processes;
+    bool is_finished;
+    char text[JOB_TEXT_BYTES];
+};
+
+/* Starts zeroed. */
+struct job_groups {
+    struct job_group *first;
+    struct job_group *by_id;
+};
+
+/* Returns the group that had this id at `since_ms` (CLOCK_BOOTTIME). Returns NULL if it has ended, if it is the group of
+ * this process or of process 1, or if memory runs out. */
+struct job_group *job_groups_add(struct job_groups *groups, pid_t id, uint64_t since_ms);
+
+/* Frees the groups that belong to no job, and those of finished jobs. Arms exactly the groups of strict jobs. */
+void job_groups_prune(struct job_groups *groups);
+
+/* Finds the groups below strict jobs. A job that is not being stopped loses a group whose processes have detached, as a
+ * daemon does. Returns true if a job has gained a group. */
+bool job_groups_scan(struct job_groups *groups);
+
+/* Returns the top group of the group's job. */
+struct job_group *job_group_top(struct job_group *group);
+
+/* True if the group belongs to a strict job. */
+bool job_group_is_strict(const struct job_group *group);
+
+/* Makes the kernel kill the group when this process ends. Returns false if it had no descriptors left for that. */
+bool job_group_arm(struct job_group *group);
+
+/* Sends the signal, unless the group has ended. Returns true if a process has got it. */
+bool job_group_signal(struct job_groups *groups, struct job_group *group, int number);
+
+/* True if the group has no process but zombies. It takes two calls to prove that there are only zombies. */
+bool job_group_has_ended(struct job_groups *groups, struct job_group *group);

@@ -1,0 +1,67 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Decides when a job that holds a lock gets which signal (docs/reference/locks.md, "Stopping jobs"). It does no I/O.
+ *
+ * A job is "strict" if the option stop_jobs covers one of its locks. In parts of the session timeout:
+ *
+ *     last confirmed ping        3/4        7/8        15/16                 1
+ *             |------ lease ------|----------|-----------|-------------------|
+ *                              SIGTERM    SIGKILL    the kernel kills     another host
+ *                                                    a frozen supervisor  may get the lock
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* From SIGTERM until SIGKILL at an unmount. With the unmount, it is less than TimeoutStopSec of quorumfs@.service. */
+#define STOP_GRACE_MS 20000u
+/* An unmount waits this long for killed processes, which may hang in another filesystem. */
+#define STOP_KILLED_MS 2000u
+
+#define STOP_NEVER UINT64_MAX
+
+/*  RUNS -> TERMINATED -> KILLED
+ *    \____________________/        */
+enum stop_phase {
+    STOP_RUNS,
+    STOP_TERMINATED,
+    STOP_KILLED,
+};
+
+/* Starts zeroed. */
+struct stop_plan {
+    enum stop_phase phase;
+    /* These are valid after STOP_RUNS. */
+    bool is_strict;  /* stays true if the job loses its locks */
+    uint64_t due_ms; /* of SIGKILL, or of the end of the wait */
+};
+
+struct stop_facts {
+    uint64_t now_ms;
+    uint64_t
+        lease_until_ms; /* of the first lease that has ended under the job's locks, else of the present one */
+    uint32_t timeout_ms; /* of the session */
+    bool is_strict;
+    bool is_unmounting;
+    bool is_shutdown;     /* the host shuts down, and the tree is unmounted */
+    bool has_lost_server; /* the serving process has ended */
+    bool has_ended;       /* no process of the job is left; it is known only after STOP_RUNS */
+};
+
+enum stop_action {
+    STOP_WAIT,
+    STOP_SEND_TERM,
+    STOP_SEND_KILL,
+    STOP_FINISH,  /* the job has ended, so its locks may be released */
+    STOP_GIVE_UP, /* the job outlives its locks */
+};
+
+/* Returns what must happen to the job now, and records that it has happened. */
+enum stop_action stop_plan_step(struct stop_plan *plan, const struct stop_facts *facts);
+
+/* Returns the time of the next step if the facts stay the same, or STOP_NEVER. */
+uint64_t stop_plan_next_ms(const struct stop_plan *plan, const struct stop_facts *facts);
+
+/* Returns the time at which the kernel must kill the job if the supervisor takes no further step, or STOP_NEVER. */
+uint64_t stop_plan_watchdog_ms(const struct stop_plan *plan, const struct stop_facts *facts);

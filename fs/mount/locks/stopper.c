@@ -1,0 +1,399 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Each step reads the table, asks each job's plan, and sends the signals.
+ *
+ * Invariant 1: a strict slot becomes TAKEN only after its group is armed and the watchdog runs. The program learns of its
+ * lock only then (job_claim.h), so it never works unguarded.
+ *
+ * Invariant 2: all slots of a job are STOPPING before the job gets SIGTERM or SIGKILL. So its end releases no lock early.
+ *
+ * Invariant 3: the time is read before the slots, and the lease after them. So no job is judged by a lease that had been
+ * renewed before the job got its lock.
+ */
+#include "fs/mount/locks/stopper.h"
+
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include <utlist.h>
+
+#include "common/base/clock.h"
+#include "common/base/logging.h"
+#include "fs/mount/base/timer.h"
+
+#define SCAN_MS          500u /* between searches for new groups; a dying supervisor misses younger ones */
+#define STOPPING_SCAN_MS 50u /* the same, and for the job's end, while a job is being stopped */
+#define HALTS_MAX        16u /* rounds of halting the groups that the last round has found */
+/* A killed process may wait for the next serving process, so that one starts after this time anyway. */
+#define END_WAIT_MS 500u
+
+static bool is_stopping(struct job_group *group)
+{
+    return job_group_top(group)->plan.phase != STOP_RUNS;
+}
+
+static struct stop_facts facts_of(const struct stopper *stopper, const struct job_group *top,
+                                  uint64_t now_ms)
+{
+    const struct job_table *table = stopper->table;
+    return (struct stop_facts){
+        .now_ms = now_ms,
+        .lease_until_ms =
+            MIN(table->lease_until_ms, top->lapsed_ms != 0 ? top->lapsed_ms : STOP_NEVER),
+        .timeout_ms = table->timeout_ms,
+        .is_strict = top->strict_locks > 0,
+        .is_unmounting = table->is_unmounting,
+        .is_shutdown = table->is_shutdown,
+        .has_lost_server = stopper->has_lost_server,
+        .has_ended = !top->has_processes};
+}
+
+/* Makes the kernel kill this process at `at_ms`. The timer's clock stands still while the host is suspended, so that the
+ * supervisor survives a suspend and stops the jobs itself. Returns false if there is no timer. */
+static bool set_watchdog(struct stopper *stopper, uint64_t at_ms, uint64_t now_ms)
+{
+    struct sigevent event = {.sigev_notify = SIGEV_SIGNAL, .sigev_signo = SIGKILL};
+    bool is_wanted = at_ms != STOP_NEVER && at_ms > now_ms;
+    if (!is_wanted && !stopper->is_watched) {
+        return true;
+    }
+    if (!stopper->has_watchdog) {
+        stopper->has_watchdog = timer_create(CLOCK_MONOTONIC, &event, &stopper->watchdog) == 0;
+    }
+    const struct itimerspec time = {
+        .it_value = timespec_of(is_wanted ? (int64_t)(at_ms - now_ms) * 1000000 : 0)};
+    bool is_set = stopper->has_watchdog && timer_settime(stopper->watchdog, 0, &time, NULL) == 0;
+    stopper->is_watched = is_set && is_wanted;
+    return is_set;
+}
+
+/* ---- the table ---- */
+
+static void forget_slot(struct known_slot *known)
+{
+    if (known->group != NULL) {
+        known->group->locks--;
+        known->group->strict_locks -= known->is_strict ? 1 : 0;
+        known->group = NULL;
+    }
+}
+
+/* Prepares the end of a job that is about to get a strict lock. Returns false if the job must not get it. */
+static bool guard(struct stopper *stopper, struct job_group *group, uint64_t now_ms)
+{
+    struct stop_facts facts = facts_of(stopper, job_group_top(group), now_ms);
+    struct stop_plan plan = {0};
+    facts.is_strict = true;
+    if (is_stopping(group) || stop_plan_step(&plan, &facts) != STOP_WAIT) {
+        return false;
+    }
+    return (stopper->is_watched ||
+            set_watchdog(stopper, stop_plan_watchdog_ms(&plan, &facts), now_ms)) &&
+           job_group_arm(group);
+}
+
+/* The fields of the slot may belong to a later use. The move fails then. */
+static void take_slot(struct stopper *stopper, uint32_t index, struct slot_status listed,
+                      uint64_t now_ms)
+{
+    struct job_slot *slot = &stopper->table->slots[index];
+    bool is_strict = slot->is_strict;
+    struct job_group *group = job_groups_add(&stopper->groups, slot->group, slot->listed_ms);
+    bool is_taken = group != NULL && (!is_strict || guard(stopper, group, now_ms));
+    if (is_taken && (is_strict ? group->strict_locks : group->locks) == 0) {
+        (void)snprintf(group->text, sizeof group->text, "%.*s", (int)sizeof group->text - 1,
+                       stopper->table->texts[index]);
+    }
+    if (job_table_move(slot, listed, is_taken ? SLOT_TAKEN : SLOT_REFUSED) && is_taken) {
+        stopper->known[index] =
+            (struct known_slot){.group = group, .serial = listed.serial, .is_strict = is_strict};
+        group->locks++;
+        group->strict_locks += is_strict ? 1 : 0;
+    }
+    if (is_strict) {
+        (void)eventfd_write(stopper->table->answer_fd, 1);
+    }
+}
+
+static void read_slot(struct stopper *stopper, uint32_t index, uint64_t now_ms)
+{
+    struct job_slot *slot = &stopper->table->slots[index];
+    struct known_slot *known = &stopper->known[index];
+    const struct slot_status status = slot->status;
+    if (status.serial != known->serial || status.state == SLOT_FREE) {
+        forget_slot(known);
+    }
+    if (status.state == SLOT_LISTED) {
+        take_slot(stopper, index, status, now_ms);
+    }
+}
+
+static void read_table(struct stopper *stopper, uint64_t now_ms)
+{
+    uint32_t count = MAX(stopper->count, stopper->table->count);
+    stopper->count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        read_slot(stopper, i, now_ms);
+        stopper->count = stopper->known[i].group != NULL ? i + 1 : stopper->count;
+    }
+    job_groups_prune(&stopper->groups);
+}
+
+/* Tells each job of a lease that has ended under one of its locks. */
+static void read_lapses(struct stopper *stopper)
+{
+    for (uint32_t i = 0; i < stopper->count; i++) {
+        const struct known_slot *known = &stopper->known[i];
+        const struct job_slot *slot = &stopper->table->slots[i];
+        const struct slot_status status = slot->status;
+        if (known->group == NULL || status.serial != known->serial ||
+            status.state != SLOT_STOPPING || slot->lapsed_ms == 0) {
+            continue;
+        }
+        struct job_group *top = job_group_top(known->group);
+        top->lapsed_ms = MIN(slot->lapsed_ms, top->lapsed_ms != 0 ? top->lapsed_ms : STOP_NEVER);
+    }
+}
+
+/* Tells the serving process which jobs are being stopped, and which are finished. */
+static void write_table(struct stopper *stopper)
+{
+    for (uint32_t i = 0; i < stopper->count; i++) {
+        struct known_slot *known = &stopper->known[i];
+        struct job_slot *slot = &stopper->table->slots[i];
+        if (known->group == NULL || !is_stopping(known->group)) {
+            continue;
+        }
+        (void)job_table_move(slot, (struct slot_status){known->serial, SLOT_TAKEN}, SLOT_STOPPING);
+        if (job_group_top(known->group)->is_finished) {
+            (void)job_table_move(slot, (struct slot_status){known->serial, SLOT_STOPPING},
+                                 SLOT_STOPPED);
+            forget_slot(known);
+        }
+    }
+}
+
+/* ---- the jobs ---- */
+
+/* Finds new groups, and the jobs that have no process left. */
+static void look_at_jobs(struct stopper *stopper)
+{
+    struct job_group *group = NULL;
+    bool has_strict = false;
+    DL_FOREACH2(stopper->groups.first, group, next)
+    {
+        has_strict = has_strict || job_group_is_strict(group);
+        group->has_processes = false;
+    }
+    if (has_strict) {
+        (void)job_groups_scan(&stopper->groups);
+    }
+    DL_FOREACH2(stopper->groups.first, group, next)
+    {
+        if (!is_stopping(group) || !job_group_has_ended(&stopper->groups, group)) {
+            job_group_top(group)->has_processes = true;
+        }
+    }
+}
+
+/* Returns true if a job is due for a signal. */
+static bool ask_plans(struct stopper *stopper, uint64_t now_ms)
+{
+    struct job_group *group = NULL;
+    bool is_due = false;
+    DL_FOREACH2(stopper->groups.first, group, next)
+    {
+        if (group->parent != NULL) {
+            continue;
+        }
+        const struct stop_facts facts = facts_of(stopper, group, now_ms);
+        enum stop_action action = stop_plan_step(&group->plan, &facts);
+        group->is_finished = action == STOP_FINISH || action == STOP_GIVE_UP;
+        group->awaits_signal = action == STOP_SEND_TERM || action == STOP_SEND_KILL;
+        group->has_processes = true; /* until the next look */
+        is_due = is_due || group->awaits_signal;
+        if (action == STOP_GIVE_UP) {
+            log_warn("life", "job_outlives_lock", "%s", group->text);
+        }
+    }
+    DL_FOREACH2(stopper->groups.first, group, next)
+    {
+        group->awaits_signal = job_group_top(group)->awaits_signal;
+    }
+    return is_due;
+}
+
+/* Halts the strict jobs that are due for a signal, and finds all their groups. A job that ran on could start a group after
+ * the scan. The signal would then end the parent, and with it the only link to that group. */
+static void halt_jobs(struct stopper *stopper)
+{
+    bool is_needed = true;
+    for (unsigned i = 0; is_needed && i < HALTS_MAX; i++) {
+        struct job_group *group = NULL;
+        is_needed = false;
+        DL_FOREACH2(stopper->groups.first, group, next)
+        {
+            if (group->awaits_signal && job_group_is_strict(group)) {
+                is_needed = job_group_signal(&stopper->groups, group, SIGSTOP) || is_needed;
+            }
+        }
+        is_needed = is_needed && job_groups_scan(&stopper->groups);
+    }
+}
+
+/* Leaves `awaits_signal` set if a process has got the signal. */
+static void signal_group(struct stopper *stopper, struct job_group *group)
+{
+    struct job_groups *groups = &stopper->groups;
+    if (job_group_top(group)->plan.phase == STOP_KILLED) {
+        group->awaits_signal = !group->is_killed && job_group_signal(groups, group, SIGKILL);
+        group->is_killed = true;
+    } else if (group->awaits_signal) {
+        group->awaits_signal = job_group_signal(groups, group, SIGTERM);
+    }
+}
+
+static unsigned depth_of(const struct job_group *group)
+{
+    unsigned depth = 0;
+    for (; group->parent != NULL; group = group->parent) {
+        depth++;
+    }
+    return depth;
+}
+
+/* Continues the halted groups, the deepest first. If a parent ended while the group below it was still halted, the kernel
+ * would send that group SIGHUP (_exit(2)), and it could not clean up. */
+static void continue_jobs(struct stopper *stopper)
+{
+    struct job_group *group = NULL;
+    unsigned levels = 0;
+    DL_FOREACH2(stopper->groups.first, group, next)
+    {
+        levels = group->awaits_signal ? MAX(levels, depth_of(group) + 1) : levels;
+    }
+    while (levels-- > 0) {
+        DL_FOREACH2(stopper->groups.first, group, next)
+        {
+            if (group->awaits_signal && !group->is_killed && depth_of(group) == levels &&
+                job_group_is_strict(group)) {
+                (void)job_group_signal(&stopper->groups, group, SIGCONT);
+            }
+        }
+    }
+}
+
+static void log_signal(struct job_group *group)
+{
+    const struct job_group *top = job_group_top(group);
+    if (group->is_killed) {
+        log_error("life", "job_killed", "group=%d %s", (int)group->id, top->text);
+    } else if (top->plan.is_strict) {
+        log_warn("life", "job_stopped", "group=%d %s", (int)group->id, top->text);
+    } else {
+        log_info("life", "job_stopped", "%s", top->text);
+    }
+}
+
+/* The log comes last, because a write to it can block. */
+static void signal_jobs(struct stopper *stopper)
+{
+    struct job_group *group = NULL;
+    DL_FOREACH2(stopper->groups.first, group, next)
+    {
+        signal_group(stopper, group);
+    }
+    continue_jobs(stopper);
+    DL_FOREACH2(stopper->groups.first, group, next)
+    {
+        if (group->awaits_signal) {
+            log_signal(group);
+        }
+        group->awaits_signal = false;
+    }
+}
+
+/* Sets the watchdog, and returns the time of the next step. */
+static uint64_t schedule(struct stopper *stopper, uint64_t now_ms)
+{
+    uint64_t next_ms = STOP_NEVER;
+    uint64_t watchdog_ms = STOP_NEVER;
+    const struct job_group *top = NULL;
+    DL_FOREACH2(stopper->groups.first, top, next)
+    {
+        const struct stop_facts facts = facts_of(stopper, top, now_ms);
+        if (top->parent != NULL || (!facts.is_strict && top->plan.phase == STOP_RUNS)) {
+            continue;
+        }
+        if (top->plan.phase != STOP_RUNS) {
+            stopper->scan_due_ms = MIN(stopper->scan_due_ms, now_ms + STOPPING_SCAN_MS);
+        }
+        next_ms = MIN(next_ms, MIN(stop_plan_next_ms(&top->plan, &facts), stopper->scan_due_ms));
+        watchdog_ms = MIN(watchdog_ms, stop_plan_watchdog_ms(&top->plan, &facts));
+    }
+    (void)set_watchdog(stopper, watchdog_ms, clock_boottime_ms());
+    return next_ms;
+}
+
+int stopper_step(struct stopper *stopper, int wait_ms_max)
+{
+    (void)eventfd_read(stopper->table->wake_fd, &(eventfd_t){0});
+    uint64_t now_ms = clock_boottime_ms();
+    read_table(stopper, now_ms);
+    if (now_ms >= stopper->scan_due_ms) {
+        stopper->scan_due_ms = now_ms + SCAN_MS;
+        look_at_jobs(stopper);
+    }
+    read_lapses(stopper);
+    bool is_due = ask_plans(stopper, now_ms);
+    write_table(stopper);
+    job_groups_prune(&stopper->groups);
+    if (is_due) {
+        halt_jobs(stopper);
+        write_table(stopper); /* for the locks of the groups that were found */
+    }
+    signal_jobs(stopper);
+    uint64_t next_ms = schedule(stopper, now_ms);
+    now_ms = clock_boottime_ms();
+    return (int)MIN(next_ms - MIN(now_ms, next_ms), (uint64_t)wait_ms_max);
+}
+
+static bool has_strict_job(const struct stopper *stopper)
+{
+    const struct job_group *group = stopper->groups.first;
+    while (group != NULL && !job_group_is_strict(group)) {
+        group = group->next;
+    }
+    return group != NULL;
+}
+
+/* A serving process that ends in order leaves no lock in the table. */
+static void log_lost_locks(const struct job_table *table)
+{
+    for (uint32_t i = 0; i < table->count; i++) {
+        if (job_table_is_held(&table->slots[i])) {
+            log_error("holder", "lost", "session=gone %.*s", (int)JOB_TEXT_BYTES, table->texts[i]);
+        }
+    }
+}
+
+void stopper_end(struct stopper *stopper)
+{
+    uint64_t until_ms = clock_boottime_ms() + END_WAIT_MS;
+    stopper->has_lost_server = true;
+    int wait_ms = stopper_step(stopper, END_WAIT_MS);
+    while (has_strict_job(stopper) && clock_boottime_ms() < until_ms) {
+        (void)poll(NULL, 0, wait_ms);
+        wait_ms = stopper_step(stopper, END_WAIT_MS);
+    }
+    for (struct job_group *group = stopper->groups.first; group != NULL; group = group->next) {
+        group->is_finished = true;
+    }
+    job_groups_prune(&stopper->groups);
+    (void)set_watchdog(stopper, STOP_NEVER, 0);
+    log_lost_locks(stopper->table);
+}

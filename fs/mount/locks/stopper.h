@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Signals the jobs of a job table, when stop_plan.h says so. Runs in the supervisor.
+ */
+#pragma once
+
+#include "fs/mount/locks/job_groups.h"
+#include "fs/mount/locks/job_table.h"
+
+/* What the supervisor knows of a slot. */
+struct known_slot {
+    struct job_group *group; /* NULL unless the slot was TAKEN or STOPPING at the last look */
+    uint32_t serial;
+    bool is_strict;
+};
+
+/* Starts zeroed, apart from `table`. It is too large for a stack. */
+struct stopper {
+    struct job_table *table;
+    struct job_groups groups;
+    uint64_t scan_due_ms;
+    bool has_lost_server;
+    bool has_watchdog; /* `watchdog` exists */
+    bool is_watched;   /* it is running */
+    timer_t watchdog;
+    uint32_t count; /* no later slot has a group */
+    struct known_slot known[JOB_SLOTS_MAX];
+};
+
+/* Reads the table and sends the signals that are due. Returns the milliseconds until the next call, at most `wait_ms_max`.
+ * Also call it when table->wake_fd is readable. If the call stays out while a job is strict, the kernel kills this
+ * process and the job. */
+int stopper_step(struct stopper *stopper, int wait_ms_max);
+
+/* Call when the serving process has ended. Kills the strict jobs, waits briefly for their end, and logs the
+ * locks that are lost. No step may follow. */
+void stopper_end(struct stopper *stopper);

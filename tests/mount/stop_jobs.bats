@@ -1,0 +1,67 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+#
+# Which job gets which signal (docs/reference/locks.md, "Stopping jobs"). tests/promises proves that jobs do not overlap.
+# Each case of stop_jobs.py runs in a pid namespace of its own, so no signal can reach another process.
+
+load ../lib/ensemble
+
+setup()
+{
+    needs_root
+    ensemble_setup
+}
+
+teardown() { ensemble_teardown; }
+
+play()
+{
+    write_configs 1
+    chmod 755 "$T"
+    # shellcheck disable=SC2016 # to be expanded by the inner shell, which is process 1 and collects the orphans
+    T=$T PYTHONPATH=$BATS_TEST_DIRNAME/../promises unshare --pid --fork --mount-proc --kill-child \
+        setsid sh -c '"$@"; exit' sh python3 -B "$BATS_TEST_DIRNAME/stop_jobs.py" "$1" 3>&- 8>&-
+}
+
+@test "a cut and a crash end the holders of locks, and no other process" {
+    play only_holders
+}
+
+@test "a job that the mount could not stop alone gets ENOLCK, and the log says why" {
+    play refusals
+}
+
+@test "a stop frees each lock when the last process of its own job has ended" {
+    play stop_in_order
+}
+
+@test "without the option, a stop signals no job and logs each one" {
+    play stop_without_option
+}
+
+@test "so does a crash of the serving process" {
+    play crash_without_option
+}
+
+@test "a killed session kills its jobs, a broken lock does not, and the log names all of them" {
+    play killed_session
+}
+
+@test "a job learns of its lock only when the supervisor guards it" {
+    play frozen_supervisor
+}
+
+# bats test_tags=large
+@test "after an unmount, a job that ignores SIGTERM has 20 s, and keeps its lock meanwhile" {
+    play unmount_kills
+}
+
+# bats test_tags=large
+@test "a group that has got the number of a holder's group gets no signal" {
+    play reused_number
+}
+
+# bats test_tags=large
+@test "a user's mount stops that user's jobs" {
+    play mount_of_user
+}

@@ -1,0 +1,258 @@
+# SPDX-License-Identifier: Apache-2.0
+"""stop_jobs.py CASE: the cases of stop_jobs.bats. They use the hosts and jobs of tests/promises."""
+import errno
+import fcntl
+import multiprocessing
+import os
+import pty
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import time
+
+from jobs import DEAF, FLOCK, MKDIR, WORK, Job, expect_no_overlap, guarded_groups, make_locks, send, serving_process
+from world import BIN, NOBODY, PATIENCE, T, World, error_of, read, start_daemon, sync, wait_until, write
+
+PATIENT = 'stop_jobs,session_timeout=600'
+
+
+def log(host):
+    return read(f'{host.root}.log').decode()
+
+
+def wait_for_log(host, pattern):
+    wait_until(lambda: re.search(pattern, log(host)), f'the log has {pattern}')
+
+
+def start_all(host, scripts):
+    jobs = {name: Job(host, f'locks/{name}', script) for name, script in scripts.items()}
+    for job in jobs.values():
+        job.expect_to_work()
+    return jobs
+
+
+def is_free(world, name):
+    with open(f'{world.near.root}/locks/{name}') as file:
+        return error_of(fcntl.flock, file, fcntl.LOCK_EX | fcntl.LOCK_NB) == 0
+
+
+def python_job(lines):
+    """A script that runs these lines with the open lock file `f`, and then works."""
+    return (f'exec {sys.executable} -c \'import fcntl, os; f = open(os.environ["LOCK"], "w"); {lines}; '
+            'os.spawnlp(os.P_WAIT, "bash", "bash", "-c", os.environ["WORK"])\'')
+
+
+def only_holders(world):
+    host = world.host('jobs', 1, 'stop_jobs,session_timeout=8', is_remote=True)
+    plain = world.host('plain', 1, 'session_timeout=8', is_remote=True)
+    taken = Job(world.near, 'locks/taken', FLOCK + WORK)
+    taken.expect_to_work()
+    ranges = 'fcntl.lockf(f, fcntl.LOCK_EX, 1, 0); fcntl.lockf(f, fcntl.LOCK_EX, 1, 5); fcntl.lockf(f, fcntl.LOCK_UN, 1, 0)'
+    spared = start_all(host, {
+        'removed': 'mkdir "$LOCK" && rmdir "$LOCK" && timeout 1h ' + WORK,
+        'closed': 'flock "$LOCK" true && ' + WORK,
+        'unlocked': FLOCK + 'flock -u 9 && ' + WORK,
+        'no-range-left': python_job(ranges + '; fcntl.lockf(f, fcntl.LOCK_UN, 1, 5)'),
+        'elsewhere': 'flock "${LOCK%/*/*}/file" ' + WORK,
+        'caller': 'setsid -w flock "$LOCK" sleep 1000 & ' + WORK,
+        'waiter': 'flock "${LOCK%/*}/taken" true & ' + WORK,
+        'daemon': MKDIR + '(setsid bash -c "$WORK" &); sleep 1000'})
+    spared.update(start_all(plain, {'no-option': MKDIR + WORK}))
+    holders = start_all(host, {'dir': MKDIR + WORK, 'one-range-left': python_job(ranges)})
+    wait_until(lambda: guarded_groups(host) == 4, 'the supervisor has let go of all but the holders')
+    for each in host, plain:
+        each.link.stall()
+    wait_until(lambda: all(job.has_ended() for job in holders.values()), 'the holders end')
+    wait_for_log(host, r'event=job_stopped .*path=\S*/locks/dir\n')
+    wait_for_log(plain, rf'event=may_be_lost .*job={spared["no-option"].process.pid} path=\S*/locks/no-option\n')
+    for each in host, plain:
+        send(signal.SIGKILL, each.holder.pid, serving_process(each))
+    for job in spared.values():
+        job.expect_to_work()
+
+
+def refusals(world):
+    host = world.host('jobs', 1, PATIENT, under=['setsid'])
+    os.setpgid(0, 0)
+    own = world.host('own', 1, PATIENT)
+    assert error_of(os.mkdir, f'{own.root}/locks/dir') == errno.ENOLCK
+    wait_for_log(own, 'event=lock_refused .*the process group of the mount')
+    os.mkdir(f'{own.root}/persistent')
+    os.setpgid(0, 1)
+    with open(f'{host.root}/locks/file', 'w') as file:
+        assert error_of(fcntl.flock, file, fcntl.LOCK_EX) == errno.ENOLCK
+        assert error_of(fcntl.lockf, file, fcntl.LOCK_EX) == errno.ENOLCK
+    wait_for_log(host, 'event=lock_refused .*the process group of process 1')
+    sync(world.near.root)
+    assert is_free(world, 'file')
+    hidden = world.host('hidden', 1, PATIENT, under=['unshare', '--pid', '--fork', '--kill-child'])
+    assert Job(hidden, 'locks/dir', 'mkdir "$LOCK"').process.wait(PATIENCE) == 1
+    wait_for_log(hidden, 'event=lock_refused .*cannot see')
+
+    shell, terminal = pty.fork()
+    if shell == 0:
+        os.execvpe('bash', ['bash', '--norc', '-i'], {**os.environ, 'HISTFILE': '', 'L': f'{host.root}/locks'})
+    os.write(terminal, b'set -C; : >$L/1; a=$?; exec 9>>$L/file; flock 9; b=$?; (mkdir $L/2); echo $a $((b > 0)) $? >$T/codes\n')
+    wait_until(lambda: os.path.exists(f'{T}/codes') and read(f'{T}/codes'), 'the shell has tried')
+    assert read(f'{T}/codes') == b'1 1 0\n', read(f'{T}/codes')
+    assert log(host).count('is an interactive shell') == 2
+    os.kill(shell, signal.SIGKILL)
+
+
+def stop_in_order(world):
+    host = world.host('jobs', 1, PATIENT)
+    slow = f'trap \'until [ -e {T}/go ]; do sleep 0.1; done; exit\' TERM; '  # poll
+    jobs = start_all(host, {'quick-dir': MKDIR + WORK, 'quick-file': FLOCK + WORK,
+                            'slow-dir': MKDIR + f'timeout 1h bash -c "{slow}$WORK"; exit',
+                            'slow-file': f'flock --close "$LOCK" bash -c "{slow}$WORK"'})
+    host.holder.terminate()
+    wait_until(lambda: all(job.has_ended() for job in jobs.values()), 'the scripts end')
+    wait_until(lambda: not os.path.exists(f'{world.near.root}/locks/quick-dir') and is_free(world, 'quick-file'),
+               'the locks of the quick jobs are free')
+    sync(world.near.root)
+    assert os.path.exists(f'{world.near.root}/locks/slow-dir') and not is_free(world, 'slow-file')
+    write(f'{T}/go', b'')
+    assert host.holder.wait(PATIENCE) == 0
+    sync(world.near.root)
+    assert not os.path.exists(f'{world.near.root}/locks/slow-dir') and is_free(world, 'slow-file')
+    assert 'job_killed' not in log(host)
+
+
+def unmount_kills(world):
+    host = world.host('jobs', 1, PATIENT)
+    job, = start_all(host, {'deaf': MKDIR + DEAF}).values()
+    waiter = Job(world.near, 'locks/deaf', MKDIR + WORK)
+    begun = time.monotonic()
+    subprocess.run(['umount', host.root], check=True)
+    job.expect_to_work()
+    assert host.holder.wait(PATIENCE) == 0 and time.monotonic() - begun >= 20
+    waiter.expect_to_work()
+    expect_no_overlap('locks/deaf')
+
+
+def stop_without_option(world):
+    host = world.host('plain', 1, 'session_timeout=600')
+    jobs = start_all(host, {'dir': MKDIR + WORK, 'file': FLOCK + WORK})
+    host.holder.terminate()
+    assert host.holder.wait(PATIENCE) == 0
+    for name, job in jobs.items():
+        job.expect_to_work()
+        assert re.search(rf'event=stops_with_lock .*job={job.process.pid} path=\S*/locks/{name}\n', log(host))
+
+
+def crash_without_option(world):
+    host = world.host('plain', 1, 'session_timeout=600')
+    jobs = start_all(host, {'dir': MKDIR + WORK, 'file': FLOCK + WORK})
+    send(signal.SIGKILL, serving_process(host))
+    for name, job in jobs.items():
+        wait_for_log(host, rf'event=lost .*job={job.process.pid} path=\S*/locks/{name}\n')
+        job.expect_to_work()
+
+
+def killed_session(world):
+    host = world.host('jobs', 1, PATIENT)
+    jobs = start_all(host, {'dir': MKDIR + DEAF, 'file': FLOCK + DEAF, 'broken': MKDIR + WORK})
+    broken = jobs.pop('broken')
+    world.replicas[0].ctl('rm', '-r', '/locks/broken')
+    wait_for_log(host, rf'event=removed_by_other .*job={broken.process.pid} path=\S*/locks/broken\n')
+    wait_until(lambda: guarded_groups(host) == 2, 'the supervisor has let go of the broken lock')
+    world.replicas[0].ctl('session', 'kill', host.status('session').strip())
+    for name, job in jobs.items():
+        assert job.process.wait(PATIENCE) == -signal.SIGKILL
+        wait_for_log(host, rf'event=(lost|removed_by_other) .*job={job.process.pid} path=\S*/locks/{name}\n')
+    broken.expect_to_work()
+
+
+def frozen_supervisor(world):
+    host = world.host('jobs', 1, PATIENT)
+    jobs = []
+    for name, script, is_granted in (
+            ('dir', MKDIR, lambda: True),
+            ('file', FLOCK, lambda: not is_free(world, 'file')),
+            ('line', f'echo "create /locks/line" >{host.root}/.quorumfs/ctl && ', lambda: True)):
+        send(signal.SIGSTOP, host.holder.pid)
+        jobs.append(Job(host, f'locks/{name}', script + WORK))
+        wait_until(lambda: os.path.exists(f'{world.near.root}/locks/{name}') and is_granted(), f'{name} is granted')
+        time.sleep(0.3)  # duration: a job that had its answer would begin
+        assert jobs[-1].beats() == 0
+        send(signal.SIGCONT, host.holder.pid)
+        jobs[-1].expect_to_work()
+    serving = serving_process(host)
+    host.holder.kill()
+    wait_until(lambda: all(job.has_ended() for job in jobs), 'the kernel kills the jobs')
+    assert Job(host, 'locks/late', 'mkdir "$LOCK"').process.wait(PATIENCE) == 1
+    wait_for_log(host, 'event=lock_refused .*lost its supervisor')
+    send(signal.SIGTERM, serving)
+
+
+def reused_number(world):
+    """The holder leaves its group, which ends. A shutdown does not signal the group that has its number then."""
+    subprocess.run(['mount', '-t', 'tmpfs', 'none', '/run'], check=True)
+    os.makedirs('/run/systemd/system')
+    write(f'{T}/systemctl', b'#!/bin/sh\necho stopping\n')
+    os.chmod(f'{T}/systemctl', 0o755)
+    subprocess.run(['mount', '--bind', f'{T}/systemctl', '/bin/systemctl'], check=True)
+    for name, options in ('jobs', PATIENT), ('plain', 'session_timeout=600'):
+        host = world.host(name, 1, options)
+        leaver = Job(host, f'locks/{name}', FLOCK + 'setsid -f bash -c "$WORK"')
+        leaver.process.wait(PATIENCE)
+        leaver.expect_to_work()
+        stayer, = start_all(host, {f'{name}-stays': FLOCK + WORK}).values()
+        for _ in range(100):  # Another process may take the number first.
+            write('/proc/sys/kernel/ns_last_pid', str(leaver.process.pid - 1).encode())
+            heir = Job(host, 'locks/none', WORK)
+            if heir.process.pid == leaver.process.pid:
+                break
+            heir.kill()
+        assert heir.process.pid == leaver.process.pid
+        heir.expect_to_work()
+        host.holder.terminate()
+        assert host.holder.wait(PATIENCE) == 0
+        assert stayer.has_ended()
+        heir.expect_to_work()
+
+
+def mount_of_user(world):
+    os.mkdir(f'{T}/dev')
+    subprocess.run(['sh', '-ec', 'mount -t tmpfs -o mode=755 none "$0"; cp -a /dev/fuse "$0"; chmod 666 "$0/fuse"; '
+                    'mount --bind "$0/fuse" /dev/fuse', f'{T}/dev'], check=True)
+    shutil.copy(f'{BIN}/quorumfs', T)
+    host = world.host('user', 1, 'rw', is_remote=True, uid=NOBODY)
+    host.unmount()
+    os.chown(host.root, NOBODY, NOBODY)
+    host.holder = start_daemon(f'{host.root}.log', 'setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups',
+                               f'{T}/quorumfs', '-f', '-o', 'stop_jobs,session_timeout=8', host.servers, host.root)
+    wait_until(lambda: log(host).count('event=mounted') == 2, 'the user has mounted')
+    for trouble, word in (host.link.stall, 'cut'), (host.holder.kill, 'kill'):
+        scripts = {f'{word}-dir': MKDIR + 'timeout 1h ' + DEAF, f'{word}-file': FLOCK + DEAF}
+        start_all(host, scripts)
+        wait_until(lambda: guarded_groups(host) == 3, 'the supervisor knows all groups')
+        waiters = [Job(world.near, f'locks/{name}', script) for name, script in scripts.items()]
+        serving = serving_process(host)
+        trouble()
+        for waiter in waiters:
+            waiter.expect_to_work()
+        for name in scripts:
+            expect_no_overlap(f'locks/{name}')
+        if trouble == host.link.stall:
+            host.link.heal()
+            wait_for_log(host, r'(?s)event=session_lost.*event=session_attached')
+    send(signal.SIGTERM, serving)
+
+
+def main(case):
+    multiprocessing.set_start_method('fork')
+    os.umask(0)
+    world = World()  # Its processes and mounts end with the namespaces.
+    del world.replicas[1:]
+    world.heal()
+    world.near = world.host('near', 1, 'session_timeout=600')
+    make_locks(world, 'locks')
+    globals()[case](world)
+    for host in world.hosts.values():
+        host.expect_no_crash()
+
+
+main(*sys.argv[1:])

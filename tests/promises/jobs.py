@@ -1,0 +1,209 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With the option stop_jobs, two jobs never run under one lock, whatever happens to the host of the first.
+
+Each job appends its name to a file on the local disk while it works, so the order of the lines is the order of the work.
+The mounts send signals, so this runs only in a pid namespace of its own.
+"""
+import contextlib
+import itertools
+import os
+import signal
+import subprocess
+import time
+
+import journal
+from world import T, error_of, read, sync, wait_until
+
+TIMEOUT = 8  # of the session, in seconds
+OPTIONS = f'stop_jobs,session_timeout={TIMEOUT}'
+
+MKDIR = 'until mkdir "$LOCK"; do sleep 0.1; done; '
+NOCLOBBER = 'until (set -C; : >"$LOCK"); do sleep 0.1; done; '
+FLOCK = 'exec 9>>"$LOCK"; flock 9 || exit; '
+WORK = 'bash -c "$WORK"; exit'
+DEAF = 'bash -c "trap \'\' TERM; $WORK"; exit'
+KINDS = {
+    'mkdir': MKDIR + WORK,
+    'trap': MKDIR + 'trap \'rmdir "$LOCK"\' EXIT; ' + DEAF,
+    'noclobber': NOCLOBBER + 'trap \'rm -f "$LOCK"\' EXIT; timeout 1h ' + DEAF,
+    'flock': 'flock --close "$LOCK" timeout 1h ' + DEAF,
+    'removing': FLOCK + 'trap \'flock -u 9; rm -f "$LOCK"\' EXIT; ' + DEAF,
+    'opener': 'exec 9>>"$LOCK"; timeout 1h flock 9 || exit; ' + WORK,
+}
+GROUPS = len(KINDS) + 2  # two kinds work under timeout(1)
+NUMBERS = itertools.count()
+
+
+class Job:
+    """A script in a process group of its own. $LOCK is its lock, and $WORK works for so many beats, or without end."""
+
+    def __init__(self, host, lock, script, beats=10 ** 9):
+        self.name = f'{host.name}-{next(NUMBERS)}'
+        self.log = log_of(lock)
+        # `read -t` on a pipe without data sleeps without starting a process.
+        work = (f'exec 7<> <(:); for ((i = 0; i < {beats}; i++)); do echo {self.name} >>{self.log}; '
+                'read -t 0.05 -u 7; done; true')
+        self.process = subprocess.Popen(['bash', '-c', script], stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                                        env={**os.environ, 'LOCK': f'{host.root}/{lock}', 'WORK': work}, cwd='/',
+                                        start_new_session=True, user=host.uid, group=host.uid)
+
+    def beats(self):
+        return read(self.log).decode().split().count(self.name)
+
+    def has_ended(self):
+        return self.process.poll() is not None
+
+    def expect_to_work(self):
+        before = self.beats()
+        wait_until(lambda: self.beats() > before + 1, f'{self.name} works under {self.log}')
+
+    def kill(self):
+        """Ends the job's process group. The groups below it end with their mount, or with the pid namespace."""
+        with contextlib.suppress(ProcessLookupError):
+            if not self.has_ended():
+                os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+
+
+def log_of(lock):
+    path = f'{T}/beats-{lock.replace("/", "-")}'
+    os.close(os.open(path, os.O_WRONLY | os.O_CREAT, 0o666))
+    return path
+
+
+def expect_no_overlap(lock):
+    turns = [name for name, _ in itertools.groupby(read(log_of(lock)).decode().split())]
+    assert len(turns) == len(set(turns)), f'two jobs have run under {lock}: {turns[-8:]}'
+
+
+def make_locks(world, path):
+    assert os.getppid() == 1, 'needs a pid namespace of its own'
+    os.mkdir(f'{world.near.root}/{path}')
+    wait_until(lambda: error_of(os.setxattr, f'{world.near.root}/{path}', 'user.znode.lifetime', b'lock') == 0,
+               'the ensemble knows the lifetime lock')
+    world.settle()
+
+
+def serving_process(host):
+    pid = host.holder.pid
+    return int(read(f'/proc/{pid}/task/{pid}/children').split()[0])
+
+
+def guarded_groups(host):
+    """The supervisor holds each group by both ends of a pipe with O_ASYNC."""
+    count = 0
+    for name in os.listdir(f'/proc/{host.holder.pid}/fdinfo'):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            count += int(read(f'/proc/{host.holder.pid}/fdinfo/{name}').split()[3], 8) & os.O_ASYNC != 0
+    return count // 2
+
+
+def send(how, *pids):
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, how)
+
+
+# ---- troubles; each returns what must be done once the other host has the locks ----
+
+def cut(_, host, __):
+    host.link.stall()
+    return host.link.heal
+
+
+def outage(world, host, random):
+    """The leader returns between SIGTERM and SIGKILL, or a little later, and the session survives."""
+    stops = read(f'{host.root}.log').count(b'event=job_stopped')
+    for replica in random.sample(world.replicas, 2):
+        replica.end()
+    wait_until(lambda: read(f'{host.root}.log').count(b'event=job_stopped') > stops, 'the lease ends')
+    time.sleep(random.choice([0, 0, 1]))  # duration: the rest of the outage
+    world.heal()
+
+
+def stop(_, host, __):
+    """A job that ignores SIGTERM would delay the stop for 20 s. The cut shortens that."""
+    host.holder.terminate()
+    time.sleep(1)  # duration: the jobs that obey hand their locks over
+    host.link.stall()
+    return host.link.heal
+
+
+def crash(_, host, __):
+    send(signal.SIGKILL, serving_process(host))
+
+
+def kill_supervisor(_, host, __):
+    serving = serving_process(host)
+    host.holder.kill()
+    return lambda: send(signal.SIGTERM, serving)
+
+
+def kill_both(_, host, __):
+    both = host.holder.pid, serving_process(host)
+    send(signal.SIGSTOP, *both)  # Neither can react to the other's end.
+    send(signal.SIGKILL, *both)
+
+
+def freeze(_, host, __):
+    serving = serving_process(host)
+    send(signal.SIGSTOP, serving)
+    return lambda: send(signal.SIGCONT, serving)
+
+
+def freeze_both(_, host, __):
+    serving = serving_process(host)
+    send(signal.SIGSTOP, host.holder.pid, serving)
+    return lambda: send(signal.SIGKILL, serving)
+
+
+TROUBLES = [cut, outage, stop, crash, kill_supervisor, kill_both, freeze, freeze_both]
+
+
+def again_and_again(script):
+    """Like cron, this starts each run in a new session. A run that finds no mount does nothing."""
+    quoted = script.replace("'", "'\\''")
+    return f"while :; do [ -d \"${{LOCK%/*}}\" ] && WORK=${{WORK/echo /echo $((++run))-}} setsid -w bash -c '{quoted}'; sleep 0.1; done"
+
+
+def play(world, path, random, trouble):
+    journal.note('scene', f'jobs: {trouble.__name__}')
+    world.troubles[f'jobs.{trouble.__name__}'] += 1
+    first, second = (world.host(name, random.randint(1, 3), OPTIONS, is_remote=True) for name in ('first', 'second'))
+    path = f'{path}/{trouble.__name__}'
+    make_locks(world, path)
+    jobs = [Job(first, f'{path}/{kind}', script) for kind, script in KINDS.items()]
+    try:
+        wait_until(lambda: all(job.beats() for job in jobs), 'the first jobs work')
+        # A supervisor that dies takes only the groups with it that it has found.
+        wait_until(lambda: guarded_groups(first) == GROUPS, 'the supervisor knows all groups')
+        sync(second.root)
+        waiters = [Job(second, f'{path}/{kind}', again_and_again(script), beats=20) for kind, script in KINDS.items()]
+        jobs += waiters
+        # Short jobs of both hosts compete, so that the trouble also meets grants and releases.
+        busy = {'busy-mkdir': MKDIR + WORK, 'busy-flock': FLOCK + WORK}
+        jobs += [Job(host, f'{path}/{name}', again_and_again(script), beats=3)
+                 for host in (first, second) for name, script in busy.items()]
+        time.sleep(random.uniform(0.2, 1))  # pace
+        assert not any(second.name in read(job.log).decode() for job in waiters), 'a lock was free too early'
+        heal = trouble(world, first, random)
+        wait_until(lambda: all(read(job.log).count(job.name.encode()) > 5 for job in waiters), 'the second host works')
+        if heal is not None:
+            heal()
+    finally:
+        for job in jobs:
+            job.kill()
+    for host in first, second:
+        host.link.heal()
+        host.unmount()  # It ends the last runs.
+    for name in *KINDS, *busy:
+        expect_no_overlap(f'{path}/{name}')
+
+
+def host_of_jobs_fails(world, path, random):
+    """JOB_TROUBLES says how many different troubles the scene has."""
+    for trouble in random.sample(TROUBLES, int(os.environ.get('JOB_TROUBLES', 1))):
+        play(world, path, random, trouble)
+
+
+SCENES = [host_of_jobs_fails]

@@ -1,0 +1,126 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of fs/mount/locks/stop_plan: when a job gets which signal.
+ */
+#include "fs/mount/locks/stop_plan.h"
+
+#include "tests/lib/test.h"
+
+/* The last confirmed ping was at 100 s. */
+#define TIMEOUT_MS  64000u
+#define LEASE_MS    148000u
+#define KILL_MS     156000u
+#define WATCHDOG_MS 160000u
+
+static struct stop_plan plan;
+static struct stop_facts facts;
+
+static void begin(bool is_strict)
+{
+    plan = (struct stop_plan){0};
+    facts = (struct stop_facts){
+        .lease_until_ms = LEASE_MS, .timeout_ms = TIMEOUT_MS, .is_strict = is_strict};
+}
+
+static enum stop_action step_at(uint64_t now_ms)
+{
+    facts.now_ms = now_ms;
+    return stop_plan_step(&plan, &facts);
+}
+
+TEST(a_job_gets_sigterm_at_the_end_of_the_lease_and_sigkill_at_seven_eighths)
+{
+    begin(true);
+    assert_int_equal(step_at(LEASE_MS - 1), STOP_WAIT);
+    assert_int_equal(stop_plan_next_ms(&plan, &facts), LEASE_MS);
+    assert_int_equal(step_at(LEASE_MS), STOP_SEND_TERM);
+    assert_int_equal(stop_plan_next_ms(&plan, &facts), KILL_MS);
+    assert_int_equal(step_at(KILL_MS - 1), STOP_WAIT);
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_KILL);
+    assert_int_equal(step_at(KILL_MS + 1), STOP_WAIT);
+}
+
+TEST(neither_a_lease_that_returns_nor_a_lost_lock_saves_a_job)
+{
+    begin(true);
+    assert_int_equal(step_at(LEASE_MS), STOP_SEND_TERM);
+    facts.lease_until_ms = 2 * LEASE_MS;
+    facts.is_strict = false;
+    assert_int_equal(step_at(KILL_MS - 1), STOP_WAIT);
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_KILL);
+}
+
+TEST(a_late_step_or_a_lost_session_kills_at_once)
+{
+    begin(true);
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_KILL);
+    begin(true);
+    facts.lease_until_ms = 0;
+    assert_int_equal(step_at(100000), STOP_SEND_KILL);
+}
+
+TEST(a_killed_job_keeps_its_locks_until_it_has_ended)
+{
+    begin(true);
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_KILL);
+    assert_int_equal(step_at(10 * KILL_MS), STOP_WAIT);
+    assert_int_equal(stop_plan_next_ms(&plan, &facts), STOP_NEVER);
+    facts.has_ended = true;
+    assert_int_equal(step_at(10 * KILL_MS), STOP_FINISH);
+}
+
+TEST(an_unmount_gives_a_job_20_s_and_does_not_wait_for_it_forever)
+{
+    begin(true);
+    facts.is_unmounting = true;
+    assert_int_equal(step_at(100000), STOP_SEND_TERM);
+    assert_int_equal(step_at(119999), STOP_WAIT);
+    assert_int_equal(step_at(120000), STOP_SEND_KILL);
+    assert_int_equal(step_at(120000 + STOP_KILLED_MS - 1), STOP_WAIT);
+    assert_int_equal(step_at(120000 + STOP_KILLED_MS), STOP_GIVE_UP);
+}
+
+TEST(the_end_of_the_lease_shortens_the_time_of_an_unmount)
+{
+    begin(true);
+    facts.is_unmounting = true;
+    assert_int_equal(step_at(LEASE_MS - 1000), STOP_SEND_TERM);
+    assert_int_equal(stop_plan_next_ms(&plan, &facts), LEASE_MS);
+    assert_int_equal(step_at(LEASE_MS), STOP_WAIT);
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_KILL);
+}
+
+TEST(the_death_of_the_serving_process_kills_at_once)
+{
+    begin(true);
+    facts.has_lost_server = true;
+    assert_int_equal(step_at(100000), STOP_SEND_KILL);
+    begin(true);
+    assert_int_equal(step_at(LEASE_MS), STOP_SEND_TERM);
+    facts.has_lost_server = true;
+    assert_int_equal(step_at(LEASE_MS), STOP_SEND_KILL);
+}
+
+TEST(the_watchdog_fires_between_sigkill_and_the_end_of_the_session)
+{
+    begin(true);
+    assert_int_equal(stop_plan_watchdog_ms(&plan, &facts), WATCHDOG_MS);
+    assert_int_equal(step_at(LEASE_MS), STOP_SEND_TERM);
+    assert_int_equal(stop_plan_watchdog_ms(&plan, &facts), WATCHDOG_MS);
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_KILL);
+    assert_int_equal(stop_plan_watchdog_ms(&plan, &facts), STOP_NEVER);
+}
+
+TEST(without_the_option_only_a_shutdown_signals_and_nothing_kills)
+{
+    begin(false);
+    facts.is_unmounting = true;
+    facts.has_lost_server = true;
+    assert_int_equal(step_at(KILL_MS), STOP_WAIT);
+    assert_int_equal(stop_plan_next_ms(&plan, &facts), STOP_NEVER);
+    facts.is_shutdown = true;
+    assert_int_equal(step_at(KILL_MS), STOP_SEND_TERM);
+    assert_int_equal(stop_plan_watchdog_ms(&plan, &facts), STOP_NEVER);
+    assert_int_equal(step_at(KILL_MS + STOP_GRACE_MS - 1), STOP_WAIT);
+    assert_int_equal(step_at(KILL_MS + STOP_GRACE_MS), STOP_GIVE_UP);
+}
