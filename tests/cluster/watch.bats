@@ -236,7 +236,7 @@ loaded() { grep -qxF "$1" "$T/loaded"; }
     watch exec 1 --exec "$LOADER" --debounce 20 --check 'echo x >>"$CHECKED"; grep -q good "$QUORUMFS_FILE"' /conf
     wait_for 5 loaded "good 1"
     ctl 1 set /conf "bad 2"
-    wait_for 5 grep -q "version 1 .*the check exited with status 1; this version is skipped" "$T/exec.err"
+    wait_for 5 grep -q "cannot apply zxid .*the check exited with status 1; this version is skipped" "$T/exec.err"
     # The node changes again, but its data stays the same.
     mount_tree a 1
     chmod 600 "$T/a/conf"

@@ -249,7 +249,8 @@ rejects()
 }
 
 @test "a host that was sick before a change tries it once more when it has recovered" {
-    settle 'exec = cat etc/conf >>web1; test ! -e sick && ! grep bad etc/conf' 'health = echo >>probes; test ! -e sick'
+    settle 'exec = cat etc/conf >>web1; test ! -e sick && ! grep bad etc/conf' 'health = echo >>probes; test ! -e sick' \
+        'retry = 0'
     for text in v2 bad; do
         touch sick
         reports '.health == "unhealthy"'

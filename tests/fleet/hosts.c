@@ -2,6 +2,7 @@
  *
  * A host: a model of a service, and a driver for the real machine of the agent.
  */
+#include "common/base/version.h"
 #include "tests/fleet/world.h"
 #include "tests/lib/messages.h"
 
@@ -28,6 +29,10 @@ static enum probe probe(struct host *host)
     if (host->is_stopped) {
         return PROBE_STOPPED;
     }
+    host->has_exited = host->has_exited || effect == EFFECT_EXITS;
+    if (host->has_exited) {
+        return PROBE_EXITED;
+    }
     if (effect == EFFECT_CRASHES && delays > host->crashes) {
         host->crashes = delays;
         return PROBE_DEAD;
@@ -36,17 +41,43 @@ static enum probe probe(struct host *host)
         uint64_t *until_ms = effect == EFFECT_SICKENS ? &host->sick_until_ms : &world.dependency_ms;
         *until_ms = MAX(*until_ms, world.now_ms + 1 + world.recovery_ms);
     }
-    return world.now_ms < MAX(host->sick_until_ms, world.dependency_ms) ? PROBE_FAILED
-                                                                        : PROBE_HEALTHY;
+    if (world.now_ms < MAX(host->ready_ms, MAX(host->sick_until_ms, world.dependency_ms))) {
+        return PROBE_FAILED;
+    }
+    host->healthy_ms = world.now_ms;
+    return PROBE_HEALTHY;
 }
 
-static enum agent_result reload(struct host *host)
+static enum agent_result await_unit(struct host *host, struct agent_event *event)
+{
+    if (host->has_exited) {
+        event->probe = PROBE_EXITED;
+    } else if (world.now_ms - host->started_ms < host->action.young_ms && !host->is_stopped) {
+        event->is_healthy =
+            world.now_ms >= MAX(host->ready_ms, MAX(host->sick_until_ms, world.dependency_ms));
+        return event->is_healthy ? AGENT_OK : AGENT_TOO_EARLY;
+    }
+    return AGENT_OK;
+}
+
+static enum agent_result reload(struct host *host, struct agent_event *event)
 {
     enum effect effect = host_effect(host, host->installed);
+    bool starts = host->action.kind == AGENT_DO_RESTART || host->has_exited;
+    enum agent_result result = await_unit(host, event);
 
-    if (effect == EFFECT_FAILS_RELOAD) {
+    if (result != AGENT_OK || (host->has_exited && !host->action.starts_exited)) {
+        return result;
+    }
+    expect(starts || host->is_stopped || world.now_ms >= host->ready_ms,
+           "5: no reload reaches a service that is still starting");
+    host->reloads++;
+    if (effect == EFFECT_FAILS_RELOAD ||
+        (!starts && host_effect(host, host->loaded) == EFFECT_BREAKS_RELOAD)) {
         return AGENT_FAILED;
     }
+    host->has_exited = false;
+    event->probe = PROBE_HEALTHY;
     if (host->loaded != host->installed) {
         trace("%s loads v%td", host->name, host->installed - world.versions);
         host->loaded = host->installed;
@@ -122,6 +153,7 @@ static struct agent_version fetch(struct host *host)
     agent_on_own_report(&host->agent, ensemble_zxid(),
                         count != 0 ? answer->reports[count - 1]->running_zxid : 0);
     host->sees_repair = answer->rollouts[0]->stage != NULL && answer->rollouts[0]->stage->is_repair;
+    uint64_t mark = pinned_zxid != 0 ? answer->rollouts[0]->rollback_zxid : 0;
     ctl_free(answer);
     if (!host->has_reported || count != 1) {
         report(host);
@@ -130,6 +162,7 @@ static struct agent_version fetch(struct host *host)
     return (struct agent_version){.zxid = pinned_zxid != 0 ? pinned_zxid : ensemble_zxid(),
                                   .content = (uint64_t)(host->fetched - world.versions) + 1,
                                   .id = files->written_zxids[host->path],
+                                  .rollback_zxid = mark != 0 ? mark : pinned_zxid,
                                   .has_history = true,
                                   .is_pinned = pinned_zxid != 0};
 }
@@ -153,8 +186,12 @@ static void finish_action(struct host *host, struct agent_event *event)
         host->previous = host->installed;
         host->installed = host->fetched;
         break;
+    case AGENT_DO_AWAIT_UNIT:
+        event->result = await_unit(host, event);
+        break;
     case AGENT_DO_RELOAD:
-        event->result = reload(host);
+    case AGENT_DO_RESTART:
+        event->result = reload(host, event);
         break;
     case AGENT_DO_PROBE:
         event->probe = probe(host);
@@ -176,7 +213,6 @@ static void finish_action(struct host *host, struct agent_event *event)
     case AGENT_DO_PREPARE:
     case AGENT_DO_CHECK_IN_PLACE:
     case AGENT_DO_CHECK_CURRENT:
-    case AGENT_DO_AWAIT_UNIT:
     case AGENT_DO_REINSTALL:
     case AGENT_DO_PREPARE_PREVIOUS:
     case AGENT_DO_RELEASE:
@@ -203,8 +239,9 @@ static void step(struct host *host)
     event.has_transaction = host->previous != NULL;
     host->action = agent_step(&host->agent, &event);
     enum agent_do kind = host->action.kind;
-    host->wake_ms =
-        kind == AGENT_DO_WAIT || kind == AGENT_DO_PROBE ? host->action.at_ms : world.now_ms;
+    bool sleeps =
+        kind == AGENT_DO_WAIT || kind == AGENT_DO_PROBE || event.result == AGENT_TOO_EARLY;
+    host->wake_ms = sleeps ? host->action.at_ms : world.now_ms;
     if (kind == AGENT_DO_FETCH || kind == AGENT_DO_CHECK || kind == AGENT_DO_RELOAD) {
         host->wake_ms += dice(1, 500);
     }
@@ -231,6 +268,8 @@ static void boot(struct host *host)
     host->link = (struct link){.timeout_ms = SESSION_TIMEOUT_MS_DEFAULT};
     host->action = (struct agent_action){.kind = AGENT_DO_WAIT};
     host->is_up = true;
+    host->started_ms = world.now_ms;
+    host->ready_ms = world.now_ms + (one_in(2) ? 0 : dice(0, SECONDS(4)));
     host->disturbed_ms = world.now_ms;
 }
 
@@ -275,8 +314,9 @@ uint64_t host_tick(struct host *host)
     while (host->is_up && world.now_ms >= host->wake_ms) {
         step(host);
     }
-    /* The ensemble may take two sessions that end together for two hosts (docs/known-faults.md). */
-    if (host->dead_link.session != 0 && host->link.back_ms > world.now_ms) {
+    /* An older ensemble may take two sessions that end together for two hosts. */
+    if (world.feature_level < FEATURE_KNOWN_HOSTS && host->dead_link.session != 0 &&
+        host->link.back_ms > world.now_ms) {
         world.has_lost_hosts = true;
     }
     uint64_t link_ms = link_tick(&host->link);

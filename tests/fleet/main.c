@@ -28,9 +28,10 @@ static const struct bug {
     BUG(STAGE_OUTLIVES_DEPLOY, "3:"),
     BUG(LAST_STAGE_MOVES_PIN, "3:"),
     BUG(OUTAGE_BAKES, "time_without"),
-    BUG(SILENCE_PASSES_BAKE, "a_quick_election"),
+    BUG(SILENCE_PASSES_BAKE, "1: each"),
+    BUG(BAKE_ENDS_UNPROBED, "1: each"),
     BUG(BAKE_SKIPPED, "2:"),
-    BUG(PATHS_JUDGED_TOGETHER, "1:"),
+    BUG(PATHS_JUDGED_TOGETHER, "1: with"),
     BUG(BLIP_EXCUSES_HOST, "a_blip"),
     BUG(CRASH_FORGOTTEN, "crashes_add"),
     BUG(STOPS_IGNORED, "stops_count"),
@@ -43,6 +44,13 @@ static const struct bug {
     BUG(OUTAGE_ENDS_DEPLOY, "a_short_cut"),
     BUG(WRITER_RELEASES_STAGE, "3:"),
     BUG(HOST_REJECTS_ROLLBACK, "3:"),
+    BUG(ROLLBACK_UNMARKED, "a_host_gives_up"),
+    BUG(ANY_PIN_IS_ROLLBACK, "a_host_that_lags"),
+    BUG(ROLLBACK_NEVER_RESTARTS, "a_rollback_restarts"),
+    BUG(ROLLBACK_RETRIES_REFUSED, "a_rollback_brings_no"),
+    BUG(YOUNG_UNIT_RELOADED, "5:"),
+    BUG(EXITED_UNIT_STAYS_DOWN, "a_rollback_starts"),
+    BUG(ANY_ROLLBACK_STARTS_UNIT, "a_unit_that_had_exited"),
 };
 
 #define BUGS (sizeof bugs / sizeof bugs[0])

@@ -1,19 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The four rules that hold in every run. They look at the services, not at the reports.
+ * The rules that hold in every run; hosts.c checks the fifth. They look at the services, not at the reports.
  */
 #include "common/base/version.h"
 #include "tests/fleet/world.h"
 
-/* A failure is reported within this time: two probes, or the timeout of a session, or one after the other. */
-#define NOTICE_MS SECONDS(22)
 #define SETTLE_MS SECONDS(110)
 
-/* True if the version has failed on the host, so long ago that a deploy can know. */
-static bool has_failed(const struct host *host, const struct version *version)
+/* True if the version has failed on the host by the end of the bake. `baked_ms` is 0 without a bake. */
+static bool has_failed(const struct host *host, const struct version *version, uint64_t baked_ms)
 {
-    uint64_t since_ms = MAX(host->loaded_ms + version->delay_ms,
-                            MAX(host->disturbed_ms, MAX(host->link.back_ms, world.majority_ms)));
     enum effect effect = host_effect(host, version);
 
     if (!host->is_up || host->link.session == 0 || host->is_stopped) {
@@ -23,7 +19,26 @@ static bool has_failed(const struct host *host, const struct version *version)
         return true;
     }
     return (effect == EFFECT_SICKENS || effect == EFFECT_OVERLOADS) &&
-           world.now_ms > since_ms + NOTICE_MS;
+           host->loaded_ms + version->delay_ms < baked_ms;
+}
+
+static uint64_t end_of_bake_ms(const struct job *job)
+{
+    return job->policy.bake_ms != 0 ? job->machine.until_ms : 0;
+}
+
+static void check_counted_hosts(const struct job *job)
+{
+    const struct fleet *fleet = &job->machine.fleet;
+
+    for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
+        for (size_t i = 0; i < fleet->host_count; i++) {
+            bool is_counted = fleet->hosts[i].standing == STANDING_WELL &&
+                              ctl_is_equal(fleet->hosts[i].report->host, wire_text(host->name));
+            expect(!is_counted || host->healthy_ms >= end_of_bake_ms(job),
+                   "1: each host that a stage counts was healthy at the end of its bake");
+        }
+    }
 }
 
 static void check_success(const struct job *job, size_t path)
@@ -33,7 +48,7 @@ static void check_success(const struct job *job, size_t path)
 
     for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
         hosts += host->path == path;
-        failed += host->path == path && has_failed(host, job->versions[path]);
+        failed += host->path == path && has_failed(host, job->versions[path], end_of_bake_ms(job));
     }
     expect(failed <= share_rounded_down(job->policy.tolerance, hosts) && failed < hosts,
            "1: with status 0, no more hosts of a changed path have failed than are tolerated");
@@ -46,7 +61,7 @@ static bool sickens_every_host(const struct job *job)
     for (const struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
         const struct version *version = job->versions[host->path];
         if (version != NULL && (host_effect(host, version) != EFFECT_SICKENS || host->is_stopped ||
-                                version->delay_ms + NOTICE_MS > job->policy.bake_ms)) {
+                                version->delay_ms >= job->policy.bake_ms)) {
             return false;
         }
         has_victim = has_victim || version != NULL;
@@ -61,6 +76,7 @@ void rules_check_stage(const struct job *job)
 
     expect(!sickens_every_host(job),
            "2: a change that sickens every host within the bake never passes the first stage");
+    check_counted_hosts(job);
     for (size_t path = 0; is_success && path < PATHS_MAX; path++) {
         if (job->versions[path] != NULL) {
             check_success(job, path);
@@ -76,6 +92,7 @@ static void end_faults(void)
     for (struct host *host = world.hosts; host < world.hosts + world.host_count; host++) {
         host->sick_until_ms = 0;
         host->hang_until_ms = 0;
+        host->has_exited = false;
     }
     for (size_t i = 0; i < world.job_count; i++) {
         (void)run_to_end(&world.jobs[i]);

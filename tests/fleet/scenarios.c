@@ -289,6 +289,83 @@ static bool an_outage_during_a_rollback_does_not_bring_the_change_back(void)
     return is_rolled_back();
 }
 
+static bool a_host_that_dies_at_the_end_of_its_bake_has_not_passed(void)
+{
+    struct job *job = bake(policy_of("1", "0"), good);
+
+    run_for(job->machine.until_ms - world.now_ms - dice(TICK_MS, SECONDS(10)));
+    kill_hosts_of(job);
+    return run_to_end(job) == DEPLOY_INCOMPLETE && job->stages_passed == 0;
+}
+
+/* Keeps a version that fails the first health check of the last host, if that host is up. */
+static bool keep_version_that_fails_on_last_host(void)
+{
+    struct version version = harm(EFFECT_SICKENS, 1);
+
+    version.delay_ms = 0;
+    return deploy(policy_of("100%", "1"), version) == DEPLOY_DONE;
+}
+
+static bool a_host_gives_up_a_rolled_back_change_even_for_a_version_that_fails(void)
+{
+    bool is_kept = keep_version_that_fails_on_last_host();
+    struct job *job = bake(policy_of("100%", "0"), good);
+
+    job->is_interrupted = true;
+    (void)run_to_end(job);
+    return is_kept && last_host()->loaded == world.jobs[0].versions[0];
+}
+
+static bool a_host_that_lags_refuses_a_pinned_version_that_fails(void)
+{
+    host_stop(last_host(), /* is_clean */ true, NEVER_MS);
+    bool is_kept = keep_version_that_fails_on_last_host();
+    (void)job_start(policy_of("100%", "0"), world.hosts, good, ALL_PATHS);
+    run_for(SECONDS(2));
+    last_host()->wake_ms = world.now_ms;
+    run_for(SECONDS(25));
+    return is_kept && last_host()->loaded == world.versions;
+}
+
+static bool a_rollback_restarts_a_unit_whose_reload_the_change_has_broken(void)
+{
+    struct job *job = bake(policy_of("100%", "0"), harm(EFFECT_BREAKS_RELOAD, world.host_count));
+
+    job->is_interrupted = true;
+    return run_to_end(job) == DEPLOY_INTERRUPTED && job->machine.rollback_result == DEPLOY_DONE &&
+           is_rolled_back();
+}
+
+static bool a_rollback_brings_no_second_try_of_a_tolerated_version(void)
+{
+    bool is_kept = keep_version_that_fails_on_last_host();
+    uint64_t reloads = last_host()->reloads;
+    struct job *job = job_start(policy_of("100%", "0"), world.hosts,
+                                harm(EFFECT_FAILS_CHECK, world.host_count), ALL_PATHS);
+
+    (void)run_to_end(job);
+    run_for(SECONDS(10));
+    return is_kept && last_host()->reloads == reloads;
+}
+
+static bool a_rollback_starts_a_unit_that_the_change_has_made_exit(void)
+{
+    return deploy(policy_of("100%", "0"), harm(EFFECT_EXITS, 1)) == DEPLOY_REFUSED &&
+           !last_host()->has_exited && is_rolled_back();
+}
+
+static bool a_unit_that_had_exited_stays_down_in_a_deploy_and_its_rollback(void)
+{
+    last_host()->has_exited = true;
+    run_for(SECONDS(10));
+    struct job *job = bake(policy_of("100%", "0"), good);
+    bool has_change = last_host()->installed == job->versions[0];
+    job->is_interrupted = true;
+    (void)run_to_end(job);
+    return has_change && last_host()->has_exited && last_host()->installed == world.versions;
+}
+
 #define SCENARIO(function)                     \
     {                                          \
         .name = #function, .holds = (function) \
@@ -319,6 +396,13 @@ static const struct {
     SCENARIO(the_first_stage_has_a_host_of_each_changed_path),
     SCENARIO(a_bake_ends_if_the_hosts_take_turns_at_failing),
     SCENARIO(an_outage_during_a_rollback_does_not_bring_the_change_back),
+    SCENARIO(a_host_that_dies_at_the_end_of_its_bake_has_not_passed),
+    SCENARIO(a_host_gives_up_a_rolled_back_change_even_for_a_version_that_fails),
+    SCENARIO(a_host_that_lags_refuses_a_pinned_version_that_fails),
+    SCENARIO(a_rollback_restarts_a_unit_whose_reload_the_change_has_broken),
+    SCENARIO(a_rollback_brings_no_second_try_of_a_tolerated_version),
+    SCENARIO(a_rollback_starts_a_unit_that_the_change_has_made_exit),
+    SCENARIO(a_unit_that_had_exited_stays_down_in_a_deploy_and_its_rollback),
 };
 
 void scenario_run(uint64_t number, size_t host_count)

@@ -178,7 +178,7 @@ static struct deploy_policy any_policy(void)
 
     CHECK(share_parse_stages(stages[dice(0, 4)], policy.shares, &policy.share_count));
     CHECK(share_parse(tolerances[dice(0, 5)], &policy.tolerance));
-    policy.bake_ms = one_in(4) ? 0 : SECONDS(dice(20, 45));
+    policy.bake_ms = one_in(4) ? 0 : SECONDS(dice(1, 45));
     policy.has_limit = one_in(2);
     return policy;
 }
@@ -213,7 +213,7 @@ static void start_job(void)
 void storm_run(size_t host_count)
 {
     if (one_in(10)) {
-        world.feature_level = FEATURE_STAGES;
+        world.feature_level = one_in(2) ? FEATURE_STAGES : FEATURE_LIVE_STAGES;
     }
     world.recovery_ms = one_in(2) ? 0 : dice(0, SECONDS(30));
     world_open(host_count, dice(1, PATHS_MAX));

@@ -34,8 +34,11 @@ enum effect {
     EFFECT_SICKENS,
     EFFECT_OVERLOADS, /* the dependency that all hosts share */
     EFFECT_CRASHES,   /* again and again, and systemd restarts the service */
-    EFFECT_STOPS,
+    EFFECT_STOPS,     /* and systemd cannot tell that from an operator's stop */
     EFFECTS,
+    /* These two need an operator once they are kept, so only scenarios use them. */
+    EFFECT_EXITS,
+    EFFECT_BREAKS_RELOAD, /* each later one, until a restart */
 };
 
 /* The content of one file. */
@@ -90,7 +93,12 @@ struct host {
     uint64_t crashes; /* since then, as far as probes have seen */
     uint64_t sick_until_ms;
     uint64_t hang_until_ms;
+    uint64_t started_ms; /* the service's unit has become active */
+    uint64_t ready_ms;   /* from then on it handles a reload, and passes its health check */
+    uint64_t healthy_ms; /* the last probe that has passed */
+    uint64_t reloads;
     bool is_stopped;
+    bool has_exited; /* with status 0 */
 };
 
 enum job_state {

@@ -10,6 +10,7 @@
  *   3. Neither an error of the host nor a signal makes the agent report a refusal.
  *   4. Every new version is reported, even if no command ran, because a deploy waits for that report.
  *   5. A failed probe never brings back a version with which the service was just as unhealthy.
+ *   6. A report on a version that the host runs follows a probe, or shows a crash. A deploy ends its bake with that report.
  */
 #include "fs/ctl/agent/agent.h"
 
@@ -18,10 +19,8 @@
 #include "common/base/check.h"
 #include "fs/ctl/agent/agent_step.h"
 
-#define PROBE_AGAIN_MS 500u
-#define DEAD_MS_MIN    3000u /* a crash stays in the report this long, so that a deploy sees it */
-#define BOOT_AGAIN_MS  2000u /* the first pause of plan_boot_try; it doubles */
-#define BOOT_TRIES     8u
+#define BOOT_AGAIN_MS 2000u /* the first pause of plan_boot_try; it doubles */
+#define BOOT_TRIES    8u
 
 /* ---- between rounds ---- */
 
@@ -80,14 +79,13 @@ static struct agent_action idle(struct agent *agent)
 static struct agent_action after_monitoring(struct agent *agent)
 {
     enum probe result = agent->event.probe;
+    bool has_started = result == PROBE_HEALTHY || result == PROBE_FAILED || result == PROBE_DEAD;
 
-    if ((agent->again == AGENT_AGAIN_STARTED && agent->health.verdict != VERDICT_STOPPED) ||
-        (agent->again == AGENT_AGAIN_STARTED && result == PROBE_FAILED) ||
+    if ((agent->again == AGENT_AGAIN_STARTED && has_started) ||
         (agent->again == AGENT_AGAIN_HEALTHY && result == PROBE_HEALTHY)) {
         force_round(agent);
     }
-    agent->probe_ms = agent->event.now_ms +
-                      MAX(agent->config.health_interval_ms, result == PROBE_DEAD ? DEAD_MS_MIN : 0);
+    step_plan_probe(agent);
     return step_enter(agent, AGENT_IDLE, AGENT_DO_REPORT_HEALTH);
 }
 
@@ -176,6 +174,7 @@ static const struct {
     [AGENT_IDLE] = {.next = idle},
     [AGENT_MONITORING] = {.next = after_monitoring, .is_probing = true},
     [AGENT_FETCHING] = {.next = step_after_fetching},
+    [AGENT_CONFIRMING] = {.next = step_after_confirming, .is_probing = true},
     [AGENT_RESETTING] = {.next = step_after_resetting},
     [AGENT_ASSESSING] = {.next = step_after_assessing, .is_probing = true},
     [AGENT_PREPARING] = {.next = step_after_preparing},
@@ -200,12 +199,11 @@ static const struct {
 
 void agent_init(struct agent *agent, const struct agent_config *config)
 {
-    *agent = (struct agent){
-        .config = *config,
-        .host.commits = config->commits,
-        .schedule = {.debounce_ms = config->debounce_ms, .retry_ms = config->retry_ms},
-        .again_ms = NEVER_MS,
-        .probe_ms = NEVER_MS};
+    *agent = (struct agent){.config = *config,
+                            .host.commits = config->commits,
+                            .schedule = {.debounce_ms = config->debounce_ms},
+                            .again_ms = NEVER_MS,
+                            .probe_ms = NEVER_MS};
 }
 
 struct agent_action agent_step(struct agent *agent, const struct agent_event *event)
@@ -213,6 +211,9 @@ struct agent_action agent_step(struct agent *agent, const struct agent_event *ev
     CHECK(agent->state < AGENT_ENDED);
     agent->event = *event;
     agent->notes = 0;
+    if (event->result == AGENT_TOO_EARLY) {
+        return step_await_young_unit(agent);
+    }
     if (states[agent->state].is_probing && step_take_probe(agent)) {
         return step_enter_at(agent, agent->state, AGENT_DO_PROBE, event->now_ms + PROBE_AGAIN_MS);
     }

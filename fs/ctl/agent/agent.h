@@ -7,10 +7,11 @@
  */
 #pragma once
 
-#include "fs/ctl/agent/health.h"
+#include "fs/ctl/agent/agent_action.h"
 #include "fs/ctl/agent/schedule.h"
 
-/* The contents of the last two commits, or 0. They outlast the process, so that it recognises a rollback after a reboot. */
+/* The contents of the last two commits, or 0; a rollback has no previous one.
+ * They outlast the process, so that it recognises a rollback after a reboot. */
 struct agent_commits {
     uint64_t last;
     uint64_t previous;
@@ -23,127 +24,20 @@ struct agent_config {
     bool has_exec;
     bool has_unit;
     bool has_health_check;
+    bool restarts;   /* the unit gets a restart instead of a reload */
     bool rolls_back; /* must be set with `installs` */
     bool is_daemon;  /* it may start at boot, before the things that its commands need */
     bool is_once;    /* exit after the first change */
+    bool has_retry;  /* the user has chosen retry_ms */
     uint64_t debounce_ms;
     uint64_t splay_ms;
     uint64_t retry_ms;
     uint64_t health_interval_ms;
 };
 
-/* ---- actions ---- */
-
-/* Each comment ends with the results besides AGENT_OK, and the fields of the event that the driver sets. */
-enum agent_do {
-    /* Sleep until `at_ms`, a change or a signal. An early return is harmless. */
-    AGENT_DO_WAIT,
-    /* Read the version that the tree or a pin names. MISSING, EXPIRED, TRANSIENT, CANCELED; `version`. */
-    AGENT_DO_FETCH,
-    /* Hand that version to the commands. FAILED, TRANSIENT, CANCELED; `view`. */
-    AGENT_DO_PREPARE,
-    /* Run the check: on the new version, on that version once it is in place, or on the version that the host runs. From
-     * `at_ms` on, kill it if the host should have another version. FAILED, TRANSIENT, CANCELED; `status`. */
-    AGENT_DO_CHECK,
-    AGENT_DO_CHECK_IN_PLACE,
-    AGENT_DO_CHECK_CURRENT,
-    /* Wait while the unit is starting or stopping. FAILED; `probe`. */
-    AGENT_DO_AWAIT_UNIT,
-    /* Keep a rollback copy. With `installs`, open the transaction and replace the files. FAILED, TRANSIENT;
-     * `is_unchanged`. */
-    AGENT_DO_INSTALL,
-    /* The same, for the files that CHECK_IN_PLACE has rendered. */
-    AGENT_DO_REINSTALL,
-    /* Make the service use the files that are in place. FAILED, TRANSIENT; `status`, and `probe` of the unit alone. */
-    AGENT_DO_RELOAD,
-    /* Sleep until `at_ms`, even after a signal, and probe the service. `probe`, `status`. */
-    AGENT_DO_PROBE,
-    /* Close the transaction with the new files. FAILED, TRANSIENT. */
-    AGENT_DO_COMMIT,
-    /* Put the previous files back. TRANSIENT; FAILED closes the transaction with the files as they are. */
-    AGENT_DO_RESTORE,
-    /* Hand the previous version to `exec`. MISSING, TRANSIENT; `version.content`. */
-    AGENT_DO_PREPARE_PREVIOUS,
-    /* Close the transaction with the previous files. */
-    AGENT_DO_ABORT,
-    /* Send agent->report with agent->health.verdict. */
-    AGENT_DO_REPORT,
-    /* Repeat the last report if the verdict or report.is_unproven has changed. */
-    AGENT_DO_REPORT_HEALTH,
-    /* Remove the private copies of this round. */
-    AGENT_DO_RELEASE,
-    /* Exit with agent->exit_status. */
-    AGENT_DO_EXIT,
-};
-
-/* The notes that the driver logs or reports before it carries out the action. */
-enum agent_note {
-    AGENT_NOTE_APPLYING = 1 << 0, /* the first command for the new version follows */
-    AGENT_NOTE_ADOPTED = 1 << 1,  /* the host runs the new version */
-    AGENT_NOTE_REFUSED = 1 << 2,  /* the output of the failed action belongs to the report */
-    AGENT_NOTE_WAITING = 1 << 3,  /* the failed action is tried again: send agent_waiting_report */
-    AGENT_NOTE_KEPT_UNHEALTHY = 1 << 4,
-    AGENT_NOTE_UNFINISHED = 1 << 5, /* an earlier process has left its transaction open */
-    AGENT_NOTE_ROLLING_BACK = 1 << 6,
-    AGENT_NOTE_NO_PREVIOUS = 1 << 7,
-    AGENT_NOTE_ROLLBACK_FAILED = 1 << 8,
-    AGENT_NOTE_STILL_UNHEALTHY = 1 << 9,
-};
-
-struct agent_action {
-    enum agent_do kind;
-    uint64_t at_ms;
-    unsigned notes; /* of enum agent_note */
-};
-
-/* ---- events ---- */
-
-enum agent_result {
-    AGENT_OK,
-    AGENT_FAILED,    /* because of the version */
-    AGENT_TRANSIENT, /* because of the host, as with a full disk */
-    AGENT_CANCELED,  /* by a signal, lost contact or another version */
-    AGENT_MISSING,   /* there is no such node or version */
-    AGENT_EXPIRED,   /* the history has dropped the pinned version */
-};
-
-struct agent_version {
-    uint64_t zxid;    /* it includes all log entries up to this one; also set for AGENT_MISSING */
-    uint64_t content; /* a hash of all that the commands get; 0 if unknown */
-    uint64_t id;      /* the same, but it changes when the same content is written again */
-    bool has_history;
-    bool is_pinned;
-    bool is_directory;
-    bool has_moved; /* a link now leads to another node */
-};
-
-/* The files that the check sees at the place of the installation. */
-enum agent_view {
-    AGENT_VIEW_NEW, /* the new files; also without `installs` */
-    AGENT_VIEW_OLD, /* the old files */
-};
-
-struct agent_event {
-    /* The driver sets these five in every event. */
-    uint64_t now_ms;
-    uint64_t random;
-    bool is_stopping;     /* a signal or an error ends the agent */
-    bool has_transaction; /* one is open, possibly from an earlier process */
-    bool
-        has_new_templates; /* the prepared version has other templates or values than the last commit */
-
-    enum agent_result result;
-    int status; /* the exit status of a failure */
-    struct agent_version version;
-    enum agent_view view;
-    enum probe probe;
-    bool is_unchanged; /* the files were in place already */
-};
-
-/* ---- the machine ---- */
-
 /*  STARTING -> IDLE <-> MONITORING
  *               |
+ *               |  .-> CONFIRMING -> REPORTING
  *           FETCHING -> [RESETTING] -> ASSESSING -> PREPARING -> CHECKING -> [COMPARING]
  *                                                                                |
  *           RELOADING <- [REINSTALLING] <- [RECHECKING] <- INSTALLING <- AWAITING_UNIT
@@ -158,31 +52,32 @@ struct agent_event {
  *
  * A round skips the states that have nothing to do. A failure before INSTALLING leads to CLEANING. */
 enum agent_state {
-    AGENT_STARTING,
-    AGENT_IDLE,
-    AGENT_MONITORING, /* the routine probe */
-    AGENT_FETCHING,
-    AGENT_RESETTING, /* takes back the files of an earlier try */
-    AGENT_ASSESSING, /* is the service healthy before the change? */
-    AGENT_PREPARING,
-    AGENT_CHECKING,
-    AGENT_COMPARING, /* has the check failed because of the old files? */
-    AGENT_AWAITING_UNIT,
-    AGENT_INSTALLING,
-    AGENT_RECHECKING,
-    AGENT_REINSTALLING,
-    AGENT_RELOADING,
-    AGENT_PROVING,
-    AGENT_COMMITTING,
-    AGENT_RESTORING,
-    AGENT_CLEANING, /* the check compiles its tables from the current version again */
-    AGENT_PREPARING_BACK,
-    AGENT_RELOADING_BACK,
-    AGENT_PROVING_BACK,
-    AGENT_ABORTING,
-    AGENT_REPORTING,
-    AGENT_RELEASING,
-    AGENT_ENDED,
+    AGENT_STARTING, /* Nothing is known of the host. An earlier process may have left its transaction open. */
+    AGENT_IDLE, /* No round is under way. A transaction is open only between two tries of a version. */
+    AGENT_MONITORING, /* The same, during the routine probe. */
+    AGENT_FETCHING,   /* A round has begun, and has no version yet. */
+    AGENT_CONFIRMING, /* The host runs this version already. The report may end a bake, so it waits for a probe. */
+    AGENT_RESETTING, /* The files of an earlier try are in place, and must go first. */
+    AGENT_ASSESSING, /* The host is untouched, so a probe shows its health before the change. */
+    AGENT_PREPARING, /* host.before is known, and no command has seen the version. */
+    AGENT_CHECKING,  /* The previous files are in place, and the version is untested. */
+    AGENT_COMPARING, /* The check has failed, but it has seen the previous files, which may be the cause. */
+    AGENT_AWAITING_UNIT, /* The version may be installed, but the unit may be starting or stopping. */
+    AGENT_INSTALLING,    /* The transaction opens. The host may have a mix of two versions. */
+    AGENT_RECHECKING,    /* The new files are in place, and no check has seen them there. */
+    AGENT_REINSTALLING, /* They have passed, but lack what the first check has not rendered. */
+    AGENT_RELOADING,  /* The checked files are in place, and the service may have either version. */
+    AGENT_PROVING,    /* The service has been told of them, and has not been healthy since. */
+    AGENT_COMMITTING, /* The files stay, whatever the health is. */
+    AGENT_RESTORING,  /* The round has failed, and the new files are still in place. */
+    AGENT_CLEANING, /* The previous files are in place, but the check has last compiled its tables from others. */
+    AGENT_PREPARING_BACK, /* The service may have the failed version, and `exec` lacks the previous one. */
+    AGENT_RELOADING_BACK, /* The commands have the previous version, and the service may have either. */
+    AGENT_PROVING_BACK, /* The service has been told of the previous version. The probe changes no file. */
+    AGENT_ABORTING,  /* The rollback is over, and only its transaction is still open. */
+    AGENT_REPORTING, /* The host is as the report says. */
+    AGENT_RELEASING, /* The round is over, and only its private copies are left. */
+    AGENT_ENDED,     /* exit_status is final. */
 };
 
 /* The fields are those of wire.proto's ReportOp. */
@@ -202,8 +97,18 @@ enum agent_outcome {
     AGENT_OUTCOME_BACK_OFF,
 };
 
+/* Why a version is a rollback. Its files stay once they have passed the check, because the others have done the harm. */
+enum agent_rollback {
+    AGENT_ROLLBACK_NO,
+    AGENT_ROLLBACK_GUESSED, /* it is the host's previous content; no pin tells that to a host that was offline */
+    AGENT_ROLLBACK_MARKED, /* a pin takes back the version that the host runs */
+};
+
 struct agent_round {
     struct agent_version version;
+    enum agent_rollback rollback;
+    bool has_restarted;
+    uint64_t ready_ms; /* the end of the wait for a young unit, or 0 */
     enum agent_outcome outcome;
     enum agent_view view;
     int check_status;          /* of the first run */
@@ -221,11 +126,11 @@ struct agent_host {
     struct agent_commits commits;
     uint64_t running_content;
     uint64_t installed_content; /* of the last commit */
-    uint64_t healthy_content;   /* of the commit before it, if the service was healthy to its end */
-    unsigned rollback_retries;  /* since the last commit */
     uint64_t seen_id;           /* the version of the last report */
     uint64_t refused_id;        /* a version that is not tried again */
+    uint64_t refused_content;   /* of that version */
     enum verdict before;        /* the health before the newest change */
+    bool had_exited;            /* the unit had exited before that change, and has not run since */
     bool has_adopted;           /* this process has applied a version */
     bool owes_reload;           /* the service may have other files than the committed ones */
     bool owes_check;            /* the check has last run on a version that is not committed */
@@ -234,7 +139,7 @@ struct agent_host {
 /* When the agent applies the same version once more. */
 enum agent_again {
     AGENT_AGAIN_NEVER,
-    AGENT_AGAIN_STARTED, /* the unit was stopped, so `exec` has not run */
+    AGENT_AGAIN_STARTED, /* the unit did not run, so `exec` has not run */
     AGENT_AGAIN_HEALTHY, /* the reload of an unhealthy service has failed */
 };
 

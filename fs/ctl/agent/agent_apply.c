@@ -7,8 +7,6 @@
 #include "common/base/plant.h"
 #include "fs/ctl/agent/agent_step.h"
 
-#define ROLLBACK_RETRIES 2u /* few, because the version itself may be at fault */
-
 /* ---- failures ---- */
 
 static struct agent_action refuse(struct agent *agent, int status, bool is_remembered)
@@ -17,6 +15,7 @@ static struct agent_action refuse(struct agent *agent, int status, bool is_remem
     agent->report.is_refused = true;
     agent->report.exit_status = status;
     agent->host.refused_id = is_remembered ? agent->round.version.id : 0;
+    agent->host.refused_content = agent->round.version.content;
     return step_finish_as(agent,
                           agent->event.is_stopping ? AGENT_OUTCOME_SILENT : AGENT_OUTCOME_REPORT);
 }
@@ -81,13 +80,11 @@ struct agent_action step_after_committing(struct agent *agent)
     if (agent->event.result != AGENT_OK) {
         return fail(agent);
     }
-    if (host->installed_content != agent->round.version.content) {
-        host->healthy_content = host->before == VERDICT_HEALTHY ? host->installed_content : 0;
-    }
+    /* A return to the version that a rollback has taken back is a change like any other. */
     if (host->commits.last != agent->round.version.content) {
+        bool is_rollback = agent->round.rollback != AGENT_ROLLBACK_NO;
         host->commits = (struct agent_commits){.last = agent->round.version.content,
-                                               .previous = host->commits.last};
-        host->rollback_retries = 0;
+                                               .previous = is_rollback ? 0 : host->commits.last};
     }
     host->owes_check = false;
     if (agent->round.reload_status != 0) {
@@ -100,54 +97,89 @@ struct agent_action step_after_committing(struct agent *agent)
     return adopt(agent, was_stopped || verdict_is_unhealthy(agent->health.verdict));
 }
 
-/* A pinned version, or the previous one, is the rollback of a deploy. An outage of a dependency must not make the host
- * reject it. If the outage lasts, the next try starts unhealthy, and therefore stays. Nor must one crash, because a reload
- * keeps the process that the other version has harmed. */
-static void plan_rollback_retry(struct agent *agent)
+/* A reload keeps the process that the other version has harmed, so a rollback may need a restart. That is safe only with
+ * files that the host has run. The round has waited for its splay already. */
+static bool may_restart(const struct agent *agent)
 {
-    const struct agent_version *version = &agent->round.version;
-    struct agent_host *host = &agent->host;
-    bool is_rollback = version->is_pinned || version->content == host->commits.previous;
-    bool may_be_blameless = agent->health.verdict == VERDICT_FAILING ||
-                            (agent->health.verdict == VERDICT_DEAD && step_was_healthy_here(agent));
+    const struct agent_round *round = &agent->round;
 
-    if (is_rollback && agent->config.rolls_back && may_be_blameless && version->content != 0 &&
-        host->rollback_retries < ROLLBACK_RETRIES) {
-        host->rollback_retries++;
-        host->healthy_content = 0;
-        agent->again_ms = 0;
-    }
+    return PLANT(ROLLBACK_NEVER_RESTARTS, false, round->rollback != AGENT_ROLLBACK_NO) &&
+           round->version.content == agent->host.commits.previous && !round->has_restarted &&
+           agent->config.has_unit && agent->config.installs && !agent->event.is_stopping;
+}
+
+static struct agent_action restart(struct agent *agent)
+{
+    agent->notes |= AGENT_NOTE_RESTARTING;
+    agent->round.has_restarted = true;
+    return step_enter(agent, AGENT_RELOADING, AGENT_DO_RESTART);
+}
+
+/* A guess does not justify leaving a unit dead that has run with the other files. */
+static bool keeps_rollback(const struct agent *agent, bool is_dead)
+{
+    bool has_killed = is_dead && agent->host.before != VERDICT_DEAD;
+
+    return agent->round.rollback == AGENT_ROLLBACK_MARKED ||
+           (agent->round.rollback == AGENT_ROLLBACK_GUESSED && !has_killed);
+}
+
+static struct agent_action commit(struct agent *agent, unsigned notes)
+{
+    agent->notes |= notes;
+    return step_enter(agent, AGENT_COMMITTING, AGENT_DO_COMMIT);
 }
 
 struct agent_action step_after_proving(struct agent *agent)
 {
     enum verdict before = agent->host.before;
-    bool is_no_worse = before == VERDICT_DEAD ||
-                       (before == VERDICT_FAILING && agent->health.verdict != VERDICT_DEAD);
+    bool is_dead = agent->health.verdict == VERDICT_DEAD;
 
-    if (agent->round.proof == SERIES_PATIENT && !step_has_probe_passed(agent)) {
-        if (PLANT(HOST_REJECTS_ROLLBACK, true, !is_no_worse)) {
-            plan_rollback_retry(agent);
-            return refuse_for_service(agent);
-        }
-        agent->notes |= AGENT_NOTE_KEPT_UNHEALTHY;
+    if (agent->round.proof != SERIES_PATIENT || step_has_probe_passed(agent)) {
+        return commit(agent, 0);
     }
-    return step_enter(agent, AGENT_COMMITTING, AGENT_DO_COMMIT);
+    if (agent->event.probe == PROBE_DEAD && may_restart(agent)) {
+        return restart(agent);
+    }
+    if (keeps_rollback(agent, is_dead)) {
+        return commit(agent, AGENT_NOTE_KEPT_ROLLBACK);
+    }
+    if (before == VERDICT_DEAD || (before == VERDICT_FAILING && !is_dead)) {
+        return commit(agent, AGENT_NOTE_KEPT_UNHEALTHY);
+    }
+    return refuse_for_service(agent);
+}
+
+/* Without a unit, `exec` may be a signal that finds no process. The supervisor of a dead service needs time to start it
+ * with the new files. */
+static uint64_t reload_retry_ms(const struct agent *agent)
+{
+    const struct agent_config *config = &agent->config;
+    bool may_be_down = !config->has_unit && verdict_is_unhealthy(agent->host.before);
+
+    return !config->has_retry && config->installs && may_be_down ? PROOF_MS : config->retry_ms;
 }
 
 static struct agent_action after_failed_reload(struct agent *agent)
 {
-    if (agent->event.result == AGENT_TRANSIENT ||
-        (!agent->event.is_stopping && schedule_may_retry(&agent->schedule, agent->event.now_ms))) {
+    if (agent->event.result == AGENT_TRANSIENT) {
+        return step_back_off(agent);
+    }
+    if (agent->event.is_stopping) {
+        return refuse_for_service(agent);
+    }
+    if (may_restart(agent)) {
+        return restart(agent);
+    }
+    if (schedule_may_retry(&agent->schedule, agent->event.now_ms, reload_retry_ms(agent))) {
         return step_back_off(agent);
     }
     if (agent->config.rolls_back && verdict_is_unhealthy(agent->host.before)) {
         agent->again = AGENT_AGAIN_HEALTHY;
-        /* The files of a rollback stay, because the others are those that have done the harm. */
-        if (step_was_healthy_here(agent)) {
-            agent->round.reload_status = MAX(agent->event.status, 1);
-            return step_enter(agent, AGENT_COMMITTING, AGENT_DO_COMMIT);
-        }
+    }
+    if (keeps_rollback(agent, /* is_dead */ agent->round.has_restarted)) {
+        agent->round.reload_status = MAX(agent->event.status, 1);
+        return commit(agent, AGENT_NOTE_KEPT_ROLLBACK);
     }
     return refuse_for_service(agent);
 }
@@ -183,7 +215,7 @@ static struct agent_action reload(struct agent *agent)
     round->proof = has_files && !agent->host.has_adopted ? SERIES_URGENT : SERIES_PATIENT;
     agent->host.owes_reload = true;
     agent->host.running_content = 0;
-    return step_enter(agent, AGENT_RELOADING, AGENT_DO_RELOAD);
+    return step_use_unit(agent, AGENT_RELOADING);
 }
 
 /* ---- the check and the installation ---- */
@@ -217,6 +249,10 @@ struct agent_action step_after_installing(struct agent *agent)
         return fail(agent);
     }
     round->is_unchanged = agent->event.is_unchanged;
+    /* Without `installs`, only the last commit can spare the unit a restart. */
+    if (agent->config.restarts && !agent->config.installs && round->version.content != 0) {
+        round->is_unchanged = round->version.content == agent->host.commits.last;
+    }
     if (round->view != AGENT_VIEW_NEW && (!round->is_unchanged || round->check_status != 0)) {
         return step_run_check(agent, AGENT_RECHECKING, AGENT_DO_CHECK_IN_PLACE);
     }
@@ -232,13 +268,20 @@ struct agent_action step_after_awaiting_unit(struct agent *agent)
         return fail(agent);
     }
     agent->round.unit = agent->event.probe;
+    if (agent->round.rollback == AGENT_ROLLBACK_NO) {
+        agent->host.had_exited = agent->event.probe == PROBE_EXITED;
+    }
+    /* A service that was only slow to start must not excuse a bad version. */
+    if (agent->event.is_healthy && agent->host.before == VERDICT_FAILING) {
+        agent->host.before = VERDICT_HEALTHY;
+    }
     return step_enter(agent, AGENT_INSTALLING, AGENT_DO_INSTALL);
 }
 
 /* A starting service must not read a mix of two versions. */
 static struct agent_action await_unit(struct agent *agent)
 {
-    return step_enter(agent, AGENT_AWAITING_UNIT, AGENT_DO_AWAIT_UNIT);
+    return step_use_unit(agent, AGENT_AWAITING_UNIT);
 }
 
 struct agent_action step_after_comparing(struct agent *agent)
@@ -335,6 +378,58 @@ static struct agent_action keep_current(struct agent *agent)
     return step_finish(agent);
 }
 
+struct agent_action step_after_confirming(struct agent *agent)
+{
+    if (agent->event.probe == PROBE_UNDECIDED) {
+        return step_finish_as(agent, AGENT_OUTCOME_REPEAT);
+    }
+    if (agent->event.probe == PROBE_DEAD) {
+        step_plan_probe(agent);
+    }
+    return adopt(agent, agent->report.is_unproven);
+}
+
+/* Only the routine probe may take a crash out of the report. A pinned host takes part in no bake. */
+static struct agent_action confirm(struct agent *agent)
+{
+    if (PLANT(BAKE_ENDS_UNPROBED, false, step_has_probes(agent)) &&
+        agent->health.verdict != VERDICT_DEAD && !agent->round.version.is_pinned) {
+        return step_probe(agent, AGENT_CONFIRMING, SERIES_URGENT);
+    }
+    return adopt(agent, agent->report.is_unproven);
+}
+
+/* The mark of a pin does not concern a host that lags, because that host never had the change. */
+static enum agent_rollback rollback_of(const struct agent *agent)
+{
+    const struct agent_version *version = &agent->round.version;
+    const struct agent_commits *commits = &agent->host.commits;
+    bool has_change =
+        PLANT(ANY_PIN_IS_ROLLBACK, true, agent->report.running_zxid > version->rollback_zxid);
+
+    if (PLANT(HOST_REJECTS_ROLLBACK, true, !agent->config.rolls_back) || version->content == 0 ||
+        version->content == commits->last) {
+        return AGENT_ROLLBACK_NO;
+    }
+    if (version->rollback_zxid != 0 && has_change) {
+        return AGENT_ROLLBACK_MARKED;
+    }
+    return version->content == commits->previous ? AGENT_ROLLBACK_GUESSED : AGENT_ROLLBACK_NO;
+}
+
+/* A rollback writes the same content again under a new id, which is no reason for another try. But the host may have read
+ * and refused a rollback just before the pin has marked it. */
+static bool is_refused(const struct agent *agent)
+{
+    const struct agent_version *version = &agent->round.version;
+    const struct agent_host *host = &agent->host;
+    bool is_rewritten = PLANT(ROLLBACK_RETRIES_REFUSED, false, version->is_pinned) &&
+                        version->content != 0 && version->content == host->refused_content;
+
+    return host->refused_id != 0 && agent->round.rollback != AGENT_ROLLBACK_MARKED &&
+           (version->id == host->refused_id || is_rewritten);
+}
+
 static struct agent_action take_version(struct agent *agent)
 {
     const struct agent_version *version = &agent->round.version;
@@ -350,12 +445,14 @@ static struct agent_action take_version(struct agent *agent)
     if (version->has_moved) {
         host->running_content = 0;
     }
-    if (version->id != 0 && version->id == host->refused_id) {
+    agent->round.rollback = rollback_of(agent);
+    if (is_refused(agent)) {
+        host->refused_id = version->id;
         return step_finish(agent);
     }
     if (version->has_history && version->content != 0 &&
         version->content == host->running_content) {
-        return adopt(agent, agent->report.is_unproven);
+        return confirm(agent);
     }
     return apply(agent);
 }

@@ -64,12 +64,6 @@ struct agent_action step_after_proving_back(struct agent *agent)
     if (agent->config.installs) {
         agent->host.running_content = 0;
     }
-    /* The refused version was healthy here before, and the other one fails too. So an outage has begun during the
-     * rollback of a deploy. The next try starts unhealthy, and therefore stays. */
-    if (step_was_healthy_here(agent)) {
-        agent->host.healthy_content = 0;
-        agent->again_ms = 0;
-    }
     return close_rollback(agent);
 }
 
@@ -94,7 +88,7 @@ static struct agent_action reload_back(struct agent *agent, uint64_t content)
 {
     agent->notes |= AGENT_NOTE_ROLLING_BACK;
     agent->round.previous_content = content;
-    return step_enter(agent, AGENT_RELOADING_BACK, AGENT_DO_RELOAD);
+    return step_use_unit(agent, AGENT_RELOADING_BACK);
 }
 
 struct agent_action step_after_preparing_back(struct agent *agent)

@@ -6,11 +6,18 @@
 
 #include <sys/param.h>
 
+#include "common/base/plant.h"
+
 /* Most reloads are only a signal. A probe right after it would meet the service with its old configuration. */
 #define SETTLE_MS 1000u
 /* Another version ends a check only after this time. It doubles, so that frequent changes cannot starve a slow check. */
 #define CHECK_GRACE_MS      2000u
 #define CHECK_DOUBLINGS_MAX 12u
+/* A unit with Type=simple is active before it handles signals, so a reload can kill it. It gets this long to pass its
+ * health check, or the shorter time if it has none. */
+#define YOUNG_MS           10000u
+#define YOUNG_UNCHECKED_MS 5000u
+#define DEAD_MS_MIN        3000u /* a crash stays in the report this long, so that a deploy sees it */
 
 struct agent_action step_enter_at(struct agent *agent, enum agent_state state, enum agent_do kind,
                                   uint64_t at_ms)
@@ -40,15 +47,40 @@ bool step_has_check_ended(const struct agent *agent)
 
 void step_note_skipped_exec(struct agent *agent)
 {
-    if (agent->config.has_exec && agent->event.probe == PROBE_STOPPED) {
+    enum probe unit = agent->event.probe;
+
+    if (agent->config.has_exec && (unit == PROBE_STOPPED || unit == PROBE_EXITED)) {
         agent->again = AGENT_AGAIN_STARTED;
     }
 }
 
-bool step_was_healthy_here(const struct agent *agent)
+/* ---- the unit ---- */
+
+struct agent_action step_use_unit(struct agent *agent, enum agent_state state)
 {
-    return agent->host.healthy_content != 0 &&
-           agent->round.version.content == agent->host.healthy_content;
+    const struct agent_round *round = &agent->round;
+    bool is_rollback = state == AGENT_RELOADING_BACK || round->rollback != AGENT_ROLLBACK_NO;
+    struct agent_action action = step_enter(
+        agent, state, state == AGENT_AWAITING_UNIT ? AGENT_DO_AWAIT_UNIT : AGENT_DO_RELOAD);
+
+    /* The wait ends, because this version may be the fix for a service that never gets healthy. */
+    if (PLANT(YOUNG_UNIT_RELOADED, false, round->ready_ms == 0 || action.at_ms < round->ready_ms)) {
+        action.young_ms = agent->config.has_health_check ? YOUNG_MS : YOUNG_UNCHECKED_MS;
+    }
+    /* An exit before the change is not the fault of that change. It may be an operator's stop, as with pg_ctl. */
+    action.starts_exited = PLANT(EXITED_UNIT_STAYS_DOWN, false, is_rollback) &&
+                           PLANT(ANY_ROLLBACK_STARTS_UNIT, true, !agent->host.had_exited);
+    return action;
+}
+
+struct agent_action step_await_young_unit(struct agent *agent)
+{
+    if (agent->round.ready_ms == 0) {
+        agent->round.ready_ms = agent->event.now_ms + YOUNG_MS - PROBE_AGAIN_MS;
+    }
+    struct agent_action action = step_use_unit(agent, agent->state);
+    action.at_ms += PROBE_AGAIN_MS;
+    return action;
 }
 
 /* ---- probes ---- */
@@ -74,8 +106,8 @@ bool step_begin_proof(struct agent *agent, uint64_t limit_ms)
 {
     agent->health.series = SERIES_PATIENT;
     agent->health.until_ms = agent->event.now_ms + limit_ms;
-    if (agent->event.probe == PROBE_DEAD) {
-        return health_take(&agent->health, PROBE_DEAD, agent->event.now_ms);
+    if (agent->event.probe == PROBE_DEAD || agent->event.probe == PROBE_EXITED) {
+        return health_take(&agent->health, agent->event.probe, agent->event.now_ms);
     }
     return step_has_probes(agent);
 }
@@ -86,6 +118,13 @@ struct agent_action step_probe_when_settled(struct agent *agent, enum agent_stat
     uint64_t settle_ms = config->has_unit ? SETTLE_MS : MIN(SETTLE_MS, config->health_interval_ms);
 
     return step_enter_at(agent, state, AGENT_DO_PROBE, agent->event.now_ms + settle_ms);
+}
+
+void step_plan_probe(struct agent *agent)
+{
+    uint64_t least_ms = agent->event.probe == PROBE_DEAD ? DEAD_MS_MIN : 0;
+
+    agent->probe_ms = agent->event.now_ms + MAX(agent->config.health_interval_ms, least_ms);
 }
 
 bool step_take_probe(struct agent *agent)
@@ -100,6 +139,9 @@ bool step_take_probe(struct agent *agent)
         agent->event.probe == PROBE_STOPPED && agent->health.verdict != VERDICT_STOPPED;
     if (agent->event.probe == PROBE_HEALTHY || has_stopped) {
         agent->report.is_unproven = false;
+    }
+    if (agent->event.probe != PROBE_EXITED) {
+        agent->host.had_exited = false;
     }
     return health_take(&agent->health, agent->event.probe, agent->event.now_ms);
 }

@@ -9,6 +9,8 @@
 
 #define PROOF_MS 10000u /* without retry_ms, a reloaded service has this long to be healthy */
 
+#define PROBE_AGAIN_MS 500u
+
 /* ---- agent_step.c ---- */
 
 struct agent_action step_enter_at(struct agent *agent, enum agent_state state, enum agent_do kind,
@@ -19,11 +21,14 @@ struct agent_action step_run_check(struct agent *agent, enum agent_state state, 
 /* True if the check has passed or failed, and was neither killed nor kept from starting. */
 bool step_has_check_ended(const struct agent *agent);
 
-/* Call this after a reload. If the unit was stopped, `exec` runs once it has started. */
+/* Call this after a reload. If the unit was left down, `exec` runs once it has started. */
 void step_note_skipped_exec(struct agent *agent);
 
-/* True if the service was healthy with the new version just before the installed one, as in a rollback. */
-bool step_was_healthy_here(const struct agent *agent);
+/* Awaits the unit in AGENT_AWAITING_UNIT, and reloads it in the other states. */
+struct agent_action step_use_unit(struct agent *agent, enum agent_state state);
+
+/* Repeats that action after AGENT_TOO_EARLY. */
+struct agent_action step_await_young_unit(struct agent *agent);
 
 bool step_has_probes(const struct agent *agent);
 bool step_has_probe_passed(const struct agent *agent);
@@ -36,6 +41,9 @@ bool step_begin_proof(struct agent *agent, uint64_t limit_ms);
 
 /* The first probe of step_begin_proof. */
 struct agent_action step_probe_when_settled(struct agent *agent, enum agent_state state);
+
+/* Plans the next routine probe after this one. */
+void step_plan_probe(struct agent *agent);
 
 /* Returns true if the series needs another probe. */
 bool step_take_probe(struct agent *agent);
@@ -81,4 +89,5 @@ struct agent_action step_after_checking(struct agent *agent);
 struct agent_action step_after_preparing(struct agent *agent);
 struct agent_action step_after_assessing(struct agent *agent);
 struct agent_action step_after_resetting(struct agent *agent);
+struct agent_action step_after_confirming(struct agent *agent);
 struct agent_action step_after_fetching(struct agent *agent);

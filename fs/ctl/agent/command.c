@@ -120,6 +120,7 @@ const struct command command_watch = {
             "      --dry-run          only list what --install would do to each file\n"
             "      --service UNIT     reload this systemd unit, or start it if it has failed;\n"
             "                         with --exec, that command reloads it\n"
+            "      --restart          restart that unit instead, if its files have changed\n"
             "      --health CMD       CMD must pass after each change, within --retry or 10 s\n"
             "      --health-interval TIME\n"
             "                         repeat CMD and look for edits this often (default 5s)\n"
@@ -172,6 +173,7 @@ const struct command command_watch = {
                 {WATCH_VALUES, "values", true},
                 {WATCH_DRY_RUN, "dry-run", false},
                 {WATCH_SERVICE, "service", true},
+                {WATCH_RESTART, "restart", false},
                 {WATCH_HEALTH, "health", true},
                 {WATCH_HEALTH_INTERVAL, "health-interval", true},
                 {WATCH_STATE, "state", true}},

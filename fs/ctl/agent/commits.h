@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps struct agent_commits in the file `commits` of the agent's `state`. The agent only compares those hashes, so a lost
- * or corrupt file costs no more than the retries of one rollback.
+ * or corrupt file only makes it judge one rollback like any other change.
  */
 #pragma once
 

@@ -34,6 +34,8 @@ struct driver {
     struct state previous; /* the version of its rollback */
     uv_signal_t hangup;
     uint64_t poll_ms;
+    uint64_t
+        adopted_zxid; /* names the version that the host runs; 0 if this process has applied none */
 };
 
 /* ---- callbacks ---- */
@@ -82,13 +84,31 @@ static void on_long_wait(void *arg, const char *why)
 
 /* ---- notes ---- */
 
+static struct ctl_text consequence_of_refusal(const struct driver *driver)
+{
+    const struct agent *agent = &driver->agent;
+    struct ctl_text out;
+    const char *text = "going back";
+
+    if (!agent->host.owes_reload) {
+        text = "this version is skipped";
+    } else if (!agent->config.rolls_back || agent->round.reload_status != 0) {
+        text = "it runs again at the next change";
+    } else if (driver->adopted_zxid != 0) {
+        (void)snprintf(out.text, sizeof out.text, "going back to zxid %" PRIu64,
+                       driver->adopted_zxid);
+        return out;
+    }
+    (void)snprintf(out.text, sizeof out.text, "%s", text);
+    return out;
+}
+
 static void note_refusal(struct driver *driver)
 {
     struct context *context = &driver->context;
     const struct state *state = &driver->state;
     const struct state *checked = &driver->checker.spare;
     uint64_t zxid = source_change_zxid(&driver->source, state);
-    bool is_left = driver->agent.host.owes_reload && !context->options->goes_back;
     struct buffer partly = {0};
     struct buffer text = {0};
 
@@ -98,9 +118,8 @@ static void note_refusal(struct driver *driver)
     buffer_done(&partly);
     buffer_done(&text);
     if (context->step != NULL) {
-        context_log(context, "version %u (zxid %" PRIu64 "): %s exited with status %d; %s",
-                    state->attr.version, zxid, context->step, context->status,
-                    is_left ? "it runs again at the next change" : "this version is skipped");
+        context_log(context, "cannot apply zxid %" PRIu64 ": %s exited with status %d; %s", zxid,
+                    context->step, context->status, consequence_of_refusal(driver).text);
     } else if (driver->agent.event.result != AGENT_MISSING) {
         context_log(context, "zxid %" PRIu64 " has failed: %s", zxid, context_reason(context));
     }
@@ -127,6 +146,8 @@ static void take_notes(struct driver *driver, unsigned notes)
         const char *text;
     } lines[] = {
         {AGENT_NOTE_KEPT_UNHEALTHY, "the service was unhealthy before, so the new version stays"},
+        {AGENT_NOTE_KEPT_ROLLBACK, "the service has failed, but the files of a rollback stay"},
+        {AGENT_NOTE_RESTARTING, "the reload of a rollback has failed, so the unit is restarted"},
         {AGENT_NOTE_UNFINISHED, "the last installation was not finished"},
         {AGENT_NOTE_ROLLING_BACK, "rolling back to the previous version"},
         {AGENT_NOTE_NO_PREVIOUS, "there is no earlier state to roll back to"},
@@ -140,6 +161,7 @@ static void take_notes(struct driver *driver, unsigned notes)
     }
     if ((notes & AGENT_NOTE_ADOPTED) != 0) {
         host_files_confirm(&driver->files, &driver->state);
+        driver->adopted_zxid = source_change_zxid(&driver->source, &driver->state);
     }
     if ((notes & AGENT_NOTE_REFUSED) != 0) {
         note_refusal(driver);
@@ -301,7 +323,7 @@ static enum agent_result prepare_previous(struct driver *driver)
 
 static void report(struct driver *driver, bool has_result)
 {
-    bool has_changed = status_set_trouble(&driver->status, &driver->agent, &driver->service.why,
+    bool has_changed = status_set_trouble(&driver->status, &driver->agent, &driver->service,
                                           host_files_find_edits(&driver->files));
 
     if (has_result) {
@@ -344,14 +366,15 @@ static enum agent_result carry_out(struct driver *driver, struct agent_action ac
     case AGENT_DO_CHECK_CURRENT:
         return checker_run_current(&driver->checker, &driver->state, action.at_ms);
     case AGENT_DO_AWAIT_UNIT:
-        return service_await(&driver->service, &out->probe);
+        return service_await(&driver->service, &action, out);
     case AGENT_DO_INSTALL:
         return host_files_install(&driver->files, &driver->state, &out->is_unchanged);
     case AGENT_DO_REINSTALL:
         return reinstall(driver, &out->is_unchanged);
     case AGENT_DO_RELOAD:
+    case AGENT_DO_RESTART:
         driver->source.needs_new_times = true;
-        return service_reload(&driver->service, &out->probe);
+        return service_reload(&driver->service, &action, out);
     case AGENT_DO_PROBE:
         context_sleep(&driver->context, action.at_ms);
         out->probe = service_probe(&driver->service);
@@ -409,11 +432,13 @@ static struct agent_config config_of(const struct watch_options *options, bool i
                                  .has_exec = options->exec != NULL,
                                  .has_unit = options->service != NULL,
                                  .has_health_check = options->health != NULL,
+                                 .restarts = options->restarts,
                                  .rolls_back = options->goes_back,
                                  .is_daemon = options->is_daemon,
                                  .is_once = is_once,
                                  .debounce_ms = options->debounce_ms,
                                  .splay_ms = options->splay_ms,
+                                 .has_retry = options->has_retry,
                                  .retry_ms = options->retry_ms,
                                  .health_interval_ms = options->health_interval_ms};
 }
@@ -438,6 +463,7 @@ static void init(struct driver *driver, struct watching *watching,
     config.commits = driver->commits_file.commits;
     agent_init(&driver->agent, &config);
     service_init(&driver->service, context, on_long_wait, driver);
+    driver->status.trouble.checks_health = service_checks_health(&driver->service);
     checker_init(&driver->checker, &driver->source, &driver->files);
     watching->changes = on_changes;
     watching->gap = on_gap;

@@ -28,9 +28,10 @@ bool health_take(struct health *health, enum probe probe, uint64_t now_ms)
         }
         break;
     case PROBE_DEAD:
+    case PROBE_EXITED:
         break;
     }
     health->failures = FAILURES_MAX;
-    health->verdict = probe == PROBE_DEAD ? VERDICT_DEAD : VERDICT_FAILING;
+    health->verdict = probe == PROBE_FAILED ? VERDICT_FAILING : VERDICT_DEAD;
     return false;
 }

@@ -14,6 +14,7 @@ enum probe {
     PROBE_UNDECIDED, /* the unit is starting or stopping, or the host is shutting down */
     PROBE_FAILED,    /* the health check has failed */
     PROBE_DEAD,      /* the unit has failed, or has crashed since the last probe */
+    PROBE_EXITED,    /* its process has ended with status 0, but systemd has not stopped it */
 };
 
 enum verdict {

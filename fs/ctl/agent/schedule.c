@@ -50,10 +50,10 @@ void schedule_has_read(struct schedule *schedule, uint64_t zxid)
     }
 }
 
-bool schedule_may_retry(struct schedule *schedule, uint64_t now_ms)
+bool schedule_may_retry(struct schedule *schedule, uint64_t now_ms, uint64_t retry_ms)
 {
     if (schedule->retry_until_ms == 0) {
-        schedule->retry_until_ms = now_ms + schedule->retry_ms;
+        schedule->retry_until_ms = now_ms + retry_ms;
     }
     return now_ms < schedule->retry_until_ms;
 }

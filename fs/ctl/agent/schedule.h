@@ -9,10 +9,9 @@
 
 #define NEVER_MS UINT64_MAX
 
-/* The caller sets the first three fields and zeroes the rest. */
+/* The caller sets the first two fields and zeroes the rest. */
 struct schedule {
     uint64_t debounce_ms;
-    uint64_t retry_ms; /* how long a failed reload is repeated */
     uint64_t delay_ms; /* the next change waits this long after its debounce */
 
     bool is_pending;       /* no round has read the newest change */
@@ -35,8 +34,8 @@ uint64_t schedule_due_ms(const struct schedule *schedule);
 void schedule_begin(struct schedule *schedule);
 void schedule_has_read(struct schedule *schedule, uint64_t zxid);
 
-/* Call this after a failed reload. Returns true if the reload gets another try. */
-bool schedule_may_retry(struct schedule *schedule, uint64_t now_ms);
+/* Call this after a failed reload. Returns true if the reload gets another try, up to `retry_ms` after its first failure. */
+bool schedule_may_retry(struct schedule *schedule, uint64_t now_ms, uint64_t retry_ms);
 
 /* One of these three ends a round. It is complete, or is repeated soon, or after a pause that grows each time. */
 void schedule_complete(struct schedule *schedule, uint64_t next_delay_ms);

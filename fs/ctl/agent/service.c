@@ -9,17 +9,26 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/clock.h"
 
 #define LOOK_MS      30000u /* systemctl itself gives up after 25 s */
 #define UNIT_POLL_MS 250u
 #define PROBE_MS_MIN 5000u /* a probe may take as long as --health-interval, within these bounds */
 #define PROBE_MS_MAX 30000u
+#define JOURNAL_NS_MAX \
+    (INT64_C(60) * 1000000000) /* a busy service may have logged a lot since its reload */
+#define LAST_LINES "Its last lines:\n"
 
 #define UNIT_VARIABLE   "QUORUMFS_UNIT"
 #define SYSTEMCTL(verb) "systemctl --no-ask-password " verb " -- \"$" UNIT_VARIABLE "\""
 /* reset-failed lifts the limit on starts, which a crashing service or a series of changes has used up. */
 #define RESET           SYSTEMCTL("reset-failed") " 2>/dev/null"
 #define START_IF_FAILED SYSTEMCTL("-q is-failed") " && " RESET " && " SYSTEMCTL("start")
+
+/* Takes the date twice. systemd's own lines about the unit would crowd out those of the service, so they come second. */
+#define JOURNAL(match) "journalctl -q -o cat --since @%s " match "\"$" UNIT_VARIABLE "\" | grep ."
+#define READ_JOURNAL \
+    "exec 2>/dev/null; journalctl --sync; " JOURNAL("_SYSTEMD_UNIT=") " || " JOURNAL("--unit=")
 
 /* ---- looking at units ---- */
 
@@ -81,6 +90,15 @@ static void add_instances(struct service *service, const char *output)
     }
 }
 
+static bool is_worse(const struct unit *unit, const struct unit *other)
+{
+    if (unit->has_crashed || other->has_crashed) {
+        return unit->has_crashed;
+    }
+    return unit->state > other->state ||
+           (unit->state == other->state && unit_has_lost_daemon(unit));
+}
+
 /* Asks systemd, and returns the unit that is worst off. */
 static const struct unit *look(struct service *service)
 {
@@ -99,7 +117,7 @@ static const struct unit *look(struct service *service)
         if (unit->is_inactive && unit->socket[0] != '\0') {
             unit_parse_socket(unit, show(service, unit->socket, &buffer));
         }
-        if (unit->has_crashed || (!worst->has_crashed && unit->state > worst->state)) {
+        if (is_worse(unit, worst)) {
             worst = unit;
         }
     }
@@ -107,9 +125,10 @@ static const struct unit *look(struct service *service)
     return worst;
 }
 
-static bool is_dead(const struct unit *unit)
+static bool is_dead(const struct service *service, const struct unit *unit)
 {
     return unit->state == UNIT_FAILED ||
+           (unit_has_lost_daemon(unit) && service->context->options->health == NULL) ||
            (unit->state != UNIT_STOPPED && unit->has_crashed && unit->counts_restarts);
 }
 
@@ -124,8 +143,8 @@ static const struct unit *look_when_steady(struct service *service)
     for (;;) {
         const struct unit *unit = look(service);
         uint64_t now_ms = context_now_ms(context);
-        if (unit->state != UNIT_CHANGING || is_dead(unit) || now_ms - begin_ms >= limit_ms ||
-            watching_is_over(context->watching)) {
+        if (unit->state != UNIT_CHANGING || is_dead(service, unit) ||
+            now_ms - begin_ms >= limit_ms || watching_is_over(context->watching)) {
             return unit;
         }
         if (now_ms - begin_ms >= SHELL_LONG_MS && !is_reported) {
@@ -141,8 +160,86 @@ static const struct unit *look_when_steady(struct service *service)
 static bool needs_start(const struct service *service, const struct unit *unit)
 {
     return unit->state == UNIT_FAILED || unit->state == UNIT_CHANGING ||
+           unit_has_lost_daemon(unit) ||
            (unit->state == UNIT_RUNNING &&
             (unit->is_recovering || (unit->has_crashed && service->is_crashing)));
+}
+
+/* True if the unit gets no reload, but a restart. */
+static bool needs_restart(const struct service *service, const struct unit *unit)
+{
+    const struct watch_options *options = service->context->options;
+    bool can_reload = options->exec != NULL || (unit->can_reload && !options->restarts);
+
+    return needs_start(service, unit) || (unit->state == UNIT_RUNNING && !can_reload);
+}
+
+static bool is_down(const struct unit *unit)
+{
+    return unit->state == UNIT_STOPPED || unit->state == UNIT_EXITED;
+}
+
+/* True if a reload would reach a process that has run for less than this time. */
+static bool has_young_unit(const struct service *service, uint64_t young_ms)
+{
+    uint64_t now_us = clock_monotonic_ns() / 1000;
+
+    for (const struct unit *unit = service->units; unit < service->units + service->unit_count;
+         unit++) {
+        if (unit->state == UNIT_RUNNING && !unit->is_empty && !needs_restart(service, unit) &&
+            unit->active_us != 0 && now_us - unit->active_us < young_ms * 1000) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- the journal ---- */
+
+static void read_journal(struct service *service, const struct unit *unit)
+{
+    int64_t since_ns = MAX(service->reload_ns, clock_realtime_ns() - JOURNAL_NS_MAX);
+    char since[32];
+    char command[sizeof READ_JOURNAL + 2 * sizeof since];
+
+    (void)snprintf(since, sizeof since, "%" PRId64 ".%06" PRId64, since_ns / 1000000000,
+                   since_ns % 1000000000 / 1000);
+    (void)snprintf(command, sizeof command, READ_JOURNAL, since, since);
+    name_unit(unit->id);
+    service->shell.secrets = service->context->secrets;
+    (void)ask(service, command, &service->journal);
+    service->shell.secrets = NULL;
+    service->has_read_journal = true;
+}
+
+/* Returns what the unit has logged since the last reload began, as far as its end fits into `room` bytes. */
+static const char *last_lines(struct service *service, const struct unit *unit, size_t room)
+{
+    if (service->reload_ns == 0 || unit->id[0] == '\0') {
+        return "";
+    }
+    if (!service->has_read_journal) {
+        read_journal(service, unit);
+    }
+    const char *text = service->journal.len != 0 ? (const char *)service->journal.data : "";
+    size_t len = strlen(text);
+    if (len <= room) {
+        return text;
+    }
+    const char *newline = strchr(text + len - room - 1, '\n');
+    return newline != NULL && newline[1] != '\0' ? newline + 1 : text + len - room;
+}
+
+/* Fills the room that a report has after this text. */
+static void add_last_lines(struct service *service, const struct unit *unit, struct buffer *text)
+{
+    size_t used = MIN(text->len + sizeof LAST_LINES, REPORT_OUTPUT_BYTES_MAX);
+    const char *lines = last_lines(service, unit, REPORT_OUTPUT_BYTES_MAX - used);
+
+    if (lines[0] != '\0') {
+        bool ends_line = text->len == 0 || text->data[text->len - 1] == '\n';
+        (void)buffer_printf(text, "%s" LAST_LINES "%s", ends_line ? "" : "\n", lines);
+    }
 }
 
 /* ---- reloading ---- */
@@ -150,7 +247,38 @@ static bool needs_start(const struct service *service, const struct unit *unit)
 static enum agent_result control(struct service *service, const char *name, const char *command)
 {
     name_unit(name);
-    return context_run(service->context, "the reload", command);
+    return context_run(service->context, service->step, command);
+}
+
+/* systemctl says only where to look for the reason of a failure, so the lines from there replace its output. */
+static enum agent_result control_unit(struct service *service, const struct unit *unit,
+                                      const char *verb, const char *command)
+{
+    struct buffer *output = &service->context->output;
+
+    (void)snprintf(service->step, sizeof service->step, "the %s of %s", verb, unit->name);
+    service->has_read_journal = false;
+    enum agent_result result = control(service, unit->name, command);
+    if (result == AGENT_FAILED && !service->context->shell.has_timed_out &&
+        last_lines(service, unit, SIZE_MAX)[0] != '\0') {
+        buffer_clear(output);
+        (void)buffer_printf(output, "%s has failed", service->step);
+    }
+    if (result == AGENT_FAILED) {
+        add_last_lines(service, unit, output);
+    }
+    return result;
+}
+
+static enum agent_result run_exec(struct service *service, const char *exec)
+{
+    enum agent_result result = context_run(service->context, "the command", exec);
+
+    service->has_read_journal = false;
+    if (result == AGENT_FAILED && service->unit_count != 0) {
+        add_last_lines(service, &service->units[0], &service->context->output);
+    }
+    return result;
 }
 
 static enum agent_result restart(struct service *service, struct unit *unit)
@@ -162,19 +290,19 @@ static enum agent_result restart(struct service *service, struct unit *unit)
     }
     unit->has_looked = false; /* Its earlier crashes are not the fault of these files. */
     unit->is_recovering = false;
-    return control(service, unit->name, RESET "; " SYSTEMCTL("restart"));
+    return control_unit(service, unit, "restart", RESET "; " SYSTEMCTL("restart"));
 }
 
-static enum agent_result reload_units(struct service *service)
+static enum agent_result reload_units(struct service *service, bool restarts)
 {
     enum agent_result result = AGENT_OK;
 
     for (size_t i = 0; result == AGENT_OK && i < service->unit_count; i++) {
         struct unit *unit = &service->units[i];
-        if (needs_start(service, unit) || (unit->state == UNIT_RUNNING && !unit->can_reload)) {
+        if (needs_restart(service, unit) || (restarts && !is_down(unit))) {
             result = restart(service, unit);
         } else if (unit->state == UNIT_RUNNING) {
-            result = control(service, unit->name, SYSTEMCTL("reload"));
+            result = control_unit(service, unit, "reload", SYSTEMCTL("reload"));
         }
     }
     return result;
@@ -183,7 +311,7 @@ static enum agent_result reload_units(struct service *service)
 /* The command may bring the files that a unit needs to start, and may itself need the running unit. */
 static enum agent_result reload_with(struct service *service, const char *exec)
 {
-    enum agent_result result = context_run(service->context, "the command", exec);
+    enum agent_result result = run_exec(service, exec);
     bool has_started = false;
 
     for (size_t i = 0; i < service->unit_count; i++) {
@@ -197,7 +325,7 @@ static enum agent_result reload_with(struct service *service, const char *exec)
         }
     }
     if (has_started && result != AGENT_OK) {
-        return context_run(service->context, "the command", exec);
+        return run_exec(service, exec);
     }
     return result;
 }
@@ -220,6 +348,9 @@ static enum probe fail_for_unit(struct service *service, const struct unit *unit
 {
     buffer_clear(&service->why);
     (void)buffer_printf(&service->why, "%s", unit->text);
+    if (probe != PROBE_UNDECIDED) {
+        add_last_lines(service, unit, &service->why);
+    }
     return fail(service, probe, CTL_FAILED);
 }
 
@@ -239,6 +370,9 @@ static enum probe run_health_check(struct service *service)
     }
     buffer_clear(&service->why);
     shell_tail(shell, &service->why);
+    if (options->service != NULL) {
+        (void)buffer_printf(&service->why, "%s: ", options->service);
+    }
     if (status == SHELL_NOT_RUN) {
         (void)buffer_printf(&service->why, "cannot start the health check");
         status = CTL_FAILED;
@@ -260,7 +394,10 @@ static enum probe probe_units(struct service *service)
     if (unit->state == UNIT_STOPPED) {
         return PROBE_STOPPED;
     }
-    if (is_dead(unit) || is_repeated) {
+    if (unit->state == UNIT_EXITED) {
+        return fail_for_unit(service, unit, PROBE_EXITED);
+    }
+    if (is_dead(service, unit) || is_repeated) {
         return fail_for_unit(service, unit, PROBE_DEAD);
     }
     /* Without a count of crashes, a single restart may have been an operator's. */
@@ -293,40 +430,70 @@ void service_init(struct service *service, struct context *context,
     }
 }
 
-enum agent_result service_await(struct service *service, enum probe *out_unit)
+enum agent_result service_await(struct service *service, const struct agent_action *action,
+                                struct agent_event *out)
 {
-    const struct unit *unit = look_when_steady(service);
+    struct context *context = service->context;
 
+    context_sleep(context, action->at_ms);
+    const struct unit *unit = look_when_steady(service);
     if (unit->state == UNIT_UNKNOWN ||
-        (unit->state == UNIT_CHANGING && watching_is_over(service->context->watching))) {
-        return context_fail(service->context, AGENT_FAILED, "%s", unit->text);
+        (unit->state == UNIT_CHANGING && watching_is_over(context->watching))) {
+        return context_fail(context, AGENT_FAILED, "%s", unit->text);
     }
-    if (unit->state == UNIT_STOPPED) {
-        *out_unit = PROBE_STOPPED;
+    if (has_young_unit(service, action->young_ms)) {
+        out->is_healthy =
+            context->options->health != NULL && run_health_check(service) == PROBE_HEALTHY;
+        if (!out->is_healthy) {
+            return AGENT_TOO_EARLY;
+        }
+    }
+    if (is_down(unit)) {
+        out->probe = unit->state == UNIT_STOPPED ? PROBE_STOPPED : PROBE_EXITED;
     } else {
-        *out_unit = needs_start(service, unit) ? PROBE_DEAD : PROBE_HEALTHY;
+        out->probe = needs_start(service, unit) ? PROBE_DEAD : PROBE_HEALTHY;
     }
     return AGENT_OK;
 }
 
-enum agent_result service_reload(struct service *service, enum probe *out_unit)
+/* Chooses the units that must run after the reload. Returns false if all stay down. */
+static bool choose_units(struct service *service, bool starts_exited)
 {
-    const char *exec = service->context->options->exec;
-    enum agent_result result = service_await(service, out_unit);
+    bool has_any = service->unit_count == 0;
 
-    if (result != AGENT_OK || *out_unit == PROBE_STOPPED) {
+    for (struct unit *unit = service->units; unit < service->units + service->unit_count; unit++) {
+        if (unit->state == UNIT_EXITED && starts_exited) {
+            unit->state = UNIT_FAILED;
+        }
+        unit->must_run = !is_down(unit);
+        has_any = has_any || unit->must_run;
+    }
+    return has_any;
+}
+
+enum agent_result service_reload(struct service *service, const struct agent_action *action,
+                                 struct agent_event *out)
+{
+    bool restarts = action->kind == AGENT_DO_RESTART;
+    const char *exec = restarts ? NULL : service->context->options->exec;
+    enum agent_result result = service_await(service, action, out);
+
+    if (result != AGENT_OK || out->probe == PROBE_STOPPED) {
         return result;
     }
-    for (size_t i = 0; i < service->unit_count; i++) {
-        service->units[i].must_run = service->units[i].state != UNIT_STOPPED;
+    if (choose_units(service, action->starts_exited)) {
+        service->reload_ns = clock_realtime_ns();
+        result = exec != NULL ? reload_with(service, exec) : reload_units(service, restarts);
     }
-    result = exec != NULL ? reload_with(service, exec) : reload_units(service);
     if (result != AGENT_OK) {
         return result;
     }
     const struct unit *unit = look(service);
-    service->is_crashing = is_dead(unit);
-    *out_unit = is_dead(unit) ? fail_for_unit(service, unit, PROBE_DEAD) : PROBE_HEALTHY;
+    service->is_crashing = is_dead(service, unit);
+    out->probe = PROBE_HEALTHY;
+    if (service->is_crashing || unit->state == UNIT_EXITED) {
+        out->probe = fail_for_unit(service, unit, service->is_crashing ? PROBE_DEAD : PROBE_EXITED);
+    }
     return AGENT_OK;
 }
 
@@ -338,7 +505,10 @@ enum probe service_probe(struct service *service)
         probe = run_health_check(service);
     }
     for (size_t i = 0; probe == PROBE_HEALTHY && i < service->unit_count; i++) {
-        service->units[i].is_recovering = false;
+        struct unit *unit = &service->units[i];
+        unit->is_recovering = false;
+        unit->had_daemon = unit->had_daemon && !unit->is_empty;
+        service->has_read_journal = false;
     }
     if (probe != PROBE_HEALTHY && service->unit_count != 0 && is_shutting_down(service)) {
         (void)context_fail(service->context, AGENT_FAILED, "the host is shutting down");
@@ -347,10 +517,21 @@ enum probe service_probe(struct service *service)
     return probe;
 }
 
+bool service_checks_health(const struct service *service)
+{
+    for (size_t i = 0; i < service->unit_count; i++) {
+        if (!service->units[i].is_empty || service->units[i].had_daemon) {
+            return true;
+        }
+    }
+    return service->context->options->health != NULL;
+}
+
 void service_done(struct service *service)
 {
     shell_done(&service->shell);
     buffer_done(&service->why);
+    buffer_done(&service->journal);
 }
 
 void service_warn_of_unchecked_reload(struct ctl *ctl, const struct watch_options *options)
@@ -358,16 +539,17 @@ void service_warn_of_unchecked_reload(struct ctl *ctl, const struct watch_option
     struct context context = {.ctl = ctl, .options = options};
     struct service service;
 
-    if (options->service == NULL || options->exec != NULL || options->check != NULL) {
+    if (options->service == NULL || options->exec != NULL || options->check != NULL ||
+        options->restarts) {
         return;
     }
     service_init(&service, &context, /* waits_long */ NULL, /* arg */ NULL);
     if (look(&service)->can_reload) {
-        (void)fprintf(stderr,
-                      "quorumctl: watch: warning: %s is reloaded without a check, so it may ignore "
-                      "a broken change and fail at its next start; set 'check', or restart it with "
-                      "'exec' (see \"A service that needs a restart\" in watches.md)\n",
-                      ctl_quote(options->service));
+        (void)fprintf(
+            stderr,
+            "quorumctl: watch: warning: %s is reloaded without a check, so it may ignore "
+            "a broken change and fail at its next start; set 'check', or 'restart = true'\n",
+            ctl_quote(options->service));
     }
     service_done(&service);
 }

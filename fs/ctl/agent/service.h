@@ -19,18 +19,27 @@ struct service {
     struct unit units[SERVICE_INSTANCES_MAX];
     size_t unit_count;
     bool has_instances;
-    bool is_crashing;  /* the last probe has found a crash */
-    struct buffer why; /* the last probe has failed */
+    bool is_crashing;                /* the last probe has found a crash */
+    struct buffer why;               /* the last probe has failed */
+    int64_t reload_ns;               /* the date at which the last reload began, or 0 */
+    bool has_read_journal;           /* since that reload and the last passed probe */
+    struct buffer journal;           /* the result */
+    char step[UNIT_NAME_BYTES + 32]; /* context->step may point here */
 };
 
 /* `waits_long` is called if a unit takes long to start or stop. */
 void service_init(struct service *service, struct context *context,
                   void (*waits_long)(void *arg, const char *why), void *arg);
 
-/* AGENT_DO_AWAIT_UNIT, AGENT_DO_RELOAD and AGENT_DO_PROBE. */
-enum agent_result service_await(struct service *service, enum probe *out_unit);
-enum agent_result service_reload(struct service *service, enum probe *out_unit);
+/* AGENT_DO_AWAIT_UNIT; AGENT_DO_RELOAD and AGENT_DO_RESTART; AGENT_DO_PROBE. */
+enum agent_result service_await(struct service *service, const struct agent_action *action,
+                                struct agent_event *out);
+enum agent_result service_reload(struct service *service, const struct agent_action *action,
+                                 struct agent_event *out);
 enum probe service_probe(struct service *service);
+
+/* False if no probe would notice that the service has died. */
+bool service_checks_health(const struct service *service);
 
 void service_done(struct service *service);
 

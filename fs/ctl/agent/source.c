@@ -33,6 +33,9 @@ static void take_rollout(struct source *source, const Wire__Answer *answer)
     source->asked_zxid = answer->zxid;
     source->pinned_zxid = source->context->undoes ? 0 : answer->allowed_zxid;
     source->pin_change_zxid = answer->n_rollouts != 0 ? answer->rollouts[0]->pin_change_zxid : 0;
+    bool shows_pin =
+        answer->n_rollouts != 0 && answer->rollouts[0]->only_zxid == answer->allowed_zxid;
+    source->rollback_zxid = shows_pin ? answer->rollouts[0]->rollback_zxid : 0;
     source->name_reports = answer->n_reports;
     source->change_zxid = answer->n_rollouts != 0 ? answer->rollouts[0]->zxid : 0;
     source->is_repair = answer->n_rollouts != 0 && answer->rollouts[0]->stage != NULL &&
@@ -90,6 +93,7 @@ static enum err ask_turns(struct source *source)
         if (err == ERR_OK && answer->allowed_zxid != 0 &&
             (source->pinned_zxid == 0 || answer->allowed_zxid < source->pinned_zxid)) {
             source->pinned_zxid = answer->allowed_zxid;
+            source->rollback_zxid = 0;
         }
         err = err == ERR_NO_HISTORY || err == ERR_ACCESS ? ERR_OK : err;
         ctl_free(answer);
@@ -282,7 +286,11 @@ static struct agent_version take_version(struct source *source, const struct sta
     (void)buffer_printf(&source->last_path, "%s", path);
     source->last = (struct known_state){state->copy.listing, state->content};
     source->no_state_printed = ERR_OK;
+    /* A pin without the mark still takes back all that is newer, as after a stage that has ended with its session. */
+    bool is_marked = source->pinned_zxid != 0 && source->rollback_zxid != 0;
     return (struct agent_version){.zxid = state->zxid,
+                                  .rollback_zxid =
+                                      is_marked ? source->rollback_zxid : source->pinned_zxid,
                                   .content = state->content,
                                   .id = state->version,
                                   .has_history = source->context->has_history,

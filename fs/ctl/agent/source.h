@@ -16,6 +16,7 @@ struct source {
     uint64_t asked_zxid;      /* the ensemble's zxid */
     uint64_t change_zxid;     /* the newest change at or below the path */
     uint64_t pinned_zxid;     /* the version to which this host is pinned, or 0 */
+    uint64_t rollback_zxid;   /* the pin's mark of a rollback, or 0 */
     uint64_t pin_change_zxid; /* the newest change of a pin */
     size_t name_reports;      /* reports under this host's name; 2 stands for more too */
     bool is_repair;           /* the deploy must learn when this host begins to apply its change */

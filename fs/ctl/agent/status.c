@@ -80,8 +80,6 @@ static void compose(struct status *status, struct agent_report result)
                                    .running_zxid = result.running_zxid,
                                    .refused = result.is_refused,
                                    .exit_status = result.exit_status,
-                                   .checks_health = context->options->health != NULL ||
-                                                    context->options->service != NULL,
                                    .pinned = has_details && status->is_pinned,
                                    .shallow = has_details && !context->ctl->given['r'],
                                    .undoes = has_details && context->undoes};
@@ -93,22 +91,26 @@ void status_set_refusal(struct status *status, const struct buffer *output)
     set_output(&status->refusal, output->data, output->len);
 }
 
-bool status_set_trouble(struct status *status, const struct agent *agent, const struct buffer *why,
-                        const struct buffer *edited)
+bool status_set_trouble(struct status *status, const struct agent *agent,
+                        const struct service *service, const struct buffer *edited)
 {
     const struct context *context = status->context;
     struct report now = {.health = health_of(agent->health.verdict),
                          .edited = edited->len != 0,
+                         .checks_health = service_checks_health(service),
                          .crashed = agent->health.verdict == VERDICT_DEAD,
                          .unproven = agent->report.is_unproven};
     const struct report *last = &status->trouble;
     bool has_changed = now.health != last->health || now.edited != last->edited ||
-                       now.crashed != last->crashed || now.unproven != last->unproven;
+                       now.crashed != last->crashed || now.unproven != last->unproven ||
+                       now.checks_health != last->checks_health;
 
     if (now.health == WIRE__SERVICE_HEALTH__SERVICE_UNHEALTHY) {
-        set_masked_output(&now, context->secrets, why);
+        set_masked_output(&now, context->secrets, &service->why);
     } else {
         set_output(&now, edited->data, MIN(edited->len, sizeof now.output));
+        has_changed = has_changed || now.output_len != last->output_len ||
+                      memcmp(now.output, last->output, now.output_len) != 0;
     }
     if (now.health != status->trouble.health) {
         log_health(context, &now);
@@ -152,6 +154,7 @@ void status_send_again(struct status *status)
 {
     struct report report = status->sent;
 
+    report.checks_health = status->trouble.checks_health;
     /* An older ensemble would take the output for the reason of a wait, and show it to all. */
     if (status->context->ctl->feature_level >= FEATURE_HEALTH) {
         report.health = status->trouble.health;

@@ -6,6 +6,7 @@
 
 #include "fs/ctl/agent/context.h"
 #include "fs/ctl/agent/reporter.h"
+#include "fs/ctl/agent/service.h"
 
 /* The caller sets `context` and prepares `reporter`, and zeroes the rest. */
 struct status {
@@ -23,8 +24,8 @@ void status_set_refusal(struct status *status, const struct buffer *output);
 
 /* Keeps the health and the names of edited files for the next reports, and logs their changes. Returns true if the
  * ensemble needs a new report. */
-bool status_set_trouble(struct status *status, const struct agent *agent, const struct buffer *why,
-                        const struct buffer *edited);
+bool status_set_trouble(struct status *status, const struct agent *agent,
+                        const struct service *service, const struct buffer *edited);
 
 void status_send(struct status *status, const struct agent *agent);
 

@@ -9,8 +9,12 @@
 
 #include "common/host/parse.h"
 
-#define STATUS_OF_SIGTERM \
-    "143" /* Java exits with it when it is stopped, and systemd calls that a failure */
+/* How the last run of a unit has ended. */
+enum ending {
+    ENDING_UNKNOWN, /* also if a later start has failed */
+    ENDING_STOP,    /* systemd has stopped it */
+    ENDING_EXIT,    /* its process has ended by itself */
+};
 
 struct property {
     char text[32]; /* empty if it is missing */
@@ -71,6 +75,50 @@ static bool has(const char *output, const char *name, const char *value)
     return strcmp(property_of(output, name).text, value) == 0;
 }
 
+static uint64_t time_of(const char *output, const char *name)
+{
+    uint64_t time_us = 0;
+
+    (void)parse_u64(property_of(output, name).text, 0, UINT64_MAX, &time_us);
+    return time_us;
+}
+
+static bool has_bad_result(const char *output)
+{
+    return !has(output, "Result", "success") && !has(output, "Result", "");
+}
+
+/* A stop makes the unit leave the state "active" before its process ends. A process that ends by itself comes first. */
+static enum ending ending_of(const char *output)
+{
+    uint64_t started_us = time_of(output, "InactiveExitTimestampMonotonic");
+    uint64_t entered_us = time_of(output, "ActiveEnterTimestampMonotonic");
+    uint64_t left_us = time_of(output, "ActiveExitTimestampMonotonic");
+    uint64_t exited_us = time_of(output, "ExecMainExitTimestampMonotonic");
+
+    if (left_us == 0 || started_us > left_us || has(output, "Result", "watchdog") ||
+        has(output, "Result", "oom-kill")) {
+        return ENDING_UNKNOWN;
+    }
+    /* It had no main process while it was active. Only a stop ends such a unit if it remains after an exit. */
+    if (exited_us <= entered_us) {
+        return has(output, "RemainAfterExit", "yes") ? ENDING_STOP : ENDING_UNKNOWN;
+    }
+    return left_us < exited_us ? ENDING_STOP : ENDING_EXIT;
+}
+
+/* A unit that starts on demand may exit when it is idle. One that remains after an exit was stopped later. */
+static bool has_exited(const char *output)
+{
+    /* ExecStop may fail because the process is gone, as that of PostgreSQL does. */
+    bool is_clean = !has_bad_result(output) ||
+                    (has(output, "Result", "exit-code") && has(output, "ExecMainStatus", "0"));
+
+    return ending_of(output) == ENDING_EXIT && is_clean && has(output, "TriggeredBy", "") &&
+           !has(output, "Type", "dbus") && !has(output, "RemainAfterExit", "yes") &&
+           !has(output, "LoadState", "masked");
+}
+
 static enum unit_state state_of(const struct unit *unit, const char *output)
 {
     if (has(output, "ActiveState", "") ||
@@ -83,8 +131,11 @@ static enum unit_state state_of(const struct unit *unit, const char *output)
     if (!has(output, "Job", "") && !has(output, "Job", "0")) {
         return UNIT_CHANGING;
     }
+    if (unit->is_inactive && unit->must_run) {
+        return UNIT_FAILED;
+    }
     if (unit->is_inactive) {
-        return unit->must_run ? UNIT_FAILED : UNIT_STOPPED;
+        return has_exited(output) ? UNIT_EXITED : UNIT_STOPPED;
     }
     if (has(output, "ActiveState", "failed")) {
         return has(output, "LoadState", "masked") ? UNIT_STOPPED : UNIT_FAILED;
@@ -108,31 +159,58 @@ static void count_restarts(struct unit *unit, const char *output)
     unit->has_looked = unit->state != UNIT_UNKNOWN;
 }
 
+static void describe(struct unit *unit, const char *output)
+{
+    char *text = unit->text;
+    const size_t size = sizeof unit->text;
+
+    if (has(output, "LoadState", "")) {
+        (void)snprintf(text, size, "cannot ask systemd for the unit %.100s: %.*s", unit->name,
+                       (int)strcspn(output, "\n"), output);
+    } else if (unit->state == UNIT_UNKNOWN) {
+        (void)snprintf(text, size, "systemd cannot load the unit %.100s (%s); correct 'service'",
+                       unit->name, property_of(output, "LoadState").text);
+    } else if (unit->has_crashed) {
+        (void)snprintf(text, size, "the unit %.100s has crashed, and systemd has restarted it%s",
+                       unit->name, unit->state == UNIT_FAILED ? " in vain" : "");
+    } else if (unit_has_lost_daemon(unit)) {
+        (void)snprintf(text, size, "the daemon of the unit %.100s has died", unit->name);
+    } else if (unit->state == UNIT_EXITED || (unit->state == UNIT_FAILED && unit->is_inactive)) {
+        (void)snprintf(text, size, "the unit %.100s has exited%s", unit->name,
+                       unit->must_run ? " after the change" : " without 'systemctl stop'");
+    } else if (unit->state == UNIT_FAILED) {
+        (void)snprintf(text, size, "the unit %.100s has failed (%s)", unit->name,
+                       property_of(output, "Result").text);
+    } else {
+        (void)snprintf(text, size, "the unit %.100s is %s (%s)", unit->name,
+                       property_of(output, "ActiveState").text,
+                       property_of(output, "SubState").text);
+    }
+}
+
 void unit_parse(struct unit *unit, const char *output)
 {
-    unit->is_inactive =
-        has(output, "ActiveState", "inactive") ||
-        (has(output, "ActiveState", "failed") && has(output, "Result", "exit-code") &&
-         has(output, "ExecMainStatus", STATUS_OF_SIGTERM));
+    const char *id = find_value(output, "Id");
+    bool is_active = has(output, "ActiveState", "active");
+
+    (void)snprintf(unit->id, sizeof unit->id, "%.*s", (int)strcspn(id, "\n"), id);
+    unit->is_inactive = has(output, "ActiveState", "inactive") ||
+                        (has(output, "ActiveState", "failed") &&
+                         (ending_of(output) == ENDING_STOP || has_exited(output)));
+    /* Only a stop between two restarts leaves a unit inactive with the result of a crash. */
+    if (has(output, "ActiveState", "inactive") && has_bad_result(output)) {
+        unit->must_run = false;
+    }
+    unit->is_empty = is_active && has(output, "SubState", "exited");
+    if (has(output, "Type", "forking") && has(output, "SubState", "running")) {
+        unit->had_daemon = true;
+    }
+    unit->active_us = time_of(output, "ActiveEnterTimestampMonotonic");
     find_socket(output, unit->socket);
     unit->state = state_of(unit, output);
     unit->can_reload = has(output, "CanReload", "yes");
     count_restarts(unit, output);
-    if (has(output, "LoadState", "")) {
-        (void)snprintf(unit->text, sizeof unit->text,
-                       "cannot ask systemd for the unit %.100s: %.*s", unit->name,
-                       (int)strcspn(output, "\n"), output);
-    } else if (unit->state == UNIT_UNKNOWN) {
-        (void)snprintf(unit->text, sizeof unit->text,
-                       "systemd cannot load the unit %.100s (%s); correct 'service'", unit->name,
-                       property_of(output, "LoadState").text);
-    } else {
-        (void)snprintf(
-            unit->text, sizeof unit->text,
-            "the unit %.100s %sis %s (%s, result %s); see 'journalctl -u %.100s'", unit->name,
-            unit->has_crashed ? "has died, and " : "", property_of(output, "ActiveState").text,
-            property_of(output, "SubState").text, property_of(output, "Result").text, unit->name);
-    }
+    describe(unit, output);
 }
 
 void unit_parse_socket(struct unit *unit, const char *output)

@@ -11,15 +11,17 @@
 #include "common/base/limits.h"
 
 #define UNIT_NAME_BYTES 256u /* systemd's limit, with the final 0 */
-#define UNIT_PROPERTIES                                                                     \
-    "Id,Type,LoadState,ActiveState,SubState,Result,ExecMainStatus,Job,CanReload,NRestarts," \
-    "ActiveEnterTimestampMonotonic,TriggeredBy,PropagatesReloadTo"
+#define UNIT_PROPERTIES                                                                          \
+    "Id,Type,LoadState,ActiveState,SubState,Result,Job,CanReload,NRestarts,RemainAfterExit,"     \
+    "InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic,ActiveExitTimestampMonotonic," \
+    "ExecMainExitTimestampMonotonic,ExecMainStatus,TriggeredBy,PropagatesReloadTo"
 
 /* Of several instances, the one with the highest state decides. */
 enum unit_state {
     UNIT_STOPPED,
     UNIT_LISTENING, /* its socket starts it for the next client */
     UNIT_RUNNING,
+    UNIT_EXITED,   /* its process has ended with status 0, but systemd has not stopped it */
     UNIT_FAILED,   /* also while systemd waits to restart it */
     UNIT_CHANGING, /* it is starting, reloading or stopping, or waits for that */
     UNIT_UNKNOWN,  /* there is no such unit, or systemctl has failed */
@@ -28,16 +30,22 @@ enum unit_state {
 /* The caller sets the name and zeroes the rest. */
 struct unit {
     char name[UNIT_NAME_BYTES];
-    /* Set by the caller while an inactive unit has died, and was not stopped. systemd shows no difference if a service
-     * exits with 0. */
+    /* Set by the caller from a reload until the unit is seen running. Any end in that time counts as a failure: systemd
+     * forgets the times of a unit that is not enabled, and takes a service that announces its end for a stopped one. */
     bool must_run;
     /* Set by a look that finds a counted crash. The caller clears it after a restart or a passed probe. */
     bool is_recovering;
+    /* Set by a look that finds a forking unit with a process. The caller clears it if the health check passes without one. */
+    bool had_daemon;
 
     /* The results of the last look. */
     enum unit_state state;
-    bool has_crashed;             /* systemd has restarted the unit since the look before */
-    bool is_inactive;             /* it does not run, and has not failed */
+    bool has_crashed; /* systemd has restarted the unit since the look before */
+    bool is_inactive; /* it does not run, and has not failed by itself */
+    bool
+        is_empty; /* it is active without a process, as the unit of an init script stays after a crash */
+    uint64_t active_us;       /* when it last became active, on the monotonic clock; 0 if unknown */
+    char id[UNIT_NAME_BYTES]; /* its full name */
     char socket[UNIT_NAME_BYTES]; /* the unit that starts it on demand, or empty */
     bool can_reload;
     bool counts_restarts; /* if not, as before systemd 235, any restart looks like a crash */
@@ -48,6 +56,12 @@ struct unit {
 
 /* Takes the output of `systemctl show` as the result of a look. */
 void unit_parse(struct unit *unit, const char *output);
+
+/* True if the unit is still active, but its daemon is gone. */
+static inline bool unit_has_lost_daemon(const struct unit *unit)
+{
+    return unit->state == UNIT_RUNNING && unit->is_empty && unit->had_daemon;
+}
 
 /* Completes the look at an inactive unit with the output for its socket. */
 void unit_parse_socket(struct unit *unit, const char *output);

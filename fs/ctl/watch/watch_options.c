@@ -250,6 +250,12 @@ static const char *find_conflict(const struct ctl *ctl, const struct watch_optio
     if (given[WATCH_NO_COPY] && given[WATCH_INSTALL]) {
         return "--install needs the copy that --no-copy leaves out";
     }
+    if (options->restarts && options->service == NULL) {
+        return "--restart requires --service";
+    }
+    if (options->restarts && options->exec != NULL) {
+        return "--restart and --exec both replace the reload; give only one";
+    }
     if (options->reloads) {
         return NULL;
     }
@@ -288,6 +294,8 @@ static bool combine(struct ctl *ctl, struct watch_options *out)
     out->reloads = installs || out->exec != NULL || out->service != NULL;
     out->may_undo = ctl->given[WATCH_NO_COPY];
     out->copies = ctl->given['r'] && !out->may_undo;
+    out->has_retry = ctl->given[WATCH_RETRY];
+    out->restarts = ctl->given[WATCH_RESTART];
     out->goes_back = ctl->given[WATCH_BACK] || installs;
     out->is_daemon = ctl->given[WATCH_FILE] || out->state != NULL;
     (void)unsetenv(STATE_VARIABLE); /* A command may start another watch. */

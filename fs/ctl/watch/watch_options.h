@@ -20,6 +20,7 @@ enum {
     WATCH_INSTALL,
     WATCH_DELETE,
     WATCH_SERVICE,
+    WATCH_RESTART,
     WATCH_HEALTH,
     WATCH_HEALTH_INTERVAL,
     WATCH_PERMISSIONS,
@@ -50,6 +51,8 @@ struct watch_options {
     struct host_rules rules;
     bool copies;    /* the commands get a copy of a directory */
     bool may_undo;  /* --no-copy: the command might be the undo service (undoer.h) */
+    bool has_retry; /* --retry was given */
+    bool restarts;  /* --restart */
     bool goes_back; /* --back */
     bool is_daemon; /* the watch has a file or a state, as under its unit */
     char host[HOST_NAME_BYTES_MAX + 1];

@@ -15,6 +15,7 @@
 struct host {
     struct agent agent;
     struct agent_action action; /* under way */
+    uint64_t rollback_zxid;     /* if not 0, the next changes are pinned and have this mark */
     struct agent_event world;   /* the base of each event */
 };
 
@@ -29,6 +30,7 @@ static const char *const names[] = {
     [AGENT_DO_INSTALL] = "install",
     [AGENT_DO_REINSTALL] = "reinstall",
     [AGENT_DO_RELOAD] = "reload",
+    [AGENT_DO_RESTART] = "restart",
     [AGENT_DO_PROBE] = "probe",
     [AGENT_DO_COMMIT] = "commit",
     [AGENT_DO_RESTORE] = "restore",
@@ -44,7 +46,7 @@ static void answer(struct host *host, const char *result)
 {
     enum agent_do kind = host->action.kind;
 
-    if (kind == AGENT_DO_WAIT || kind == AGENT_DO_PROBE) {
+    if (kind == AGENT_DO_WAIT || kind == AGENT_DO_PROBE || kind == AGENT_DO_AWAIT_UNIT) {
         host->world.now_ms = host->action.at_ms;
     }
     if (kind == AGENT_DO_INSTALL || kind == AGENT_DO_COMMIT || kind == AGENT_DO_ABORT) {
@@ -61,6 +63,14 @@ static void answer(struct host *host, const char *result)
         event.result = AGENT_CANCELED;
     } else if (strcmp(result, "dead") == 0) {
         event.probe = PROBE_DEAD;
+    } else if (strcmp(result, "exited") == 0) {
+        event.probe = PROBE_EXITED;
+    } else if (strcmp(result, "changing") == 0) {
+        event.probe = PROBE_UNDECIDED;
+    } else if (strcmp(result, "young") == 0) {
+        event.result = host->action.young_ms != 0 ? AGENT_TOO_EARLY : AGENT_OK;
+    } else if (strcmp(result, "ready") == 0) {
+        event.is_healthy = true;
     } else {
         assert_string_equal(result, "");
     }
@@ -89,8 +99,12 @@ static void change(struct host *host, uint64_t content, const char *script)
 {
     uint64_t zxid = host->world.version.zxid + 1;
 
-    host->world.version =
-        (struct agent_version){.zxid = zxid, .content = content, .id = zxid, .has_history = true};
+    host->world.version = (struct agent_version){.zxid = zxid,
+                                                 .content = content,
+                                                 .id = zxid,
+                                                 .rollback_zxid = host->rollback_zxid,
+                                                 .has_history = true,
+                                                 .is_pinned = host->rollback_zxid != 0};
     agent_on_change(&host->agent, zxid, host->world.now_ms);
     host->action = agent_step(&host->agent, &host->world);
     follow(host, "fetch");
@@ -122,7 +136,7 @@ TEST(a_failed_check_installs_nothing_and_its_rollback_needs_no_reload)
     begin(&host);
     change(&host, 2, "probe prepare check:fails current report release");
     assert_true(host.agent.report.is_refused);
-    change(&host, 1, "report release");
+    change(&host, 1, "probe report release");
     assert_false(host.agent.report.is_refused);
     assert_int_equal(host.agent.report.running_zxid, 3);
 }
@@ -164,10 +178,7 @@ TEST(a_rollback_stays_if_an_outage_begins_while_the_host_applies_it)
 
     begin(&host);
     change(&host, 2, APPLIED "release");
-    change(&host, 1,
-           CHECKED "reload *probe:fails " ROLLED_BACK "*probe:fails abort report release");
-    follow(&host,
-           "fetch probe:fails prepare check await install reload *probe:fails commit report");
+    change(&host, 1, CHECKED "reload *probe:fails commit report");
     assert_int_equal(host.agent.host.running_content, 1);
 }
 
@@ -181,34 +192,123 @@ TEST(a_restarted_agent_still_recognises_a_rollback_in_an_outage)
     init(&host);
     agent_init(&host.agent, &config);
     change(&host, 2, APPLIED "release");
-    change(&host, 1,
-           CHECKED "reload *probe:fails " ROLLED_BACK "*probe:fails abort report release");
-    follow(&host,
-           "fetch probe:fails prepare check await install reload *probe:fails commit report");
+    change(&host, 1, CHECKED "reload *probe:fails commit report");
     assert_int_equal(host.agent.host.running_content, 1);
 }
 
-TEST(a_rollback_is_tried_again_after_a_late_crash_from_the_harmful_version)
+TEST(a_rollback_restarts_the_unit_after_a_failed_reload_or_a_crash)
+{
+    static const char *const failures[] = {"reload:fails", "reload:dead", "reload probe:dead"};
+    struct host host;
+
+    for (size_t i = 0; i < sizeof failures / sizeof *failures; i++) {
+        begin(&host);
+        change(&host, 2, APPLIED "release");
+        change(&host, 1, CHECKED);
+        follow(&host, failures[i]);
+        follow(&host, "restart probe commit report release");
+        assert_false(host.agent.report.is_refused);
+    }
+}
+
+TEST(a_version_that_was_rolled_back_is_a_change_like_any_other)
 {
     struct host host;
 
     begin(&host);
     change(&host, 2, APPLIED "release");
-    change(&host, 1, CHECKED "reload probe:dead " ROLLED_BACK "probe abort report release");
-    follow(&host, "fetch " APPLIED "release");
-    assert_false(host.agent.report.is_refused);
-    assert_int_equal(host.agent.host.running_content, 1);
+    change(&host, 1, APPLIED "release");
+    change(&host, 2, CHECKED "reload:fails " ROLLED_BACK);
 }
 
-TEST(a_rollback_that_kills_the_unit_twice_stays_refused)
+TEST(a_rollback_that_kills_the_unit_twice_stays_only_if_a_pin_marks_it)
+{
+    struct host host;
+
+    for (uint64_t mark = 0; mark <= 1; mark++) {
+        begin(&host);
+        change(&host, 2, APPLIED "release");
+        host.rollback_zxid = mark;
+        change(&host, 1, CHECKED "reload probe:dead restart probe:dead");
+        follow(&host, mark != 0 ? "commit report" : ROLLED_BACK);
+    }
+}
+
+TEST(a_rollback_to_files_that_the_host_has_never_run_causes_no_restart)
 {
     struct host host;
 
     begin(&host);
     change(&host, 2, APPLIED "release");
-    change(&host, 1, CHECKED "reload probe:dead " ROLLED_BACK "probe abort report release fetch");
-    follow(&host, CHECKED "reload probe:dead " ROLLED_BACK "probe abort report release wait probe");
+    host.rollback_zxid = 1;
+    change(&host, 3, CHECKED "reload:fails commit report release");
     assert_true(host.agent.report.is_refused);
+}
+
+TEST(a_rollback_that_fails_the_check_changes_nothing)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, APPLIED "release");
+    host.rollback_zxid = 1;
+    change(&host, 1, "probe prepare check:fails current report release");
+}
+
+TEST(the_report_on_a_running_version_follows_a_probe_that_has_decided)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 1, "probe:changing release wait fetch probe:fails probe:fails report release");
+    assert_int_equal(host.agent.health.verdict, VERDICT_FAILING);
+    change(&host, 1, "probe:dead report release");
+    change(&host, 1, "report release");
+    assert_int_equal(host.agent.health.verdict, VERDICT_DEAD);
+}
+
+TEST(a_fix_waits_ten_seconds_for_a_young_unit_and_no_longer)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2, "*probe:fails prepare check");
+    uint64_t begin_ms = host.world.now_ms;
+    follow(&host, "*await:young install reload:young probe commit report");
+    assert_in_range(host.world.now_ms - begin_ms, 10000, 11500);
+}
+
+TEST(a_service_that_was_only_slow_to_start_excuses_no_bad_version)
+{
+    struct host host;
+
+    begin(&host);
+    change(&host, 2,
+           "*probe:fails prepare check await:young await:ready install reload "
+           "*probe:fails " ROLLED_BACK);
+}
+
+TEST(exec_runs_once_a_unit_that_had_exited_is_back)
+{
+    struct host host;
+
+    begin(&host);
+    host.agent.config.has_exec = true;
+    change(&host, 2, "probe:exited prepare check await:exited install");
+    assert_false(host.action.starts_exited);
+    follow(&host,
+           "reload:exited commit report release wait probe:exited health wait probe health fetch");
+}
+
+TEST(the_fix_for_a_dead_service_without_a_unit_stays_while_its_signal_is_repeated)
+{
+    struct host host;
+
+    begin(&host);
+    host.agent.config.has_unit = false;
+    change(&host, 2,
+           "*probe:fails prepare check await install reload:fails release wait fetch restore "
+           "prepare check await install reload probe commit report");
 }
 
 TEST(an_unhealthy_host_keeps_the_files_of_a_rollback_whose_reload_fails)
@@ -217,7 +317,9 @@ TEST(an_unhealthy_host_keeps_the_files_of_a_rollback_whose_reload_fails)
 
     begin(&host);
     change(&host, 2, APPLIED "release");
-    change(&host, 1, "*probe:fails prepare check await install reload:fails commit report release");
+    change(
+        &host, 1,
+        "probe:dead prepare check await install reload:fails restart:fails commit report release");
     assert_true(host.agent.report.is_refused);
     follow(&host, "wait probe health fetch " APPLIED);
     assert_false(host.agent.report.is_refused);
