@@ -29,33 +29,13 @@ blind_b()
 without_pids() { blind_b unshare --pid --fork --kill-child; }
 without_ptrace() { blind_b setpriv --bounding-set -sys_ptrace; }
 
-PRELUDE='
+PRELUDE="
 import contextlib, threading
-passed = memoryview(mmap.mmap(os.open(f"{T}/valve.bytes", O_RDWR), 24)).cast("q")
+sys.path.append('$BATS_TEST_DIRNAME')
+from paths import as_user, deaf, in_same_thread, passed, start
+"
 
-@contextlib.contextmanager
-def deaf():
-    """B hears nothing from its replica meanwhile."""
-    sync(B)
-    passed[1] = passed[0]
-    try:
-        yield
-    finally:
-        passed[1] = 0
-
-def as_user(*call):
-    libc("setfsgid", 7)
-    libc("setfsuid", 7)  # of this thread only
-    call[0](*call[1:])
-
-def start(*call):
-    """Starts a call on B, and returns when it waits for the replica or has ended. The result waits for its errno."""
-    errors, calls = [], figure(B, "calls")
-    thread = threading.Thread(target=lambda: errors.append(error_of(*call)))
-    thread.start()
-    wait_until(lambda: errors or figure(B, "calls") > calls)
-    return lambda: thread.join() or errors[0]
-'
+scenario() { run_script paths.py "$1"; }
 
 changes_reach_new_nodes()
 {
@@ -390,12 +370,6 @@ PYTHON
 
 @test "the path of a change is checked, also after a call whose second try has ended in the kernel" {
     python <<'PYTHON'
-from concurrent.futures import ThreadPoolExecutor
-
-def in_same_thread(*call):
-    return pool.submit(*call).result()
-
-pool = ThreadPoolExecutor(1)
 os.mkdir(f'{A}/old')
 os.makedirs(f'{A}/new/lock')
 write(f'{A}/log', 'old')
@@ -413,6 +387,38 @@ assert not result()
 sync(A)
 assert read(f'{A}/log') == b'newer'
 PYTHON
+}
+
+@test "a rename in a loop goes by the newest directory, also after its last try has failed in the kernel" {
+    scenario rename_in_loop
+}
+
+@test "a change goes by the newest names below a directory in which the thread's last second try has ended" {
+    without_ptrace
+    scenario change_after_second_try
+}
+
+@test "renameat succeeds if its source has moved, and a directory above it is renamed during the call" {
+    scenario rename_below_moving_dir
+}
+
+@test "mkdir in a directory that another host has just removed gives ENOENT, also without ptrace permission or pids" {
+    without_ptrace
+    scenario mkdir_in_removed_dir
+    without_pids
+    scenario mkdir_in_removed_dir
+}
+
+@test "a change remembers its path while it waits for a lock during a long outage" {
+    umount "$B"
+    mount_with b -o inotify=off,session_timeout=60,hard "unix:$T/valve.sock"
+    scenario wait_in_outage
+}
+
+@test "a change remembers its cached names while it waits behind many slow changes" {
+    umount "$B"
+    QUORUMFS_NAME_CACHE=eager mount_with b -o inotify=off,session_timeout=60,timeo=20 "unix:$T/valve.sock"
+    scenario wait_in_queue
 }
 
 @test "a change through a descriptor reaches its file, also right after a stat of the replaced name" {
@@ -589,7 +595,7 @@ assert (os.listdir(f'{A}/taken'), os.listdir(f'{A}/next')) == (['job'], [])
 PYTHON
 }
 
-@test "a rename checks its first path if the kernel repeats only the second" {
+@test "a rename through a removed directory gives ENOENT, because the kernel would repeat only its second path" {
     mkdir -p "$A/current" "$A/next/out" "$A/spool"
     ln -s ../spool/out "$A/current/out"
     echo old >"$A/current/f"
@@ -601,8 +607,8 @@ with deaf():
     exchange(f'{A}/current', f'{A}/next')
     os.rmdir(f'{A}/spool')
     result = start(os.rename, f'{B}/current/f', f'{B}/current/out/g')
-assert not result()
-assert read(f'{B}/current/out/g') == b'new\n'
+assert result() == ENOENT
+assert [read(f'{B}/{name}/f') for name in ('current', 'next')] == [b'new\n', b'old\n']
 PYTHON
 }
 

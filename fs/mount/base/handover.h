@@ -115,6 +115,11 @@ struct handover_head {
     uint64_t dentries_at;
     uint64_t dentries_count;
     uint64_t dentries_hash;
+    /* More about `retries`, at the same index. An older program leaves these 0. */
+    struct handover_attempt {
+        uint8_t is_unasked : 1;
+        uint8_t is_careless : 1;
+    } attempts[HANDOVER_RETRIES_MAX];
 };
 
 /* A new process reaches the replicas with this data if the key file, the name server or a named replica fails. */

@@ -119,11 +119,6 @@ static struct system_call system_call_of(pid_t tid)
     return (struct system_call){.number = -1};
 }
 
-uint64_t process_call_hash(pid_t tid)
-{
-    return system_call_of(tid).hash;
-}
-
 bool process_mounts(pid_t tid)
 {
     char name[PROGRAM_NAME_BYTES];
@@ -151,7 +146,7 @@ bool process_opens(pid_t tid)
     return number == SYS_openat || number == SYS_openat2;
 }
 
-bool process_changes_by_path(pid_t tid, bool if_unknown)
+static bool changes_by_path(struct system_call call)
 {
     static const long numbers[] = {
         SYS_fchmodat,  SYS_fchownat,    SYS_truncate,     SYS_setxattr,
@@ -163,7 +158,6 @@ bool process_changes_by_path(pid_t tid, bool if_unknown)
         SYS_utime,
 #endif
     };
-    struct system_call call = system_call_of(tid);
 #ifdef SYS_futimesat
     if (call.number == SYS_futimesat) {
         return call.arguments[1] != 0;
@@ -177,12 +171,17 @@ bool process_changes_by_path(pid_t tid, bool if_unknown)
             return true;
         }
     }
-    return call.number < 0 && if_unknown;
+    return false;
 }
 
-bool process_makes_name(pid_t tid)
+bool process_changes_by_path(pid_t tid, bool if_unknown)
 {
-    long number = system_call_of(tid).number;
+    struct system_call call = system_call_of(tid);
+    return call.number < 0 ? if_unknown : changes_by_path(call);
+}
+
+static bool makes_name(long number)
+{
 #ifdef SYS_mkdir
     if (number == SYS_mkdir || number == SYS_mknod || number == SYS_symlink || number == SYS_link) {
         return true;
@@ -202,23 +201,35 @@ static bool is_rename(long number)
     return number == SYS_renameat || number == SYS_renameat2;
 }
 
-bool process_renames(pid_t tid)
-{
-    return is_rename(system_call_of(tid).number);
-}
-
-bool process_removes_or_opens_to_write(pid_t tid)
+static bool removes_or_writes(struct system_call call)
 {
     const unsigned long writing = O_WRONLY | O_RDWR | O_CREAT | O_TRUNC;
-    struct system_call call = system_call_of(tid);
 #ifdef SYS_open
     if (call.number == SYS_unlink || call.number == SYS_rmdir || call.number == SYS_creat ||
         (call.number == SYS_open && (call.arguments[1] & writing) != 0)) {
         return true;
     }
 #endif
-    return is_rename(call.number) || call.number == SYS_unlinkat ||
+    return call.number == SYS_unlinkat ||
            (call.number == SYS_openat && (call.arguments[2] & writing) != 0);
+}
+
+struct process_call process_call(pid_t tid)
+{
+    struct system_call call = system_call_of(tid);
+    struct process_call result = {.hash = call.hash, .kind = CALL_OTHER};
+    if (call.number < 0) {
+        result.kind = CALL_UNKNOWN;
+    } else if (changes_by_path(call)) {
+        result.kind = CALL_CHANGES_NODE;
+    } else if (makes_name(call.number)) {
+        result.kind = CALL_MAKES_NAME;
+    } else if (is_rename(call.number)) {
+        result.kind = CALL_RENAMES;
+    } else if (removes_or_writes(call)) {
+        result.kind = CALL_REMOVES_OR_WRITES;
+    }
+    return result;
 }
 
 bool process_locks_for_itself(pid_t tid)

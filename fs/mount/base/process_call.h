@@ -26,13 +26,18 @@ bool process_lists(pid_t tid);
  * without ptrace access. */
 bool process_changes_by_path(pid_t tid, bool if_unknown);
 
-/* Returns a hash of the system call in which thread `tid` is blocked, with its arguments. Returns 0 without ptrace
- * access. */
-uint64_t process_call_hash(pid_t tid);
+struct process_call {
+    uint64_t hash; /* of the system call with its arguments; 0 if unknown */
+    enum {
+        CALL_UNKNOWN,
+        CALL_OTHER,
+        CALL_CHANGES_NODE, /* as process_changes_by_path */
+        CALL_MAKES_NAME,   /* mkdir, mknod, symlink, link or bind */
+        CALL_RENAMES,
+        /* unlink, rmdir, or an open that may write or create. The flags of openat2(2) are unknown. */
+        CALL_REMOVES_OR_WRITES,
+    } kind;
+};
 
-/* True if thread `tid` is blocked in mkdir, mknod, symlink, link or bind. Returns false without ptrace access. */
-bool process_makes_name(pid_t tid);
-/* Likewise for rename. */
-bool process_renames(pid_t tid);
-/* Likewise for rename, unlink, rmdir, and an open that may write or create. The flags of openat2(2) are unknown. */
-bool process_removes_or_opens_to_write(pid_t tid);
+/* Returns the system call in which thread `tid` is blocked. It is unknown without ptrace access. */
+struct process_call process_call(pid_t tid);

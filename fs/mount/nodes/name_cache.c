@@ -28,7 +28,6 @@
 #define SLACK_MS        30u   /* the kernel counts in ticks of up to 10 ms, and rounds up */
 #define QUIET_MS        3000u
 #define WITHHOLD_MS     250u  /* lets a repeated system call finish, even without a quiet time */
-#define REMEMBER_MS     3000u /* a request can arrive this long after its path has used a loan */
 #define TICK_MS         25u
 #define PROGRESS_TICKS  3u /* at least 10 ms of CPU time; consuming a reply takes microseconds */
 #define LOANS_MAX       65536u /* about 30 MB */
@@ -71,7 +70,7 @@ struct loan {
     struct loan *gate_next;
     enum loan_state state;
     uint64_t nodeid;
-    uint64_t until_ms; /* when it runs out, or is forgotten if it has ended */
+    uint64_t until_ms; /* when it runs out, or the idle_ms at which it is forgotten */
     unsigned borrowers;
     bool is_superseded; /* a borrower has got another nodeid, and so drops the dentry */
     enum recall how;
@@ -125,7 +124,7 @@ static void set_state(struct name_cache *cache, struct loan *loan, enum loan_sta
 static void end_loan(struct name_cache *cache, struct loan *loan)
 {
     set_state(cache, loan, LOAN_ENDED);
-    loan->until_ms = clock_monotonic_ms() + REMEMBER_MS;
+    loan->until_ms = cache->idle_ms + PATH_MEMORY_MS;
 }
 
 static void leave_name(struct name_cache *cache, struct loan *loan)
@@ -357,13 +356,12 @@ static void on_tick(struct mount *mount)
     uint64_t now_ms = clock_monotonic_ms();
     look_at_borrowers(mount, NULL);
     age_loans(cache, LOAN_LENT, now_ms);
-    age_loans(cache, LOAN_ENDED, now_ms);
     name_cache_progress(mount);
-    free_unused_gates(cache, now_ms);
     if (cache->borrower_count == 0 && now_ms >= mount->handover->head->lent_until_ms) {
         cache->are_all_closed = false;
     }
-    if (cache->by_node == NULL && !cache->are_all_closed) {
+    if (cache->lists[LOAN_LENT] == NULL && cache->borrower_count == 0 &&
+        !name_cache_is_recalling(mount)) {
         timer_stop(&cache->timer);
     }
     if (was_recalling && !name_cache_is_recalling(mount) && mount->inval != NULL) {
@@ -585,6 +583,15 @@ void name_cache_note_request(struct mount *mount, pid_t tid)
 void name_cache_withhold(struct mount *mount, struct inode *node)
 {
     node->quiet_from_ms = MAX(node->quiet_from_ms, uv_now(mount->loop) + WITHHOLD_MS);
+}
+
+bool name_cache_age(struct mount *mount, uint64_t idle_ms)
+{
+    struct name_cache *cache = mount->name_cache;
+    cache->idle_ms = idle_ms;
+    age_loans(cache, LOAN_ENDED, idle_ms);
+    free_unused_gates(cache, clock_monotonic_ms());
+    return cache->gates != NULL || cache->by_node != NULL;
 }
 
 const struct lent_name *name_cache_find_node(const struct mount *mount, uint64_t ino)

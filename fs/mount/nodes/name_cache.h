@@ -55,7 +55,13 @@ struct lent_name {
     uint64_t lent_ms; /* the loop time of that */
 };
 
-/* These return NULL unless the kernel may have used the name without a lookup in the last seconds. */
+/* A call may send its request this long after it has resolved its path, not counting waits for other requests. */
+#define PATH_MEMORY_MS 10000u
+
+/* Forgets the loans that have ended PATH_MEMORY_MS ago by the clock `idle_ms` (retry.c). Returns true if any loan is left. */
+bool name_cache_age(struct mount *mount, uint64_t idle_ms);
+
+/* These return NULL unless a call that is still under way may have used the name without a lookup. */
 const struct lent_name *name_cache_find_node(const struct mount *mount, uint64_t ino);
 const struct lent_name *name_cache_find_name(const struct mount *mount, uint64_t dir,
                                              const char *name);
@@ -131,6 +137,7 @@ enum loan_state {
 struct name_cache {
     bool is_on;
     uint64_t quiet_ms;
+    uint64_t idle_ms;    /* of the last name_cache_age */
     bool are_all_closed; /* the kernel may have lent names in unknown places */
     uint64_t closings;   /* how often a gate was closed */
     struct loan *by_node;

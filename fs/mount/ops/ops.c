@@ -221,7 +221,7 @@ static double lend_name(const struct named_task *named, const struct fuse_entry_
         return 0.0;
     }
     const struct walk *walk = retry_find_walk(mount, ops_tid(task));
-    if (walk == NULL || walk->attempt != ATTEMPT_FIRST) {
+    if (walk == NULL || walk->state.attempt != ATTEMPT_FIRST) {
         name_cache_withhold(mount, task->inode);
     }
     const struct name_offer offer = {

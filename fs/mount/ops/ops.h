@@ -40,6 +40,7 @@ struct named_task {
     bool may_have_changed;
     bool may_be_renamed; /* the program may have asked for another name (replay_note_lookup) */
     bool is_lookup;      /* the request is the LOOKUP of an ordinary name */
+    bool has_waited;     /* retry_confirm has run */
     bool is_learned;     /* ops_learn_name has run */
     bool is_data;        /* the name is DATA_NAME, and task.inode == parent */
     /* ops_data.c: the next step, once the directory's attributes are known */
@@ -157,9 +158,6 @@ void ops_readlink(fuse_req_t req, fuse_ino_t nodeid);
 /* ops_moved.c: follows where the kernel has the dentry of a directory. `parent` is a nodeid. */
 /* Answers a LOOKUP that has found a directory. */
 void ops_moved_reply(struct named_task *named);
-/* Call for a LOOKUP that has found a symlink. Returns true, and starts the lookup over, if the kernel walks the path again
- * because it has failed to move a dentry. */
-bool ops_moved_begins_second_try(struct named_task *named);
 /* True if the kernel might have to move the dentry when it finds the directory in `parent`. */
 bool ops_moved_is_elsewhere(const struct mount *mount, const struct inode *dir, uint64_t parent);
 /* Call before the lookup count of the directory is raised for a name in `parent`. */

@@ -42,10 +42,6 @@ static void reply_found(struct task *task)
         ops_moved_reply(named);
         return;
     }
-    if (task->inode != NULL && task->inode->attr.kind == WIRE__KIND__KIND_SYMLINK &&
-        ops_moved_begins_second_try(named)) {
-        return;
-    }
     struct handle *cached =
         task->inode != NULL ? recognized_note_lookup(task->inode, ops_tid(task)) : NULL;
     if (cached != NULL) {
@@ -135,8 +131,9 @@ static void lookup_send(struct task *task)
     task_look_up(task, named->parent->ino, named->name, named->name_len, lookup_done);
 }
 
-static void lookup_start(struct named_task *named)
+static void lookup_start(struct task *task)
 {
+    struct named_task *named = (void *)task;
     struct mount *mount = named->task.mount;
     if (mount->options->linearizable) {
         task_barrier(&named->task, lookup_send);
@@ -160,7 +157,7 @@ void ops_lookup_again(struct task *task)
     inode_unref(task->mount, task->inode);
     task->inode = NULL;
     named->is_learned = false;
-    lookup_start(named);
+    lookup_start(task);
 }
 
 /* ---- "." and "..": for a file handle (open_by_handle_at(2), NFS) whose inode the kernel has forgotten ---- */
@@ -234,7 +231,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
     named->may_be_renamed = replay_note_lookup(named->task.mount, named->parent->ino, named->name,
                                                ops_tid(&named->task));
     name_cache_note_request(named->task.mount, ops_tid(&named->task));
-    lookup_start(named);
+    retry_begin_lookup(&named->task, named->parent, lookup_start);
 }
 
 void ops_forget_nodeid(struct mount *mount, uint64_t nodeid, uint64_t count)

@@ -250,9 +250,7 @@ static bool may_open(const struct task *task, const struct inode *inode)
 void ops_create_again(struct task *task)
 {
     /* The kernel makes no third try, and the program's next call must not pass for a second one. */
-    const struct walk *walk = task->walk;
-    bool is_last = walk != NULL && walk->attempt != ATTEMPT_FIRST && !walk->is_doubtful;
-    if (is_last || !retry_ask(task, ops_open_purpose(task))) {
+    if (retry_is_last(task) || !retry_ask(task, ops_open_purpose(task))) {
         task_fail(task, ERR_STALE);
     }
 }

@@ -11,13 +11,12 @@
  * offers the real nodeid again, because watches, mounts and working directories belong to that one.
  *
  * The kernel does not report whether it has moved a dentry. It has if the thread's next request is for the directory.
- * It has not if the thread looks the directory up again in the same system call.
+ * It has not if the thread looks the directory up again in the same system call (attempt.h).
  */
 #include "fs/mount/ops/ops.h"
 
 #include <sys/param.h>
 
-#include "fs/mount/base/process_call.h"
 #include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
@@ -53,11 +52,11 @@ void ops_moved_note_request(fuse_req_t req, struct inode *dir, uint64_t nodeid)
 {
     struct mount *mount = task_mount(req);
     struct walk *walk = retry_find_walk(mount, fuse_req_ctx(req)->pid);
-    if (walk == NULL || walk->offered != nodeid) {
+    if (walk == NULL || walk->state.offered != nodeid) {
         return;
     }
-    walk->offered = 0;
-    if (walk->offered_parent == dir->dentry.parent && !replay_will_move(mount, dir)) {
+    (void)retry_step(mount, walk, (struct attempt_event){.kind = ATTEMPT_ENTER, .nodeid = nodeid});
+    if (walk->offer.parent == dir->dentry.parent && !replay_will_move(mount, dir)) {
         dir->dentry.is_moving = false;
     }
 }
@@ -80,21 +79,8 @@ static bool is_above(struct mount *mount, const struct inode *dir, const struct 
 static bool has_returned_offer(const struct mount *mount, const struct walk *walk,
                                const struct inode *dir)
 {
-    return walk->aliases == mount->handover->head->aliases &&
+    return walk->offer.aliases == mount->handover->head->aliases &&
            dir->nlookup[FACE_DIR] <= (dir->dentry.is_moving ? dir->dentry.nlookup : 0);
-}
-
-/* The kernel does not retry the lookup of a name that mkdir(2) and the like will make. */
-static bool is_last_try(const struct walk *walk)
-{
-    return walk != NULL && (walk->attempt != ATTEMPT_FIRST || process_makes_name(walk->tid));
-}
-
-/* True if the system call that got the offer has ended, so that this lookup is no second try. */
-static bool is_in_later_call(const struct walk *walk)
-{
-    uint64_t hash = walk->offered_call != 0 ? process_call_hash(walk->tid) : 0;
-    return hash != 0 && hash != walk->offered_call;
 }
 
 static void reply_alias(struct named_task *named)
@@ -107,50 +93,41 @@ static void reply_alias(struct named_task *named)
                      inode_nodeid(mount, task->inode->ino, FACE_DIR) + slot * NODEID_SLOT_ONE);
 }
 
-bool ops_moved_begins_second_try(struct named_task *named)
-{
-    struct task *task = &named->task;
-    uint64_t nodeid = inode_nodeid(task->mount, task->inode->ino, FACE_DIR);
-    struct walk *walk = retry_find_walk(task->mount, ops_tid(task));
-    if (walk != NULL && walk->offered != 0 && is_in_later_call(walk)) {
-        walk->offered = 0;
-    }
-    if (walk == NULL || walk->offered == 0 || walk->attempt != ATTEMPT_FIRST ||
-        (walk->offered == nodeid && has_returned_offer(task->mount, walk, task->inode))) {
-        return false;
-    }
-    retry_note_failed_move(task, walk, named->parent, ops_lookup_again);
-    return true;
-}
-
 static void reply_moved(struct task *task)
 {
     struct named_task *named = (void *)task;
-    if (ops_moved_begins_second_try(named)) {
-        return;
-    }
+    struct mount *mount = task->mount;
     struct inode *dir = task->inode;
-    uint64_t nodeid = inode_nodeid(task->mount, dir->ino, FACE_DIR);
-    struct walk *walk = retry_find_walk(task->mount, ops_tid(task));
-    bool is_elsewhere = ops_moved_is_elsewhere(task->mount, dir, named->parent_nodeid);
-    bool needs_alias =
-        is_elsewhere && (is_last_try(walk) || is_above(task->mount, dir, named->parent));
-    /* The offer stays while the second try passes other directories, because a rename walks two paths. */
-    if (walk != NULL && (is_elsewhere || walk->offered == nodeid)) {
-        /* The kernel repeats a lookup whose dentry it has dropped. That is no second try if no move can have failed. */
-        bool only_repeats = named->may_be_renamed && !dir->dentry.is_moving &&
-                            dir->dentry.parent == named->parent_nodeid;
-        walk->offered = is_elsewhere && !needs_alias && !only_repeats ? nodeid : 0;
-        walk->offered_parent = named->parent_nodeid;
-        walk->offered_name = walk->shape.name;
-        walk->offered_call = walk->offered != 0 ? process_call_hash(walk->tid) : 0;
-        walk->aliases = task->mount->handover->head->aliases;
+    struct walk *walk = retry_find_walk(mount, ops_tid(task));
+    struct attempt_event event = {
+        .kind = ATTEMPT_DIR,
+        .nodeid = inode_nodeid(mount, dir->ino, FACE_DIR),
+        .is_elsewhere = ops_moved_is_elsewhere(mount, dir, named->parent_nodeid),
+        /* The kernel repeats a lookup whose dentry it has dropped. That is no second try. */
+        .cannot_fail = named->may_be_renamed && !dir->dentry.is_moving &&
+                       dir->dentry.parent == named->parent_nodeid,
+        .was_returned = walk != NULL && has_returned_offer(mount, walk, dir),
+        .has_waited = named->has_waited};
+    if (event.is_elsewhere) {
+        event.would_loop = is_above(mount, dir, named->parent);
+        event.call = process_call(ops_tid(task));
     }
-    if (needs_alias) {
+    enum attempt_action action = event.would_loop ? ATTEMPT_ALIAS : ATTEMPT_ANSWER;
+    if (walk != NULL) {
+        action = retry_step(mount, walk, event);
+    }
+    if (walk != NULL && event.is_elsewhere) {
+        walk->offer.parent = named->parent_nodeid;
+        walk->offer.aliases = mount->handover->head->aliases;
+    }
+    if (action == ATTEMPT_BARRIER) {
+        named->has_waited = true;
+        retry_confirm(task, walk, named->parent, ops_lookup_again);
+    } else if (action == ATTEMPT_ALIAS) {
         dir->dentry.nlookup = dir->nlookup[FACE_DIR];
         reply_alias(named);
     } else {
-        ops_reply_nodeid(named, nodeid);
+        ops_reply_nodeid(named, event.nodeid);
     }
 }
 
@@ -164,7 +141,7 @@ void ops_moved_reply(struct named_task *named)
         reply_alias(named);
     } else if (replay_is_worker(mount, ops_tid(task))) {
         ops_reply_nodeid(named, nodeid); /* A worker retries by itself. */
-    } else if (walk != NULL && walk->offered == nodeid) {
+    } else if (walk != NULL && walk->state.offered == nodeid) {
         task_pause(task, reply_moved); /* The FORGET of a returned offer can follow this LOOKUP. */
     } else {
         reply_moved(task);

@@ -5,7 +5,7 @@
  * 1. The name is checked. The kernel opens the file that a lookup has found, but another host may just have
  *    removed or renamed that file. Writes to the file would then be lost, and a lock would exclude nobody. So a read
  *    barrier precedes every open for writing. The same goes for an empty file, which might be a lock file. If the name
- *    has changed, the kernel is made to retry the open (retry.h). If the retry also finds a removed file, that file was
+ *    has changed, the kernel is made to retry the open (attempt.h). If the retry also finds a removed file, that file was
  *    removed during the open(2). The program then gets the file's last content (removed.h).
  * 2. A reader waits briefly if the content is being written.
  * 3. The whole content is fetched, so that no outage can take it from the open file.
@@ -39,7 +39,6 @@
 struct open_task {
     struct task task;
     uint64_t nodeid;
-    enum attempt attempt;
     uint64_t mark;     /* mount->change_count when the request came */
     uint64_t began_ns; /* CLOCK_MONOTONIC */
 };
@@ -212,12 +211,12 @@ static bool avoid_kinode(struct open_task *open, struct kinode *kinode)
     }
     /* All writers share one kinode, so a retry would lead a writer back to it. */
     bool is_for_writers = purpose != FOR_READING && kinode->writers > 0;
-    if (!is_for_writers && tid != 0 && open->attempt == ATTEMPT_FIRST && retry_ask(task, purpose)) {
+    if (!is_for_writers && tid != 0 && retry_attempt(task) == ATTEMPT_FIRST && retry_ask(task, purpose)) {
         return true;
     }
     /* A reader can use this kinode if the open has been retried with a new lookup. That lookup chose the kinode while
      * it was current, so its version is no older than this open(2). */
-    if (purpose == FOR_READING && open->attempt == ATTEMPT_LOOKED_UP && kinode->writers == 0) {
+    if (purpose == FOR_READING && retry_attempt(task) == ATTEMPT_LOOKED_UP && kinode->writers == 0) {
         return false;
     }
     if (may_wait(open) && handle_users_may_leave(task->mount, task->inode, kinode, tid)) {
@@ -306,35 +305,6 @@ static bool must_wait(const struct open_task *open)
     return (is_busy || unfinished_is_awaited(task->mount, task->inode)) && may_wait(open);
 }
 
-/* True unless this is the second try that the mount has asked for. */
-static bool may_be_first(const struct open_task *open)
-{
-    return open->attempt <= ATTEMPT_UNASKED || open->task.walk->is_doubtful;
-}
-
-/* True if the path might now resolve to a different file, or be closed to a writer, and the kernel should walk it again.
- * If its second try may be spent, a writer still risks ESTALE rather than write to the wrong file. */
-static bool has_lost_path(struct open_task *open)
-{
-    struct task *task = &open->task;
-    const struct inode *inode = task->inode;
-    bool writes = handle_may_change(task->fi.flags);
-    bool is_doubtful = task->walk != NULL && task->walk->is_doubtful;
-    if (open->attempt != ATTEMPT_FIRST && !is_doubtful) {
-        return false;
-    }
-    if (writes && path_check_has_new_rights(task, inode)) {
-        return true;
-    }
-    if (!is_doubtful) {
-        return inode->gone || path_check_has_moved(task, inode);
-    }
-    bool may_be_lock = open->attempt == ATTEMPT_FIRST && inode->attr.data_bytes == 0;
-    bool is_removed_elsewhere = inode->gone && inode->moved_mark != 0;
-    return (writes && is_removed_elsewhere) ||
-           ((writes || may_be_lock) && path_check_has_moved(task, inode));
-}
-
 /* Returns the bits of the mode that can apply to the caller. With an ACL, those of the group are an upper limit. */
 static unsigned granted_at_most(const struct task *task, const struct caller *caller)
 {
@@ -376,18 +346,12 @@ static bool is_shut_out(const struct open_task *open)
 static void open_start(struct task *task)
 {
     struct open_task *open = (void *)task;
-    if (has_lost_path(open) && !retry_is_impossible(task) &&
-        retry_ask(task, ops_open_purpose(task))) {
+    if (!path_check_open(task, ops_open_purpose(task))) {
         return;
     }
     if (is_shut_out(open)) {
         task_fail(task, ERR_ACCESS);
         return;
-    }
-    if (may_be_first(open) && (task->inode->gone || path_check_has_moved(task, task->inode))) {
-        /* No second try is possible, and the path is older than the move. */
-        retry_drop_outdated(task);
-        task->path = (struct path_age){.mark = 0};
     }
     if (must_wait(open)) {
         task_pause(task, open_start);
@@ -410,9 +374,9 @@ static void sync_answered(struct task *task, enum err err, const Wire__Answer *a
     if (err != ERR_OK && handle_may_change(task->fi.flags)) {
         task_fail(task, task_refusal(err));
     } else {
-        /* The barrier comes too late for a second try, whose path is not checked again. */
-        bool is_first = may_be_first((void *)task);
-        task->path.is_synced = task->path.is_synced || (err == ERR_OK && is_first);
+        if (err == ERR_OK) {
+            path_check_note_barrier(task);
+        }
         /* A reader can open the file even without a leader. After a reconnect, task_reply waits until the mount knows
          * which files were removed meanwhile. */
         bool settles = handle_may_change(task->fi.flags) || (err == ERR_OK && ops_tid(task) == 0);
@@ -496,7 +460,7 @@ void ops_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
     }
     open->task.fi = *fi;
     open->nodeid = nodeid;
-    open->attempt = retry_take(&open->task, KIND_OPEN, &(struct walk_change){.ends = {inode}});
+    retry_take(&open->task, &(struct walk_change){.ends = {inode}});
     open->mark = mount->change_count;
     open->began_ns = clock_monotonic_ns();
     if (may_change || content_current(inode) == NULL || inode->ahead.unread_bytes != 0) {

@@ -57,7 +57,8 @@ static bool has_path_to(const struct task *task, const struct inode *node)
     return false;
 }
 
-bool path_check_has_moved(const struct task *task, const struct inode *node)
+/* True if a name of task->walk that leads to `node` has changed since its lookup. */
+static bool has_moved(const struct task *task, const struct inode *node)
 {
     for (size_t i = 0; task->walk != NULL && i < task->walk->count; i++) {
         const struct walk_step *step = &task->walk->steps[i];
@@ -82,9 +83,10 @@ static bool may_shut_out(const struct task *task, uint64_t ino, uint64_t mark)
            (uid != 0 || !task->walk->is_doubtful);
 }
 
-bool path_check_has_new_rights(struct task *task, const struct inode *node)
+/* Like has_moved, for the rights of `node` and of the directories that lead to it. */
+static bool has_new_rights(const struct task *task, const struct inode *node)
 {
-    struct walk *walk = task->walk;
+    const struct walk *walk = task->walk;
     if (walk == NULL || node == NULL) {
         return false;
     }
@@ -95,7 +97,6 @@ bool path_check_has_new_rights(struct task *task, const struct inode *node)
                    may_shut_out(task, step->ino, step->mark)) &&
                   leads_to(task, step, node);
     }
-    walk->may_be_denied |= has_new && fuse_req_ctx(task->req)->uid != 0;
     return has_new;
 }
 
@@ -127,12 +128,62 @@ static bool is_outdated(struct task *task)
 {
     const struct walk *walk = task->walk;
     for (size_t i = 0; i < 2 && walk->change.ends[i] != NULL; i++) {
-        if (path_check_has_new_rights(task, walk->change.ends[i]) ||
-            path_check_has_moved(task, walk->change.ends[i]) || has_new_last_name(task, i)) {
+        if (has_new_rights(task, walk->change.ends[i]) ||
+            has_moved(task, walk->change.ends[i]) || has_new_last_name(task, i)) {
             return true;
         }
     }
     return false;
+}
+
+/* ---- open ---- */
+
+/* True unless this is the second try that the mount has asked for. */
+static bool may_be_first(const struct task *task)
+{
+    return retry_attempt(task) <= ATTEMPT_UNASKED || task->walk->is_doubtful;
+}
+
+/* If its second try may be spent, a writer still risks ESTALE rather than write to the wrong file. */
+static bool has_lost_path(const struct task *task)
+{
+    const struct inode *inode = task->inode;
+    bool writes = handle_may_change(task->fi.flags);
+    if (retry_is_last(task)) {
+        return false;
+    }
+    if (writes && has_new_rights(task, inode)) {
+        return true;
+    }
+    if (task->walk == NULL || !task->walk->is_doubtful) {
+        return inode->gone || has_moved(task, inode);
+    }
+    bool may_be_lock = retry_attempt(task) == ATTEMPT_FIRST && inode->attr.data_bytes == 0;
+    bool is_removed_elsewhere = inode->gone && inode->moved_mark != 0;
+    return (writes && is_removed_elsewhere) || ((writes || may_be_lock) && has_moved(task, inode));
+}
+
+bool path_check_open(struct task *task, enum purpose purpose)
+{
+    if (has_lost_path(task) && !retry_is_impossible(task)) {
+        /* A writer's second try may end with EACCES before any lookup, so its next path needs a new barrier. */
+        task->path.is_synced &= !handle_may_change(task->fi.flags);
+        if (retry_ask(task, purpose)) {
+            return false;
+        }
+    }
+    if (may_be_first(task) && (task->inode->gone || has_moved(task, task->inode))) {
+        /* No second try is possible, and the path is older than the move. */
+        retry_drop_outdated(task);
+        task->path = (struct path_age){.mark = 0};
+    }
+    return true;
+}
+
+void path_check_note_barrier(struct task *task)
+{
+    /* The barrier comes too late for a second try, whose path is not checked again. */
+    task->path.is_synced |= may_be_first(task);
 }
 
 /* ---- the barrier ---- */
@@ -215,6 +266,7 @@ void path_check_settle(struct task *task, void (*then)(struct task *task))
 
 static void ask_again(struct task *task)
 {
+    task->path.is_synced = false; /* as in path_check_open */
     if (!retry_ask(task, FOR_ANYTHING)) {
         task_fail(task, ERR_MEMORY);
     }
@@ -233,21 +285,21 @@ static void compare(struct task *task)
 
 static void barrier_passed(struct task *task)
 {
-    path_check_settle(task, compare);
+    task->walk->change.settled = compare;
+    settle(task);
 }
 
 /* Takes the walk for a change. Returns true if its path must be confirmed. Without a leader the change fails anyway. */
 static bool begin(struct task *task, const struct walk_change *change)
 {
-    uintptr_t kind = task->fi.flags != 0 ? KIND_OPEN : (uintptr_t)change->then;
-    bool is_first = retry_take(task, kind, change) == ATTEMPT_FIRST;
+    retry_take(task, change);
     struct walk *walk = task->walk;
     if (walk == NULL) {
         return false;
     }
     walk->change = *change;
     walk->change.is_checked =
-        (!is_first && !walk->is_doubtful) || mount_is_without_leader(task->mount);
+        retry_is_last(task) || mount_is_without_leader(task->mount);
     return !walk->change.is_checked;
 }
 
@@ -262,7 +314,7 @@ static bool is_by_path(const struct task *task)
     }
     bool is_likely = inode->handles == NULL || walk->steps[walk->count - 1].ino == inode->ino;
     return walk->tid == 0 ||
-           (!walk->has_missed && process_changes_by_path(walk->tid, is_likely /* if_unknown */));
+           (walk->missed.dir == 0 && process_changes_by_path(walk->tid, is_likely /* if_unknown */));
 }
 
 void path_check_node(struct task *task, void (*then)(struct task *task))
@@ -425,7 +477,7 @@ static void condition_failed(struct task *task)
         barrier_passed(task);
     } else if (victim != NULL && victim->gone) {
         change->then(task);
-    } else if (walk->attempt == ATTEMPT_FIRST || walk->is_doubtful) {
+    } else if (!retry_is_last(task)) {
         ask_again(task);
     } else if (victim != NULL && has_victim_moved(task)) {
         task_fail(task, change->ends[1] == NULL ? ERR_NO_NODE : ERR_BUSY);

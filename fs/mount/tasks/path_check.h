@@ -7,19 +7,20 @@
  * - Any other request first waits for a read barrier, after which the cache is current. So does every change on an
  *   ensemble below FEATURE_PATH_CHECKS.
  *
- * If the path was out of date, the kernel is made to repeat the system call (retry.h).
+ * If the path was out of date, the kernel is made to repeat the system call (attempt.h).
  */
 #pragma once
 
 #include "fs/mount/tasks/retry.h"
 
-/* True if a name of task->walk that leads to `node` has changed since its lookup. */
-bool path_check_has_moved(const struct task *task, const struct inode *node);
+/* Call for an OPEN, after retry_take and any barrier. If the path may lead elsewhere now, or be closed to a writer, makes
+ * the kernel walk it again for `purpose`, and returns false. The task has then ended. */
+bool path_check_open(struct task *task, enum purpose purpose);
 
-/* Likewise for the rights of `node` and of the directories that lead to it. */
-bool path_check_has_new_rights(struct task *task, const struct inode *node);
+/* Records that the barrier of an OPEN has passed. */
+void path_check_note_barrier(struct task *task);
 
-/* Call after a barrier. Calls `then` once the two functions above can tell, which takes more calls after a reconnect. */
+/* Call after a barrier. Calls `then` once path_check_open can tell, which takes more calls after a reconnect. */
 void path_check_settle(struct task *task, void (*then)(struct task *task));
 
 /* Calls `then` once the path to task->inode is confirmed, or at once for a change through a descriptor. */

@@ -5,42 +5,42 @@
  * Invariant 1: the table is ordered by used_ms.
  * Invariant 2: a second try keeps its record in the handover until it is answered, because the next mount process may
  * get the request again.
+ * Invariant 3: walks and the records of lent names age only while no request waits in the mount. Such a request may hold
+ * a lock of the kernel, and any number of calls can queue behind it with a path that they have resolved long ago.
  */
 #include "fs/mount/tasks/retry.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <unistd.h>
 
-#include "fs/mount/base/process_call.h"
 #include "fs/mount/nodes/name_cache.h"
 
-/* A walk is dropped if its thread has made no lookup for this long, or to make room. */
-#define WALK_MS   10000u
 #define WALKS_MAX 8192u
+#define AGE_MS    250u /* the step of tasks->idle_ms */
+
+/* A full table looks at this many of its oldest walks for one whose thread has exited. */
+#define EVICTION_LOOKS_MAX 64u
+
+/* The lookup of a possible reader goes on without its barrier after this time. */
+#define BRIEF_BARRIER_MS 1000u
 
 /* ---- the table ---- */
 
-static void end_second_try(struct walk *walk)
+static void drop_record(struct walk *walk)
 {
     if (walk->record != NULL) {
         walk->record->tid = 0;
         walk->record = NULL;
     }
-    walk->attempt = ATTEMPT_FIRST;
-    walk->purpose = FOR_ANYTHING;
-    walk->call_hash = 0;
-    walk->asked = (struct call_shape){0};
-    walk->repeats = 0;
-    walk->may_be_denied = false;
-    walk->displaced.name = 0;
-    walk->awaits_second_path = false;
 }
 
 void retry_free_walk(struct walk *walk)
 {
     if (walk != NULL) {
-        end_second_try(walk);
+        drop_record(walk);
         free(walk);
     }
 }
@@ -48,12 +48,6 @@ void retry_free_walk(struct walk *walk)
 static struct walk *find_walk(struct mount *mount, pid_t tid)
 {
     struct walk *walk = NULL;
-    while ((walk = mount->tasks->walks) != NULL &&
-           (walk->used_ms + WALK_MS <= uv_now(mount->loop) ||
-            HASH_COUNT(mount->tasks->walks) > WALKS_MAX)) {
-        HASH_DEL(mount->tasks->walks, walk);
-        retry_free_walk(walk);
-    }
     HASH_FIND(hh, mount->tasks->walks, &tid, sizeof tid, walk);
     return walk;
 }
@@ -63,10 +57,39 @@ struct walk *retry_find_walk(struct mount *mount, pid_t tid)
     return tid != 0 ? find_walk(mount, tid) : NULL;
 }
 
+/* A wait for a lock of flock(2) or fcntl(2), or for `.quorumfs/events`, holds up no other call. */
+static bool may_hold_up_calls(const struct task *task)
+{
+    return task->hooks.give_up == NULL &&
+           (task->call != NULL || task->fetch.fetch != NULL || task->publish.publish != NULL ||
+            task->turn.list != NULL || task->paused_previous != NULL);
+}
+
+/* Counts steps instead of reading a clock, because calls also wait while this process is stopped. */
+static void age(struct mount *mount)
+{
+    struct tasks *tasks = mount->tasks;
+    for (const struct task *task = tasks->first; task != NULL; task = task->next) {
+        if (may_hold_up_calls(task)) {
+            return;
+        }
+    }
+    tasks->idle_ms += AGE_MS;
+    struct walk *walk = NULL;
+    while ((walk = tasks->walks) != NULL && walk->used_ms + PATH_MEMORY_MS < tasks->idle_ms) {
+        HASH_DEL(tasks->walks, walk);
+        retry_free_walk(walk);
+    }
+    if (!name_cache_age(mount, tasks->idle_ms) && tasks->walks == NULL) {
+        timer_stop(&tasks->walk_timer);
+    }
+}
+
 /* Puts a walk into the table for the full time. Frees it and returns NULL if memory runs out. */
 static struct walk *keep_walk(struct mount *mount, struct walk *walk)
 {
-    walk->used_ms = uv_now(mount->loop);
+    timer_start(mount, &mount->tasks->walk_timer, AGE_MS, age);
+    walk->used_ms = mount->tasks->idle_ms;
     HASH_ADD(hh, mount->tasks->walks, tid, sizeof walk->tid, walk);
     if (walk->hh.tbl == NULL) {
         retry_free_walk(walk);
@@ -75,11 +98,25 @@ static struct walk *keep_walk(struct mount *mount, struct walk *walk)
     return walk;
 }
 
+/* A thread that still exists may be waiting in its call, so its walk goes last. */
+static void make_room(struct mount *mount)
+{
+    for (unsigned looks = 0; HASH_COUNT(mount->tasks->walks) >= WALKS_MAX; looks++) {
+        struct walk *oldest = mount->tasks->walks;
+        HASH_DEL(mount->tasks->walks, oldest);
+        if (looks < EVICTION_LOOKS_MAX && (getpgid(oldest->tid) >= 0 || errno != ESRCH)) {
+            (void)keep_walk(mount, oldest);
+        } else {
+            retry_free_walk(oldest);
+        }
+    }
+}
+
 /* Finds or makes the thread's walk, and keeps it for the full time. Returns NULL if memory runs out. */
 static struct walk *use_walk(struct mount *mount, pid_t tid)
 {
     struct walk *walk = find_walk(mount, tid);
-    if (walk != NULL && walk->used_ms == uv_now(mount->loop)) {
+    if (walk != NULL && walk->used_ms == mount->tasks->idle_ms) {
         return walk;
     }
     if (walk != NULL) {
@@ -87,6 +124,7 @@ static struct walk *use_walk(struct mount *mount, pid_t tid)
     } else if ((walk = calloc(1, sizeof *walk)) == NULL) {
         return NULL;
     }
+    make_room(mount);
     walk->tid = tid;
     return keep_walk(mount, walk);
 }
@@ -94,6 +132,36 @@ static struct walk *use_walk(struct mount *mount, pid_t tid)
 static pid_t tid_of(const struct task *task)
 {
     return fuse_req_ctx(task->req)->pid;
+}
+
+/* ---- the state of attempt.h ---- */
+
+/* Gives the walk a record in the handover while its second try is or may be under way. All records can be in use. */
+static void update_record(struct mount *mount, struct walk *walk)
+{
+    struct handover_head *head = mount->handover->head;
+    if (walk->state.attempt == ATTEMPT_FIRST && walk->state.offered == 0) {
+        drop_record(walk);
+        return;
+    }
+    for (size_t i = 0; i < HANDOVER_RETRIES_MAX && walk->record == NULL; i++) {
+        if (head->retries[i].tid == 0) {
+            walk->record = &head->retries[i];
+        }
+    }
+    if (walk->record != NULL) {
+        head->attempts[walk->record - head->retries] =
+            (struct handover_attempt){.is_unasked = walk->state.attempt <= ATTEMPT_UNASKED,
+                                      .is_careless = walk->state.barriers == 0};
+        *walk->record = (struct handover_retry){.tid = walk->tid, .purpose = walk->purpose};
+    }
+}
+
+enum attempt_action retry_step(struct mount *mount, struct walk *walk, struct attempt_event event)
+{
+    enum attempt_action action = attempt_step(&walk->state, &event);
+    update_record(mount, walk);
+    return action;
 }
 
 /* ---- lookups ---- */
@@ -114,15 +182,6 @@ static struct walk_step step_to(const struct inode *node, uint64_t dir, const ch
                               .is_symlink = node->attr.kind == WIRE__KIND__KIND_SYMLINK};
 }
 
-/* A second try can end without a request, as when the kernel finds that the name of a mkdir(2) exists. */
-static void notice_later_call(struct walk *walk)
-{
-    uint64_t hash = walk->call_hash != 0 ? process_call_hash(walk->tid) : 0;
-    if (hash != 0 && hash != walk->call_hash) {
-        end_second_try(walk);
-    }
-}
-
 static const struct walk_step *find_node(const struct walk *walk, uint64_t ino)
 {
     for (size_t i = 0; i < walk->count; i++) {
@@ -131,39 +190,6 @@ static const struct walk_step *find_node(const struct walk *walk, uint64_t ino)
         }
     }
     return NULL;
-}
-
-/* True if the current try has looked up `dir`. */
-static bool has_reached(const struct walk *walk, const struct inode *dir)
-{
-    const struct walk_step *step = find_node(walk, dir->ino);
-    return step != NULL && !step->is_early;
-}
-
-/* True if the lookup of `name` in `dir` can go on with a path of the current try. The kernel looks up a name twice if its
- * dentry was out of date. */
-static bool continues(const struct walk *walk, const struct inode *dir, uint64_t name)
-{
-    const struct walk_step *last = walk->count > 0 ? &walk->steps[walk->count - 1] : NULL;
-    return has_reached(walk, dir) || last == NULL || last->is_early || last->is_symlink ||
-           (last->dir == dir->ino && last->name == name);
-}
-
-/* True if a missing name has ended the system call before this lookup in `dir`. If the kernel had a dentry for that name,
- * it looks into the same directory again. */
-static bool has_ended_by_miss(const struct walk *walk, const struct inode *dir)
-{
-    return walk->has_missed && (walk->missed_dir != dir->ino || !has_reached(walk, dir));
-}
-
-/* A rename walks to both directories before it comes back to the name that has failed. Any other new path belongs to
- * the next system call, or to one that still has its second try: a failure before the last name does not spend it. */
-static void note_new_path(struct walk *walk)
-{
-    if (!walk->awaits_second_path || walk->repeats > 0) {
-        end_second_try(walk);
-    }
-    walk->awaits_second_path = false;
 }
 
 /* Appends a step, in place of an earlier one for the same node or else of the oldest. */
@@ -187,13 +213,6 @@ static bool stands_in(const struct walk *walk, const struct inode *dir)
     return walk->count > 0 && walk->steps[walk->count - 1].ino == dir->ino;
 }
 
-/* True if only a capability would let the caller change the node. */
-static bool is_closed_to(const struct task *task, const struct inode *node)
-{
-    uid_t uid = fuse_req_ctx(task->req)->uid;
-    return uid != 0 && uid != node->attr.uid && (node->attr.mode & (S_IWGRP | S_IWOTH)) == 0;
-}
-
 static void forget_name(struct walk *walk, uint64_t dir, uint64_t name)
 {
     for (size_t i = 0; i < walk->count; i++) {
@@ -203,13 +222,6 @@ static void forget_name(struct walk *walk, uint64_t dir, uint64_t name)
     }
 }
 
-static void note_name(struct walk *walk, uint64_t dir, uint64_t name)
-{
-    walk->shape.name = name;
-    walk->repeats += name == walk->asked.name ? 1 : 0;
-    forget_name(walk, dir, name);
-}
-
 void retry_note_lookup(const struct task *task, const struct inode *dir, const char *name)
 {
     const struct inode *found = task->inode;
@@ -217,34 +229,23 @@ void retry_note_lookup(const struct task *task, const struct inode *dir, const c
     if (walk == NULL) {
         return;
     }
-    notice_later_call(walk);
-    if (walk->has_missed && walk->missed_dir != dir->ino &&
-        name_cache_find_node(task->mount, dir->ino) != NULL) {
-        end_second_try(walk); /* The next system call has come here without a lookup. */
-    }
-    bool is_new_path = !continues(walk, dir, hash_of(name));
-    note_name(walk, dir->ino, hash_of(name));
+    forget_name(walk, dir->ino, hash_of(name));
     walk->mark = task->mark;
+    walk->missed.dir = found == NULL ? dir->ino : 0;
     if (found == NULL) {
-        walk->has_missed = true;
-        walk->missed_dir = dir->ino;
-        walk->missed_call = name_cache_gate(task->mount, dir) == GATE_AWAITS_NAMES
-                                ? process_call_hash(walk->tid)
-                                : 0;
+        bool is_closed = name_cache_gate(task->mount, dir) == GATE_AWAITS_NAMES;
+        walk->missed.name = hash_of(name);
+        walk->missed.call_hash = is_closed ? process_call(walk->tid).hash : 0;
         return;
     }
-    if (has_ended_by_miss(walk, dir)) {
-        end_second_try(walk);
-    } else if (walk->attempt == ATTEMPT_UNASKED && is_new_path) {
-        note_new_path(walk);
-    }
-    walk->may_be_denied |= walk->shape.name == walk->asked.name && is_closed_to(task, found);
-    walk->has_missed = false;
     const struct walk_step *former = find_node(walk, found->ino);
     if (former != NULL && former->name != 0) {
         walk->displaced = *former;
     }
-    add_step(walk, step_to(found, dir->ino, name, task->mark));
+    /* The kernel has checked the permissions of `dir` before it sent the lookup. */
+    uint64_t mark = dir->rights_mark > task->path.mark ? task->path.mark : task->mark;
+    add_step(walk, step_to(found, dir->ino, name, mark));
+    walk->steps[walk->count - 1].ms = uv_now(task->mount->loop);
 }
 
 void retry_note_alias(const struct task *task)
@@ -294,170 +295,50 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step)
            (node != NULL && node->rights_mark > step->mark);
 }
 
-/* ---- unasked second tries ---- */
-
-static void resume_walk(struct task *task)
+static bool is_outdated(struct mount *mount, const struct walk_step *step)
 {
-    (void)keep_walk(task->mount, task->walk);
-    task->walk = NULL;
-    task->then(task);
-}
-
-/* The lookup goes on after a timeout, because a failed lookup detaches the mounts below its name. */
-static void barrier_answered(struct task *task, enum err err, const Wire__Answer *answer)
-{
-    (void)answer;
-    if (task->gave_up) {
-        task_fail(task, ERR_CANCELED);
-        return;
-    }
-    task->walk->path.is_synced = err == ERR_OK;
-    task_reply(task, resume_walk);
-}
-
-/* `name` is the hash of the name that has failed. */
-static void begin_unasked(struct walk *walk, uint64_t name)
-{
-    end_second_try(walk);
-    walk->attempt = ATTEMPT_UNASKED;
-    walk->call_hash = process_call_hash(walk->tid);
-    walk->asked.name = name;
-    walk->path.is_synced = false;
-    for (size_t i = 0; i < walk->count; i++) {
-        walk->steps[i].is_early = true;
-    }
-}
-
-/* Readers must not wait for the replica. chmod(2), truncate(2) and the like need not, because the kernel gives them
- * another try after a failed lookup. The task holds the walk meanwhile, so that it cannot expire. */
-static void catch_up(struct task *task, struct walk *walk, void (*then)(struct task *task))
-{
-    if (mount_is_without_leader(task->mount) || !process_removes_or_opens_to_write(walk->tid) ||
-        task_try_call(task, REQUEST_SYNC(), barrier_answered) != ERR_OK) {
-        then(task);
-        return;
-    }
-    HASH_DEL(task->mount->tasks->walks, walk);
-    task->walk = walk;
-    task->then = then;
-}
-
-static bool has_looked_into(const struct walk *walk, const struct inode *dir)
-{
-    for (size_t i = 0; i < walk->count; i++) {
-        if (walk->steps[i].dir == dir->ino) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void retry_note_failed_move(struct task *task, struct walk *walk, const struct inode *dir,
-                            void (*then)(struct task *task))
-{
-    /* A directory among the steps is in the middle of the path, or else a new working directory. */
-    bool may_be_midway = find_node(walk, dir->ino) != NULL;
-    bool may_be_last_name = may_be_midway && !has_looked_into(walk, task->inode);
-    begin_unasked(walk, walk->offered_name);
-    walk->awaits_second_path = !may_be_last_name && process_renames(walk->tid);
-    if (may_be_midway && walk->offered == inode_nodeid(task->mount, task->inode->ino, FACE_DIR)) {
-        then(task); /* The kernel may repeat only this lookup, so the path must be checked. */
-    } else {
-        catch_up(task, walk, then);
-    }
-}
-
-static void fail_as_stale(struct task *task)
-{
-    task_fail_in_order(task, ERR_STALE);
+    return retry_has_moved(mount, step) || retry_has_new_rights(mount, step);
 }
 
 void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name)
 {
-    if (tid_of(task) == 0) {
-        retry_drop_outdated(task);
-        /* A second try in the same directory gets ENOENT without asking the replica. */
-        task_fail_in_order(task, dir->gone ? ERR_STALE : ERR_NO_NODE);
-        return;
-    }
-    struct walk *walk = use_walk(task->mount, tid_of(task));
-    bool may_retry = walk != NULL &&
-                     (walk->attempt == ATTEMPT_FIRST || has_ended_by_miss(walk, dir)) &&
-                     !process_makes_name(walk->tid);
-    if (walk != NULL) {
-        note_name(walk, dir->ino, hash_of(name));
-        walk->has_missed = !may_retry;
-        walk->missed_dir = dir->ino;
-    }
-    if (!may_retry) {
+    struct walk *walk = tid_of(task) != 0 ? use_walk(task->mount, tid_of(task)) : NULL;
+    const struct attempt_event event = {.kind = ATTEMPT_NO_DIR, .call = process_call(tid_of(task))};
+    if (walk == NULL || retry_step(task->mount, walk, event) == ATTEMPT_ENOENT) {
+        retry_note_lookup(task, dir, name);
         task_fail_in_order(task, ERR_NO_NODE);
         return;
     }
-    begin_unasked(walk, hash_of(name));
-    walk->awaits_second_path = process_renames(walk->tid);
-    /* The kernel may repeat only the second path of a rename, so the first one still counts. */
-    walk->count = walk->awaits_second_path ? walk->count : 0;
-    catch_up(task, walk, fail_as_stale);
+    walk->count = 0;
+    walk->missed.dir = 0;
+    walk->refused_mark = task->mount->change_count;
+    task_fail_in_order(task, ERR_STALE);
 }
 
 bool retry_holds_lock(struct mount *mount, pid_t tid, const struct inode *dir)
 {
     struct walk *walk = retry_find_walk(mount, tid);
-    if (walk == NULL || !walk->has_missed || walk->missed_dir != dir->ino ||
-        walk->missed_call == 0) {
+    if (walk == NULL || walk->missed.dir != dir->ino || walk->missed.call_hash == 0) {
         return process_lists(tid);
     }
     /* mkdir(2) and the like check the directory's mode once more after they have found the name free. */
-    bool is_same_call = walk->missed_call == process_call_hash(tid);
-    walk->missed_call = 0;
-    return is_same_call && process_makes_name(tid);
+    const struct process_call call = process_call(tid);
+    bool is_same_call = walk->missed.call_hash == call.hash;
+    walk->missed.call_hash = 0;
+    return is_same_call && call.kind == CALL_MAKES_NAME;
 }
 
 enum purpose retry_look_up(struct mount *mount, pid_t tid)
 {
     struct walk *walk = retry_find_walk(mount, tid);
-    if (walk == NULL || walk->attempt <= ATTEMPT_UNASKED) {
+    if (walk == NULL) {
         return FOR_ANYTHING;
     }
-    walk->attempt = ATTEMPT_LOOKED_UP;
-    return walk->purpose;
+    (void)retry_step(mount, walk, (struct attempt_event){.kind = ATTEMPT_FILE});
+    return walk->state.attempt == ATTEMPT_LOOKED_UP ? walk->purpose : FOR_ANYTHING;
 }
 
-/* ---- the request at the end of a walk ---- */
-
-/* True if a request is not proven to be the expected second try. The hash alone is no proof, because a loop makes its
- * calls with the same addresses. So the lookups of the last name are counted where the kernel may have refused a call. */
-static bool is_doubtful(const struct walk *walk, bool changes_names, unsigned paths)
-{
-    const struct call_shape *shape = &walk->shape;
-    bool has_hash = walk->call_hash != 0;
-    if (walk->asked.kind == 0) {
-        return walk->attempt == ATTEMPT_UNASKED && (!has_hash || !walk->path.is_synced);
-    }
-    unsigned namesakes = MIN(shape->namesakes, walk->asked.namesakes);
-    /* Under the lock of its directory, a name is looked up at most twice. */
-    if ((walk->may_be_denied && walk->repeats > paths + namesakes) ||
-        (changes_names && walk->repeats > 2 * paths + namesakes)) {
-        return true;
-    }
-    /* The last name of an open can be the target of a symlink that has just been switched. */
-    bool is_same_name = shape->name == 0 || shape->name == walk->asked.name ||
-                        (has_hash && shape->kind == KIND_OPEN && !walk->may_be_denied);
-    return !is_same_name || (!has_hash && shape->kind != walk->asked.kind);
-}
-
-/* Counts the directories in the walk to `end` that are named like its last name, as in log/app/app. */
-static unsigned count_namesakes(const struct task *task, const struct inode *end)
-{
-    unsigned count = 0;
-    const struct walk_step *step = end != NULL ? find_node(task->walk, end->ino) : NULL;
-    for (unsigned depth = 0; step != NULL && depth < WALK_STEPS_MAX; depth++) {
-        bool is_last = depth == 0 && end == task->inode;
-        count += !is_last && step->name == task->walk->shape.name ? 1 : 0;
-        step = find_node(task->walk, step->dir);
-    }
-    return count;
-}
+/* ---- unseen threads ---- */
 
 /* Drops the steps to the node `ino`, and to the nodes that this host has removed. With `outdated_too`, drops all steps
  * that another host's change has overtaken. */
@@ -467,10 +348,8 @@ static void drop_steps(struct mount *mount, struct walk *walk, uint64_t ino, boo
     for (size_t i = 0; i < walk->count; i++) {
         const struct walk_step *step = &walk->steps[i];
         const struct inode *node = inode_find(mount, step->ino);
-        bool has_moved = retry_has_moved(mount, step);
-        bool is_removed_here = (node == NULL || node->gone) && !has_moved;
-        bool is_outdated = outdated_too && (has_moved || retry_has_new_rights(mount, step));
-        if (step->ino != ino && !is_removed_here && !is_outdated) {
+        bool is_removed_here = (node == NULL || node->gone) && !retry_has_moved(mount, step);
+        if (step->ino != ino && !is_removed_here && !(outdated_too && is_outdated(mount, step))) {
             walk->steps[kept++] = *step;
         }
     }
@@ -485,15 +364,14 @@ static void add_cached_path(struct mount *mount, struct walk *walk, const struct
          depth++) {
         const struct walk_step *known = find_node(walk, node->ino);
         const struct lent_name *lent = name_cache_find_node(mount, node->ino);
-        uint64_t mark = lent != NULL ? MAX(lent->mark, walk->path.mark) : mount->change_count;
+        uint64_t mark = lent != NULL ? MAX(lent->mark, walk->refused_mark) : mount->change_count;
         add_step(walk, known != NULL ? *known : step_to(node, node->attr.parent, node->name, mark));
         node = inode_parent(mount, node);
     }
 }
 
 /* Returns the walk for a request of an unseen thread, or NULL if memory runs out. */
-static struct walk *walk_of_unseen(struct task *task, uintptr_t kind,
-                                   const struct inode *const ends[2])
+static struct walk *walk_of_unseen(struct task *task, const struct inode *const ends[2])
 {
     struct mount *mount = task->mount;
     struct walk *shared = use_walk(mount, 0);
@@ -504,7 +382,7 @@ static struct walk *walk_of_unseen(struct task *task, uintptr_t kind,
     drop_steps(mount, shared, UINT64_MAX, false /* outdated_too */);
     *walk = *shared;
     walk->is_doubtful = true;
-    if (kind == KIND_OPEN && task->inode != NULL) {
+    if (task->fi.flags != 0 && task->inode != NULL) {
         /* A later fchmod(2) must not answer for the path of this open. */
         drop_steps(mount, shared, task->inode->ino, false /* outdated_too */);
     } else if (ends[0] != NULL && task->inode == ends[0] && find_node(walk, ends[0]->ino) == NULL) {
@@ -518,38 +396,60 @@ static struct walk *walk_of_unseen(struct task *task, uintptr_t kind,
 
 /* ---- names that the kernel has used without a lookup (name_cache.h) ---- */
 
-static void add_lent(struct walk *walk, const struct lent_name *lent)
+/* True if the kernel may have used the lent name in place of this earlier lookup, which may be NULL. */
+static bool supersedes(const struct lent_name *lent, const struct walk_step *known)
 {
-    /* A second try has seen the changes for which the first one failed. */
-    uint64_t mark = MAX(lent->mark, walk->attempt > ATTEMPT_UNASKED ? walk->path.mark : 0);
-    add_step(walk, (struct walk_step){.ino = lent->ino,
-                                      .mark = mark,
-                                      .dir = lent->dir,
-                                      .name = hash_of(lent->name),
-                                      .uid = lent->uid});
+    return lent != NULL && (known == NULL || lent->mark > known->mark || lent->lent_ms > known->ms);
 }
 
-/* Adds the lent names that lead to `node`, which may be NULL. */
-static void add_lent_path(struct mount *mount, struct walk *walk, const struct inode *node)
+/* Returns true if the name is outdated. */
+static bool add_lent(struct mount *mount, struct walk *walk, const struct lent_name *lent)
 {
+    const struct walk_step step = {.ino = lent->ino,
+                                   .mark = MAX(lent->mark, walk->refused_mark),
+                                   .dir = lent->dir,
+                                   .name = hash_of(lent->name),
+                                   .uid = lent->uid};
+    add_step(walk, step);
+    return is_outdated(mount, &step);
+}
+
+/* Adds the lent names that lead to `node`, which may be NULL. Returns true if one of them is outdated. */
+static bool add_lent_path(struct mount *mount, struct walk *walk, const struct inode *node)
+{
+    bool has_outdated = false;
     for (unsigned depth = 0; node != NULL && depth < WALK_STEPS_MAX - 2; depth++) {
         const struct lent_name *lent = name_cache_find_node(mount, node->ino);
         const struct walk_step *known = find_node(walk, node->ino);
-        if (lent != NULL && (known == NULL || known->mark < lent->mark)) {
-            add_lent(walk, lent);
+        if (supersedes(lent, known)) {
+            has_outdated |= add_lent(mount, walk, lent);
         } else if (known != NULL) {
             add_step(walk, *known); /* New steps push out the oldest. */
         }
         node = inode_parent(mount, node);
     }
+    return has_outdated;
 }
 
-/* A name has no step if it was missing, or if a rename's second try has then found its node under the other name. */
-static bool was_looked_up_without_step(const struct walk *walk, uint64_t dir, uint64_t name)
+/* Likewise for the paths to both ends, and to the symlinks of the walk. The newest step stays the last. */
+static bool add_lent_paths(struct mount *mount, struct walk *walk,
+                           const struct inode *const ends[2])
 {
-    return (walk->has_missed && walk->missed_dir == dir && walk->shape.name == name) ||
-           (walk->attempt != ATTEMPT_FIRST && walk->displaced.dir == dir &&
-            walk->displaced.name == name);
+    const struct walk before = *walk;
+    bool has_outdated = false;
+    for (size_t i = 0; i < before.count; i++) {
+        if (before.steps[i].is_symlink) {
+            has_outdated |= add_lent_path(mount, walk, inode_find(mount, before.steps[i].dir));
+        }
+    }
+    has_outdated |= add_lent_path(mount, walk, ends[0]);
+    has_outdated |= add_lent_path(mount, walk, ends[1]);
+    const struct walk_step *newest =
+        before.count > 0 ? find_node(walk, before.steps[before.count - 1].ino) : NULL;
+    if (newest != NULL) {
+        add_step(walk, *newest);
+    }
+    return has_outdated;
 }
 
 /* Returns the last name of one of the request's paths if the kernel may have used it without a lookup, or else NULL. */
@@ -560,74 +460,168 @@ static const struct lent_name *find_lent_end(const struct task *task,
     const struct lent_name *lent = NULL;
     const struct walk_step *known = NULL;
     if (change->names[i] != NULL) {
-        if (was_looked_up_without_step(walk, change->ends[i]->ino, hash_of(change->names[i]))) {
+        uint64_t dir = change->ends[i]->ino;
+        uint64_t name = hash_of(change->names[i]);
+        if (walk->missed.dir == dir && walk->missed.name == name) {
             return NULL;
         }
-        lent = name_cache_find_name(task->mount, change->ends[i]->ino, change->names[i]);
-        known = retry_find_step(walk, change->ends[i]->ino, change->names[i]);
+        lent = name_cache_find_name(task->mount, dir, change->names[i]);
+        known = retry_find_step(walk, dir, change->names[i]);
+        /* The second try of a rename may have found one node under both names. */
+        if (known == NULL && walk->state.attempt != ATTEMPT_FIRST && walk->displaced.dir == dir &&
+            walk->displaced.name == name) {
+            known = &walk->displaced;
+        }
     } else if (i == 0 && change->ends[0] == task->inode) {
         lent = name_cache_find_node(task->mount, task->inode->ino);
         /* A lookup of the node by this call would be the walk's last one. */
-        known = !walk->has_missed && stands_in(walk, task->inode)
+        known = walk->missed.dir == 0 && stands_in(walk, task->inode)
                     ? find_node(walk, task->inode->ino)
                     : NULL;
     }
-    if (lent == NULL || known == NULL) {
-        return lent;
-    }
-    return lent->lent_ms > walk->used_ms || lent->mark > known->mark ? lent : NULL;
+    return supersedes(lent, known) ? lent : NULL;
 }
 
-/* Adds the steps that the kernel may have taken without a lookup. Returns true if a last name is among them. */
+/* Adds the steps that the kernel may have taken without a lookup. Returns true if a last name or an outdated one is among
+ * them. A second try looks up even lent names, so the request may then belong to a later call. */
 static bool add_lent_steps(struct task *task, const struct walk_change *change)
 {
     struct walk *walk = task->walk;
     const struct lent_name *lasts[] = {find_lent_end(task, change, 0),
                                        find_lent_end(task, change, 1)};
-    const struct walk before = *walk;
     if (lasts[0] != NULL && change->ends[1] == NULL) {
-        if (walk->has_missed || walk->attempt == ATTEMPT_UNASKED) {
-            end_second_try(walk);
+        if (walk->missed.dir != 0 || walk->state.attempt == ATTEMPT_UNASKED) {
+            walk->state = (struct attempts){0};
         }
-        walk->has_missed = false;
-        walk->shape.name = hash_of(lasts[0]->name);
+        walk->missed.dir = 0;
     }
-    for (size_t i = 0; i < before.count; i++) {
-        if (before.steps[i].is_symlink) {
-            add_lent_path(task->mount, walk, inode_find(task->mount, before.steps[i].dir));
-        }
-    }
-    add_lent_path(task->mount, walk, change->ends[0]);
-    add_lent_path(task->mount, walk, change->ends[1]);
-    const struct walk_step *newest =
-        before.count > 0 ? find_node(walk, before.steps[before.count - 1].ino) : NULL;
-    if (newest != NULL) {
-        add_step(walk, *newest);
-    }
+    bool has_outdated = add_lent_paths(task->mount, walk, change->ends);
     for (size_t i = 0; i < 2; i++) {
         if (lasts[i] != NULL) {
             forget_name(walk, lasts[i]->dir, hash_of(lasts[i]->name));
-            add_lent(walk, lasts[i]);
+            (void)add_lent(task->mount, walk, lasts[i]);
         }
     }
-    return lasts[0] != NULL || lasts[1] != NULL;
+    return has_outdated || lasts[0] != NULL || lasts[1] != NULL;
 }
 
-/* True if the unasked second try of a rename may not have walked both paths. If it has, it has looked up the source, and
- * the name that had failed. */
-static bool is_partial(const struct walk *walk, const struct walk_change *change)
+/* ---- the barriers of careful threads ---- */
+
+/* Puts the walk back into the table, and goes on with the lookup. */
+static void end_barrier(struct task *task, bool is_current)
 {
-    if (walk->attempt != ATTEMPT_UNASKED || change->ends[1] == NULL) {
-        return false;
-    }
-    const struct walk_step *source = retry_find_step(walk, change->ends[0]->ino, change->names[0]);
-    return walk->repeats == 0 || (source != NULL && source->is_early);
+    struct walk *walk = task->walk;
+    task->walk = NULL;
+    task->call_ms = 0;
+    (void)retry_step(
+        task->mount, walk,
+        (struct attempt_event){.kind = is_current ? ATTEMPT_SYNCED : ATTEMPT_NOT_SYNCED});
+    (void)keep_walk(task->mount, walk);
+    task->then(task);
 }
 
-enum attempt retry_take(struct task *task, uintptr_t kind, const struct walk_change *change)
+/* The barrier comes too late for what the kernel has passed already: the whole walk of a first try, or else the
+ * permissions of the directory in which the path begins. */
+static void barrier_passed(struct task *task)
+{
+    const struct walk *walk = task->walk;
+    const struct inode *dir = walk->change.ends[0];
+    bool is_current = task->path.is_synced && !task->mount->events_missing;
+    if (dir->rights_mark > task->path.mark && find_node(walk, dir->ino) == NULL &&
+        fuse_req_ctx(task->req)->uid != 0) {
+        is_current = false;
+    }
+    bool confirms =
+        walk->state.attempt == ATTEMPT_FIRST && walk->state.barriers == ATTEMPT_BARRIERS_MAX;
+    for (size_t i = 0; confirms && i < walk->count; i++) {
+        is_current = is_current && !is_outdated(task->mount, &walk->steps[i]);
+    }
+    end_barrier(task, is_current);
+}
+
+/* The lookup goes on after a timeout, because a failed lookup detaches the mounts below its name. */
+static void barrier_answered(struct task *task, enum err err, const Wire__Answer *answer)
+{
+    (void)answer;
+    if (task->gave_up) {
+        task_fail(task, ERR_CANCELED);
+        return;
+    }
+    task->path.is_synced = err == ERR_OK;
+    task_reply(task, barrier_passed);
+}
+
+/* The task holds the walk meanwhile, so that a full table cannot drop it. */
+static void begin_barrier(struct task *task, struct walk *walk, const struct inode *dir,
+                          void (*then)(struct task *task))
+{
+    HASH_DEL(task->mount->tasks->walks, walk);
+    task->walk = walk;
+    task->then = then;
+    walk->change.ends[0] = dir;
+    if (mount_is_without_leader(task->mount) ||
+        task_try_call(task, REQUEST_SYNC(), barrier_answered) != ERR_OK) {
+        end_barrier(task, false /* is_current */);
+    }
+}
+
+static enum lookup_place place_of(struct mount *mount, const struct walk *walk,
+                                  const struct inode *dir)
+{
+    if (walk->missed.dir != 0) {
+        return walk->missed.dir != dir->ino ? PLACE_AFTER_MISS : PLACE_UNCLEAR;
+    }
+    if (walk->count == 0) {
+        return PLACE_NEXT;
+    }
+    const struct walk_step *last = &walk->steps[walk->count - 1];
+    if (last->ino == dir->ino && !supersedes(name_cache_find_node(mount, dir->ino), last)) {
+        return PLACE_NEXT;
+    }
+    /* The kernel looks up a name twice if its dentry was out of date. */
+    return last->is_symlink || last->dir == dir->ino || find_node(walk, dir->ino) != NULL
+               ? PLACE_UNCLEAR
+               : PLACE_NEW_PATH;
+}
+
+void retry_begin_lookup(struct task *task, const struct inode *dir, void (*then)(struct task *task))
 {
     struct mount *mount = task->mount;
-    const struct inode *const *ends = change->ends;
+    struct walk *walk = retry_find_walk(mount, tid_of(task));
+    task->path.mark = mount->change_count;
+    if (walk == NULL || attempt_is_idle(&walk->state)) {
+        then(task);
+        return;
+    }
+    const struct attempt_event event = {.kind = ATTEMPT_LOOKUP,
+                                        .call = process_call(walk->tid),
+                                        .place = place_of(mount, walk, dir)};
+    enum attempt_action action = retry_step(mount, walk, event);
+    if (action == ATTEMPT_ANSWER) {
+        then(task);
+        return;
+    }
+    task->call_ms = action == ATTEMPT_BRIEF_BARRIER ? BRIEF_BARRIER_MS : 0;
+    begin_barrier(task, walk, dir, then);
+}
+
+void retry_confirm(struct task *task, struct walk *walk, const struct inode *dir,
+                   void (*then)(struct task *task))
+{
+    (void)add_lent_paths(task->mount, walk, (const struct inode *[]){dir, NULL});
+    begin_barrier(task, walk, dir, then);
+}
+
+/* ---- the request at the end of a walk ---- */
+
+static bool is_reader(const struct task *task)
+{
+    return task->fi.flags != 0 && task->inode != NULL && !handle_may_change(task->fi.flags);
+}
+
+void retry_take(struct task *task, const struct walk_change *change)
+{
+    struct mount *mount = task->mount;
     name_cache_note_request(mount, tid_of(task));
     bool has_loans = mount->name_cache->by_node != NULL;
     struct walk *walk = retry_find_walk(mount, tid_of(task));
@@ -637,37 +631,33 @@ enum attempt retry_take(struct task *task, uintptr_t kind, const struct walk_cha
         walk->mark = mount->change_count;
     }
     if (walk == NULL) {
-        task->walk = tid_of(task) == 0 ? walk_of_unseen(task, kind, ends) : NULL;
-        return ATTEMPT_FIRST;
+        task->walk = tid_of(task) == 0 ? walk_of_unseen(task, change->ends) : NULL;
+        return;
     }
     HASH_DEL(mount->tasks->walks, walk);
     task->walk = walk;
-    notice_later_call(walk);
-    bool lacks_lookup = is_partial(walk, change);
-    lacks_lookup |= has_loans && add_lent_steps(task, change);
-    walk->shape.kind = kind;
-    walk->shape.namesakes = count_namesakes(task, ends[0]) + count_namesakes(task, ends[1]);
-    /* A second try looks up even lent names. */
-    walk->is_doubtful =
-        (lacks_lookup && walk->attempt != ATTEMPT_FIRST) ||
-        is_doubtful(walk, kind != KIND_OPEN && task->inode != ends[0], ends[1] != NULL ? 2 : 1);
-    if (walk->attempt > ATTEMPT_UNASKED && !walk->is_doubtful) {
-        task->path = walk->path;
+    struct attempt_event event = {.kind = ATTEMPT_REQUEST,
+                                  .is_reader = is_reader(task),
+                                  .skips_lookup = has_loans && add_lent_steps(task, change)};
+    if (!attempt_is_idle(&walk->state)) {
+        event.call = process_call(walk->tid);
     }
-    return walk->attempt;
+    enum attempt_action action = retry_step(mount, walk, event);
+    walk->is_doubtful = action == ATTEMPT_CHECK_AGAIN;
+    if (action == ATTEMPT_ANSWER && walk->state.attempt > ATTEMPT_UNASKED) {
+        task->path =
+            (struct path_age){.is_synced = walk->state.is_synced, .mark = walk->refused_mark};
+    }
 }
 
-/* Returns NULL if all records are in use. */
-static struct handover_retry *record_second_try(struct mount *mount, const struct walk *walk)
+enum attempt retry_attempt(const struct task *task)
 {
-    struct handover_retry *records = mount->handover->head->retries;
-    for (size_t i = 0; i < HANDOVER_RETRIES_MAX; i++) {
-        if (records[i].tid == 0) {
-            records[i] = (struct handover_retry){.tid = walk->tid, .purpose = walk->purpose};
-            return &records[i];
-        }
-    }
-    return NULL;
+    return task->walk != NULL ? task->walk->state.attempt : ATTEMPT_FIRST;
+}
+
+bool retry_is_last(const struct task *task)
+{
+    return retry_attempt(task) != ATTEMPT_FIRST && !task->walk->is_doubtful;
 }
 
 void retry_drop_outdated(const struct task *task)
@@ -675,7 +665,7 @@ void retry_drop_outdated(const struct task *task)
     struct walk *shared = tid_of(task) == 0 ? find_walk(task->mount, 0) : NULL;
     if (shared != NULL) {
         drop_steps(task->mount, shared, UINT64_MAX, true /* outdated_too */);
-        shared->mark = shared->path.mark = task->mount->change_count;
+        shared->mark = shared->refused_mark = task->mount->change_count;
     }
 }
 
@@ -691,18 +681,17 @@ bool retry_ask(struct task *task, enum purpose purpose)
         task_fail(task, ERR_STALE);
         return true;
     }
-    end_second_try(walk);
-    walk->attempt = ATTEMPT_SAME_PATH;
-    walk->mark = mount->change_count;
-    if (task->walk != NULL) {
-        walk->asked = task->walk->shape;
-        walk->may_be_denied = task->walk->may_be_denied;
-    }
+    walk->count = 0;
+    walk->missed.dir = 0;
+    walk->mark = walk->refused_mark = mount->change_count;
     walk->purpose = purpose;
-    walk->call_hash = process_call_hash(walk->tid);
-    walk->path = (struct path_age){.is_synced = task->path.is_synced, .mark = mount->change_count};
-    walk->has_missed = false;
-    walk->record = record_second_try(mount, walk);
+    /* The request's barrier counts for the next path only if the kernel is sure to begin that at once. */
+    bool is_repeated = task->fi.flags != 0 && retry_attempt(task) == ATTEMPT_FIRST;
+    (void)retry_step(mount, walk,
+                     (struct attempt_event){.kind = ATTEMPT_REFUSAL,
+                                            .call = process_call(walk->tid),
+                                            .is_reader = is_reader(task),
+                                            .is_synced = task->path.is_synced && is_repeated});
     task_fail(task, ERR_STALE);
     return true;
 }
@@ -722,9 +711,11 @@ void retries_adopt(struct mount *mount)
             record->tid = 0;
             continue;
         }
-        walk->attempt = ATTEMPT_SAME_PATH;
+        const struct handover_attempt saved = mount->handover->head->attempts[i];
+        walk->state.attempt = saved.is_unasked ? ATTEMPT_UNASKED : ATTEMPT_SAME_PATH;
+        walk->state.barriers = saved.is_careless ? 0 : ATTEMPT_BARRIERS_MAX;
         walk->purpose = (enum purpose)record->purpose;
-        walk->path.mark = mount->change_count;
+        walk->refused_mark = mount->change_count;
         walk->record = record;
     }
 }

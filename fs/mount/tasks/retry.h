@@ -1,53 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Follows the system call of each thread: the names that the kernel has looked up for it (its "walk"), and whether this
- * is its second try.
- *
- * The mount answers lookups from memory, so a walk can miss a change that another host has just made. After ESTALE the
- * kernel walks the path again and repeats the request, at most once per system call. The mount uses this second try to
- * redirect a program to another file or kernel inode, and must not answer it with ESTALE.
- *
- *     kernel               mount
- *     LOOKUP dir, f   ->   answers from its cache, and notes both for this thread
- *     SETATTR         ->   waits for the newest state (path_check.h); f was replaced: ESTALE
- *     LOOKUP dir, f   ->   answers with the new file
- *     SETATTR         ->   changes it
- *
- * The kernel also spends the second try "unasked", when a lookup gives ESTALE. A rename, a removal or an open for writing
- * then waits for a barrier before it walks again, because it can get no third try. Without that barrier its path is checked.
+ * Remembers the names that the kernel has looked up for each thread (its "walk"), and carries out the decisions of
+ * attempt.h. The mount answers lookups from memory, so a walk can miss a change that another host has just made.
  *
  * The kernel does not say where a system call begins. So a walk can include lookups of the thread's earlier calls, which
- * costs at most a needless retry. And a second try can end without a request. A request that may or may not be a second
- * try is "doubtful". Its path is checked like that of a first try, so the program can get ESTALE.
+ * costs at most a needless retry.
  *
  * The threads of a pid namespace that the mount cannot see ("unseen") share one walk, and all their requests are doubtful.
  */
 #pragma once
 
 #include "fs/mount/nodes/kinode.h"
+#include "fs/mount/tasks/attempt.h"
 #include "fs/mount/tasks/task.h"
 
 /* A walk remembers this many of its last lookups. */
 #define WALK_STEPS_MAX 32u
-
-enum attempt {
-    ATTEMPT_FIRST,
-    ATTEMPT_UNASKED, /* a second try after a lookup has failed */
-    /* A second try that no lookup preceded. The kernel skips the lookup if the path ends in a bind mount, /proc/PID/fd
-     * or a file handle. */
-    ATTEMPT_SAME_PATH,
-    ATTEMPT_LOOKED_UP, /* a second try after a lookup */
-};
-
-/* A system call as its requests and lookups show it. Both tries of one call look the same. */
-struct call_shape {
-    uintptr_t kind;     /* tells the kinds of requests apart; 0 if unknown */
-    uint64_t name;      /* the hash of the last name that was looked up, or 0 */
-    unsigned namesakes; /* directories of the path that have this name too */
-};
-
-/* The kind of OPEN and CREATE. The two tries of one open(2) can be one of each. */
-#define KIND_OPEN 1u
 
 /* The change at the end of a walk (path_check.c). */
 struct walk_change {
@@ -66,29 +34,23 @@ struct walk_change {
 struct walk {
     UT_hash_handle hh;
     pid_t tid;
-    uint64_t used_ms;
-    enum attempt attempt;
-    enum purpose purpose;          /* of a second try */
-    uint64_t call_hash;            /* process_call_hash of a second try, or 0 if unknown */
-    struct path_age path;          /* a second try is at least this current */
-    struct handover_retry *record; /* tells the next mount process of a second try; or NULL */
-    struct call_shape shape;
-    struct call_shape asked; /* the shape of the first try */
-    unsigned repeats;        /* lookups of asked.name since then */
-    bool may_be_denied;      /* the kernel may end the second try with EACCES */
-    bool awaits_second_path; /* the unasked second try of a rename has not begun that path */
-    bool is_doubtful;
+    uint64_t used_ms; /* by tasks->idle_ms */
+    struct attempts state;
+    enum purpose purpose;          /* of a second try that the mount has asked for */
+    struct handover_retry *record; /* tells the next mount process of `state`; or NULL */
+    bool is_doubtful;              /* the request is checked, but may have no second try left */
     struct walk_change change;
-    uint64_t mark;        /* mount->change_count at the last lookup */
-    bool has_missed;      /* the last lookup has found no node */
-    uint64_t missed_dir;  /* the directory of that lookup */
-    uint64_t missed_call; /* its process_call_hash if that gate was closed (name_cache.h), or 0 */
-    uint64_t
-        offered; /* a moved directory that the thread has not entered yet (ops_moved.c), or 0 */
-    uint64_t offered_parent; /* the nodeid in which the thread has found it */
-    uint64_t offered_name;   /* the hash of its name there */
-    uint64_t offered_call;   /* process_call_hash at that time */
-    uint64_t aliases;        /* handover_head.aliases at that time */
+    uint64_t mark;         /* mount->change_count at the last lookup */
+    uint64_t refused_mark; /* the same at the last refusal; later paths reflect those changes */
+    struct {
+        uint64_t dir; /* 0 unless the last lookup has found no node */
+        uint64_t name;
+        uint64_t call_hash; /* 0 unless the gate of `dir` was closed (name_cache.h) */
+    } missed;
+    struct {
+        uint64_t parent;  /* the nodeid in which the thread has found state.offered */
+        uint64_t aliases; /* handover_head.aliases at that time */
+    } offer;
     size_t count;
     struct walk_step {
         uint64_t ino;
@@ -96,9 +58,9 @@ struct walk {
         uint64_t confirmed_mark; /* the same, when the replica has last confirmed the name; or 0 */
         uint64_t dir;
         uint64_t name; /* its hash; 0 if a later lookup has found something else there */
+        uint64_t ms;   /* the loop time of the lookup */
         uint32_t uid;
         bool is_symlink;
-        bool is_early; /* it precedes an unasked second try */
         bool is_alias; /* the kernel has got an alias of the directory (ops_moved.c) */
     } steps[WALK_STEPS_MAX];
     struct walk_step displaced; /* the last step whose node was then found under another name */
@@ -108,6 +70,17 @@ struct walk {
 
 /* Returns the walk of a thread, or NULL if it has none or is unseen. */
 struct walk *retry_find_walk(struct mount *mount, pid_t tid);
+
+/* Passes an event to attempt_step. */
+enum attempt_action retry_step(struct mount *mount, struct walk *walk, struct attempt_event event);
+
+/* Call when a LOOKUP in `dir` arrives. Calls `then`, after a barrier if the thread needs one. */
+void retry_begin_lookup(struct task *task, const struct inode *dir,
+                        void (*then)(struct task *task));
+
+/* Carries out the barrier that ATTEMPT_DIR has asked for, and compares the walk to `dir` with the cache. Then calls `then`. */
+void retry_confirm(struct task *task, struct walk *walk, const struct inode *dir,
+                   void (*then)(struct task *task));
 
 /* Records that a LOOKUP of `name` in `dir` has found task->inode, or no node if that is NULL. */
 void retry_note_lookup(const struct task *task, const struct inode *dir, const char *name);
@@ -127,15 +100,8 @@ bool retry_has_moved(struct mount *mount, const struct walk_step *step);
 /* True if another host has changed the rights of the step's directory or node since the lookup. */
 bool retry_has_new_rights(struct mount *mount, const struct walk_step *step);
 
-/* Answers a LOOKUP in a directory that another host has removed. The path may lead to a new directory now, so the first
- * try gets ESTALE, and the second ENOENT. But the kernel does not retry the lookup of a name that mkdir(2) and the like
- * will make. Their lookups get ENOENT, and path_check_names asks for the second try. ESTALE can wait for a barrier. */
+/* Answers a LOOKUP in a directory that another host has removed. */
 void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name);
-
-/* Records that the kernel has failed to move walk->offered, and that this LOOKUP in `dir` belongs to its second try. Calls
- * `then`, after the barrier if one is needed. `then` must repeat the lookup. */
-void retry_note_failed_move(struct task *task, struct walk *walk, const struct inode *dir,
-                            void (*then)(struct task *task));
 
 /* True if the thread of a GETATTR holds the directory's lock, and will use no further name. At a closed gate it would wait
  * for an invalidation that waits for this lock. False if that is unknown; the wait then ends with the loan. */
@@ -146,10 +112,16 @@ enum purpose retry_look_up(struct mount *mount, pid_t tid);
 
 /* ---- the request at the end of a walk ---- */
 
-/* Moves the walk of the calling thread to task->walk, and sets task->path. Returns which try the request is. An unseen
+/* Moves the walk of the calling thread to task->walk, and sets task->path. An unseen
  * thread gets the shared lookups, and the cached paths to the ends of the change. Every thread gets the lent names
  * (name_cache.h) that it may have used. Only `ends` and `names` of the change count. */
-enum attempt retry_take(struct task *task, uintptr_t kind, const struct walk_change *change);
+void retry_take(struct task *task, const struct walk_change *change);
+
+/* Returns which try the request of the task seems to be. */
+enum attempt retry_attempt(const struct task *task);
+
+/* True if the request counts as a second try whose path needs no check. */
+bool retry_is_last(const struct task *task);
 
 /* If the task is of an unseen thread, keeps the changes that it has noticed from counting against later requests. */
 void retry_drop_outdated(const struct task *task);

@@ -100,6 +100,8 @@ struct tasks {
     struct task *paused;
     struct timer pause_timer;
     struct walk *walks;                   /* the system calls of threads (retry.c) */
+    struct timer walk_timer;
+    uint64_t idle_ms;                     /* the clock by which walks age (retry.c) */
     struct author author;                 /* author of the last change */
     void (*free_walk)(struct walk *walk); /* set by modules.c */
     /* True if the open file is dead (lease.h). Set by modules.c. */

@@ -1,0 +1,155 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The helpers of paths.bats, and the scenarios that it runs as `paths.py NAME`. B is behind valve.py."""
+import contextlib
+import errno
+import mmap
+import os
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from mounts import A, B, T, error_of, exchange, figure, libc, read, sync, wait_until, write
+
+AT_FDCWD, RENAME_NOREPLACE = -100, 1
+passed = memoryview(mmap.mmap(os.open(f'{T}/valve.bytes', os.O_RDWR), 24)).cast('q')
+pool = ThreadPoolExecutor(1)
+
+
+@contextlib.contextmanager
+def deaf():
+    """B hears nothing from its replica meanwhile."""
+    sync(B)
+    passed[1] = passed[0]
+    try:
+        yield
+    finally:
+        passed[1] = 0
+
+
+def as_user(*call):
+    libc('setfsgid', 7)
+    libc('setfsuid', 7)  # of this thread only
+    call[0](*call[1:])
+
+
+def in_same_thread(*call):
+    return pool.submit(*call).result()
+
+
+def start(*call):
+    """Starts a call on B, and returns when it waits for the replica or has ended. The result waits for its errno."""
+    errors, calls = [], figure(B, 'calls')
+    thread = threading.Thread(target=lambda: errors.append(error_of(*call)))
+    thread.start()
+    wait_until(lambda: errors or figure(B, 'calls') > calls)
+    return lambda: thread.join() or errors[0]
+
+
+def start_blocked(*call):
+    """Like start, for a call that waits for a lock of the kernel."""
+    errors = []
+    thread = threading.Thread(target=lambda: errors.append(error_of(*call)))
+    thread.start()
+    wait_until(lambda: b') D' in read(f'/proc/self/task/{thread.native_id}/stat'))
+    return lambda: thread.join() or errors[0]
+
+
+def make_dirs(*names):
+    """Each directory gets the file `f`."""
+    for name in names:
+        os.makedirs(f'{A}/{name}')
+        write(f'{A}/{name}/f', name)
+    sync(B)
+
+
+def has_f(*names):
+    sync(A)
+    return [os.path.exists(f'{A}/{name}/f') for name in names]
+
+
+def rename_in_loop():
+    make_dirs('queue', 'second', 'third')
+    write(f'{A}/second/mine')
+    claim = libc, 'renameat2', AT_FDCWD, f'{B}/queue/f'.encode(), AT_FDCWD, f'{B}/queue/mine'.encode(), RENAME_NOREPLACE
+    for other, wanted in ('second', errno.EEXIST), ('third', 0):
+        assert os.path.exists(f'{B}/queue/f') and not os.path.exists(f'{B}/queue/mine')
+        with deaf():
+            sync(A)
+            exchange(f'{A}/queue', f'{A}/{other}')
+            result = start(in_same_thread, *claim)
+        assert result() == wanted
+        os.unlink(f'{B}/queue/mine')
+    assert has_f('queue', 'third') == [False, True]
+
+
+def change_after_second_try():
+    make_dirs('old', 'new/work/live', 'next')
+    assert not os.path.exists(f'{B}/old/work')
+    with deaf():
+        exchange(f'{A}/old', f'{A}/new')
+        result = start(in_same_thread, os.mkdir, f'{B}/old/work')
+    assert result() == errno.EEXIST
+    os.chdir(f'{B}/old/work')
+    os.stat('live/f')
+    with deaf():
+        exchange(f'{A}/old/work/live', f'{A}/next')
+        result = start(in_same_thread, os.unlink, 'live/f')
+    assert not result() and has_f('old/work/live', 'next') == [False, True]
+
+
+def rename_below_moving_dir():
+    make_dirs('top/new/job', 'top/taken', 'top/done')
+    os.stat(f'{B}/top/new/job')
+    os.rename(f'{A}/top/new/job', f'{A}/top/taken/job')
+    sync(B)
+    assert not os.path.exists(f'{B}/top/taken/other') and not os.path.exists(f'{B}/top/done/job')
+    taken, done = (in_same_thread(os.open, f'{B}/top/{name}', os.O_RDONLY) for name in ('taken', 'done'))
+    with deaf():
+        os.rename(f'{A}/top', f'{A}/moved')
+        result = start(in_same_thread, lambda: os.rename('job', 'job', src_dir_fd=taken, dst_dir_fd=done))
+    assert not result() and has_f('moved/done/job') == [True]
+
+
+def mkdir_in_removed_dir():
+    os.mkdir(f'{A}/spool')
+    sync(B)
+    os.stat(f'{B}/spool')
+    with deaf():
+        os.rmdir(f'{A}/spool')
+        result = start(os.mkdir, f'{B}/spool/job')
+    assert result() == errno.ENOENT
+
+
+def unlink_behind(mkdirs, wait):
+    """An unlink resolves `live`, which is replaced already, and then waits for its lock behind other calls."""
+    make_dirs('live', 'next')
+    os.stat(f'{B}/live')
+    with deaf():
+        for _ in range(3):
+            os.stat(f'{B}/live')
+        results = [start(os.mkdir, f'{B}/live/first')]
+        results += [start_blocked(os.mkdir, f'{B}/live/{number}') for number in range(1, mkdirs)]
+        exchange(f'{A}/live', f'{A}/next')
+        results.append(start_blocked(os.unlink, f'{B}/live/f'))
+        wait()
+    assert not any(result() for result in results)
+    assert has_f('live', 'next') == [False, True]
+
+
+def pass_messages_slowly():
+    for _ in range(26):
+        time.sleep(0.5)  # duration: in all, longer than a loan and the 10 s for which an idle mount remembers it
+        passed[1] = passed[0] + 1
+
+
+def wait_in_outage():
+    unlink_behind(1, lambda: time.sleep(12))  # duration: an idle mount forgets a walk after 10 s
+
+
+def wait_in_queue():
+    unlink_behind(30, pass_messages_slowly)
+
+
+if __name__ == '__main__':
+    globals()[sys.argv[1]]()
