@@ -409,6 +409,10 @@ PYTHON
     scenario mkdir_in_removed_dir
 }
 
+@test "chmod, chown and utimes by path cost one round trip each" {
+    scenario attributes_cost_one_call
+}
+
 @test "a change remembers its path while it waits for a lock during a long outage" {
     umount "$B"
     mount_with b -o inotify=off,session_timeout=60,hard "unix:$T/valve.sock"

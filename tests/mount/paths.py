@@ -121,6 +121,17 @@ def mkdir_in_removed_dir():
     assert result() == errno.ENOENT
 
 
+def attributes_cost_one_call():
+    make_dirs('d')
+    os.stat(f'{B}/d/f')
+    before = figure(B, 'calls')
+    for number in range(10):
+        os.chmod(f'{B}/d/f', 0o600 + number)
+        os.chown(f'{B}/d/f', number, number)
+        os.utime(f'{B}/d/f', (number, number))
+    assert figure(B, 'calls') - before < 35  # The mount makes a few calls of its own.
+
+
 def unlink_behind(mkdirs, wait):
     """An unlink resolves `live`, which is replaced already, and then waits for its lock behind other calls."""
     make_dirs('live', 'next')

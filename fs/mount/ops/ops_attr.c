@@ -27,6 +27,7 @@ struct attr_task {
     enum face face;
     struct stat stat;  /* the request of a SETATTR, or the reply to a GETATTR */
     int valid;         /* SETATTR: FUSE_SET_ATTR_* */
+    bool is_at_once;   /* SETATTR: the change carries its path (goes_at_once) */
     bool is_touch;     /* SETATTR: the request looks like part of a touch(1) (note_touch). */
     uint64_t began_ms; /* GETATTR: when `stat` was filled */
     uint64_t closings; /* GETATTR: for name_cache_open_gate */
@@ -543,6 +544,8 @@ static void setattr_call(struct task *task, enum err published)
     note_touch(set, setattr);
     if (sets(set, OWNER_AND_MODE) && rights_are_deferred(task->inode)) {
         call_behind_rights(task, setattr);
+    } else if (set->is_at_once) {
+        path_check_call(task, request, setattr_done);
     } else {
         task_call(task, request, setattr_done);
     }
@@ -672,6 +675,15 @@ static void setattr_checked(struct task *task)
     }
 }
 
+/* True if the change becomes a log entry of its own right now. That of an open file may go later, with its content. */
+static bool goes_at_once(const struct attr_task *set)
+{
+    const struct inode *inode = set->task.inode;
+    return sets(set, OWNER_AND_MODE | TIMES) && !sets(set, FUSE_SET_ATTR_SIZE) && inode->promised &&
+           !inode->gone && inode->handles == NULL && inode->publish == NULL &&
+           !inode_is_data(inode, set->face) && mount_has_level(set->task.mount, FEATURE_PATH_CHECKS);
+}
+
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi)
 {
@@ -696,7 +708,10 @@ void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid
          * -a and tar continue. */
         set->valid &= ~OWNER_AND_MODE;
     }
-    if (fi == NULL) {
+    set->is_at_once = fi == NULL && goes_at_once(set);
+    if (set->is_at_once) {
+        path_check_node_at_once(task, setattr_checked);
+    } else if (fi == NULL) {
         path_check_node(task, setattr_checked);
     } else {
         setattr_checked(task);

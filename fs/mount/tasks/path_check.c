@@ -327,6 +327,14 @@ void path_check_node(struct task *task, void (*then)(struct task *task))
     }
 }
 
+void path_check_node_at_once(struct task *task, void (*then)(struct task *task))
+{
+    if (begin(task, &(struct walk_change){.ends = {task->inode}, .then = then})) {
+        task->walk->change.is_checked = !is_by_path(task);
+    }
+    then(task);
+}
+
 static void check_names(struct task *task, const struct walk_change *change, bool waits)
 {
     bool is_needed = begin(task, change);

@@ -3,7 +3,8 @@
  * Keeps a change from relying on names or rights that another host had changed before the system call began. The kernel
  * has resolved the path, and checked the caller's rights, from the mount's cache. There are two ways to confirm them:
  *
- * - A change of names carries them as its condition (wire.proto, Seen), which costs no round trip.
+ * - A change of names, or of the attributes of a closed node, carries them as its condition (wire.proto, Seen). That costs
+ *   no round trip.
  * - Any other request first waits for a read barrier, after which the cache is current. So does every change on an
  *   ensemble below FEATURE_PATH_CHECKS.
  *
@@ -25,6 +26,10 @@ void path_check_settle(struct task *task, void (*then)(struct task *task));
 
 /* Calls `then` once the path to task->inode is confirmed, or at once for a change through a descriptor. */
 void path_check_node(struct task *task, void (*then)(struct task *task));
+
+/* Like path_check_node, without the barrier. `then` must send the change at once with path_check_call, and may be called
+ * again after the path is confirmed. Needs FEATURE_PATH_CHECKS. */
+void path_check_node_at_once(struct task *task, void (*then)(struct task *task));
 
 /* Begins a change of names in the directory change.ends[0]. The second end is the other node of a rename or link. The
  * task must keep the ends and the names alive. It fails with ENOENT if the directory is removed and the kernel need not
