@@ -36,7 +36,7 @@ files()
     for file in licences/*; do # only the static programs contain libraries
         [ ! -e "$file" ] || echo "$file share/doc/quorumfs/$file"
     done
-    for file in packaging/monitoring/* packaging/watches/*.conf; do
+    for file in packaging/monitoring/* packaging/watches/*.*; do
         echo "$file share/quorumfs/${file#packaging/}"
     done
     if [ "$whole_machine" = yes ]; then

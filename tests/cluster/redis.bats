@@ -1,0 +1,163 @@
+#!/usr/bin/env bats
+# SPDX-License-Identifier: Apache-2.0
+# shellcheck disable=SC2016 # commands for other shells
+#
+# The shipped example for templates and secrets, with real systemd and Redis. Machine 1 has the replica and the checkout.
+# Machines 2 and 3 are the hosts, and machine 1 becomes the third. The tests build on each other.
+#
+# bats file_tags=large
+
+load ../lib/cluster
+load ../lib/packages
+load ../lib/podman
+load ../lib/machines
+
+SHIPPED=/usr/share/quorumfs/watches
+
+q() { at 1 quorumctl "$@"; }
+deploy() { q deploy -w 90 "$@" /srv/redis /config/redis; }
+edit() { at 1 sed -i "$2" "/srv/redis/$1"; }
+append() { printf '%s\n' "${@:2}" | at 1 tee -a "/srv/redis/$1"; }
+reports() { wait_for 60 gives ".hosts[] | select(.host == \"m$1\") | $2" q --json rollout status --long /config/redis; }
+started() { at "$1" systemctl show --value -p InvocationID redis-server; }
+give_password() { at "$1" sh -c 'umask 077; echo "password = $0" >/etc/quorumfs/redis.values' "$2"; }
+
+# answers MACHINE PASSWORD SETTING VALUE: asks from another machine, so the address must be right too.
+answers() { prints "$3"$'\n'"$4" at $(($1 % 3 + 1)) env REDISCLI_AUTH="$2" redis-cli -h "10.78.0.$1" config get "$3"; }
+
+# add_host MACHINE
+add_host()
+{
+    at "$1" sh -ec "umask 077; cat >/etc/quorumfs/host.key
+        sed 's/^#server.*/server = 10.78.0.1/; s/^#key/key/' $SHIPPED/redis.conf >/etc/quorumfs/watches/redis.conf" <"$T/host.key"
+    give_password "$1" "sesame-of-m$1"
+    at "$1" systemctl start redis-server
+    at "$1" quorumctl watch --file /etc/quorumfs/watches/redis.conf --dry-run
+    at "$1" systemctl enable --now quorumfs-watch@redis
+    reports "$1" '.state == "applied" and .health == "healthy"'
+}
+
+setup_file()
+{
+    [ -z "${QUORUMFS_SAN:-}" ] || skip "packages hold no sanitizers"
+    needs_root
+    ensemble_setup
+    export T
+    start_machine_host
+    for i in 1 2 3; do
+        new_machine $i
+    done
+    on_disk 1 <<'SCRIPT'
+printf '%s\n' 'id = 1' 'listen = 0.0.0.0:2181' 'http = 127.0.0.1:8080' 'http_tree = true' 'data = /var/lib/quorumfs' '[members]' \
+    '1 = 10.78.0.1:2888' >/etc/quorumfs/quorumd.conf
+systemctl enable quorumd
+mkdir -p /srv/redis
+install -m 644 /etc/redis/redis.conf /srv/redis
+SCRIPT
+    boot 1 2 3
+    wait_for 120 q create --dir /config
+    wait_for 20 q history --keep 30d /config
+    deploy --no-hosts --json | jq .zxid >"$T/before"
+    q key add hosts --read-only --path /config/redis --output host.key
+    at 1 cat host.key >"$T/host.key"
+    for i in 2 3; do
+        wait_for 120 has_booted $i
+        add_host $i
+    done
+}
+
+teardown_file()
+{
+    [ -n "${T:-}" ] || return 0
+    [ -z "${CONTAINER_HOST_PID:-}" ] || end_container_host
+    ensemble_teardown
+}
+
+setup() { :; }
+
+# All passwords begin with "sesame".
+keeps_secrets()
+{
+    {
+        q --json rollout status --long /config/redis
+        at 1 sh -ec 'for page in / /status /metrics /histories /hosts; do curl -fsS "http://127.0.0.1:8080$page"; done'
+        for i in 1 2 3; do
+            at $i journalctl --no-pager -u quorumfs-watch@redis
+        done
+    } >"$T/shown"
+    grep -F m2 "$T/shown" >/dev/null
+    run -1 grep sesame "$T/shown"
+    run -1 at 1 grep -rl sesame /var/lib/quorumfs
+}
+
+teardown()
+{
+    [ -n "${BATS_TEST_COMPLETED:-}" ] || at 2 journalctl --boot --no-pager --lines 40
+}
+
+@test "each host serves its own address, size and password, which others cannot read" {
+    at 1 sh -ec "cd /srv/redis; rm redis.conf; cp $SHIPPED/redis.conf.qtmpl .; cp $SHIPPED/redis.qvalues .qvalues"
+    edit .qvalues 's/db1/m2/; s/db2/m3/; s/192.0.2.2/10.78.0.3/; s/192.0.2.1/10.78.0.2/'
+    deploy --canary m2
+    answers 2 sesame-of-m2 maxmemory $((256 << 20))
+    answers 3 sesame-of-m3 maxmemory $((1 << 30))
+    prints '640 redis' at 2 stat -c '%a %G' /etc/redis/redis.conf
+    prints redis.conf at 2 ls -A /etc/redis
+    keeps_secrets
+}
+
+@test "a new variable needs no change on a host" {
+    append redis.conf.qtmpl 'databases {{ databases }}'
+    edit .qvalues '1a databases = 4'
+    deploy
+    answers 2 sesame-of-m2 databases 4
+    answers 3 sesame-of-m3 databases 4
+}
+
+@test "a mistyped name restarts nothing, and a mistyped directive is rolled back without showing the password" {
+    before=$(started 2)
+    append .qvalues 'memroy = 2gb'
+    fails 3 "*.qvalues:*'memroy'*Rolled back*" deploy
+    prints "$before" started 2
+    edit .qvalues '$d'
+    append redis.conf.qtmpl 'masterauht {{ password }}'
+    run -3 deploy --canary m2
+    [[ $output != *sesame* ]]
+    edit redis.conf.qtmpl '$d'
+    answers 2 sesame-of-m2 databases 4
+    keeps_secrets
+}
+
+@test "a rollback to before the template works, and so does the next deploy" {
+    q deploy -w 90 --at "$(<"$T/before")" /config/redis
+    for i in 2 3; do
+        at $i cat /etc/redis/redis.conf | cmp - /etc/redis/redis.conf
+        prints PONG at $i redis-cli ping
+    done
+    deploy
+    answers 3 sesame-of-m3 databases 4
+}
+
+@test "a reload of the agent rotates the password, and one that Redis refuses is rolled back" {
+    give_password 2 sesame-new
+    at 2 systemctl reload quorumfs-watch@redis
+    wait_for 60 answers 2 sesame-new databases 4
+    give_password 2 'sesame" bad'
+    at 2 systemctl reload quorumfs-watch@redis
+    reports 2 '.state == "refused" and .health == "healthy"'
+    answers 2 sesame-new databases 4
+    keeps_secrets
+    give_password 2 sesame-new
+    at 2 systemctl reload quorumfs-watch@redis
+    reports 2 '.state == "applied"'
+}
+
+@test "the section of a new host restarts no other" {
+    before=$(started 2 && started 3)
+    append .qvalues '[m1]' 'address = 10.78.0.1'
+    deploy
+    add_host 1
+    answers 1 sesame-of-m1 maxmemory $((256 << 20))
+    prints "$before" eval 'started 2 && started 3'
+    keeps_secrets
+}
