@@ -481,7 +481,7 @@ link()
     watch web "$path" --exec false
     wait_for 10 grep -F "watch $shown: the node does not exist" "$T/web.log"
     ctl 1 create "$path" x
-    wait_for 10 grep -F "watch $shown: version 0" "$T/web.log"
+    wait_for 10 grep -F "watch $shown: cannot apply zxid" "$T/web.log"
     run ctl 1 rollout wait -w 1 "$path/none"
     [[ $output == *"$shown"* && $output != *$'\e'* ]]
     run -2 ctl 1 rollout "$path" /config

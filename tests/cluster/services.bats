@@ -180,9 +180,8 @@ teardown()
 
 @test "a fresh clone with a template survives a reboot, an aged history and a reload that fails silently" {
     packaged nginx
-    at 2 sed -i /^check/d $WATCHES/nginx.conf
-    manual envsubst | at 2 tee -a $WATCHES/nginx.conf
-    at 1 sh -ec "cd /srv; mkdir -p nginx/conf.d; $(manual X-Served); umask 077; echo secret >nginx/tls.key"
+    save 1 /srv/nginx/conf.d/host.conf.qtmpl <<<'add_header X-Served-By {{ host }};'
+    at 1 sh -ec "cd /srv; umask 077; echo secret >nginx/tls.key"
     start_nginx
     at 1 sh -ec 'cd /srv; mv nginx origin; cd origin; git init -q; git add .
         git -c user.name=a -c user.email=a@example.org commit -qm first; umask 0; git clone -q . ../nginx'

@@ -238,7 +238,7 @@ SCRIPT
     mkdir -p "$T/web1/"{etc/dnsmasq.d,run}
     script systemctl <<SCRIPT
 #!/bin/sh
-[ "\$1" = restart ] || exec printf '%s\\n' LoadState=loaded ActiveState=active
+[ "\$2" = restart ] || exec printf '%s\\n' LoadState=loaded ActiveState=active CanReload=yes
 pid=\$(cat "\$ROOT/run/dnsmasq.pid" 2>/dev/null) && kill "\$pid" &&
     while grep -qs '^State:.[^Z]' "/proc/\$pid/status"; do sleep 0.02; done
 rm -f "\$ROOT/run/dnsmasq.pid"

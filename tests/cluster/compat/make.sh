@@ -80,7 +80,7 @@ begin_rollback()
     end_process "$pid"
     ctl 1 rollout forget retired /returning
     # shellcheck disable=SC2016 # for the agent's shell
-    in_background "${program[@]}" watch --name hung --exec 'grep v1 "$QUORUMFS_FILE" || exec sleep 1000' /returning/conf
+    in_background "${program[@]}" watch --name hung --exec 'grep v1 "$QUORUMFS_FILE" || exec tail --pid=$PPID -f /dev/null' /returning/conf
     wait_for 20 ctl 1 rollout status /returning
     echo v2 >"$T/conf"
     in_background "${program[@]}" deploy --wait 1h "$T/conf" /returning/conf
