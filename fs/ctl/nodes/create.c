@@ -189,7 +189,7 @@ const struct command command_create = {
             "  -m, --mode MODE        the mode, in octal (default 666, or 777 for a\n"
             "                         directory, minus the umask)\n"
             "      --dir              create a directory\n"
-            "      --lifetime WORD    create a directory whose nodes get this lifetime, such\n"
+            "  -L, --lifetime WORD    create a directory whose nodes get this lifetime, such\n"
             "                         as 'lock' for the locks of scripts\n"
             "      --plain            create a node as ZooKeeper clients do: it can have both\n"
             "                         data and children. A mount shows it as a file if it has\n"
