@@ -269,7 +269,7 @@ manual_steps()
 
 @test "members add names a replica that does not answer" {
     start_ensemble 3
-    fails 1 "*Replica 4 does not answer at 127.0.0.1:*peer_listen*" ctl 1 members add -w 1 4 "127.0.0.1:$(free_ports 1)"
+    fails 1 "*replica 4 does not answer at 127.0.0.1:*peer_listen*" ctl 1 members add -w 1 4 "127.0.0.1:$(free_ports 1)"
 }
 
 # Prints the address on which replica 2 listens for peers, on a host that maps its own name to 127.0.1.1. Member 1 has

@@ -251,6 +251,7 @@ END
     for signal in KILL HUP; do
         exec 6<"$past/d" 7<"$past/d/f"
         server=$(server_of)
+        [ $signal = KILL ] || exec 7<&6 # A reload would wait for the open file.
         if [ $signal = KILL ]; then kill -KILL "$server"; else kill -HUP "${HOLDERS[a]}"; fi
         wait_for 10 is_replaced
         server=$(server_of)

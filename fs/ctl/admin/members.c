@@ -261,16 +261,16 @@ static enum ctl_exit report_timeout(struct ctl *ctl, const struct wanted *wanted
                                      ? find(answer, wanted->message.id)
                                      : NULL;
 
-    (void)fprintf(stderr,
-                  "quorumctl: members %s: --wait timed out, but the change continues; see "
-                  "quorumctl members\n",
+    (void)fprintf(stderr, "quorumctl: members %s: --wait timed out, but the change continues; ",
                   wanted->change->name);
     if (member != NULL && !member->connected && wanted->message.address.len != 0) {
         (void)fprintf(stderr,
-                      "Replica %" PRIu64 " does not answer at %s. Check that quorumd runs there "
-                      "with this ensemble's peer.key, and that the port is open. If it listens on "
-                      "a loopback address such as 127.0.1.1, set its peer_listen to 0.0.0.0.\n",
+                      "replica %" PRIu64 " does not answer at %s: check that quorumd runs there "
+                      "with this ensemble's peer.key, and that the port is open; if it listens on "
+                      "a loopback address such as 127.0.1.1, set its peer_listen to 0.0.0.0\n",
                       member->id, ESCAPED(member->address));
+    } else {
+        (void)fputs("see quorumctl members\n", stderr);
     }
     return CTL_FAILED;
 }
@@ -368,7 +368,7 @@ const struct command command_members = {
             "has caught up.\n"
             "\n"
             "CHANGE is one of these. The command returns when the change is committed:\n"
-            "  add ID HOST:PORT       add a replica, started with --join (quorumd(8));\n"
+            "  add ID HOST:PORT       add a replica with an empty data directory;\n"
             "                         ID must be higher than every id used so far\n"
             "  remove ID              remove a replica permanently; safe to repeat\n"
             "  promote ID             make a learner a voter once it has caught up\n"
