@@ -181,7 +181,7 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
 @test "a failed check changes no file of the host, however large, and what a good one writes is installed" {
     needs_root
     for name in large uploads/{large,deep/small,deep/opened,removed} sockets/small; do
-        own $name -m 644
+        own "$name" -m 644
     done
     truncate -s 5M "$T"/etc/{large,uploads/large}
     mkfifo "$T/etc/sockets/fifo"

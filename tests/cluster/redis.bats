@@ -46,6 +46,11 @@ setup_file()
     start_machine_host
     for i in 1 2 3; do
         new_machine $i
+        # systemd cannot give a unit a user namespace in these containers.
+        on_disk $i <<'SCRIPT'
+mkdir /etc/systemd/system/redis-server.service.d
+printf '%s\n' '[Service]' PrivateUsers=no >/etc/systemd/system/redis-server.service.d/container.conf
+SCRIPT
     done
     on_disk 1 <<'SCRIPT'
 printf '%s\n' 'id = 1' 'listen = 0.0.0.0:2181' 'http = 127.0.0.1:8080' 'http_tree = true' 'data = /var/lib/quorumfs' '[members]' \

@@ -27,7 +27,7 @@
 #define LOAN_MS         1000u /* also the pause of readers if a name cannot be invalidated */
 #define SLACK_MS        30u   /* the kernel counts in ticks of up to 10 ms, and rounds up */
 #define QUIET_MS        3000u
-#define WITHHOLD_MS     250u  /* lets a repeated system call finish, even without a quiet time */
+#define WITHHOLD_MS     250u /* lets a repeated system call finish, even without a quiet time */
 #define TICK_MS         25u
 #define PROGRESS_TICKS  3u /* at least 10 ms of CPU time; consuming a reply takes microseconds */
 #define LOANS_MAX       65536u /* about 30 MB */

@@ -681,7 +681,8 @@ static bool goes_at_once(const struct attr_task *set)
     const struct inode *inode = set->task.inode;
     return sets(set, OWNER_AND_MODE | TIMES) && !sets(set, FUSE_SET_ATTR_SIZE) && inode->promised &&
            !inode->gone && inode->handles == NULL && inode->publish == NULL &&
-           !inode_is_data(inode, set->face) && mount_has_level(set->task.mount, FEATURE_PATH_CHECKS);
+           !inode_is_data(inode, set->face) &&
+           mount_has_level(set->task.mount, FEATURE_PATH_CHECKS);
 }
 
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,

@@ -83,8 +83,8 @@ static enum attempt_action on_dir(struct attempts *state, const struct attempt_e
  * repeat only one path of a rename. The refusal of a mkdir(2) and the like follows with its request. */
 static enum attempt_action on_no_dir(struct attempts *state, struct process_call call)
 {
-    if (state->attempt != ATTEMPT_FIRST || call.kind == CALL_UNKNOWN ||
-        call.kind == CALL_RENAMES || call.kind == CALL_MAKES_NAME) {
+    if (state->attempt != ATTEMPT_FIRST || call.kind == CALL_UNKNOWN || call.kind == CALL_RENAMES ||
+        call.kind == CALL_MAKES_NAME) {
         return ATTEMPT_ENOENT;
     }
     *state = (struct attempts){.attempt = ATTEMPT_UNASKED,

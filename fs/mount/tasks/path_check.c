@@ -128,8 +128,8 @@ static bool is_outdated(struct task *task)
 {
     const struct walk *walk = task->walk;
     for (size_t i = 0; i < 2 && walk->change.ends[i] != NULL; i++) {
-        if (has_new_rights(task, walk->change.ends[i]) ||
-            has_moved(task, walk->change.ends[i]) || has_new_last_name(task, i)) {
+        if (has_new_rights(task, walk->change.ends[i]) || has_moved(task, walk->change.ends[i]) ||
+            has_new_last_name(task, i)) {
             return true;
         }
     }
@@ -298,8 +298,7 @@ static bool begin(struct task *task, const struct walk_change *change)
         return false;
     }
     walk->change = *change;
-    walk->change.is_checked =
-        retry_is_last(task) || mount_is_without_leader(task->mount);
+    walk->change.is_checked = retry_is_last(task) || mount_is_without_leader(task->mount);
     return !walk->change.is_checked;
 }
 
@@ -313,8 +312,8 @@ static bool is_by_path(const struct task *task)
         return false;
     }
     bool is_likely = inode->handles == NULL || walk->steps[walk->count - 1].ino == inode->ino;
-    return walk->tid == 0 ||
-           (walk->missed.dir == 0 && process_changes_by_path(walk->tid, is_likely /* if_unknown */));
+    return walk->tid == 0 || (walk->missed.dir == 0 &&
+                              process_changes_by_path(walk->tid, is_likely /* if_unknown */));
 }
 
 void path_check_node(struct task *task, void (*then)(struct task *task))

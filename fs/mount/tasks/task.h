@@ -99,7 +99,7 @@ struct tasks {
     struct timer timer;
     struct task *paused;
     struct timer pause_timer;
-    struct walk *walks;                   /* the system calls of threads (retry.c) */
+    struct walk *walks; /* the system calls of threads (retry.c) */
     struct timer walk_timer;
     uint64_t idle_ms;                     /* the clock by which walks age (retry.c) */
     struct author author;                 /* author of the last change */

@@ -6,13 +6,34 @@
 
 #include "tests/lib/test.h"
 
-#define CHMOD  {1, CALL_CHANGES_NODE}
-#define RENAME {2, CALL_RENAMES}
-#define UNLINK {3, CALL_REMOVES_OR_WRITES}
-#define MKDIR  {4, CALL_MAKES_NAME}
-#define STAT   {5, CALL_OTHER}
-#define OPEN   {6, CALL_OTHER}
-#define HIDDEN {0, CALL_UNKNOWN}
+#define CHMOD                \
+    {                        \
+        1, CALL_CHANGES_NODE \
+    }
+#define RENAME          \
+    {                   \
+        2, CALL_RENAMES \
+    }
+#define UNLINK                    \
+    {                             \
+        3, CALL_REMOVES_OR_WRITES \
+    }
+#define MKDIR              \
+    {                      \
+        4, CALL_MAKES_NAME \
+    }
+#define STAT          \
+    {                 \
+        5, CALL_OTHER \
+    }
+#define OPEN          \
+    {                 \
+        6, CALL_OTHER \
+    }
+#define HIDDEN          \
+    {                   \
+        0, CALL_UNKNOWN \
+    }
 
 #define JOB   11u
 #define OTHER 13u
@@ -23,11 +44,19 @@ struct row {
 };
 
 /* ROW(event, action, its facts...) */
-#define ROW(what, action, ...) {ATTEMPT_##action, {.kind = ATTEMPT_##what, __VA_ARGS__}}
-#define LOOKUP(c, p, action)   ROW(LOOKUP, action, .call = c, .place = PLACE_##p)
-#define MOVED(c, action, ...)  ROW(DIR, action, .call = c, .nodeid = JOB, .is_elsewhere = true, __VA_ARGS__)
-#define SYNCED                 ROW(SYNCED, ANSWER)
-#define NOT_SYNCED             ROW(NOT_SYNCED, ANSWER)
+#define ROW(what, action, ...)                  \
+    {                                           \
+        ATTEMPT_##action,                       \
+        {                                       \
+            .kind = ATTEMPT_##what, __VA_ARGS__ \
+        }                                       \
+    }
+/* NOLINTNEXTLINE(bugprone-macro-parentheses): `c` is an initializer in braces. */
+#define LOOKUP(c, p, action) ROW(LOOKUP, action, .call = c, .place = PLACE_##p)
+#define MOVED(c, action, ...) \
+    ROW(DIR, action, .call = c, .nodeid = JOB, .is_elsewhere = true, __VA_ARGS__)
+#define SYNCED     ROW(SYNCED, ANSWER)
+#define NOT_SYNCED ROW(NOT_SYNCED, ANSWER)
 
 static void play(struct attempts *state, const struct row *rows, size_t count)
 {
