@@ -34,7 +34,7 @@ add_host()
     at "$1" systemctl start redis-server
     at "$1" quorumctl watch --file /etc/quorumfs/watches/redis.conf --dry-run
     at "$1" systemctl enable --now quorumfs-watch@redis
-    reports "$1" '.state == "applied" and .health == "healthy"'
+    reports "$1" '.state == "applied" and .health == "well"'
 }
 
 setup_file()
@@ -84,7 +84,7 @@ setup() { :; }
 keeps_secrets()
 {
     {
-        q --json rollout status --long /config/redis
+        q --json rollout status --long /config/redis || [ $? = 3 ] # 3: a host has refused its values
         at 1 sh -ec 'for page in / /status /metrics /histories /hosts; do curl -fsS "http://127.0.0.1:8080$page"; done'
         for i in 1 2 3; do
             at $i journalctl --no-pager -u quorumfs-watch@redis
@@ -149,7 +149,7 @@ teardown()
     wait_for 60 answers 2 sesame-new databases 4
     give_password 2 'sesame" bad'
     at 2 systemctl reload quorumfs-watch@redis
-    reports 2 '.state == "refused" and .health == "healthy"'
+    reports 2 '.state == "refused" and .health == "well"'
     answers 2 sesame-new databases 4
     keeps_secrets
     give_password 2 sesame-new
