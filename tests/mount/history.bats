@@ -251,14 +251,17 @@ END
     for signal in KILL HUP; do
         exec 6<"$past/d" 7<"$past/d/f"
         server=$(server_of)
-        [ $signal = KILL ] || exec 7<&6 # A reload would wait for the open file.
+        [ $signal = KILL ] || exec 7<&- # A reload would wait for the open file.
         if [ $signal = KILL ]; then kill -KILL "$server"; else kill -HUP "${HOLDERS[a]}"; fi
         wait_for 10 is_replaced
         server=$(server_of)
         has "$past/d/f" text
         python <<'END'
-for call in (lambda: os.read(7, 9), lambda: os.listdir(6), lambda: os.stat("other", dir_fd=6),
-             lambda: os.listxattr(7), lambda: fcntl.flock(7, LOCK_SH), lambda: os.fchmod(7, 0)):
+for call in (lambda: os.listdir(6), lambda: os.stat("other", dir_fd=6)):
+    assert error_of(call) != 0
+END
+        [ $signal = HUP ] || python <<'END'
+for call in (lambda: os.read(7, 9), lambda: os.listxattr(7), lambda: fcntl.flock(7, LOCK_SH), lambda: os.fchmod(7, 0)):
     assert error_of(call) != 0
 END
         exec 6<&- 7<&-
