@@ -59,6 +59,20 @@ on_a_new_machine()
         exec chroot . timeout "$MACHINE_SECONDS" bash -ex /mnt/out/script' </dev/null
 }
 
+# in_own_cgroup COMMAND...: runs the command in a new cgroup, and removes that afterwards. A systemd that exits removes all
+# empty cgroups below its own. In the cgroup of the tests, it would hit those of the services that other containers are
+# just starting.
+in_own_cgroup()
+{
+    mkdir "$T/cgroups"
+    unshare --mount bash -ec '
+        mount -t cgroup2 cgroup2 "$T/cgroups"
+        own=$(mktemp -d "$T/cgroups$(sed -n "s/^0:://p" /proc/self/cgroup)/quorumfs-test.XXXXXX")
+        (echo 0 >"$own/cgroup.procs" && exec "$@") || true
+        timeout 20 sh -c "while grep -q \"populated 1\" \"\$0\"; do sleep 0.05; done" "$own/cgroup.events"
+        find "$own" -depth -type d -delete' - "$@"
+}
+
 # Like on_a_new_machine, but boots systemd, so that the packages act on real units. Prints the script's output and fails
 # if the script fails.
 on_a_booted_machine()
@@ -77,7 +91,7 @@ ExecStopPost=sh -c 'echo \$EXIT_STATUS >/mnt/out/status'
 StandardOutput=file:/mnt/out/said
 StandardError=file:/mnt/out/said
 UNIT
-    timeout -s KILL "$MACHINE_SECONDS" unshare --mount --pid --net --cgroup --uts --ipc --fork --kill-child bash -e -c '
+    in_own_cgroup timeout -s KILL "$MACHINE_SECONDS" unshare --mount --pid --net --cgroup --uts --ipc --fork --kill-child bash -e -c '
         prepare_machine
         mount --bind "$T/console" dev/console
         mount --bind -o ro proc/sys proc/sys # systemd would change the sysctls of the real machine
@@ -86,7 +100,7 @@ UNIT
         cp "$T/script.service" etc/systemd/system
         pivot_root . mnt/old
         umount -l /mnt/old
-        exec env -i container=other /lib/systemd/systemd --system --unit=script.service' </dev/null >"$T/log" 2>&1 || true
+        exec env -i container=other /lib/systemd/systemd --system --unit=script.service' </dev/null >"$T/log" 2>&1
     cat "$T/log" "$T/out/said"
     [ "$(cat "$T/out/status")" = 0 ]
 }
