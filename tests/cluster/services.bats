@@ -94,8 +94,11 @@ setup_file()
     new_machine 3
     on_disk 3 <<'SCRIPT'
 old=$(id -u postgres):$(id -g postgres)
-groupmod -g 801 postgres
-usermod -u 801 postgres
+for ((new = 801; ; new++)); do
+    getent passwd $new || getent group $new || break
+done
+groupmod -g $new postgres
+usermod -u $new postgres
 chown -R postgres: /etc/postgresql /var/{lib,log}/postgresql
 groupadd -r -g "${old#*:}" postfix
 useradd -r -u "${old%:*}" -g postfix -d /var/spool/postfix postfix

@@ -32,6 +32,10 @@ start_machine_host()
     in_copy /mnt/base <<'SCRIPT'
 rm -rf /etc/quorumfs /var/lib/quorumfs* /usr/local/*/quorum* /etc/systemd/system/*.wants
 mount -t proc proc /proc
+# The tests install their own Postfix, with users of their choice.
+dpkg --force-depends --no-triggers --purge postfix
+! getent passwd postfix || userdel --force postfix
+! getent group postfix || groupdel postfix
 find /debs -name '*.deb' -exec dpkg --force-unsafe-io --no-triggers -i {} +
 umount /proc
 : >/etc/fstab
