@@ -98,20 +98,26 @@ serves_all()
     ctl 1 verify
 }
 
-# `make test` runs only the next test.
-# bats file_tags=
-
 @test "a data folder that release 0.4.0 has written is served with all that was stored in it" {
     serves_all 16-release
     ctl 1 verify
 }
 
-# bats file_tags=large
-
 @test "a data folder of feature level 17 is served with its directory of locks" {
     serves_all 17
     prints lock getfattr --absolute-names --only-values -n user.znode.lifetime "$T/a/locks"
 }
+
+# `make test` runs only the next test.
+# bats file_tags=
+
+@test "a data folder that release 0.5.0 has written is served with all that was stored in it" {
+    serves_all 17-release
+    prints '*deploy text 1*deploy text 2*' ctl 1 log --all /past
+    ctl 1 verify
+}
+
+# bats file_tags=large
 
 @test "a data folder of feature level 18 is served with the pin of a rollback, and without a forgotten host" {
     serves_all 18

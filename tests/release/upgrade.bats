@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The packages of this build replace those of the last release, by the steps of CHANGELOG.md; a stage of `make soak`.
+# The packages of this build replace those of the last release, by the steps of docs/using/upgrading.md; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
 # keep writing. Meanwhile a job holds a lock, and a deploy of the last release bakes.
 #
@@ -12,7 +12,7 @@ load ../lib/packages
 load ../lib/podman
 load ../lib/machines
 
-LAST_RELEASE=ec9206bd
+LAST_RELEASE=40bc78fa
 MACHINES=(1 2 3 4)
 
 build_last_release()
@@ -74,7 +74,7 @@ SCRIPT
     all_have_mounted
 }
 
-# The watch has a file in the form of the last release.
+# The watch has a file in the oldest released form.
 start_watch()
 {
     at 1 sh -ec 'mkdir -p /mnt/q/config/app /root/app; quorumctl history --keep 1d /config'
