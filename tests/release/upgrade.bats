@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The packages of this build replace those of the last release, by the steps of docs/using/upgrading.md; a stage of `make soak`.
+# The packages of this build replace those of the last release, by the steps of the manual; a stage of `make soak`.
 # Machines 1 to 3 have a replica and a mount, and 4 has only a mount, with a key and a mirror, and a watch. All of them
 # keep writing. Meanwhile a job holds a lock, and a deploy of the last release bakes.
 #
