@@ -21,6 +21,8 @@
 #define PAUSE_MS_MAX 60000u
 #define PASSED_MS    2000u /* a busy mount has this long to find an idle moment after a trial */
 
+#define WAIT_FOR_DATA 1u /* the row of unpublished data among the reasons to wait */
+
 /* True if a file in .quorumfs with these operations is open. The next process could not serve it. */
 static bool is_open(const struct mount *mount, const struct fuse_lowlevel_ops *operations)
 {
@@ -47,8 +49,8 @@ static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
         const char *action;
     } waits[] = {
         {!device_is_idle(mount->device), "calls", "wait for the calls in progress"},
-        {mount->publishes->first != NULL, "unpublished_data",
-         "close the files that are being written"},
+        [WAIT_FOR_DATA] = {mount->publishes->first != NULL, "unpublished_data",
+                           "close the files that are being written"},
         {is_open(mount, &stream_operations), "event_readers", "close .quorumfs/events"},
         {is_open(mount, &text_operations), "status_readers",
          "close .quorumfs/status, metrics and members"},
@@ -70,6 +72,9 @@ static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
         }
     }
     reload->logged_reasons |= reasons;
+    if (reasons == 1u << WAIT_FOR_DATA) {
+        publish_all_early(mount); /* A daemon may write again before each time limit has passed. */
+    }
     return reasons == 0;
 }
 

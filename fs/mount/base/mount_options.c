@@ -23,6 +23,7 @@
 
 #define TIMEO_S_DEFAULT       10u
 #define TIMEO_S_MAX           86400u
+#define PUBLISH_AFTER_S_MAX   86400u
 #define CACHE_BYTES_MIN       MIB
 #define CACHE_BYTES_MAX       (1024ull * 1024u * MIB)
 #define DAY_S                 86400u
@@ -58,6 +59,8 @@ const char mount_options_help[] =
     "  protect, noprotect     make the directory beneath the mount refuse writes\n"
     "                         (default for mount points in /etc/fstab)\n"
     "  sync                   publish every write before it returns\n"
+    "  publish_after=S        publish a file that stays open at most S seconds after\n"
+    "                         a write, even if it is half written (default: never)\n"
     "  versions=on|off        whether readers keep the old content of a file that is\n"
     "                         emptied and rewritten (default on)\n"
     "  read=cached|pinned     accepted, without effect\n"
@@ -284,6 +287,9 @@ static enum err take_with_value(struct mount_options *out, const char *name, con
     }
     if (strcmp(name, "timeo") == 0) {
         return parse_seconds(name, value, 1, TIMEO_S_MAX, &out->timeo_ms, error);
+    }
+    if (strcmp(name, "publish_after") == 0) {
+        return parse_seconds(name, value, 1, PUBLISH_AFTER_S_MAX, &out->publish_after_ms, error);
     }
     if (strcmp(name, "session_timeout") == 0) {
         return parse_seconds(name, value, SESSION_TIMEOUT_MS_MIN / 1000u,

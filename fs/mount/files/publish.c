@@ -20,7 +20,6 @@
 #include "common/base/clock.h"
 #include "common/base/limits.h"
 #include "common/base/logging.h"
-#include "fs/mount/base/timer.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
@@ -104,8 +103,7 @@ void publish_soon(struct publish *publish)
 {
     if (publish->due_ms == 0) {
         publish->due_ms = uv_now(publish->mount->loop) + SOON_MS;
-        timer_start(publish->mount, &publish->mount->publishes->timer, SOON_MS / 2,
-                    publish_on_timer);
+        publish_start_timer(publish->mount);
     }
 }
 
@@ -136,16 +134,17 @@ static bool is_new_content(const struct publish *publish)
     return publish->pending.patch.truncate || publish_base_length(publish->inode) == 0;
 }
 
-/* Starts the clock for the warning that other hosts do not see a file that stays open. */
-static void note_new_content(struct publish *publish)
+/* Starts the clock for the option publish_after and for the warning. Later writes do not restart it, because a program
+ * may never pause. */
+static void note_age(struct publish *publish)
 {
-    struct change *pending = &publish->pending;
-    if (pending->warn_ms == 0 && !pending->is_warned && is_new_content(publish) &&
-        !publish->inode->gone) {
-        pending->warn_ms = uv_now(publish->mount->loop) + HANDLE_LATE_MS;
-        timer_start(publish->mount, &publish->mount->publishes->timer, SOON_MS / 2,
-                    publish_on_timer);
+    struct mount *mount = publish->mount;
+    if (publish->pending.written_ms == 0) {
+        publish->pending.written_ms = uv_now(mount->loop);
+        DL_DELETE2(mount->publishes->first, publish, previous, next);
+        DL_APPEND2(mount->publishes->first, publish, previous, next);
     }
+    publish_start_timer(mount); /* Even a later write needs it, if it supplies a refused part. */
 }
 
 /* Shows a change of the pending patch to the programs on this host. `length` is the file's length before the change. */
@@ -173,7 +172,6 @@ static enum err end_change(struct publish *publish, uint64_t length, enum err er
     if (err == ERR_OK) {
         publish->hides_appends = false;
         publish_note_write(publish);
-        note_new_content(publish);
         show_change(publish, length);
     }
     if (patch_is_empty(&publish->pending.patch)) {
@@ -184,6 +182,15 @@ static enum err end_change(struct publish *publish, uint64_t length, enum err er
     }
     publish_free_if_done(publish);
     return err;
+}
+
+/* Like end_change, for all changes but the O_TRUNC of an open. */
+static enum err end_write(struct publish *publish, uint64_t length, enum err err)
+{
+    if (err == ERR_OK) {
+        note_age(publish);
+    }
+    return end_change(publish, length, err);
 }
 
 static struct patch_place place_in_file(const struct mount *mount, const struct inode *inode)
@@ -202,6 +209,22 @@ bool publish_will_have_room(const struct mount *mount, size_t len)
     return is_full(mount, len) && mount->publishes->sent_bytes > 0;
 }
 
+static enum err truncate_patch(struct publish *publish, uint64_t bytes)
+{
+    struct inode *inode = publish->inode;
+    struct change *pending = &publish->pending;
+    enum err err = patch_truncate(&pending->patch, place_in_file(publish->mount, inode), bytes);
+    if (err == ERR_OK) {
+        refused_note_truncate(&pending->refused, bytes);
+    }
+    if (err == ERR_OK && bytes == 0 && publish_base_length(inode) > 0 &&
+        pending->replaces_ns == 0) {
+        pending->replaces_ns = clock_monotonic_ns();
+    }
+    upload_ahead(publish, bytes, UINT64_MAX);
+    return err;
+}
+
 enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t bytes)
 {
     struct publish *publish = publish_get_or_new(mount, inode);
@@ -209,16 +232,17 @@ enum err publish_set_length(struct mount *mount, struct inode *inode, uint64_t b
         return ERR_MEMORY;
     }
     uint64_t length = publish_length(inode, NULL);
-    enum err err = patch_truncate(&publish->pending.patch, place_in_file(mount, inode), bytes);
-    if (err == ERR_OK) {
-        refused_note_truncate(&publish->pending.refused, bytes);
+    return end_write(publish, length, truncate_patch(publish, bytes));
+}
+
+enum err publish_truncate_at_open(struct mount *mount, struct inode *inode)
+{
+    struct publish *publish = publish_get_or_new(mount, inode);
+    if (publish == NULL) {
+        return ERR_MEMORY;
     }
-    if (err == ERR_OK && bytes == 0 && publish_base_length(inode) > 0 &&
-        publish->pending.replaces_ns == 0) {
-        publish->pending.replaces_ns = clock_monotonic_ns();
-    }
-    upload_ahead(publish, bytes, UINT64_MAX);
-    return end_change(publish, length, err);
+    uint64_t length = publish_length(inode, NULL);
+    return end_change(publish, length, truncate_patch(publish, 0));
 }
 
 /* True if the data that the pending patch applies to is available, or not needed. */
@@ -261,7 +285,7 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
         refused_note_write(&publish->pending.refused, offset, len);
     }
     upload_ahead(publish, offset, offset + len);
-    return end_change(publish, length, err);
+    return end_write(publish, length, err);
 }
 
 enum err publish_append(struct mount *mount, struct inode *inode, const void *bytes, size_t len)
@@ -278,7 +302,7 @@ enum err publish_append(struct mount *mount, struct inode *inode, const void *by
         publish_soon(publish);
     }
     upload_ahead(publish, length, length + len);
-    return end_change(publish, length, err);
+    return end_write(publish, length, err);
 }
 
 enum err publish_touch(struct mount *mount, struct inode *inode)
@@ -288,7 +312,7 @@ enum err publish_touch(struct mount *mount, struct inode *inode)
         return ERR_MEMORY;
     }
     publish_set_mtime(inode, mount_time_ns(mount));
-    return end_change(publish, publish_length(inode, NULL), ERR_OK);
+    return end_write(publish, publish_length(inode, NULL), ERR_OK);
 }
 
 void publish_kill_suid_sgid(struct inode *inode, bool by_group_member)

@@ -48,6 +48,9 @@ enum err publish_write(struct mount *mount, struct inode *inode, uint64_t offset
 enum err publish_append(struct mount *mount, struct inode *inode, const void *bytes, size_t len);
 enum err publish_touch(struct mount *mount, struct inode *inode); /* changes only the mtime */
 
+/* Like publish_set_length to 0, for O_TRUNC. That only announces a new content, so its age does not count yet. */
+enum err publish_truncate_at_open(struct mount *mount, struct inode *inode);
+
 /* True if the mount has no memory for `len` more bytes now, but a publish in flight will free some. */
 bool publish_will_have_room(const struct mount *mount, size_t len);
 
@@ -188,17 +191,21 @@ void publish_cancel(struct publish_waiter *waiter);
 /* Publishes the pending changes of all inodes. Returns true if some are still in flight. */
 bool publish_all(struct mount *mount);
 
+/* Publishes all pending changes ahead of the option publish_after, if that leaves none, and if each file has been open for
+ * at least that long. Otherwise does nothing. */
+void publish_all_early(const struct mount *mount);
+
 /* Drops all changes that are not sent yet. Their waiters get ERR_SESSION_EXPIRED. */
 void publish_drop_pending(struct inode *inode);
 
 /* mount->publishes. */
 struct publishes {
-    struct publish *first;     /* inodes with unpublished changes */
+    struct publish *first;     /* inodes with unpublished changes, by pending.written_ms */
     struct publish *queued;    /* started, but still waiting to be sent (publish_run.c) */
     uint64_t sent_bytes;       /* size of the patches sent and not answered */
     uint64_t staged_bytes;     /* size of the patches that are being sent in parts */
     uint64_t progress_ms;      /* loop time of the last progress of any publish */
-    struct timer timer;        /* runs while a pending change has a due_ms or a warn_ms */
+    struct timer timer;        /* runs while a pending change awaits its publish or a warning */
     struct timer finish_timer; /* unfinished.c */
     uint64_t patch_bytes;      /* size of all patches */
     uint64_t patch_bytes_max;  /* writes that would exceed it are refused */

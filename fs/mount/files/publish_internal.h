@@ -30,10 +30,10 @@ struct change {
      * file. */
     uint64_t replaces_ns;
     uint64_t refills_ns; /* the time of the first write after that, or 0 */
-    uint64_t warn_ms;    /* when to log that this new content is still unpublished, or 0 */
-    bool is_warned;
-    int64_t mtime_ns; /* time of the last write, by mount_time_ns */
-    int64_t ctime_ns; /* time of the last change of any kind */
+    uint64_t written_ms; /* loop time of the first write, or 0; the O_TRUNC of an open is none */
+    bool is_warned;      /* the log says that the change is still unpublished */
+    int64_t mtime_ns;    /* time of the last write, by mount_time_ns */
+    int64_t ctime_ns;    /* time of the last change of any kind */
     /* True if a program may have seen these times, or earlier ones of this change. The file then gets these times,
      * because the time of the log entry can be earlier. */
     bool are_times_seen;
@@ -120,5 +120,5 @@ void publish_free_if_done(struct publish *publish);
 /* Drops the pending changes, which must exist. `lost` is passed to handle_changes_dropped. */
 void publish_forget_pending(struct publish *publish, enum err err, enum err lost);
 
-/* The callback of publishes->timer. */
-void publish_on_timer(struct mount *mount);
+/* Starts publishes->timer, which stops when no pending change awaits its publish or a warning. */
+void publish_start_timer(struct mount *mount);

@@ -62,7 +62,7 @@ enum err writer_truncate_at_open(struct mount *mount, struct handle *handle)
         return ERR_OK;
     }
     readers_keep(mount, handle->inode);
-    enum err err = publish_set_length(mount, handle->inode, 0);
+    enum err err = publish_truncate_at_open(mount, handle->inode);
     handle->unsent = err == ERR_OK ? UNSENT_TRUNCATION : UNSENT_NOTHING;
     return err;
 }

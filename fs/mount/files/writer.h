@@ -21,7 +21,7 @@ enum err writer_begin(struct mount *mount, struct inode *inode, struct handle *h
 
 /* Handles open(2) with O_TRUNC and sets `handle->unsent`. If a version condition fails, the open still succeeds, but
  * does not truncate. write(2) and close(2) report the failure later. Fails with the same errors as
- * publish_set_length. */
+ * publish_truncate_at_open. */
 enum err writer_truncate_at_open(struct mount *mount, struct handle *handle);
 
 /* Undoes the O_TRUNC of thread `tid` if the thread has written nothing yet. Call when the thread gets a version

@@ -94,6 +94,17 @@ TEST_F(jobs_are_stopped_only_with_the_option)
     assert_true(options.stop_jobs);
 }
 
+TEST_F(open_files_have_a_time_limit_only_with_the_option)
+{
+    expect_accepted(true, "quorumfs h /m");
+    assert_int_equal(options.publish_after_ms, 0);
+    expect_accepted(false, "quorumfs h /m -o publish_after=30");
+    assert_int_equal(options.publish_after_ms, 30000);
+    expect_refused(false, "quorumfs h /m -o publish_after=0", "seconds from 1 to 86400");
+    expect_refused(false, "quorumfs h /m -o publish_after=5s", "seconds from 1 to 86400");
+    expect_refused(false, "quorumfs h /m -o publish_after=", "seconds from 1 to 86400");
+}
+
 static void expect_key(const char *line, const char *fsname, const char *subtree)
 {
     expect_accepted(true, line);

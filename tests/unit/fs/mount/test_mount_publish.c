@@ -475,27 +475,174 @@ TEST_F(a_condition_does_not_hold_for_changes_that_others_have_begun)
 
 /* ---- files that stay open ---- */
 
-/* Makes the pending content older, and runs the timer that checks its age. */
-static void pass_time(struct publish *publish, uint64_t ms)
+#define LIMIT_MS 20000u
+
+/* Makes all changes and open files older, and lets the timer tick if it runs. */
+static void pass_time(uint64_t ms)
 {
-    publish->pending.warn_ms -= ms;
-    timer_stop(&mount->publishes->timer);
-    timer_start(mount, &mount->publishes->timer, 1, mount->publishes->timer.fired);
-    uv_sleep(2);
-    (void)uv_run(&env.loop, UV_RUN_NOWAIT);
+    struct timer *timer = &mount->publishes->timer;
+    for (struct publish *each = mount->publishes->first; each != NULL; each = each->next) {
+        each->pending.written_ms -= each->pending.written_ms != 0 ? ms : 0;
+    }
+    for (struct handle *each = mount->handles; each != NULL; each = each->all_next) {
+        each->opened_ms -= ms;
+    }
+    if (timer->fired != NULL && uv_is_active((uv_handle_t *)&timer->handle)) {
+        timer->fired(mount);
+    }
 }
 
 TEST_F(a_new_content_that_stays_open_for_a_minute_is_logged)
 {
-    struct handle *server = file_open(O_WRONLY, 0);
-    assert_int_equal(publish_set_length(mount, file, 0), ERR_OK);
-    file_write(0, "line");
-    handle_note_write(server, 0);
-    pass_time(file->publish, 1);
+    (void)rewrite_as(0, O_WRONLY, "line");
+    pass_time(HANDLE_LATE_MS - 1);
     assert_false(file->publish->pending.is_warned);
-    pass_time(file->publish, HANDLE_LATE_MS);
-    RUN_UNTIL(file->publish->pending.is_warned);
+    pass_time(1);
+    assert_true(file->publish->pending.is_warned);
     expect_events("");
+}
+
+TEST_F(a_change_in_place_that_stays_open_for_a_minute_is_logged)
+{
+    write_through(file_open(O_WRONLY, 0), 1, "n");
+    pass_time(HANDLE_LATE_MS);
+    assert_true(file->publish->pending.is_warned);
+    expect_events("");
+}
+
+TEST_F(a_change_with_a_long_time_limit_is_not_logged)
+{
+    env.options.publish_after_ms = 2 * HANDLE_LATE_MS;
+    write_through(file_open(O_WRONLY, 0), 1, "n");
+    pass_time(HANDLE_LATE_MS);
+    assert_false(file->publish->pending.is_warned);
+}
+
+TEST_F(the_time_limit_counts_from_the_first_write_of_each_change)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    file_write(0, "a");
+    pass_time(LIMIT_MS - 1000);
+    file_write(1, "b");
+    expect_events("");
+    pass_time(900);
+    expect_events("write 0:ab");
+    file_write(2, "c");
+    commit(5, 1, 3);
+    pass_time(LIMIT_MS - 1000);
+    expect_events("");
+    pass_time(1000);
+    expect_events("write 2:c");
+}
+
+TEST_F(a_change_that_is_due_follows_the_one_in_flight_at_once)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    file_write(0, "a");
+    pass_time(LIMIT_MS);
+    file_write(1, "b");
+    pass_time(LIMIT_MS);
+    expect_events("write 0:a");
+    commit(5, 1, 3);
+    expect_events("write 1:b");
+}
+
+TEST_F(the_change_with_the_oldest_write_is_published_first)
+{
+    struct inode *other = fixture_file(20, 4);
+    env.options.publish_after_ms = LIMIT_MS;
+    assert_int_equal(publish_truncate_at_open(mount, file), ERR_OK);
+    assert_int_equal(publish_write(mount, other, 0, "a", 1), ERR_OK);
+    file_write(0, "b");
+    assert_int_equal(publish_write(mount, other, 1, "c", 1), ERR_OK);
+    pass_time(LIMIT_MS);
+    expect_events("write 0:ac ino=20; write truncate 0:b");
+}
+
+TEST_F(o_trunc_has_no_time_limit_but_ftruncate_has)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    assert_int_equal(writer_truncate_at_open(mount, file_open(O_WRONLY | O_TRUNC, 0)), ERR_OK);
+    pass_time(HANDLE_LATE_MS);
+    expect_events("");
+    assert_false(file->publish->pending.is_warned);
+    assert_int_equal(publish_set_length(mount, file, 0), ERR_OK);
+    pass_time(LIMIT_MS);
+    expect_events("write truncate");
+}
+
+TEST_F(a_conditional_change_has_no_time_limit_and_is_logged)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    set_condition();
+    (void)rewrite_as(gettid(), O_WRONLY, "half");
+    pass_time(HANDLE_LATE_MS);
+    expect_events("");
+    assert_true(file->publish->pending.is_warned);
+}
+
+TEST_F(a_condition_that_is_set_after_the_writes_lifts_their_time_limit)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    struct handle *handle = rewrite_as(gettid(), O_WRONLY, "new");
+    handle_note_write(handle, gettid());
+    handle->opener_tid = gettid();
+    set_condition();
+    pass_time(LIMIT_MS);
+    expect_events("");
+    publish_mark_complete(handle);
+    publish("close");
+    expect_events("write truncate 0:new if_version");
+}
+
+TEST_F(a_content_with_a_refused_part_is_published_only_when_that_part_is_written)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    publish_refuse_write(rewrite_as(0, O_WRONLY, "one"), 3, 3, ERR_QUOTA);
+    pass_time(HANDLE_LATE_MS);
+    expect_events("");
+    file_write(3, "two");
+    pass_time(0);
+    expect_events("write truncate 0:onetwo");
+}
+
+TEST_F(a_removed_file_is_neither_published_nor_logged)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    write_through(file_open(O_WRONLY, 0), 0, "a");
+    file->gone = true;
+    pass_time(HANDLE_LATE_MS);
+    expect_events("");
+    assert_false(file->publish->pending.is_warned);
+}
+
+TEST_F(a_change_that_is_due_in_an_outage_is_sent_after_it)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    file_write(0, "a");
+    env.status.stale_since_ms = 1;
+    pass_time(LIMIT_MS);
+    expect_events("");
+    env.status.stale_since_ms = 0;
+    pass_time(0);
+    expect_events("write 0:a");
+}
+
+TEST_F(only_files_that_have_been_open_for_the_time_limit_are_published_early)
+{
+    env.options.publish_after_ms = LIMIT_MS;
+    struct handle *daemon = file_open(O_WRONLY, 0);
+    pass_time(LIMIT_MS - 1000);
+    write_through(daemon, 0, "a");
+    publish_all_early(mount);
+    expect_events("");
+    pass_time(1000);
+    env.options.publish_after_ms = 0;
+    publish_all_early(mount);
+    expect_events("");
+    env.options.publish_after_ms = LIMIT_MS;
+    publish_all_early(mount);
+    expect_events("write 0:a");
 }
 
 TEST_F(appends_are_published_after_a_truncation_but_not_with_another_programs_half_file)

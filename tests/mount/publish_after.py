@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The scenarios of publish_after.bats, which it runs as `publish_after.py NAME ARGUMENT...`. Only A has the option."""
+import ctypes
+import itertools
+import mmap
+import os
+import signal
+import sys
+import time
+from os import O_CREAT, O_RDWR, O_TMPFILE, O_TRUNC, O_WRONLY
+
+from mounts import A, B, T, give_name, libc, read, sync, synced, wait_until, write
+
+SYNC_FILE_RANGE_WRITE = 2
+
+
+def wait_for_content(name, content):
+    wait_until(lambda: synced(B, name) == content)
+
+
+def begin(name, flags, old=b'old content'):
+    write(f'{A}/{name}', old)
+    return os.open(f'{A}/{name}', flags)
+
+
+def open_files():
+    pool, log, emptied = begin('pool', O_RDWR), begin('log', O_WRONLY | O_TRUNC), begin('emptied', O_WRONLY)
+    pid, mapped = os.open(f'{A}/pid', O_WRONLY | O_CREAT), begin('mapped', O_RDWR)
+    pages = mmap.mmap(mapped, 0)
+    for text, lines in (b'one', b'one'), (b'two', b'onetwo'):
+        os.pwrite(pool, text, 0)
+        os.ftruncate(pool, 3)
+        os.write(log, text)
+        os.ftruncate(emptied, 0)
+        os.pwrite(pid, text, 0)
+        pages[:3] = text
+        # This starts the kernel's writeback, as its timer would. Unlike msync, it does not reach the mount as fsync.
+        libc('sync_file_range', mapped, ctypes.c_int64(0), ctypes.c_int64(0), SYNC_FILE_RANGE_WRITE)
+        for name, content in dict(pool=text, log=lines, emptied=b'', pid=text, mapped=text + b' content').items():
+            wait_for_content(name, content)
+
+
+def steady_writer():
+    log, written, lengths = begin('log', O_WRONLY | O_TRUNC, b''), b'', set()
+    numbers = itertools.count()
+
+    def has_grown_twice():
+        nonlocal written
+        line = b'%d\n' % next(numbers)
+        os.write(log, line)
+        written += line
+        seen = synced(B, 'log')
+        assert written.startswith(seen)
+        lengths.add(len(seen))
+        return len(lengths - {0}) >= 2
+
+    wait_until(has_grown_twice)
+    os.close(log)
+    assert synced(B, 'log') == written
+
+
+def require_version(fd):
+    os.setxattr(fd, 'user.znode.if-version', os.getxattr(fd, 'user.znode.version'))
+
+
+def exceptions():
+    emptied, conditional = begin('emptied', O_WRONLY | O_TRUNC), begin('conditional', O_WRONLY | O_TRUNC)
+    unnamed, control = os.open(A, O_WRONLY | O_TMPFILE), begin('control', O_WRONLY | O_TRUNC)
+    require_version(conditional)
+    for fd in conditional, unnamed, control:
+        os.write(fd, b'new')
+    wait_for_content('control', b'new')  # The older changes would have gone first.
+    assert read(f'{B}/emptied') == read(f'{B}/conditional') == b'old content'
+    os.close(conditional)
+    assert synced(B, 'conditional') == b'new'
+    give_name(unnamed, f'{A}/named')
+    os.write(unnamed, b'er')
+    os.write(emptied, b'late')
+    wait_for_content('named', b'newer')
+    wait_for_content('emptied', b'late')
+
+
+def reload(supervisor, server):
+    state = begin('state', O_WRONLY, b'')
+    os.pwrite(state, b'0', 0)
+    wait_for_content('state', b'0')
+
+    def has_reloaded():
+        os.pwrite(state, b'1', 0)
+        time.sleep(0.4)  # pace
+        return not os.path.exists(f'/proc/{server}')
+
+    os.pwrite(state, b'1', 0)
+    os.kill(int(supervisor), signal.SIGHUP)
+    wait_until(has_reloaded)
+    os.pwrite(state, b'2', 0)
+    wait_for_content('state', b'2')
+    os.close(state)
+
+
+def warnings():
+    for name in 'lock', 'pool', 'log':
+        write(f'{B}/{name}', 'old')
+    os.open(f'{B}/lock', O_WRONLY | O_TRUNC)
+    pool, log = os.open(f'{B}/pool', O_WRONLY), os.open(f'{B}/log', O_WRONLY | O_TRUNC)
+
+    def warned():
+        os.pwrite(pool, b'n', 0)
+        os.pwrite(log, b'n', 0)
+        time.sleep(0.5)  # pace
+        return [line for line in read(f'{T}/b.log').decode().splitlines() if 'event=replacement_open' in line]
+
+    wait_until(lambda: len(warned()) >= 2, seconds=90)
+    lines = warned()
+    assert len(lines) == 2 and '/pool ' in lines[0] and '/log ' in lines[1], lines
+    assert all('publish_after=SECONDS' in line for line in lines), lines
+    sync(A)
+    assert read(f'{A}/pool') == read(f'{A}/log') == b'old'
+
+
+if __name__ == '__main__':
+    globals()[sys.argv[1]](*sys.argv[2:])
