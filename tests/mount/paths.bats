@@ -794,3 +794,17 @@ PYTHON
             [ "$(pwd -P)" = "$B/app" ]
         done'
 }
+
+@test "a mount logs once that it cannot tell whose condition it has got" {
+    scenario set_conditions
+    run ! grep condition_without_pid "$T/b.log"
+    without_pids
+    scenario set_conditions
+    prints 1 grep -c 'level=warn .*event=condition_without_pid .*--pid host' "$T/b.log"
+}
+
+@test "known fault: without pids, another program's write uses up a condition" {
+    scenario condition_outlasts_other_write
+    without_pids
+    fails_with 'the change was made without its condition' scenario condition_outlasts_other_write
+}

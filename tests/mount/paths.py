@@ -9,7 +9,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from mounts import A, B, T, error_of, exchange, figure, libc, read, sync, wait_until, write
+from mounts import A, B, T, error_of, exchange, figure, fork, join, libc, read, sync, wait_until, write
 
 AT_FDCWD, RENAME_NOREPLACE = -100, 1
 passed = memoryview(mmap.mmap(os.open(f'{T}/valve.bytes', os.O_RDWR), 24)).cast('q')
@@ -160,6 +160,33 @@ def wait_in_outage():
 
 def wait_in_queue():
     unlink_behind(30, pass_messages_slowly)
+
+
+def require_version(path):
+    os.setxattr(path, 'user.znode.if-version', os.getxattr(path, 'user.znode.version'))
+
+
+def set_conditions():
+    write(f'{B}/f', 'old')
+    for text in 'one', 'two':
+        require_version(f'{B}/f')
+        write(f'{B}/f', text)
+
+
+def condition_outlasts_other_write():
+    def set_and_write():
+        require_version(f'{B}/f')
+        os.write(is_set[1], b'.')
+        os.read(is_written[0], 1)
+        assert error_of(write, f'{B}/f', 'mine') == errno.ESTALE, 'the change was made without its condition'
+
+    is_set, is_written = os.pipe(), os.pipe()
+    write(f'{B}/f', 'old')
+    child = fork(set_and_write)
+    os.read(is_set[0], 1)
+    write(f'{B}/f', 'theirs')
+    os.write(is_written[1], b'.')
+    join(child)
 
 
 if __name__ == '__main__':

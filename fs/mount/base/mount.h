@@ -87,6 +87,7 @@ struct mount {
     struct inode *inodes;          /* by ino */
     struct handle *handles;        /* all open files */
     struct condition *conditions;  /* set by user.znode.if-version; the newest first */
+    bool has_unseen_condition;     /* a caller without a pid has set one */
     struct renumbered *renumbered; /* maps temporary nodeids to inos (kinode.c) */
     struct listing *listings;      /* pages of directories that are being listed */
 

@@ -16,6 +16,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/limits.h"
+#include "common/base/logging.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/files/publish.h"
 
@@ -161,10 +162,22 @@ static bool is_turn_taken(const struct mount *mount, const struct inode *inode)
     return false;
 }
 
+/* The first change by any unseen thread uses the condition up, and the change of its owner then has none. */
+static void warn_of_unseen(struct mount *mount)
+{
+    if (!mount->has_unseen_condition) {
+        mount->has_unseen_condition = true;
+        log_warn("writer", "condition_without_pid", "%s",
+                 "action=\"another program's write can use up user.znode.if-version; "
+                 "run the mount with --pid host, or use set -v in .quorumfs/ctl\"");
+    }
+}
+
 enum err condition_set(struct mount *mount, const struct inode *inode, pid_t tid, uint32_t version)
 {
     if (process_tgid(tid) == 0) {
         tid = 0;
+        warn_of_unseen(mount);
     }
     if (tid == 0 && (is_turn_taken(mount, inode) || publish_conditional_writer(inode) != NULL)) {
         return ERR_BAD_VERSION;
