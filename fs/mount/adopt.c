@@ -20,6 +20,7 @@
 #include "fs/mount/nodes/fetch.h"
 #include "fs/mount/nodes/inode.h"
 #include "fs/mount/nodes/stale.h"
+#include "fs/mount/tasks/inherited.h"
 #include "fs/mount/tasks/retry.h"
 
 /* Adopts the additional kernel inodes of files. Call after the inodes have been created. */
@@ -181,9 +182,10 @@ static struct handle *open_file(struct mount *mount, const struct handover_file 
     return handle;
 }
 
-void adopt_prepare(const struct mount *mount)
+void adopt_prepare(struct mount *mount)
 {
     versions_save(mount);
+    inherited_save(mount);
     size_t count = 0;
     struct handover_dentry *dentries = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *dentries);
     if (dentries == NULL) {
@@ -197,7 +199,8 @@ void adopt_prepare(const struct mount *mount)
                 .parent_nodeid = dir->dentry.is_moving ? OWN_NODEID : dir->dentry.parent};
         }
     }
-    handover_save_dentries(mount->handover, dentries, count);
+    handover_save_list(mount->handover, &mount->handover->head->dentries, dentries, count,
+                       sizeof *dentries);
     free(dentries);
 }
 
@@ -208,7 +211,8 @@ static void adopt_dentries(struct mount *mount)
         inode->dentry.parent = inode_nodeid(mount, inode->attr.parent, FACE_DIR);
     }
     size_t count = 0;
-    struct handover_dentry *dentries = handover_load_dentries(mount->handover, &count);
+    struct handover_dentry *dentries = handover_load_list(
+        mount->handover, &mount->handover->head->dentries, sizeof *dentries, &count);
     for (size_t i = 0; i < count; i++) {
         struct inode *dir = inode_find(mount, dentries[i].ino);
         if (dir != NULL) {
@@ -246,7 +250,8 @@ void adopt_files(struct mount *mount)
         stale_inode(mount, inode, false /* attr_only */);
     }
     adopt_dentries(mount);
-    handover_drop_saved(handover);
     retries_adopt(mount);
+    inherited_adopt(mount);
+    handover_drop_saved(handover);
     log_info("adopt", "files", "count=%zu lost=%zu", files, lost);
 }

@@ -9,7 +9,7 @@
 #include "fs/mount/base/mount.h"
 
 /* Before a reload, saves the state that is not in the handover all the time. */
-void adopt_prepare(const struct mount *mount);
+void adopt_prepare(struct mount *mount);
 
 /* Step 1: creates the inodes recorded in mount->handover and requests their state from the replica. The event loop
  * calls `done` later, with ERR_CLOSED if the connection to the replica was lost meanwhile. */

@@ -99,7 +99,7 @@ void reload_hurry(struct reload *reload)
     reload->logged_reasons = 0;
 }
 
-bool reload_tick(struct reload *reload, const struct mount *mount)
+bool reload_tick(struct reload *reload, struct mount *mount)
 {
     uint64_t now_ms = uv_now(mount->loop);
     if (reload->is_on_trial) {

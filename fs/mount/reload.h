@@ -21,4 +21,4 @@ void reload_hurry(struct reload *reload);
 
 /* Call regularly while a reload is wanted. Exits the process when the time has come. Returns false if a reload is
  * impossible, because the holder is gone. */
-bool reload_tick(struct reload *reload, const struct mount *mount);
+bool reload_tick(struct reload *reload, struct mount *mount);

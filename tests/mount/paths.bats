@@ -35,7 +35,7 @@ sys.path.append('$BATS_TEST_DIRNAME')
 from paths import as_user, deaf, in_same_thread, passed, start
 "
 
-scenario() { run_script paths.py "$1"; }
+scenario() { run_script paths.py "$@"; }
 
 changes_reach_new_nodes()
 {
@@ -423,6 +423,20 @@ PYTHON
     umount "$B"
     QUORUMFS_NAME_CACHE=eager mount_with b -o inotify=off,session_timeout=60,timeo=20 "unix:$T/valve.sock"
     scenario wait_in_queue
+}
+
+@test "a change remembers its path through a reload" {
+    scenario calls_span_reload "${HOLDERS[b]}" "${MOUNT_PIDS[b]}"
+}
+
+@test "a change remembers its cached names through a reload" {
+    umount "$B"
+    QUORUMFS_NAME_CACHE=eager mount_with b -o inotify=off,session_timeout=60,timeo=20 "unix:$T/valve.sock"
+    scenario calls_span_reload "${HOLDERS[b]}" "${MOUNT_PIDS[b]}"
+}
+
+@test "a reload refuses no path that has stayed the same" {
+    scenario bind_after_reload "${HOLDERS[b]}" "${MOUNT_PIDS[b]}"
 }
 
 @test "a change through a descriptor reaches its file, also right after a stat of the replaced name" {

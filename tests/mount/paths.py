@@ -4,6 +4,8 @@ import contextlib
 import errno
 import mmap
 import os
+import signal
+import socket
 import sys
 import threading
 import time
@@ -160,6 +162,47 @@ def wait_in_outage():
 
 def wait_in_queue():
     unlink_behind(30, pass_messages_slowly)
+
+
+def reload_past_valve():
+    """Replaces the mount process of B while its link is deaf. The new process connects to the replica directly."""
+    supervisor, server = map(int, sys.argv[2:])
+    os.symlink(f'{T}/valve.to', f'{T}/direct')
+    os.rename(f'{T}/direct', f'{T}/valve.sock')
+    os.kill(supervisor, signal.SIGHUP)
+    wait_until(lambda: not os.path.exists(f'/proc/{server}'))
+
+
+def calls_span_reload():
+    """The lookup of each `f` waits for the replica, and a mkdir waits for its lock. The old process has passed the rest."""
+    os.umask(0)
+    make_dirs('live', 'next', 'v1', 'v2', 'closed/sub', 'steady')
+    os.symlink('v1', f'{A}/current')
+    os.symlink('v2', f'{A}/link')
+    for name in ('live', 'current', 'closed/sub', 'steady') * 3:
+        sync(B)
+        os.stat(f'{B}/{name}')
+    with deaf():
+        exchange(f'{A}/live', f'{A}/next')
+        os.rename(f'{A}/link', f'{A}/current')
+        os.chmod(f'{A}/closed', 0o700)
+        results = [start(os.unlink, f'{B}/{name}/f') for name in ('live', 'current', 'steady')]
+        results.append(start_blocked(os.mkdir, f'{B}/live/new'))
+        shut_out = start(as_user, os.unlink, f'{B}/closed/sub/f')
+        reload_past_valve()
+    assert [result() for result in results] == [0] * 4 and shut_out() == errno.EACCES
+    assert has_f('live', 'next', 'v1', 'v2', 'steady') == [False, True, True, False, False]
+    assert os.path.isdir(f'{A}/live/new')
+
+
+def bind_after_reload():
+    """The kernel does not repeat bind(2), so a needless refusal would reach the program."""
+    make_dirs('run')
+    os.chdir(f'{B}/run')
+    with deaf():
+        write(f'{A}/beside')
+        reload_past_valve()
+    socket.socket(socket.AF_UNIX).bind('sock')
 
 
 def require_version(path):

@@ -210,24 +210,21 @@ Wire__Answer *handover_load(const struct handover *handover, const struct handov
     return is_loaded ? (Wire__Answer *)message : NULL;
 }
 
-void handover_save_dentries(struct handover *handover, const struct handover_dentry *dentries,
-                            size_t count)
+void handover_save_list(struct handover *handover, struct handover_list *list, const void *items,
+                        size_t count, size_t item_bytes)
 {
-    struct handover_head *head = handover->head;
-    head->dentries_at = append(handover, dentries, count * sizeof *dentries);
-    head->dentries_count = count;
-    head->dentries_hash = XXH3_64bits(dentries, count * sizeof *dentries);
+    *list = (struct handover_list){.at = append(handover, items, count * item_bytes),
+                                   .count = count,
+                                   .hash = XXH3_64bits(items, count * item_bytes)};
 }
 
-struct handover_dentry *handover_load_dentries(const struct handover *handover, size_t *out_count)
+void *handover_load_list(const struct handover *handover, const struct handover_list *list,
+                         size_t item_bytes, size_t *out_count)
 {
-    const struct handover_head *head = handover->head;
-    size_t len = head->dentries_count * sizeof(struct handover_dentry);
-    struct handover_dentry *dentries = read_back(handover, head->dentries_at, len);
-    *out_count = dentries != NULL && XXH3_64bits(dentries, len) == head->dentries_hash
-                     ? head->dentries_count
-                     : 0;
-    return dentries;
+    size_t len = list->count * item_bytes;
+    void *items = read_back(handover, list->at, len);
+    *out_count = items != NULL && XXH3_64bits(items, len) == list->hash ? list->count : 0;
+    return items;
 }
 
 void handover_drop_saved(struct handover *handover)

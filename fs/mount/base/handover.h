@@ -88,6 +88,13 @@ struct handover_retry {
 /* No name is lent while this many threads may not have consumed theirs. The head must fit into a page. */
 #define HANDOVER_BORROWERS_MAX 64u
 
+/* The place of a saved array. These fields outlive it, and the hash tells it from later data at its position. */
+struct handover_list {
+    uint64_t at;
+    uint64_t count;
+    uint64_t hash;
+};
+
 struct handover_head {
     uint32_t layout;
     uint32_t init_bytes;
@@ -111,15 +118,13 @@ struct handover_head {
      * (name_cache.c). */
     uint64_t lent_until_ms;
     int32_t borrowers[HANDOVER_BORROWERS_MAX];
-    /* The list of handover_save_dentries. These fields outlive it, and the hash tells it from later data at its position. */
-    uint64_t dentries_at;
-    uint64_t dentries_count;
-    uint64_t dentries_hash;
+    struct handover_list dentries; /* of handover_dentry */
     /* More about `retries`, at the same index. An older program leaves these 0. */
     struct handover_attempt {
         uint8_t is_unasked : 1;
         uint8_t is_careless : 1;
     } attempts[HANDOVER_RETRIES_MAX];
+    struct handover_list steps; /* of handover_step; an older program saves none */
 };
 
 /* A new process reaches the replicas with this data if the key file, the name server or a named replica fails. */
@@ -182,7 +187,26 @@ struct handover_dentry {
     uint64_t parent_nodeid;
 };
 
-/* These store and return a list of dentries, like the functions above. The caller frees the result with free. */
-void handover_save_dentries(struct handover *handover, const struct handover_dentry *dentries,
-                            size_t count);
-struct handover_dentry *handover_load_dentries(const struct handover *handover, size_t *out_count);
+/* A name that a system call may have passed already (inherited.h). */
+struct handover_step {
+    uint64_t ino;
+    uint64_t dir;
+    uint64_t name; /* its hash */
+    uint32_t uid;
+    int32_t tid; /* 0 for a lent name, which any thread may have used */
+    /* The state of the node and its directory that the step agrees with, unless it is outdated. */
+    uint64_t azxid;
+    uint64_t dir_pzxid;
+    uint32_t aversion;
+    uint32_t dir_aversion;
+    uint32_t is_outdated;
+    uint16_t is_symlink;
+    uint16_t is_alias;
+};
+
+/* These store and return an array, like the functions above. `list` is in the head. The caller frees the result with
+ * free. */
+void handover_save_list(struct handover *handover, struct handover_list *list, const void *items,
+                        size_t count, size_t item_bytes);
+void *handover_load_list(const struct handover *handover, const struct handover_list *list,
+                         size_t item_bytes, size_t *out_count);

@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "fs/mount/nodes/name_cache.h"
+#include "fs/mount/tasks/inherited.h"
 
 #define WALKS_MAX 8192u
 #define AGE_MS    250u /* the step of tasks->idle_ms */
@@ -80,15 +81,24 @@ static void age(struct mount *mount)
         HASH_DEL(tasks->walks, walk);
         retry_free_walk(walk);
     }
-    if (!name_cache_age(mount, tasks->idle_ms) && tasks->walks == NULL) {
+    if (tasks->idle_ms > PATH_MEMORY_MS) {
+        inherited_free(mount);
+    }
+    if (!name_cache_age(mount, tasks->idle_ms) && tasks->walks == NULL &&
+        tasks->inherited == NULL) {
         timer_stop(&tasks->walk_timer);
     }
+}
+
+void retry_start_aging(struct mount *mount)
+{
+    timer_start(mount, &mount->tasks->walk_timer, AGE_MS, age);
 }
 
 /* Puts a walk into the table for the full time. Frees it and returns NULL if memory runs out. */
 static struct walk *keep_walk(struct mount *mount, struct walk *walk)
 {
-    timer_start(mount, &mount->tasks->walk_timer, AGE_MS, age);
+    retry_start_aging(mount);
     walk->used_ms = mount->tasks->idle_ms;
     HASH_ADD(hh, mount->tasks->walks, tid, sizeof walk->tid, walk);
     if (walk->hh.tbl == NULL) {
@@ -295,7 +305,7 @@ bool retry_has_new_rights(struct mount *mount, const struct walk_step *step)
            (node != NULL && node->rights_mark > step->mark);
 }
 
-static bool is_outdated(struct mount *mount, const struct walk_step *step)
+bool retry_is_outdated(struct mount *mount, const struct walk_step *step)
 {
     return retry_has_moved(mount, step) || retry_has_new_rights(mount, step);
 }
@@ -349,7 +359,8 @@ static void drop_steps(struct mount *mount, struct walk *walk, uint64_t ino, boo
         const struct walk_step *step = &walk->steps[i];
         const struct inode *node = inode_find(mount, step->ino);
         bool is_removed_here = (node == NULL || node->gone) && !retry_has_moved(mount, step);
-        if (step->ino != ino && !is_removed_here && !(outdated_too && is_outdated(mount, step))) {
+        if (step->ino != ino && !is_removed_here &&
+            !(outdated_too && retry_is_outdated(mount, step))) {
             walk->steps[kept++] = *step;
         }
     }
@@ -411,7 +422,7 @@ static bool add_lent(struct mount *mount, struct walk *walk, const struct lent_n
                                    .name = hash_of(lent->name),
                                    .uid = lent->uid};
     add_step(walk, step);
-    return is_outdated(mount, &step);
+    return retry_is_outdated(mount, &step);
 }
 
 /* Adds the lent names that lead to `node`, which may be NULL. Returns true if one of them is outdated. */
@@ -419,7 +430,7 @@ static bool add_lent_path(struct mount *mount, struct walk *walk, const struct i
 {
     bool has_outdated = false;
     for (unsigned depth = 0; node != NULL && depth < WALK_STEPS_MAX - 2; depth++) {
-        const struct lent_name *lent = name_cache_find_node(mount, node->ino);
+        const struct lent_name *lent = inherited_or_lent(mount, node->ino);
         const struct walk_step *known = find_node(walk, node->ino);
         if (supersedes(lent, known)) {
             has_outdated |= add_lent(mount, walk, lent);
@@ -534,7 +545,7 @@ static void barrier_passed(struct task *task)
     bool confirms =
         walk->state.attempt == ATTEMPT_FIRST && walk->state.barriers == ATTEMPT_BARRIERS_MAX;
     for (size_t i = 0; confirms && i < walk->count; i++) {
-        is_current = is_current && !is_outdated(task->mount, &walk->steps[i]);
+        is_current = is_current && !retry_is_outdated(task->mount, &walk->steps[i]);
     }
     end_barrier(task, is_current);
 }
@@ -623,7 +634,7 @@ void retry_take(struct task *task, const struct walk_change *change)
 {
     struct mount *mount = task->mount;
     name_cache_note_request(mount, tid_of(task));
-    bool has_loans = mount->name_cache->by_node != NULL;
+    bool has_loans = mount->name_cache->by_node != NULL || mount->tasks->inherited != NULL;
     struct walk *walk = retry_find_walk(mount, tid_of(task));
     task->path = (struct path_age){.mark = mount->change_count};
     if (walk == NULL && has_loans && tid_of(task) != 0 &&
@@ -720,8 +731,18 @@ void retries_adopt(struct mount *mount)
     }
 }
 
+void retry_adopt_step(struct mount *mount, pid_t tid, struct walk_step step)
+{
+    struct walk *walk = use_walk(mount, tid);
+    if (walk != NULL) {
+        walk->mark = mount->change_count;
+        add_step(walk, step);
+    }
+}
+
 void retries_free(struct mount *mount)
 {
+    inherited_free(mount);
     while (mount->tasks->walks != NULL) {
         struct walk *walk = mount->tasks->walks;
         HASH_DEL(mount->tasks->walks, walk);

@@ -100,6 +100,9 @@ bool retry_has_moved(struct mount *mount, const struct walk_step *step);
 /* True if another host has changed the rights of the step's directory or node since the lookup. */
 bool retry_has_new_rights(struct mount *mount, const struct walk_step *step);
 
+/* True if either holds. */
+bool retry_is_outdated(struct mount *mount, const struct walk_step *step);
+
 /* Answers a LOOKUP in a directory that another host has removed. */
 void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name);
 
@@ -139,4 +142,8 @@ void retry_free_walk(struct walk *walk);
 
 /* Expects the second tries that the previous mount process has asked for. */
 void retries_adopt(struct mount *mount);
+/* Appends a lookup that the previous mount process has answered to the thread's walk. */
+void retry_adopt_step(struct mount *mount, pid_t tid, struct walk_step step);
+/* Runs the clock tasks->idle_ms, until nothing is left that it could age. */
+void retry_start_aging(struct mount *mount);
 void retries_free(struct mount *mount);

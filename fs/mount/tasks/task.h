@@ -101,6 +101,7 @@ struct tasks {
     struct timer pause_timer;
     struct walk *walks; /* the system calls of threads (retry.c) */
     struct timer walk_timer;
+    struct inherited_name *inherited;     /* by ino (inherited.c) */
     uint64_t idle_ms;                     /* the clock by which walks age (retry.c) */
     struct author author;                 /* author of the last change */
     void (*free_walk)(struct walk *walk); /* set by modules.c */
