@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "common/base/limits.h"
+#include "common/base/nearest.h"
 #include "common/base/version.h"
 #include "common/host/ini.h"
 #include "common/host/parse.h"
@@ -94,6 +95,17 @@ static size_t key_find(const char *name)
     return i;
 }
 
+static enum err refuse_key(struct reading *reading, const struct ini_line *line)
+{
+    struct nearest nearest = {.word = line->key};
+
+    for (size_t i = 0; i < CONFIG_KEYS; i++) {
+        nearest_offer(&nearest, config_keys[i].name);
+    }
+    return COMPLAIN(reading, "%s = %s: unknown key%s", line->key, line->value,
+                    nearest_hint(&nearest).text);
+}
+
 static enum err take_line(struct reading *reading, const struct ini_line *line)
 {
     if (line->section != NULL) {
@@ -112,7 +124,7 @@ static enum err take_line(struct reading *reading, const struct ini_line *line)
     } else if (reading->in_members) {
         why = config_take_member(name, value, reading->config);
     } else if (at == CONFIG_KEYS) {
-        why = "unknown key";
+        return refuse_key(reading, line);
     } else if (reading->seen[at] && !config_keys[at].is_repeated) {
         why = "this key is given twice";
     } else {

@@ -28,7 +28,7 @@ rejects()
 }
 
 @test "an error in a watch file names its line" {
-    rejects "2: unknown key 'exce'" 'path = /a' 'exce = true'
+    rejects "2: unknown key 'exce' (did you mean 'exec'?)" 'path = /a' 'exce = true'
     rejects '2: *nothing to do' 'path = /a' 'check = true'
     rejects '2: *no value' 'path = /a' 'exec ='
     rejects '2: *twice' 'exec = a' 'exec = b'

@@ -4,6 +4,7 @@
  */
 #include "fs/ctl/template/template.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -150,10 +151,13 @@ static enum err render_piece(struct rendering *rendering, const struct piece *pi
         return ERR_OK;
     }
     if (value == NULL) {
+        char text[VALUES_NAME_BYTES_MAX + 1];
+        (void)snprintf(text, sizeof text, "%.*s", (int)MIN(name.len, VALUES_NAME_BYTES_MAX),
+                       name.at);
         return values_refuse(rendering->problem, file->name, line_of(file, name.at),
-                             "'%.*s' has no value for this host; define it in " VALUES_NAME
+                             "'%s' has no value for this host%s; define it in " VALUES_NAME
                              ", or in the host's file 'values'",
-                             (int)MIN(name.len, VALUES_NAME_BYTES_MAX), name.at);
+                             text, values_hint(rendering->values, text).text);
     }
     rendering->has_secret = rendering->has_secret || value->is_secret;
     enum err err = put(rendering, piece->literal);

@@ -166,6 +166,19 @@ const struct value *values_use(struct values *values, const char *name, size_t l
     return value->text != NULL ? value : NULL;
 }
 
+struct nearest_text values_hint(const struct values *values, const char *name)
+{
+    const struct value *list = (const void *)values->list.data;
+    struct nearest nearest = {.word = name};
+
+    for (size_t i = 0; i < values->list.len / sizeof *list; i++) {
+        if (list[i].text != NULL && strcmp(list[i].name, name) != 0) {
+            nearest_offer(&nearest, list[i].name);
+        }
+    }
+    return nearest_hint(&nearest);
+}
+
 enum err values_check_use(const struct values *values, const char *file, struct buffer *problem)
 {
     const struct value *list = (const void *)values->list.data;
@@ -173,8 +186,8 @@ enum err values_check_use(const struct values *values, const char *file, struct 
     for (size_t i = 0; i < values->list.len / sizeof *list; i++) {
         if (list[i].version_line != 0 && !list[i].is_used) {
             return values_refuse(problem, file, list[i].version_line,
-                                 "no template (*.qtmpl) uses '%s'; correct or remove it",
-                                 list[i].name);
+                                 "no template (*.qtmpl) uses '%s'%s; correct or remove it",
+                                 list[i].name, values_hint(values, list[i].name).text);
         }
     }
     return ERR_OK;

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "common/base/nearest.h"
 #include "common/base/omap.h"
 #include "common/host/ini.h"
 
@@ -54,6 +55,9 @@ enum err values_add(struct values *values, const struct values_file *file, struc
 
 /* Returns the value with this name, or NULL, and notes that a template uses it. Valid until values_add. */
 const struct value *values_use(struct values *values, const char *name, size_t len);
+
+/* Suggests another name for one that is probably mistyped. Only names with a value for this host count. */
+struct nearest_text values_hint(const struct values *values, const char *name);
 
 /* Fails with ERR_CONFIG and a problem if no template has used a name of the version's file, for whichever host. */
 enum err values_check_use(const struct values *values, const char *file, struct buffer *problem);

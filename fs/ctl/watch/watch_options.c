@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/nearest.h"
 #include "common/host/parse.h"
 #include "common/node/path.h"
 #include "fs/ctl/local/files.h"
@@ -316,13 +317,16 @@ static bool is_key_of(const char *key, const char *option)
     return *key == '\0' && *option == '\0';
 }
 
-static const struct ctl_option *find_in(const struct ctl_option *options, const char *key)
+static const struct ctl_option *find_in(const struct ctl_option *options, struct nearest *key)
 {
     for (; options->letter != 0; options++) {
-        if (options->letter != WATCH_FILE && options->letter != WATCH_DRY_RUN &&
-            is_key_of(key, options->long_name)) {
+        if (options->letter == WATCH_FILE || options->letter == WATCH_DRY_RUN) {
+            continue;
+        }
+        if (is_key_of(key->word, options->long_name)) {
             return options;
         }
+        nearest_offer(key, options->long_name);
     }
     return NULL;
 }
@@ -362,9 +366,10 @@ static bool take_line(struct ctl *ctl, const struct ini_line *line, bool *seen)
     if (line->section != NULL) {
         return REFUSE(ctl, "a watch file has no sections");
     }
-    const struct ctl_option *option = find_in(ctl->command->options, line->key);
-    if (option == NULL && (option = find_in(other_keys, line->key)) == NULL) {
-        return REFUSE(ctl, "unknown key '%s'", line->key);
+    struct nearest key = {.word = line->key};
+    const struct ctl_option *option = find_in(ctl->command->options, &key);
+    if (option == NULL && (option = find_in(other_keys, &key)) == NULL) {
+        return REFUSE(ctl, "unknown key '%s'%s", line->key, nearest_hint(&key).text);
     }
     int id = (unsigned char)option->letter;
     bool is_true = strcasecmp(line->value, "true") == 0;

@@ -164,6 +164,10 @@ TEST(a_mistake_in_the_values_names_its_line_and_no_value)
     }
     expect_problem("a = 1\n[db1]\nb = hunter2", NULL, "{{a}}",
                    "shared:3: no template (*.qtmpl) uses 'b'");
+    expect_problem("memory = 1\nmemroy = 2", NULL, "{{memory}}",
+                   "shared:2: no template (*.qtmpl) uses 'memroy' (did you mean 'memory'?)");
+    expect_problem("", "memory = 1", "{{memroy}}",
+                   "t:1: 'memroy' has no value for this host (did you mean 'memory'?)");
     expect_problem("[db1]\na = #hunter2", NULL, "", "shared:2: 'a' has no value");
     expect_problem("", "a =", "", "own:1: 'a' has no value");
     expect_problem("", "a = x\nhunter2=", "", "own:2: '***' has no value");

@@ -379,6 +379,7 @@ TEST_F(a_malformed_line_is_refused)
     expect_refused(HEAD "[]\n", 3, "unknown section []");
     expect_refused("\xEF\xBB\xBF[peers]\nid = 1\n", 1, "unknown section [peers]");
     expect_bad_line(HEAD "colour = red", "unknown key");
+    expect_bad_line(HEAD "log-level = info", "unknown key (did you mean 'log_level'?)");
     expect_refused(HEAD "socket = \"/s\n", 3, "\"/s: the closing quote is missing");
     expect_refused(HEAD "socket = '/s' /t\n", 3,
                    "'/s' /t: unexpected text after the closing quote");
