@@ -305,7 +305,12 @@ static int run_with_file(int argc, char **argv)
 {
     struct mount_file file;
     int code = 2;
-    if (mount_file_read(argv[2], &file, &error) != ERR_OK) {
+    enum err err = mount_file_read(argv[2], &file, &error);
+    if (file.warning.len != 0) {
+        (void)fprintf(stderr, "quorumfs: %s: warning: %s\n", argv[2],
+                      (const char *)file.warning.data);
+    }
+    if (err != ERR_OK) {
         (void)fprintf(stderr, "quorumfs: %s: %s\n", argv[2],
                       error.len > 0 ? (const char *)error.data : "out of memory");
     } else if (strcmp(argv[1], "--print-file") == 0) {

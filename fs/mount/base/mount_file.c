@@ -4,9 +4,15 @@
  */
 #include "fs/mount/base/mount_file.h"
 
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "common/base/nearest.h"
 #include "common/host/ini.h"
 
 #define BLANKS      " \t"
@@ -16,7 +22,13 @@
 struct cursor {
     char *from;
     char *to;
+    const char *comment; /* where the unquoted value would end if it has a comment, or NULL */
+    bool is_comment_after_quote;
 };
+
+#define MOUNTPOINT "MOUNTPOINT"
+#define SERVERS    "SERVERS"
+#define OPTIONS    "OPTIONS"
 
 static bool is_one_of(char character, const char *set)
 {
@@ -47,12 +59,15 @@ static void take_quoted(struct cursor *at)
     at->from += *at->from == quote ? 1 : 0;
 }
 
-/* Takes the rest of the line, without the blanks at its end. */
-static void take_unquoted(struct cursor *at)
+/* Takes the rest of the line, without the blanks at its end. `is_blank` describes the character before it. */
+static void take_unquoted(struct cursor *at, bool is_blank)
 {
     char *end = at->to;
     while (*at->from != '\0' && !is_one_of(*at->from, LINE_BREAKS)) {
-        const bool is_blank = is_one_of(*at->from, BLANKS);
+        if (is_blank && at->comment == NULL && is_one_of(*at->from, "#;")) {
+            at->comment = end;
+        }
+        is_blank = is_one_of(*at->from, BLANKS);
         if (*at->from == '\\') {
             take_escape(at);
         } else {
@@ -63,17 +78,111 @@ static void take_unquoted(struct cursor *at)
     at->to = end;
 }
 
-/* Unquotes the value that begins at `text`, and returns its length. *out_rest is the end of its last line. */
-static size_t take_value(char *text, char **out_rest)
+static bool skip_blanks(struct cursor *at)
 {
-    struct cursor at = {.from = text + strspn(text, BLANKS), .to = text};
+    const size_t len = strspn(at->from, BLANKS);
+    at->from += len;
+    return len != 0;
+}
+
+/* Unquotes the value that begins at `text`, with its comment. `from` is then the end of its last line. */
+static struct cursor take_value(char *text)
+{
+    struct cursor at = {.from = text, .to = text};
+    bool is_blank = skip_blanks(&at);
     while (is_one_of(*at.from, "\"'")) {
         take_quoted(&at);
-        at.from += strspn(at.from, BLANKS);
+        is_blank = skip_blanks(&at);
+        at.is_comment_after_quote = is_blank && is_one_of(*at.from, "#;");
     }
-    take_unquoted(&at);
-    *out_rest = at.from;
-    return (size_t)(at.to - text);
+    take_unquoted(&at, is_blank);
+    return at;
+}
+
+/* O_PATH asks no filesystem that is mounted there, so a mount that hangs cannot block this. */
+static bool may_exist(const char *path, size_t len)
+{
+    char name[PATH_MAX];
+    (void)snprintf(name, sizeof name, "%.*s", (int)len, path);
+    const int fd = open(name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return fd >= 0 || errno == EACCES;
+}
+
+static bool begins_with(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* systemd knows no comment after a value, so such text can be part of a name that is in use. A local name is in use if it
+ * exists. A directory of the tree cannot be looked up yet, and a shorter name could mount another one. */
+static bool is_comment_part_of_name(const char *name, const char *value, size_t len,
+                                    bool is_after_quote)
+{
+    static const char *const local_paths[] = {"unix:", "key=", "mirror=", "log="};
+    const char *item = value + len;
+
+    if (strcmp(name, MOUNTPOINT) == 0) {
+        return may_exist(value, strlen(value));
+    }
+    while (item > value && (item[-1] != ',' || (item - 1 > value && item[-2] == '\\'))) {
+        item--;
+    }
+    for (size_t i = 0; i < sizeof local_paths / sizeof *local_paths; i++) {
+        if (begins_with(item, local_paths[i])) {
+            const char *path = item + strlen(local_paths[i]);
+            return may_exist(path, strcspn(path, ","));
+        }
+    }
+    if (is_after_quote) {
+        return false;
+    }
+    if (strcmp(name, SERVERS) == 0) {
+        return memchr(item, '/', (size_t)(value + len - item)) != NULL;
+    }
+    return begins_with(item, "subtree=") || begins_with(item, "name=") ||
+           begins_with(item, "fsname=");
+}
+
+struct assignment {
+    const char *name;
+    const char *value; /* ends at end.to */
+    struct cursor end;
+};
+
+/* Takes the next line that has a value. Returns false at the end of the text. */
+static bool next_assignment(char **rest, struct assignment *out)
+{
+    while (**rest != '\0') {
+        char *line = *rest + strspn(*rest, BLANKS LINE_BREAKS);
+        char *sign = line + strcspn(line, is_one_of(*line, "#;") ? LINE_BREAKS : "=" LINE_BREAKS);
+        *rest = sign;
+        if (*sign == '=') {
+            *out =
+                (struct assignment){.name = line, .value = sign + 1, .end = take_value(sign + 1)};
+            *rest = out->end.from;
+            while (sign > line && is_one_of(sign[-1], BLANKS)) {
+                sign--;
+            }
+            *sign = '\0';
+            return true;
+        }
+    }
+    return false;
+}
+
+static char *copy_value(const char *name, const struct assignment *line)
+{
+    char *value = strndup(line->value, (size_t)(line->end.to - line->value));
+    if (value != NULL && line->end.comment != NULL) {
+        const size_t len = (size_t)(line->end.comment - line->value);
+        if (!is_comment_part_of_name(name, value, len, line->end.is_comment_after_quote)) {
+            value[len] = '\0';
+        }
+    }
+    return value;
 }
 
 /* Returns the last value of `name` in `text`, or NULL if there is no memory. The caller frees it. */
@@ -81,25 +190,36 @@ static char *find_value(const char *text, const char *name)
 {
     char *copy = strdup(text);
     const char *inherited = getenv(name);
-    const char *value = inherited != NULL ? inherited : "";
-    size_t value_len = strlen(value);
-    for (char *rest = copy; rest != NULL && *rest != '\0';) {
-        char *line = rest + strspn(rest, BLANKS LINE_BREAKS);
-        rest = line + strcspn(line, is_one_of(*line, "#;") ? LINE_BREAKS : "=" LINE_BREAKS);
-        if (*rest != '=') {
-            continue;
-        }
-        char *sign = rest;
-        const size_t len = take_value(sign + 1, &rest);
-        if (strncasecmp(line, name, strlen(name)) == 0 &&
-            line + strlen(name) + strspn(line + strlen(name), BLANKS) == sign) {
-            value = sign + 1;
-            value_len = len;
+    struct assignment last = {.name = NULL};
+    struct assignment line;
+    if (copy == NULL) {
+        return NULL;
+    }
+    for (char *rest = copy; next_assignment(&rest, &line);) {
+        if (strcasecmp(line.name, name) == 0) {
+            last = line;
         }
     }
-    char *result = copy != NULL ? strndup(value, value_len) : NULL;
+    char *result =
+        last.name != NULL ? copy_value(name, &last) : strdup(inherited != NULL ? inherited : "");
     free(copy);
     return result;
+}
+
+/* Other names are no error, because they are variables for the unit. Destroys the text. */
+static enum err find_mistyped_name(char *text, struct buffer *out)
+{
+    struct assignment line;
+    while (next_assignment(&text, &line)) {
+        struct nearest nearest = {.word = line.name};
+        nearest_offer(&nearest, MOUNTPOINT);
+        nearest_offer(&nearest, SERVERS);
+        nearest_offer(&nearest, OPTIONS);
+        if (nearest.name != NULL && strcasecmp(nearest.name, line.name) != 0) {
+            return buffer_printf(out, "unknown key '%s'%s", line.name, nearest_hint(&nearest).text);
+        }
+    }
+    return ERR_OK;
 }
 
 static enum err take_setting(const char *text, const char *name, char **out, struct buffer *error)
@@ -121,13 +241,16 @@ enum err mount_file_read(const char *path, struct mount_file *out, struct buffer
     *out = (struct mount_file){0};
     enum err err = ini_read(path, /* is_secret */ false, &text, error);
     if (err == ERR_OK) {
-        err = take_setting(text.rest, "MOUNTPOINT", &out->mountpoint, error);
+        err = take_setting(text.rest, MOUNTPOINT, &out->mountpoint, error);
     }
     if (err == ERR_OK) {
-        err = take_setting(text.rest, "SERVERS", &out->servers, error);
+        err = take_setting(text.rest, SERVERS, &out->servers, error);
     }
     if (err == ERR_OK) {
-        err = take_setting(text.rest, "OPTIONS", &out->options, error);
+        err = take_setting(text.rest, OPTIONS, &out->options, error);
+    }
+    if (err == ERR_OK) {
+        err = find_mistyped_name(text.rest, &out->warning);
     }
     ini_done(&text);
     return err;
@@ -138,5 +261,6 @@ void mount_file_done(struct mount_file *file)
     free(file->servers);
     free(file->mountpoint);
     free(file->options);
+    buffer_done(&file->warning);
     *file = (struct mount_file){0};
 }

@@ -2,6 +2,8 @@
  *
  * Tests of fs/mount/base/mount_file.
  */
+#include <limits.h>
+
 #include "fs/mount/base/mount_file.h"
 #include "tests/lib/temp_folder.h"
 #include "tests/lib/test.h"
@@ -55,8 +57,48 @@ TEST_F(values_are_unquoted_as_systemd_does_it)
     expect_options("OPTIONS=a\\\\,b\\ ", "a\\,b ");
     expect_options("OPTIONS=ro,\\\nsync", "ro,sync");
     expect_options("OPTIONS=\"ro,\\\r\nsync\"", "ro,sync");
-    expect_options("OPTIONS=\"a\" 'b' c \"d\" # e", "abc \"d\" # e");
+    expect_options("OPTIONS=\"a\" 'b' c \"d\"#e", "abc \"d\"#e");
     expect_options("OPTIONS=\nSERVERS=a", "");
+}
+
+TEST_F(a_comment_may_follow_a_value)
+{
+    assert_ok(parse("SERVERS=a,b:1 # two, of three\r\nMOUNTPOINT='/no/such #1'\t; it's here\n"));
+    assert_string_equal(file.servers, "a,b:1");
+    assert_string_equal(file.mountpoint, "/no/such #1");
+    assert_ok(parse("SERVERS=unix:/no/socket #local\nMOUNTPOINT=/no/such#1 # see a/b"));
+    assert_string_equal(file.servers, "unix:/no/socket");
+    assert_string_equal(file.mountpoint, "/no/such#1");
+    expect_options("OPTIONS=ro,key=/no/key  # a, b", "ro,key=/no/key");
+    expect_options("OPTIONS= # none", "");
+    expect_options("OPTIONS=\"subtree=/a\" # b", "subtree=/a");
+    expect_options("OPTIONS=a\\ #b", "a #b");
+}
+
+TEST_F(a_name_that_may_be_in_use_keeps_what_looks_like_a_comment)
+{
+    char text[PATH_MAX];
+
+    expect_options("OPTIONS=ro,subtree=/a #1", "ro,subtree=/a #1");
+    expect_options("OPTIONS=name=web #1,ro", "name=web #1,ro");
+    assert_ok(parse("SERVERS=a,b:/app #1"));
+    assert_string_equal(file.servers, "a,b:/app #1");
+    temp_write("q #1", "");
+    (void)snprintf(text, sizeof text, "MOUNTPOINT=%s", temp_path("q #1"));
+    assert_ok(parse(text));
+    assert_string_equal(file.mountpoint, temp_path("q #1"));
+    (void)snprintf(text, sizeof text, "OPTIONS=key=%s,ro", temp_path("q #1"));
+    expect_options(text, text + strlen("OPTIONS="));
+    assert_int_equal(remove(temp_path("q #1")), 0);
+}
+
+TEST_F(a_mistyped_name_gets_a_warning)
+{
+    assert_ok(parse("servers=a\nTZ=UTC\n"));
+    assert_int_equal(file.warning.len, 0);
+    assert_ok(parse("SERVERS=a\nOPTION = ro\n"));
+    assert_string_equal((const char *)file.warning.data,
+                        "unknown key 'OPTION' (did you mean 'OPTIONS'?)");
 }
 
 TEST_F(the_last_line_of_a_name_wins_and_other_lines_are_ignored)
