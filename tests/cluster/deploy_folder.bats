@@ -68,6 +68,39 @@ have_modes()
     run -0 send
     prints '* out: this relative link leaves* passwords: the group 33 has permissions*owner = USER:GROUP*in a mount' grep warning <<<"$output"
     [ ${#lines[@]} -eq 2 ]
+    echo next | tee "$T/new/"{conf,passwords}
+    run -0 send
+    [[ $output != *'has permissions'* ]]
+}
+
+@test "--diff prints the changed lines, but none of a file that is private before or after, or lies in a private directory" {
+    cd "$T/new"
+    mkdir -m 700 closed
+    echo old-secret | tee closes opens removed.key closed/file
+    echo gone | tee removed same
+    chmod 600 opens removed.key
+    send
+    before=$(newest)
+    echo new-secret | tee closes opens closed/file new.key
+    echo v2 >conf
+    echo added >added
+    ln -s conf link
+    rm removed removed.key
+    chmod 640 closes
+    chmod 644 opens
+    run -0 send --dry-run --diff --private '*.key'
+    matches "$output" $'*--- /dev/null\tcurrent\n+++ /config/app/added\tnew\n*\n+added\n*/closed/file is private*\n-v1\n+v2\n*\n+conf\n*\n-gone\n*'
+    [[ $output != *-secret* && $output != *same* ]]
+    prints v1 q get /config/app/conf
+    send --private '*.key'
+    run -0 q deploy --no-hosts --dry-run --diff --at "$before" /config/app
+    matches "$output" $'*\n-v2\n+v1\n*\n+gone\n*\n-added\n*'
+    [[ $output != *-secret* ]]
+    fails 2 '*--diff needs --dry-run*' send --diff
+    echo v3 >conf
+    fails 1 '*cannot run diff*' env PATH=/none "$QUORUMFS_BIN/quorumctl" --server "unix:$T/1/sock" deploy --no-hosts -n --diff . /config/app
+    q create --dir --mode 700 /config/closed
+    fails 0 '*/config/closed/app/conf is private*' q deploy --no-hosts -n --diff . /config/closed/app
 }
 
 @test "an undo works after the history has dropped the change that the hosts run" {

@@ -20,6 +20,7 @@ struct deploy_options {
     bool copies_modes;
     bool allows_empty;
     bool is_dry_run;
+    bool shows_diff;
 };
 
 struct deploy {
@@ -32,6 +33,7 @@ struct deploy {
     uint64_t own_pin_zxid; /* the version that an earlier deploy with our key has pinned, or 0 */
     bool is_base_current;  /* the path had the pinned version until the deploy's change */
     bool has_checked_sizes;
+    bool has_diff_failed;
     bool has_printed_error;     /* of the last action */
     struct rollout_table table; /* the last poll */
     size_t named_count;         /* hosts that the output has named */
@@ -72,6 +74,11 @@ plan_guard deploy_check_content;
 
 /* Warns of the mistakes in the planned version that fail it on every host that renders it. */
 void deploy_warn_of_templates(const struct plan *plan);
+
+/* ---- deploy_diff.c ---- */
+
+/* Prints the lines that the plan changes, except those of private files. Returns false after it has printed an error. */
+bool deploy_print_diff(const struct plan *plan);
 
 /* ---- deploy_changes.c ---- */
 

@@ -19,6 +19,7 @@ enum {
     ALLOW_EMPTY,
     NO_HOSTS,
     ABORT,
+    DIFF,
 };
 
 /* The functions that take options print an error if they return false. */
@@ -51,6 +52,10 @@ static bool take_arguments(const struct ctl *ctl)
         problem = "--at takes the place of DIR: give only PATH";
     } else if (ctl->given[MOMENT_AT] && ctl->given[MODES]) {
         problem = "--at brings back the earlier modes, so it does not take --modes";
+    } else if (ctl->given[DIFF] && !ctl->given['n']) {
+        problem = "--diff needs --dry-run";
+    } else if (ctl->given[DIFF] && ctl->json) {
+        problem = "--diff prints text, so it does not take --json";
     }
     if (problem != NULL) {
         (void)ctl_usage(ctl, "%s", problem);
@@ -114,7 +119,8 @@ static bool take_options(const struct ctl *ctl, struct deploy_options *out)
                                    .note = ctl->value['m'],
                                    .copies_modes = ctl->given[MODES],
                                    .allows_empty = ctl->given[ALLOW_EMPTY],
-                                   .is_dry_run = ctl->given['n']};
+                                   .is_dry_run = ctl->given['n'],
+                                   .shows_diff = ctl->given[DIFF]};
     (void)ctl_values(ctl, EXCLUDE, out->excludes);
     (void)ctl_values(ctl, PRIVATE, out->privates);
     if (out->note != NULL && strlen(out->note) > NOTE_BYTES_MAX) {
@@ -181,6 +187,8 @@ const struct command command_deploy = {
             "      --no-hosts         deploy even if no host watches PATH\n"
             "  -m, --message TEXT     a note for 'quorumctl log'\n"
             "  -n, --dry-run          only show the hosts, the differences and the stages\n"
+            "      --diff             with -n, show the changed lines, except those of files\n"
+            "                         that others may not read\n"
             "\n"
             "Exit status: 0 the online hosts have applied it, except the tolerated ones, 3 it\n"
             "failed on hosts, 4 too few hosts have it, it was aborted, or somebody else\n"
@@ -200,7 +208,8 @@ const struct command command_deploy = {
                 {NO_HOSTS, "no-hosts", false},
                 {ABORT, "abort", false},
                 {'m', "message", true},
-                {'n', "dry-run", false}},
+                {'n', "dry-run", false},
+                {DIFF, "diff", false}},
     .many = {CANARY, STAGES, EXCLUDE, PRIVATE},
     .arguments_min = 1,
     .arguments_max = 2,

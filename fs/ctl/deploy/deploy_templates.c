@@ -30,24 +30,6 @@ static void warn(struct review *review)
     buffer_clear(&review->problem);
 }
 
-static enum err read_local(struct folder *folder, const struct subtree_node *node,
-                           struct buffer *out)
-{
-    struct buffer chunk = {0};
-    enum err err = ERR_OK;
-
-    buffer_clear(out);
-    for (uint32_t i = 0; err == ERR_OK && (uint64_t)i * DATA_CHUNK_BYTES < node->attr.data_bytes;
-         i++) {
-        err = folder_chunk(folder, node, i, &chunk);
-        if (err == ERR_OK) {
-            err = buffer_append(out, chunk.data, chunk.len);
-        }
-    }
-    buffer_done(&chunk);
-    return err;
-}
-
 /* Sets review->data. Fails with ERR_CONFIG and a problem, or because this user cannot read the node. */
 static enum err read_node(struct review *review, const struct subtree_node *node)
 {
@@ -57,7 +39,7 @@ static enum err read_node(struct review *review, const struct subtree_node *node
     if (subtree_is_dir(node) || (kind != WIRE__KIND__KIND_FILE && kind != WIRE__KIND__KIND_PLAIN)) {
         return values_refuse(&review->problem, node->path + 1, 0, TEMPLATE_NOT_REGULAR);
     }
-    return plan->folder != NULL ? read_local(plan->folder, node, &review->data)
+    return plan->folder != NULL ? folder_data(plan->folder, node, &review->data)
                                 : subtree_data(plan->past, node, &review->data);
 }
 

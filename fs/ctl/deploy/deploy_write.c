@@ -42,12 +42,13 @@ static enum err restore(struct deploy *deploy, struct restore_request *request)
 /* A real --at reads no template, because each would hold the rollback up by a round trip. */
 static void show_change(void *arg, const struct plan *plan, uint64_t zxid)
 {
-    const struct deploy *deploy = arg;
+    struct deploy *deploy = arg;
 
     if (plan->folder != NULL || deploy->options->is_dry_run) {
         deploy_warn_of_templates(plan);
     }
     deploy_print_changes(arg, plan, zxid);
+    deploy->has_diff_failed = deploy->options->shows_diff && !deploy_print_diff(plan);
 }
 
 static enum err try_change(struct deploy *deploy, uint64_t *out_zxid)
@@ -88,6 +89,10 @@ enum err deploy_change(struct deploy *deploy, uint64_t *out_zxid)
     do {
         err = try_change(deploy, out_zxid);
     } while (deploy_may_retry(deploy, err, &tries));
+    if (deploy->has_diff_failed) {
+        deploy->has_printed_error = true;
+        return ERR_IO;
+    }
     return err;
 }
 

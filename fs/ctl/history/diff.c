@@ -1,21 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl diff: compares a file or directory at two moments, path by path. diff(1) runs once for each file whose data
- * differs. It gets both versions as files in memory, so no other user can read them and nothing is left behind.
+ * quorumctl diff: compares a file or directory at two moments, path by path.
  */
-#include <errno.h>
-#include <spawn.h>
 #include <stdarg.h>
 #include <string.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include "common/base/check.h"
-#include "common/base/disk.h"
 #include "common/node/word.h"
 #include "fs/ctl/core/moment.h"
 #include "fs/ctl/core/subtree.h"
+#include "fs/ctl/history/diff_lines.h"
 
 #define TO           3 /* id of --to, which has no short option */
 #define EXIT_DIFFERS CTL_FAILED
@@ -39,93 +33,22 @@ struct comparison {
     bool is_reported; /* the error that ends the comparison is already on stderr */
 };
 
-/* ---- diff(1) ---- */
+/* ---- one path ---- */
 
-static enum err trouble(struct comparison *comparison, const char *what, const char *why)
-{
-    (void)fprintf(stderr, "quorumctl: diff: %s: %s\n", ctl_quote(what), why);
-    comparison->is_reported = true;
-    return ERR_IO;
-}
-
-/* Copies the data to a file in memory. Returns a descriptor for diff(1) to inherit, or -1 with errno set. */
-static int private_copy(const struct buffer *data)
-{
-    int file = memfd_create("quorumctl-diff", 0);
-
-    if (file >= 0 && disk_write_all(file, data->data, data->len) != 0) {
-        int cause = errno;
-        (void)close(file);
-        errno = cause;
-        return -1;
+#define VERSION_OF(comparison, side)                                                \
+    {                                                                               \
+        .path = (side).node != NULL ? (const char *)(comparison)->path.data : NULL, \
+        .when = moment_format((side).moment.when.time_ns, (side).moment.zxid).text, \
+        .data = &(side).data                                                        \
     }
-    return file;
-}
-
-/* Builds "--label=PATH<tab>MOMENT". As in the patches of git, a missing file is /dev/null. */
-static enum err make_label(const struct comparison *comparison, const struct side *side,
-                           struct buffer *out)
-{
-    return buffer_printf(out, "--label=%s\t%s",
-                         side->node != NULL ? ESCAPED(comparison->path) : "/dev/null",
-                         moment_format(side->moment.when.time_ns, side->moment.zxid).text);
-}
-
-static enum err spawn_diff(struct comparison *comparison, const struct buffer labels[2],
-                           const int files[2])
-{
-    char program[] = "diff";
-    char unified[] = "-u";
-    char names[2][32];
-    char *arguments[] = {
-        program, unified, (char *)labels[0].data, (char *)labels[1].data, names[0], names[1], NULL};
-    pid_t pid = 0;
-    int status = 0;
-
-    for (size_t i = 0; i < 2; i++) {
-        (void)snprintf(names[i], sizeof names[i], "/proc/self/fd/%d", files[i]);
-    }
-    (void)fflush(stdout);
-    int cause = posix_spawnp(&pid, program, NULL, NULL, arguments, environ);
-    if (cause != 0) {
-        return trouble(comparison, "cannot run diff; is the package diffutils installed?",
-                       strerror(cause));
-    }
-    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-    }
-    if (WIFSIGNALED(status) && WTERMSIG(status) != SIGPIPE) {
-        return trouble(comparison, "diff was killed", strsignal(WTERMSIG(status)));
-    }
-    /* Print no message if diff(1) has failed. Either diff has printed its own message, or its output pipe was
-     * closed. */
-    comparison->is_reported = !WIFEXITED(status) || WEXITSTATUS(status) > EXIT_DIFFERS;
-    return comparison->is_reported ? ERR_IO : ERR_OK;
-}
 
 static enum err run_diff(struct comparison *comparison)
 {
-    struct buffer labels[2] = {0};
-    int files[2] = {-1, -1};
-    enum err err = ERR_OK;
-
-    for (size_t i = 0; err == ERR_OK && i < 2; i++) {
-        files[i] = private_copy(&comparison->sides[i].data);
-        err = files[i] >= 0 ? make_label(comparison, &comparison->sides[i], &labels[i])
-                            : trouble(comparison, "cannot copy the file", strerror(errno));
-    }
-    if (err == ERR_OK) {
-        err = spawn_diff(comparison, labels, files);
-    }
-    for (size_t i = 0; i < 2; i++) {
-        if (files[i] >= 0) {
-            (void)close(files[i]);
-        }
-        buffer_done(&labels[i]);
-    }
-    return err;
+    comparison->is_reported =
+        !diff_lines_print((struct diff_version[]){VERSION_OF(comparison, comparison->sides[0]),
+                                                  VERSION_OF(comparison, comparison->sides[1])});
+    return comparison->is_reported ? ERR_IO : ERR_OK;
 }
-
-/* ---- one path ---- */
 
 /* Reports a difference. As text, this is one line that ends with the details. The JSON form has no details. */
 __attribute__((format(printf, 3, 4))) static void report(struct comparison *comparison,

@@ -309,3 +309,20 @@ enum err folder_chunk(struct folder *folder, const struct subtree_node *node, ui
     buffer_done(&path);
     return err;
 }
+
+enum err folder_data(struct folder *folder, const struct subtree_node *node, struct buffer *out)
+{
+    struct buffer chunk = {0};
+    enum err err = ERR_OK;
+
+    buffer_clear(out);
+    for (uint32_t i = 0; err == ERR_OK && (uint64_t)i * DATA_CHUNK_BYTES < node->attr.data_bytes;
+         i++) {
+        err = folder_chunk(folder, node, i, &chunk);
+        if (err == ERR_OK) {
+            err = buffer_append(out, chunk.data, chunk.len);
+        }
+    }
+    buffer_done(&chunk);
+    return err;
+}

@@ -29,3 +29,6 @@ void folder_done(struct folder *folder);
  * read or has changed since folder_read. */
 enum err folder_chunk(struct folder *folder, const struct subtree_node *node, uint32_t number,
                       struct buffer *out);
+
+/* The same for all of a node's data. */
+enum err folder_data(struct folder *folder, const struct subtree_node *node, struct buffer *out);

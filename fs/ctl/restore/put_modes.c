@@ -112,15 +112,14 @@ static void examine_mode(struct put_modes *modes, const char *path, bool is_dir,
     }
 }
 
-/* The owner and group of the whole folder say only who has made it. So they matter only when a node is new. */
+/* The owner of the whole folder says only who has made it. */
 static void examine_owners(struct put_modes *modes, const char *path, const Wire__Attr *local,
-                           bool is_new, const struct rights *wanted)
+                           const struct rights *wanted)
 {
     const Wire__Attr *top = &modes->top;
     uint32_t others = wanted->mode & S_IRWXO;
 
-    if (local->gid != wanted->gid && (wanted->mode >> 3 & S_IRWXO & ~others) != 0 &&
-        (is_new || local->gid != top->gid)) {
+    if (local->gid != wanted->gid && (wanted->mode >> 3 & S_IRWXO & ~others) != 0) {
         warn(modes, PUT_DROPS_GROUP, path,
              "the group %u has permissions here, but the file gets the group %u; set "
              "'owner = USER:GROUP' in the hosts' watch files, or with 'permissions = tree' use "
@@ -178,7 +177,10 @@ void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
     if (node->path[0] == '\0') {
         modes->top = *local;
     }
-    examine_owners(modes, node->path, local, /* is_new */ old == NULL, wanted);
+    /* A node that exists keeps its owner and group, so nobody loses anything. */
+    if (old == NULL) {
+        examine_owners(modes, node->path, local, wanted);
+    }
 }
 
 static bool hides_a_file(const struct subtree *local, const char *pattern)
