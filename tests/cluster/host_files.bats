@@ -196,6 +196,71 @@ own() { echo mine | install -D "${@:2}" /dev/stdin "$T/etc/$1"; }
     [ ! -e state/watch/replaced/uploads/deep/opened ]
 }
 
+@test "a check can write a large excluded file, but the host's stays the same" {
+    needs_root
+    own app.log -m 644
+    truncate -s 5M "$T/etc/app.log"
+    before=$(cksum "$T/etc/app.log")
+    start 'exclude = *.log' 'check = grep -q mine etc/app.log && echo new >etc/app.log && echo written && false'
+    reports '.state == "refused" and (.output | test("written"))'
+    prints "$before" cksum "$T/etc/app.log"
+    settle 'exclude = *.log' 'check = echo new >>etc/app.log'
+    prints "$before" cksum "$T/etc/app.log"
+}
+
+@test "a large directory that cannot have an overlay is read-only for the check, with the mounts in it" {
+    needs_root
+    own uploads/large -m 644
+    truncate -s 5M "$T/etc/uploads/large"
+    mkdir "$T"/{volume,etc/uploads/volume}
+    echo mine >"$T/volume/file"
+    printf '%s\n' 'mount --bind volume etc/uploads/volume && exec "$@"' >"$T/with_volume"
+    AS='unshare --mount sh with_volume' start \
+        'check = cd etc/uploads && grep -q mine volume/file && ! touch large && ! rm volume/file && echo denied && false'
+    reports '.state == "refused" and (.output | test("denied") and test("Read-only"))'
+    prints mine cat volume/file
+}
+
+# Asserts a row of docs/known-faults.md. Once the check passes, expect "applied" and delete that row.
+@test "known fault: a check cannot rename a file over one that lies beside a missing place" {
+    needs_root
+    own conf.db -m 644
+    WATCHED=/config/app/conf PLACE=etc/conf start 'check = cp etc/conf etc/conf.tmp && mv etc/conf.tmp etc/conf.db'
+    reports '.state == "refused" and (.output | test("busy"))'
+    prints mine cat etc/conf.db
+}
+
+@test "a command in quotes gets a hint, and a missing program gets none" {
+    for key in check exec health; do
+        start "$key = \"echo x\"" 'retry = 0'
+        reports '.output // "" | test("remove the quotes")'
+    done
+    start 'check = "/no/program" x'
+    reports '.state == "refused" and (.output | test("quotes") | not)'
+}
+
+@test "a report names the files that are edited now" {
+    echo v1 >"$T/new/other"
+    upload
+    settle
+    echo edited >etc/conf
+    reports ".edited and .output == \"$T/etc/conf\""
+    echo edited >etc/other
+    reports '.edited and (.output | test("etc/conf") and test("etc/other"))'
+}
+
+@test "a failed rotation goes back to the earlier files, not to another zxid" {
+    echo '{{ word }}' >"$T/new/own.qtmpl"
+    echo 'word = good' >"$T/values"
+    upload
+    settle "values = $T/values" 'exec = grep good etc/own'
+    echo 'word = bad' >values
+    kill -HUP "$AGENT"
+    reports '.state == "refused"'
+    grep 'going back to the previous files' log
+    prints good cat etc/own
+}
+
 # bats test_tags=large
 @test "a check that fails or is killed leaves no directory on the host" {
     needs_root

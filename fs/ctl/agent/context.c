@@ -72,6 +72,18 @@ const char *context_reason(struct context *context)
                                                                : "";
 }
 
+const char *context_hint(const char *command, int status)
+{
+    const char *end =
+        command[0] == '"' || command[0] == '\'' ? strchr(command + 1, command[0]) : NULL;
+
+    if (status != CTL_NOT_FOUND || end == NULL || command + strcspn(command, " \t") > end) {
+        return NULL;
+    }
+    return "the shell takes the quoted text as the name of one program; remove the quotes around "
+           "the command";
+}
+
 enum agent_result context_run(struct context *context, const char *step, const char *command)
 {
     struct shell *shell = &context->shell;
@@ -95,6 +107,11 @@ enum agent_result context_run(struct context *context, const char *step, const c
     if (shell->has_timed_out) {
         context_log(context, TIMED_OUT);
         (void)buffer_printf(&context->output, TIMED_OUT);
+    }
+    const char *hint = context_hint(command, status);
+    if (hint != NULL) {
+        context_log(context, "%s", hint);
+        (void)buffer_printf(&context->output, "%s", hint);
     }
     return AGENT_FAILED;
 }

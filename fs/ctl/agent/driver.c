@@ -84,7 +84,7 @@ static void on_long_wait(void *arg, const char *why)
 
 /* ---- notes ---- */
 
-static struct ctl_text consequence_of_refusal(const struct driver *driver)
+static struct ctl_text consequence_of_refusal(const struct driver *driver, uint64_t zxid)
 {
     const struct agent *agent = &driver->agent;
     struct ctl_text out;
@@ -94,6 +94,9 @@ static struct ctl_text consequence_of_refusal(const struct driver *driver)
         text = "this version is skipped";
     } else if (!agent->config.rolls_back || agent->round.reload_status != 0) {
         text = "it runs again at the next change";
+    } else if (driver->adopted_zxid == zxid) {
+        /* The version is the same, so the host's values or files have changed. */
+        text = "going back to the previous files";
     } else if (driver->adopted_zxid != 0) {
         (void)snprintf(out.text, sizeof out.text, "going back to zxid %" PRIu64,
                        driver->adopted_zxid);
@@ -119,7 +122,7 @@ static void note_refusal(struct driver *driver)
     buffer_done(&text);
     if (context->step != NULL) {
         context_log(context, "cannot apply zxid %" PRIu64 ": %s exited with status %d; %s", zxid,
-                    context->step, context->status, consequence_of_refusal(driver).text);
+                    context->step, context->status, consequence_of_refusal(driver, zxid).text);
     } else if (driver->agent.event.result != AGENT_MISSING) {
         context_log(context, "zxid %" PRIu64 " has failed: %s", zxid, context_reason(context));
     }

@@ -382,6 +382,10 @@ static enum probe run_health_check(struct service *service)
     } else {
         (void)buffer_printf(&service->why, "the health check exited with status %d", status);
     }
+    const char *hint = context_hint(options->health, status);
+    if (hint != NULL) {
+        (void)buffer_printf(&service->why, "; %s", hint);
+    }
     return fail(service, PROBE_FAILED, status);
 }
 

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
+#include <sys/statvfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -66,27 +67,47 @@ static bool can_copy(const struct install *install, const char *path, const stru
            files_walk(install->place, path, weigh, &bytes);
 }
 
-/* An overlay would hide the filesystems that are mounted below its directory. */
-static bool can_overlay(const char *place, const char *path)
+/* Calls `visit` for the mounts at and below a path, until it returns false. `top` is that path without links. Returns false
+ * in that case, or if the mounts are unknown. */
+static bool visit_mounts(const char *path,
+                         bool (*visit)(const struct mntent *entry, const char *top))
 {
-    char dir[PATH_MAX];
     char real[PATH_MAX];
     char line[4 * PATH_MAX];
     struct mntent entry;
-    FILE *mounts = files_format(dir, "%s%s", place, path) && realpath(dir, real) != NULL
-                       ? setmntent("/proc/self/mounts", "re")
-                       : NULL;
-    bool has_mount = false;
+    FILE *mounts = realpath(path, real) != NULL ? setmntent("/proc/self/mounts", "re") : NULL;
+    bool is_done = true;
 
     if (mounts == NULL) {
         return false;
     }
-    while (!has_mount && getmntent_r(mounts, &entry, line, sizeof line) != NULL) {
-        has_mount = strcmp(entry.mnt_dir, real) != 0 &&
-                    path_is_within(entry.mnt_dir, strlen(entry.mnt_dir), real, strlen(real));
+    while (is_done && getmntent_r(mounts, &entry, line, sizeof line) != NULL) {
+        is_done = !path_is_within(entry.mnt_dir, strlen(entry.mnt_dir), real, strlen(real)) ||
+                  visit(&entry, real);
     }
+    int error = errno;
     (void)endmntent(mounts);
-    return !has_mount;
+    errno = error;
+    return is_done;
+}
+
+static bool is_top(const struct mntent *entry, const char *top)
+{
+    return strcmp(entry->mnt_dir, top) == 0;
+}
+
+static bool is_not_top(const struct mntent *entry, const char *top)
+{
+    return !is_top(entry, top);
+}
+
+/* An overlay would hide the mounts below its directory. A file gets the overlay of its parent. */
+static bool can_overlay(const char *place, const char *path, mode_t type)
+{
+    char full[PATH_MAX];
+
+    return (type == S_IFDIR || type == S_IFREG) && files_format(full, "%s%s", place, path) &&
+           visit_mounts(full, type == S_IFDIR ? is_top : is_not_top);
 }
 
 static bool clone_from(const char *folder, const char *path, int copy)
@@ -99,15 +120,16 @@ static bool clone_from(const char *folder, const char *path, int copy)
 
 /* Clones a file or an empty directory of `folder` into the copy. With a NULL folder, makes a mount point. Borrows the
  * missing ancestors first. */
-static bool borrow(const struct borrowing *from, const char *folder, const char *path, bool is_dir)
+static bool borrow(const struct borrowing *from, const char *folder, const char *path, mode_t type)
 {
     static const struct timespec zero[2];
+    bool is_dir = type == S_IFDIR;
     struct preview *preview = from->preview;
     char parent[PATH_MAX];
 
     (void)files_format(parent, "%.*s", (int)files_parent_len(path), path);
     if (parent[0] != '\0' && faccessat(from->copy, parent + 1, F_OK, 0) != 0 &&
-        !borrow(from, preview->install->place, parent, /* is_dir */ true)) {
+        !borrow(from, preview->install->place, parent, S_IFDIR)) {
         return false;
     }
     struct manifest_entry *entry = manifest_add(&preview->borrowed, path, OWNED_BY_HOST);
@@ -117,7 +139,7 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
     bool is_made = false;
     if (folder == NULL) {
         /* A directory is installed with these rights if the check renders a file into it. */
-        bool overlays = is_dir && can_overlay(preview->install->place, path);
+        bool overlays = can_overlay(preview->install->place, path, type);
         is_made = manifest_add(&preview->mounted, path, overlays ? OWNED : OWNED_BY_HOST) != NULL &&
                   files_make_mount_point(from->copy, path + 1, is_dir) &&
                   (!is_dir || clone_from(preview->install->place, path, from->copy) ||
@@ -160,7 +182,7 @@ static enum walk_step visit(void *arg, const char *path, const struct stat *stat
     if (!copies && errno == ENOENT) {
         return WALK_SKIP;
     }
-    if (!borrow(from, copies ? folder : NULL, path, S_ISDIR(status->st_mode))) {
+    if (!borrow(from, copies ? folder : NULL, path, status->st_mode & S_IFMT)) {
         return errno == ENOENT ? WALK_SKIP : WALK_FAIL;
     }
     return copies && has_dir(from, path) ? WALK_ON : WALK_SKIP;
@@ -173,7 +195,7 @@ static bool borrow_originals(const struct borrowing *from)
     for (size_t i = 0; i < incoming->returning.count; i++) {
         const struct manifest_entry *entry = &incoming->returning.entries[i];
         if (!has_dir(from, entry->path) && errno == ENOENT &&
-            !borrow(from, incoming->returning_dir, entry->path, entry->after.type == S_IFDIR)) {
+            !borrow(from, incoming->returning_dir, entry->path, (mode_t)entry->after.type)) {
             return false;
         }
     }
@@ -210,26 +232,89 @@ bool preview_begin(void *arg)
                                                   files_walk(install->place, "", visit, &from)));
 }
 
-/* Shows the host's directory at `target`, and sends the check's writes to the copy. Descriptors name the layers, because a
- * comma or a colon in a path would split the options. */
-static bool mount_overlay(const struct preview *preview, int copy, size_t index, const char *target)
+/* Descriptors name the layers, because a comma or a colon in a path would split the options. Closes them. */
+static bool mount_overlay(int lower, int upper, int work, const char *target)
 {
-    const char *name = preview->mounted.entries[index].path + 1;
-    char text[PATH_MAX];
+    char options[PATH_MAX];
 
-    if (!files_format(text, "%s/%zu", preview->scratch, index) || mkdir(text, S_IRWXU) != 0) {
-        return false;
-    }
-    int work = files_open_root(text);
-    int lower = files_open_root(name);
-    int upper = openat(copy, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     (void)files_format(
-        text,
+        options,
         "lowerdir=/proc/self/fd/%d,upperdir=/proc/self/fd/%d,workdir=/proc/self/fd/%d,"
         "metacopy=off,redirect_dir=off,index=off",
         lower, upper, work);
-    bool is_done = mount("overlay", target, "overlay", 0, text) == 0;
+    bool is_done = mount("overlay", target, "overlay", 0, options) == 0;
     return disk_close(work, disk_close(lower, disk_close(upper, is_done)));
+}
+
+/* Creates and opens a directory in the scratch directory. Returns -1 on failure. */
+static int open_layer(const struct preview *preview, const char *role, size_t index)
+{
+    char path[PATH_MAX];
+
+    return files_format(path, "%s/%s-%zu", preview->scratch, role, index) &&
+                   mkdir(path, S_IRWXU) == 0
+               ? files_open_root(path)
+               : -1;
+}
+
+/* Shows the host's directory at `target`, and sends the check's writes to the copy. */
+static bool overlay_dir(const struct preview *preview, int copy, size_t index, const char *target)
+{
+    const char *name = preview->mounted.entries[index].path + 1;
+
+    return mount_overlay(files_open_root(name),
+                         openat(copy, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+                         open_layer(preview, "work", index), target);
+}
+
+/* Shows the host's excluded file at `target`, and discards the check's writes. A read-only mount would fail each check that
+ * only opens a log, as `nginx -t` does. */
+static bool overlay_file(const struct preview *preview, size_t index, const char *target)
+{
+    const char *path = preview->mounted.entries[index].path;
+    char parent[PATH_MAX];
+    char merged[PATH_MAX];
+    char file[PATH_MAX];
+
+    return files_format(parent, ".%.*s", (int)files_parent_len(path), path) &&
+           files_format(merged, "%s/merged-%zu", preview->scratch, index) &&
+           files_format(file, "%s/%s", merged, files_name(path)) && mkdir(merged, S_IRWXU) == 0 &&
+           mount_overlay(files_open_root(parent), open_layer(preview, "upper", index),
+                         open_layer(preview, "work", index), merged) &&
+           mount(file, target, NULL, MS_BIND, NULL) == 0;
+}
+
+/* The table also lists mounts that others have covered. Their paths lead nowhere, or to no mount point. */
+static bool make_read_only(const struct mntent *entry, const char *top)
+{
+    struct statvfs status;
+    (void)top;
+
+    if (statvfs(entry->mnt_dir, &status) != 0) {
+        return errno == ENOENT || errno == ENOTCONN || errno == ESTALE || errno == EACCES;
+    }
+    unsigned long kept = status.f_flag & (MS_NOSUID | MS_NODEV | MS_NOEXEC);
+    return mount("none", entry->mnt_dir, NULL, MS_REMOUNT | MS_BIND | MS_RDONLY | kept, NULL) ==
+               0 ||
+           errno == EINVAL;
+}
+
+static bool mount_entry(const struct preview *preview, int copy, size_t index, const char *target)
+{
+    const struct manifest_entry *entry = &preview->mounted.entries[index];
+    struct stat status;
+
+    if (lstat(entry->path + 1, &status) != 0) {
+        return false;
+    }
+    if (entry->ownership == OWNED &&
+        (S_ISDIR(status.st_mode) ? overlay_dir(preview, copy, index, target)
+                                 : overlay_file(preview, index, target))) {
+        return true;
+    }
+    /* Devices, FIFOs and sockets work on a read-only mount too. */
+    return mount(entry->path + 1, target, NULL, MS_BIND | MS_REC, NULL) == 0 &&
+           visit_mounts(target, make_read_only);
 }
 
 /* The working directory keeps the host's files within reach after the copy has covered them. */
@@ -242,8 +327,7 @@ static bool mount_large(const struct preview *preview, const char *copy)
     for (size_t i = 0; is_done && i < preview->mounted.count; i++) {
         const struct manifest_entry *entry = &preview->mounted.entries[i];
         is_done = files_format(target, "%s%s", preview->install->place, entry->path) &&
-                  ((entry->ownership == OWNED && mount_overlay(preview, root, i, target)) ||
-                   mount(entry->path + 1, target, NULL, MS_BIND | MS_REC, NULL) == 0);
+                  mount_entry(preview, root, i, target);
     }
     return disk_close(root, is_done);
 }
@@ -320,7 +404,10 @@ static bool sort_out_overlays(struct preview *preview, int copy)
 
     for (size_t i = 0; i < preview->mounted.count; i++) {
         const struct manifest_entry *entry = &preview->mounted.entries[i];
-        if (entry->ownership == OWNED &&
+        struct stat status;
+        bool is_dir = fstatat(copy, entry->path + 1, &status, AT_SYMLINK_NOFOLLOW) == 0 &&
+                      S_ISDIR(status.st_mode);
+        if (entry->ownership == OWNED && is_dir &&
             !files_walk(preview->copy, entry->path, sort_out_overlay, &from) && errno != ENOENT) {
             return false;
         }

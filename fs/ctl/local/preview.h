@@ -4,8 +4,8 @@
  *
  * The private copy is mounted over the place, so the files that the check renders appear there at once. The host's own
  * files belong to the future content too. The copy borrows them for the time of the check. So the check writes
- * to the copy, and never to a live file. The exceptions are mounted as they are: a large excluded file, a device, FIFO or
- * socket, and a large directory that cannot have an overlay.
+ * to the copy, and never to a live file. A large directory or a large excluded file is not copied, but gets an
+ * overlay. Where that is impossible it is mounted read-only, as is a device, FIFO or socket.
  */
 #pragma once
 
