@@ -86,7 +86,8 @@ groups:
           summary: No scrub of member {{ $labels.member }} has passed for days
           description: Damage on its disk would go unnoticed. Run `quorumctl verify`.
       - alert: QuorumfsDataDiffers
-        expr: max by (job, namespace, ensemble, member) (quorumfs_member_risk{reason="differs"}) == 1
+        # A restart makes a member forget the difference until the next daily scrub.
+        expr: max by (job, namespace, ensemble, member) (max_over_time(quorumfs_member_risk{reason="differs"}[25h])) == 1
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -18,3 +18,14 @@ tests:
       - expr: count by (alertname, member) (ALERTS{alertname=~"Quorumfs(Data|Scrub).*",alertstate="firing"})
         eval_time: 73h
         exp_samples: [{labels: '{alertname="QuorumfsScrubOverdue",member="2"}', value: 1}]
+  - name: a difference outlasts a restart until the next scrub has had its time
+    interval: 5m
+    input_series:
+      - {series: 'quorumfs_member_risk{instance="a",member="1",reason="differs"}', values: '1 1 0x330'}
+    promql_expr_test:
+      - expr: count by (member) (ALERTS{alertname="QuorumfsDataDiffers",alertstate="firing"})
+        eval_time: 24h
+        exp_samples: [{labels: '{member="1"}', value: 1}]
+      - expr: count by (member) (ALERTS{alertname="QuorumfsDataDiffers",alertstate="firing"})
+        eval_time: 26h
+        exp_samples: []
