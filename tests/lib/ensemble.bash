@@ -224,11 +224,15 @@ new_member()
     PIDS[i]=$!
 }
 
+# faketime removes its two files only on a clean exit.
+remove_faketime_files() { [ -z "${PREFIX:-}" ] || rm -f "/dev/shm/faketime_shm_$1" "/dev/shm/sem.faketime_sem_$1"; }
+
 kill_replica()
 {
     kill -9 "${PIDS[$1]}"
     # A shared replica may be the child of another test.
     wait "${PIDS[$1]}" 2>/dev/null || wait_for 10 has_ended "${PIDS[$1]}"
+    remove_faketime_files "${PIDS[$1]}"
     unset "PIDS[$1]"
 }
 
@@ -246,6 +250,7 @@ end_replicas()
     fi
     for i in "${!PIDS[@]}"; do
         wait "${PIDS[i]}" 2>/dev/null || wait_for 10 has_ended "${PIDS[i]}"
+        remove_faketime_files "${PIDS[i]}"
     done
     PIDS=()
 }
