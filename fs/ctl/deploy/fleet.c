@@ -251,12 +251,20 @@ static enum standing standing_of_silent(const struct look *look, const Wire__Rol
     return is_late ? STANDING_SLOW : STANDING_PENDING;
 }
 
+/* A host can read a rollback just before the pin marks it. If it refuses it then, it tries again after the mark. */
+static bool tries_again(const struct fleet *fleet, const Wire__HostReport *report)
+{
+    return report->refused && report->zxid >= fleet->reach.all_zxid &&
+           report->zxid < fleet->mark_zxid && !fleet_is_away(report) &&
+           report->state != WIRE__HOST_STATE__HOST_PINNED;
+}
+
 /* A host that another pin holds back reads no newer state, so it cannot answer a roll call. */
 static bool owes_answer(const struct fleet *fleet, const struct fleet_host *host)
 {
     const Wire__HostReport *report = host->report;
 
-    return !host->has_tried ||
+    return !host->has_tried || tries_again(fleet, report) ||
            (report->zxid < fleet->roll_call_zxid && report->state != WIRE__HOST_STATE__HOST_PINNED);
 }
 
@@ -270,6 +278,9 @@ static enum standing standing_of_reached(const struct look *look, const Wire__Ro
 
     if (!memory->takes_part) {
         return STANDING_ABSENT;
+    }
+    if (tries_again(look->fleet, report)) {
+        return standing_of_silent(look, row, host, memory);
     }
     if (host->has_tried && report->refused && !refuses_later) {
         return STANDING_REFUSED;

@@ -84,6 +84,7 @@ struct fleet {
     uint64_t turn;
     uint64_t
         roll_call_zxid; /* a reached host is pending until it reports on this state or a later one */
+    uint64_t mark_zxid; /* the entry that has marked the pin as a rollback, or 0 */
     struct fleet_change change;
     struct fleet_reach reach;
 

@@ -466,9 +466,10 @@ static enum machine_state after_restore(struct machine *machine)
     return MACHINE_REBASING;
 }
 
-static enum machine_state begin_return(struct machine *machine)
+static enum machine_state begin_return(struct machine *machine, uint64_t mark_zxid)
 {
     begin_wait(machine);
+    machine->fleet.mark_zxid = mark_zxid;
     machine->fleet.roll_call_zxid = 0;
     machine->fleet.reach.is_all = true;
     machine->fleet.reach.all_zxid = machine->state_zxid;
@@ -550,7 +551,7 @@ static enum machine_state after_success(struct machine *machine, const struct ma
     case MACHINE_ROLLING_BACK:
         return after_restore(machine);
     case MACHINE_REBASING:
-        return is_ending(machine) ? begin_return(machine) : MACHINE_SETTLING;
+        return is_ending(machine) ? begin_return(machine, event->zxid) : MACHINE_SETTLING;
     case MACHINE_CHANGING:
         /* If nothing is new, no host needs to be held back. */
         return begin_stage(machine, machine->is_untested ? 1 : policy_stage_count(machine->policy));

@@ -78,6 +78,27 @@ TEST(a_signal_after_the_lost_answer_of_a_commit_comes_too_late)
     assert_int_equal(find_pin_gone(&job), DEPLOY_DONE);
 }
 
+TEST(a_refusal_of_a_rollback_counts_only_if_the_host_has_seen_its_mark)
+{
+    Wire__HostReport *reports[] = {WIRE(HostReport, host_report, .host = wire_text("web1"),
+                                        .session = 1, .state = WIRE__HOST_STATE__HOST_REFUSED,
+                                        .refused = true, .path = wire_text("/app"), .rank = 1)};
+    struct job job;
+
+    begin_commit(&job);
+    end_action(&job, ERR_CANCELED);
+    succeed_until(&job, MACHINE_RETURNING);
+    job.table.reports = reports;
+    job.table.report_count = 1;
+    reports[0]->zxid = job.machine.rollback_zxid;
+    end_action(&job, ERR_OK);
+    assert_int_equal(job.machine.state, MACHINE_RETURNING);
+    reports[0]->zxid++;
+    end_action(&job, ERR_OK);
+    assert_int_equal(job.machine.rollback_result, DEPLOY_REFUSED);
+    machine_done(&job.machine);
+}
+
 TEST(a_lost_answer_after_a_rollback_is_not_taken_for_that_of_the_commit)
 {
     struct job job;
