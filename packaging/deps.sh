@@ -45,7 +45,7 @@ to_test="$small lld clang clang-format clang-tidy libclang-rt-dev shellcheck pyf
     $uml lintian rpmlint systemd
     podman podman-compose $runc netavark aardvark-dns iptables catatonit python3-yaml
     bind9 bind9-dnsutils dnsmasq-base haproxy gnupg ansible-core plocate
-    apache2 postgresql redis-server sudo cron cpio netbase ssl-cert"
+    apache2 php-cli postgresql redis-server sudo cron cpio netbase ssl-cert"
 to_soak="llvm debootstrap qemu-user qemu-system-x86 cpio"
 peers="python3 iproute2 glusterfs-server moosefs-master moosefs-chunkserver moosefs-client
     ceph-mon ceph-osd ceph-mds ceph-fuse"
@@ -58,7 +58,7 @@ small) packages="$tools $to_build $small" ;;
 package) packages="$tools $to_build $to_package" ;;
 test) packages="$tools $to_build $to_package $to_test" ;;
 soak) packages="$tools $to_build $to_package $to_test $to_soak" ;;
-bench) packages="$tools $to_build $to_package $to_test php-cli bindfs" ;;
+bench) packages="$tools $to_build $to_package $to_test bindfs" ;;
 peers) packages="$tools $to_build $peers" ;;
 *)
     echo "deps.sh: '$1' is not one of run, build, unit, small, package, test, soak, bench, peers" >&2
