@@ -112,7 +112,7 @@ test)
 rocksdb)
     if [ -n "$(harmful_rocksdb)" ]; then
         echo "RocksDB $(harmful_rocksdb) can lose a replica's store when the disk is full (8.9 to 9.4 can), so quorumd is not" \
-            "built. Run 'make static', or link in another version with ROCKSDB=PREFIX: see docs/using/installing.md" >&2
+            "built. Run 'make static', or link in another version with ROCKSDB=PREFIX: see docs/CONTRIBUTING.md" >&2
         exit 1
     fi
     ;;

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # In a clone: rpmbuild -bb --build-in-place packaging/quorumfs.spec
-# With --define 'rocksdb PREFIX' it links in the RocksDB that is installed there (docs/using/installing.md, "RocksDB").
+# With --define 'rocksdb PREFIX' it links in the RocksDB that is installed there (docs/CONTRIBUTING.md).
 
 Name:           quorumfs
 Version:        0.6.0

@@ -74,7 +74,7 @@ echo v2 >run/a/file
 sync run/b
 [ "$(cat run/b/file)" = v2 ]
 
-# A mount is busy while it injects an event (docs/known-faults.md), so the holder unmounts it.
+# A mount is busy while it injects an event (docs/using/troubleshooting.md), so the holder unmounts it.
 kill "$holder"
 wait "$holder"
 [ ! -e remote/file ]

@@ -149,8 +149,7 @@ examples_hold()
 
 # bats test_tags=large
 @test "each line of the tour prints what the page says" {
-    examples_hold docs/using/tour.md 8
-    wait_for 5 test ! -e run/b/locks/job # the lock ends with its job
+    examples_hold docs/using/tour.md 6
 }
 
 @test "make down stops a demo that was started with RUN" {

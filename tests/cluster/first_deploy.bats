@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# Follows README.md and docs/using/first-deploy.md on four hosts with systemd. Every command that sets quorumfs up comes
+# Follows docs/using/first-deploy.md and hosts.md on four hosts with systemd. Every command that sets quorumfs up comes
 # from those pages. Each test goes on where the previous one has ended.
 #
 # bats file_tags=large
@@ -113,26 +113,28 @@ all_works()
     wait_for 20 answers "$1" # The old workers of nginx can answer for a moment.
 }
 
-@test "the README and the page have the same commands, which lead to a deploy" {
-    [ "$(block README.md 'On your hosts')" = "$(block "$PAGE" 1. 2 && block "$PAGE" 2.)" ]
-    [ "$(block README.md 'On your hosts' 2)" = "$(block "$PAGE" 3.)" ]
-    follow 1 README.md 'On your hosts' >"$T/said" 2>&1 3>&- &
+@test "the commands of the page lead to a deploy, and those that setup prints to a mount" {
+    for i in 1 2 3 4; do
+        follow "$i" "$PAGE" 1. 2
+    done
+    follow 1 "$PAGE" 2. >"$T/said" 2>&1 3>&- &
     wait_for 120 grep Waiting "$T/said"
     for i in 2 3; do
-        grep -oE '[A-Z2-9]{4}(-[A-Z2-9]{4}){3}' "$T/said" | follow "$i" README.md 'On your hosts'
+        grep -oE '[A-Z2-9]{4}(-[A-Z2-9]{4}){3}' "$T/said" | follow "$i" "$PAGE" 2.
     done
     wait $!
-    [[ $(sed 's/^    //' "$T/said") == *"$(block "$PAGE" 3.)" ]]
     for i in 1 2 3; do
         wait_for 120 is_healthy "$i"
-        follow "$i" README.md 'On your hosts' 2
     done
-    follow 4 "$PAGE" 1. 2
     not at 4 quorumctl --timeout 2 --server host1 ls /
-    follow 1 "$PAGE" 4.
-    follow 4 "$PAGE" 5.
-    follow 4 "$PAGE" 5. 2
-    follow 1 "$PAGE" 6.
+    follow 1 "$PAGE" 3.
+    follow 4 "$PAGE" 4.
+    follow 4 "$PAGE" 4. 2
+    follow 1 "$PAGE" 5.
+    [[ $(sed 's/^    //' "$T/said") == *"$(block docs/using/hosts.md 'Hosts with a replica')" ]]
+    for i in 1 2 3; do
+        follow "$i" docs/using/hosts.md 'Hosts with a replica'
+    done
     wait_for 20 answers hello
 }
 
@@ -151,7 +153,7 @@ all_works()
 
 # Like cron, these units leave their jobs running. A job needs two seconds to end.
 @test "a shutdown ends the jobs before it frees their locks, but a restart of the mount does not touch them" {
-    at 2 sh -c 'mkdir /mnt/q/locks && setfattr -n user.znode.lifetime -v lock /mnt/q/locks'
+    at 2 sh -c 'quorumctl create --lifetime lock /mnt/q/locks && sync /mnt/q'
     at 2 tee /srv/admin/job <<'SCRIPT'
 cd /srv/admin && exec 2>/dev/null
 trap 'sleep 2; rm "runs-$1"; exit' TERM

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # shellcheck disable=SC2016 # commands for other shells
 #
-# What the agent does to the host's own files and permissions (docs/using/host-files.md).
+# What the agent does to the host's own files and permissions (docs/reference/agent.md).
 
 load ../lib/deploy
 

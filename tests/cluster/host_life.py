@@ -5,7 +5,7 @@
 Usage: host_life.py SOCKET DIRECTORY host|tree FIRST-SEED SEEDS
 
 Each install is a run of the agent of its own, so all that it knows has been through its state directory. The model
-predicts the exact content of the host from the rules of docs/using/host-files.md.
+predicts the exact content of the host from the rules of docs/reference/agent.md.
 """
 import os
 import random

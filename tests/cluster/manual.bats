@@ -15,3 +15,13 @@ load ../lib/cluster
         grep -qF "(${page#docs/})" docs/README.md || { echo "the index lacks $page" && false; }
     done
 }
+
+@test "each known fault names its test" {
+    # shellcheck disable=SC2016 # Markdown
+    local row pattern='`(tests/[^`]+)`: "([^"]+)" \|$'
+    cd "$BATS_TEST_DIRNAME/../.." || return 1
+    while read -r row; do
+        [[ $row =~ $pattern ]]
+        grep -F "known fault: ${BASH_REMATCH[2]}" "${BASH_REMATCH[1]}"
+    done < <(grep '^| \*\*' docs/known-faults.md)
+}

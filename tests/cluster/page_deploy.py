@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """page_deploy.py URL FOLDER PID: checks in Chromium what the status page shows of the deploy PID of page.bats.
 
-If SHOTS names a folder, the README's picture is saved there.
+If SHOTS names a folder, the picture of docs/using/monitoring.md is saved there.
 """
 import os
 import signal

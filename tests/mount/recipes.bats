@@ -142,3 +142,108 @@ indexed()
     grep -x 'PRUNEFS="fuse.quorumfs NFS afs"' "$T/etc/updatedb.conf"
     [ "$(indexed)" = 1 ]
 }
+
+# new_certificate NAME: makes the two files that an ACME client would.
+new_certificate()
+{
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1" -keyout privkey.pem -out fullchain.pem
+}
+
+# start_proxy N: starts nginx with the certificate of the current directory, and its agent.
+start_proxy()
+{
+    local root=$T/proxy$1 section='Certificates for several proxies'
+    install -D -m 600 site.pem "$root/etc/nginx/site.pem"
+    echo "pid $root/pid; events {} http { access_log off; server { listen 127.0.0.1:${PROXY_PORTS[$1]} ssl;
+        ssl_certificate site.pem; ssl_certificate_key site.pem; } }" >"$root/etc/nginx/nginx.conf"
+    in_background nginx -e "$root/log" -c "$root/etc/nginx/nginx.conf" -g 'daemon off;'
+    wait_for 10 test -s "$root/pid"
+    ROOT=$root recipe "$section" 2 "$(mount_of "$1")" | sed "s|= nginx |&-e $root/log -c $root/etc/nginx/nginx.conf |" >"$root/watch"
+    in_background quorumctl watch --file "$root/watch" --name "proxy$1" >>"$T/proxy$1.log" 2>&1
+}
+
+proxies_show()
+{
+    local i
+    for i in 0 1; do
+        openssl s_client -connect "127.0.0.1:${PROXY_PORTS[i]}" </dev/null | grep "^subject=CN *= *$1$" || return 1
+    done
+}
+
+@test "two proxies take a renewed certificate, and refuse one with another key" {
+    [ "$EUID" -eq 0 ] || skip "needs root"
+    local section='Certificates for several proxies'
+    two_hosts
+    wait_for 10 grep -q event=feature_level_raised "$T/1/log"
+    read -ra PROXY_PORTS <<<"$(free_ports 2)"
+    cd "$T"
+    ctl 1 create --dir /config
+    ctl 1 history --keep 30d /config
+    new_certificate first
+    recipe "$section" 1 | sed 's/ deploy /&--no-hosts /' | sh -e
+    prints 600 stat -c %a "$A/config/site.pem"
+    start_proxy 0
+    start_proxy 1
+    ctl 1 rollout wait -n 2 -w 30 /config/site.pem
+    new_certificate second
+    follow "$section" 1
+    wait_for 10 proxies_show second
+    mv privkey.pem previous.pem
+    new_certificate third
+    mv previous.pem privkey.pem
+    run -3 follow "$section" 1
+    proxies_show second
+    prints 600 stat -c %a proxy1/etc/nginx/site.pem
+}
+
+@test "a standby daemon gets the state that the active one has never closed" {
+    local section='The state of a standby daemon' name active
+    start_ensemble 1
+    for name in a b; do
+        mount_with "$name" -o "$(recipe "$section" 1)" "unix:$T/1/sock"
+    done
+    script app <<'SCRIPT'
+#!/bin/sh
+cat "$1" >>"$T/found"
+exec 3<>"$1"
+echo leased >&3
+exec sleep infinity
+SCRIPT
+    echo vacant >"$A/app.state"
+    in_background sh -c "exec $(recipe "$section" 2)"
+    active=$!
+    wait_for 10 has "$T/found" vacant
+    in_background sh -c "exec $(recipe "$section" 2 "$B")"
+    wait_for 10 has "$B/app.state" leased
+    has "$T/found" vacant
+    kill -9 "$active"
+    wait_for 20 has "$T/found" vacant leased
+}
+
+# visit HOST: counts a request in a PHP session on that host, and prints the count.
+visit()
+{
+    # shellcheck disable=SC2016 # PHP
+    php -c "$T/$1.ini" -r 'session_id("user"); session_start(); echo $_SESSION["n"] = ($_SESSION["n"] ?? 0) + 1;'
+}
+
+@test "a PHP session counts each request, whichever host gets it" {
+    [ "$EUID" -eq 0 ] || skip "needs root"
+    local section='Sessions behind a load balancer' name i visitors=()
+    two_hosts
+    ctl 1 key add web --output "$T/etc/host.key"
+    for name in web0 web1; do
+        MOUNTS=("$name" "${MOUNTS[@]}")
+        recipe "$section" 1 | sed "s|/mnt/sessions|$T/$name|; s|/etc/quorumfs|$T/etc|; s|host1,host2,host3|$(servers)|" | sh -e 3>&- 8>&-
+        recipe "$section" 2 | sed "s|/mnt/sessions|$T/$name|" >"$T/$name.ini"
+    done
+    for i in 1 2 3 4 5 6; do
+        prints "$i" visit "web$((i % 2))"
+    done
+    for i in 1 2 3 4 5 6; do
+        visit "web$((i % 2))" 3>&- &
+        visitors+=($!)
+    done
+    wait_all "${visitors[@]}"
+    prints 13 visit web0
+}

@@ -61,7 +61,7 @@ def rename_twice(old, new):
     os.rename(old, 't')
     os.rename('t', new)
 
-# Two processors could meet in the instant that docs/known-faults.md lists.
+# Two processors could meet in the instant that docs/using/installing.md, "Kernels", names.
 os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
 for_workers(os.sched_setaffinity, os.sched_getaffinity(0))
 tops, wrong = {mount: os.open(mount, O_RDONLY) for mount in (A, B)}, []

@@ -274,9 +274,9 @@ SCRIPT
     [ "$(jq -j .v "$T/web1/loaded")" = 12 ]
 }
 
-@test "the deploy script gives a folder to one host and then to all, and stops if the first one refuses it" {
+@test "a deploy gives a folder to one host and then to all, and stops if the first one refuses it" {
     local i
-    recipe 'Deploying and waiting' 1 | script deploy
+    deploy() { quorumctl --mount "$A" deploy --canary web1 -w 60 "$1" /config/app; }
     mkdir "$T/new"
     echo 1 | tee "$T/new/a" >"$T/new/b"
     cp -r "$T/new" "$A/config/app"

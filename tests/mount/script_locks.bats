@@ -14,7 +14,7 @@ setup()
     mounts_setup
     PATH=$T/bin:$QUORUMFS_BIN:$PATH
     follow 'The directory' 1
-    sync "$B"
+    sync "$A" "$B"
     mkfifo "$T/end"
     recipe 'Taking a lock' 1 | script nightly
     recipe 'Taking a lock' 1 "$B" | script nightly-b
@@ -38,7 +38,7 @@ start_by_cron()
 
 @test "the lock of a killed script stays while its job runs, and then a waiting script gets it" {
     start_by_cron
-    prints "$(uname -n) $GROUP nightly" follow 'Seeing the holder' 1 "$B"
+    follow 'Seeing the holder' 1 "$B" | grep "^made .* $(uname -n) $GROUP nightly$"
     kill -9 "$GROUP"
     wait "$GROUP" || true
     in_background setsid sh -c "$(recipe Waiting 1 "$B")"

@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2030,SC2031,SC2153,SC2317
 # SPDX-License-Identifier: Apache-2.0
 #
-# A rolling upgrade from the programs in OLD_BIN, which tests/upgrade.sh builds (docs/using/operations.md, "Upgrades").
+# A rolling upgrade from the programs in OLD_BIN, which tests/upgrade.sh builds (docs/using/upgrading.md).
 
 load ../lib/ensemble
 load ../lib/load

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends the reports of watch --exec in the background (docs/using/rollout.md).
+ * Sends the reports of watch --exec in the background (docs/reference/deploys.md).
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The hosts of a deploy: how each was before, how it is now, which hosts a stage takes, and whether the stage passes
- * (docs/using/deploying.md, "When a deploy rolls back"). No function here does I/O or reads a clock.
+ * (docs/reference/deploys.md, "When a deploy rolls back"). No function here does I/O or reads a clock.
  */
 #pragma once
 

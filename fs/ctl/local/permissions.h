@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides the permissions of an installed name (docs/using/host-files.md, "Permissions"). Does no I/O.
+ * Decides the permissions of an installed name (docs/reference/agent.md, "Permissions"). Does no I/O.
  */
 #pragma once
 

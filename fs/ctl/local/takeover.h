@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides what a dropped name becomes (docs/using/host-files.md, "Dropped names"). Does no I/O.
+ * Decides what a dropped name becomes (docs/reference/agent.md, "Dropped names"). Does no I/O.
  *
  * The host numbers its changes of version. A version is a hash of names and data, so a rollback is recognised however it
  * was made. Here the host has a `key` of its own:

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The modes that a deploy gives to its files, and its warnings about rights and links (docs/using/deploying.md, "Modes and
+ * The modes that a deploy gives to its files, and its warnings about rights and links (docs/reference/copying.md, "Modes and
  * owners").
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * quorumctl rollout: shows which hosts run the newest change, waits for them, and pins hosts (docs/using/rollout.md).
+ * quorumctl rollout: shows which hosts run the newest change, waits for them, and pins hosts (docs/reference/deploys.md).
  */
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Judges a table of rollouts: whether the hosts run a change (docs/using/rollout.md, "Waiting"), and how far an undo
+ * Judges a table of rollouts: whether the hosts run a change (docs/reference/deploys.md, "Waiting"), and how far an undo
  * may go back. No function here does I/O.
  */
 #include "common/node/path.h"

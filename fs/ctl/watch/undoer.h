@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Lets `rollout wait --undo` tell the watch that has started it. Such a watch installs nothing and must see every
- * change, so pins do not hold it back (docs/reference/pins.md, "Rolling back automatically"). The watch names an empty
+ * change, so pins do not hold it back (docs/reference/deploys.md, "Rolling back automatically"). The watch names an empty
  * file in the environment, and the command makes that file longer.
  */
 #pragma once

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Rollouts (docs/using/rollout.md). A host that reloads a service when a path changes sends a "report" with the
+ * Rollouts (docs/reference/deploys.md). A host that reloads a service when a path changes sends a "report" with the
  * outcome. A "pin" lets only selected hosts load new changes of a path; all other hosts stay at an earlier state.
  * Private to server/tree.
  */

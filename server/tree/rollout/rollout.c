@@ -420,7 +420,7 @@ struct standing {
     bool is_away;
 };
 
-/* Implements the rule of docs/using/rollout.md, "Waiting". */
+/* Implements the rule of docs/reference/deploys.md, "Waiting". */
 static struct standing standing_of(struct page *page, const struct group *group,
                                    const struct report *report)
 {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Hosts read, report, die and return at random, while the files change, pins come and go, and the history drops its
- * past. A model counts versions instead of zxids and applies the rule of docs/using/rollout.md, "Waiting". The tree and
+ * past. A model counts versions instead of zxids and applies the rule of docs/reference/deploys.md, "Waiting". The tree and
  * quorumctl must reach the same verdict after every step. QUORUMFS_SEEDS sets the number of runs.
  */
 #include "common/host/parse.h"
