@@ -407,6 +407,12 @@ PYTHON
     scenario mkdir_in_removed_dir
     without_pids
     scenario mkdir_in_removed_dir
+    scenario mkdir_of_removed_name
+}
+
+@test "a mount that sees no pids finds a file in the new release, although the old one is removed already" {
+    without_pids
+    scenario read_in_removed_release
 }
 
 @test "chmod, chown and utimes by path cost one round trip each" {

@@ -4,6 +4,7 @@ import contextlib
 import errno
 import mmap
 import os
+import shutil
 import signal
 import socket
 import sys
@@ -120,6 +121,43 @@ def mkdir_in_removed_dir():
     with deaf():
         os.rmdir(f'{A}/spool')
         result = start(os.mkdir, f'{B}/spool/job')
+    assert result() == errno.ENOENT
+
+
+def read_in_removed_release():
+    def switch_link(top):
+        os.symlink('new', f'{top}/link')
+        os.rename(f'{top}/link', f'{top}/current')
+        return 'old'
+
+    def exchange_dirs(top):
+        exchange(f'{top}/old', f'{top}/new')
+        return 'new'
+
+    def expect_new(path):
+        assert read(path) == top.encode() + b'/new'
+        seen.append(path)
+
+    for switch, name in (switch_link, 'current'), (exchange_dirs, 'old'):
+        top, seen = switch.__name__, []
+        make_dirs(f'{top}/old', f'{top}/new')
+        os.symlink('old', f'{A}/{top}/current')
+        sync(B)
+        path = f'{B}/{top}/{name}'
+        os.stat(path)
+        with deaf():
+            shutil.rmtree(f'{A}/{top}/{switch(f"{A}/{top}")}')
+            results = [start(expect_new, f'{path}/f'), start_blocked(os.mkdir, f'{path}/made')]
+        assert results[0]() == 0 and seen and results[1]() != errno.ESTALE, top
+
+
+def mkdir_of_removed_name():
+    os.makedirs(f'{A}/locks/job')
+    sync(B)
+    os.stat(f'{B}/locks')
+    with deaf():
+        shutil.rmtree(f'{A}/locks')
+        result = start(os.mkdir, f'{B}/locks/job')
     assert result() == errno.ENOENT
 
 

@@ -139,6 +139,10 @@ static void attr_changed(struct mount *mount, const Wire__Attr *attr)
 static void name_lost(struct mount *mount, uint64_t ino, const Wire__Attr *left, uint64_t parent,
                       const ProtobufCBinaryData *name)
 {
+    struct inode *dir = inode_find(mount, parent);
+    if (dir != NULL) {
+        names_note_removed(dir, name->data, name->len);
+    }
     struct inode *inode = inode_find(mount, left != NULL ? left->ino : ino);
     if (inode == NULL) {
         return;

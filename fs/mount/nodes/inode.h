@@ -64,6 +64,8 @@ struct inode {
         bool has_all;       /* all names are cached, or marked as changed */
         bool has_listed;    /* some come from a listing, not from lookups */
         bool was_listed;    /* a program has listed or made the directory */
+        bool was_left;      /* a path has led here, and has changed since (path_check.c) */
+        uint64_t removed;   /* a Bloom filter of the names that other hosts have removed */
         uint32_t added;     /* names that other hosts have added since has_all was set */
     } names;
     /* The listings of a directory (listing.c). */

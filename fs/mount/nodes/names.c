@@ -197,6 +197,21 @@ bool names_has_changed(const struct mount *mount, const struct inode *dir, const
 
 /* Normally the name is removed from the cache. In a directory with names.has_all, that would mean that the name does
  * not exist, so the name is marked as CHANGED instead. */
+static uint64_t bit_of(const void *name, size_t len)
+{
+    return UINT64_C(1) << XXH3_64bits(name, len) % 64;
+}
+
+void names_note_removed(struct inode *dir, const void *name, size_t len)
+{
+    dir->names.removed |= bit_of(name, len);
+}
+
+bool names_may_have_had(const struct inode *dir, const void *name, size_t len)
+{
+    return (dir->names.removed & bit_of(name, len)) != 0;
+}
+
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len)
 {
     struct known_name *known = name_find(mount, dir, name, len);

@@ -46,6 +46,10 @@ bool names_is_unlisted(const struct mount *mount, const struct inode *dir, const
 bool names_has_changed(const struct mount *mount, const struct inode *dir, const void *name,
                        size_t len);
 
+/* Records that another host has removed the name. names_may_have_had is true for such names, and for some others. */
+void names_note_removed(struct inode *dir, const void *name, size_t len);
+bool names_may_have_had(const struct inode *dir, const void *name, size_t len);
+
 /* names_forget removes one name from the cache. names_forget_all removes all names of a directory. */
 void names_forget(struct mount *mount, struct inode *dir, const void *name, size_t len);
 void names_forget_all(struct inode *dir);

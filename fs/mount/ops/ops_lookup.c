@@ -22,6 +22,7 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/past/view_node.h"
 #include "fs/mount/replay/replay.h"
+#include "fs/mount/tasks/path_check.h"
 #include "fs/mount/tasks/reply.h"
 #include "fs/mount/tasks/retry.h"
 
@@ -94,7 +95,7 @@ static void lookup_done(struct task *task, enum err err, const Wire__Answer *ans
         named->no_node = true;
         lookup_found(named);
     } else if (err == ERR_STALE) {
-        retry_fail_lookup(task, named->parent, named->name);
+        path_check_fail_lookup(task, named->parent, named->name);
     } else if (err != ERR_OK) {
         task_fail_in_order(task, err);
     } else {

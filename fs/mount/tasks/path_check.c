@@ -11,6 +11,7 @@
 
 #include "common/base/version.h"
 #include "fs/mount/base/process_call.h"
+#include "fs/mount/nodes/names.h"
 
 /* Enough to confirm a whole walk after each of several reconnects. */
 #define SETTLING_CALLS_MAX (4u * WALK_STEPS_MAX)
@@ -134,6 +135,45 @@ static bool is_outdated(struct task *task)
         }
     }
     return false;
+}
+
+/* ---- a lookup in a removed directory ---- */
+
+/* True if an unseen thread has passed a symlink that has changed since, or a former name of `dir` or an ancestor. A
+ * removed node keeps its last name. */
+static bool may_be_switched(struct mount *mount, const struct inode *dir)
+{
+    const pid_t unseen = 0;
+    const struct walk *walk = NULL;
+    HASH_FIND(hh, mount->tasks->walks, &unseen, sizeof unseen, walk);
+    for (size_t i = 0; walk != NULL && i < walk->count; i++) {
+        const struct walk_step *step = &walk->steps[i];
+        const struct inode *node = inode_find(mount, step->ino);
+        bool is_renamed = node != NULL && is_at_or_above(mount, step->ino, dir) &&
+                          retry_find_step(walk, node->attr.parent, node->name) != step;
+        if (retry_has_moved(mount, step) && (step->is_symlink || is_renamed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ESTALE would reach a program in mkdir(2), and ENOENT one that reads a file which the old and the new release both have.
+ * The name tells them apart: if the directory never had it, ENOENT is right for the state that the path was resolved in. */
+void path_check_fail_lookup(struct task *task, struct inode *dir, const char *name)
+{
+    /* A second try in a directory that is known to be gone gets ENOENT before it comes here. */
+    if (fuse_req_ctx(task->req)->pid == 0 && dir->gone &&
+        names_may_have_had(dir, name, strlen(name))) {
+        /* The answer must outlast the steps, for the other threads that wait in this directory. */
+        dir->names.was_left = dir->names.was_left || may_be_switched(task->mount, dir);
+        if (dir->names.was_left) {
+            retry_drop_outdated(task);
+            task_fail_in_order(task, ERR_STALE);
+            return;
+        }
+    }
+    retry_fail_lookup(task, dir, name);
 }
 
 /* ---- open ---- */

@@ -14,6 +14,9 @@
 
 #include "fs/mount/tasks/retry.h"
 
+/* Like retry_fail_lookup. But the kernel repeats the call of an unseen thread if it may find the name elsewhere now. */
+void path_check_fail_lookup(struct task *task, struct inode *dir, const char *name);
+
 /* Call for an OPEN, after retry_take and any barrier. If the path may lead elsewhere now, or be closed to a writer, makes
  * the kernel walk it again for `purpose`, and returns false. The task has then ended. */
 bool path_check_open(struct task *task, enum purpose purpose);
