@@ -14,6 +14,7 @@
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
+#include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/past/view.h"
 #include "fs/mount/replay/replay.h"
 
@@ -104,6 +105,10 @@ bool reload_tick(struct reload *reload, struct mount *mount)
     uint64_t now_ms = uv_now(mount->loop);
     if (reload->is_on_trial) {
         follow_trial(reload, now_ms);
+    }
+    /* The next process would have to stop all paths until the lent names have run out. */
+    if ((reload->is_on_trial || now_ms < reload->passed_until_ms) && !name_cache_drain(mount)) {
+        return true;
     }
     if (reload->is_on_trial || now_ms < reload->due_ms || !would_lose_nothing(reload, mount)) {
         return true;

@@ -108,7 +108,7 @@ PYTHON
 }
 
 # bats test_tags=large
-@test "the next mount program waits out the names that the previous one has lent" {
+@test "no name that was lent before a reload hides a change after it" {
     python "${MOUNT_PIDS[b]}" <<'PYTHON'
 lend('t')
 os.kill(int(sys.argv[1]), 1)  # SIGHUP

@@ -10,9 +10,11 @@
  */
 #include "fs/mount/nodes/name_cache.h"
 
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <utlist.h>
@@ -30,6 +32,7 @@
 #define WITHHOLD_MS     250u /* lets a repeated system call finish, even without a quiet time */
 #define TICK_MS         25u
 #define PROGRESS_TICKS  3u /* at least 10 ms of CPU time; consuming a reply takes microseconds */
+#define NICE_STARVING   5  /* a quarter of a CPU beside one busy loop */
 #define LOANS_MAX       65536u /* about 30 MB */
 #define LENT_NAME_BYTES 200u   /* a longer name may be the short form of another */
 
@@ -309,12 +312,12 @@ static void close_gate(struct mount *mount, struct gate *gate)
     gate->closing = ++mount->name_cache->closings;
 }
 
-/* Queues the invalidation if a suitable one is possible. Otherwise a later call does, or the loan runs out. */
+/* Queues the invalidation if a suitable one is possible. Otherwise a later call does, or the loan runs out. Dropping a
+ * dentry that should stay would detach the mounts below it, so paths rather wait for a slow borrower. */
 static void invalidate(struct mount *mount, struct loan *loan)
 {
     bool expires = loan->borrowers == 0 && mount->fuse_minor >= MINOR_WITH_EXPIRY;
-    bool is_starved = loan->borrowers > 0 && clock_monotonic_ms() >= loan->until_ms;
-    if (mount->inval != NULL && (expires || is_starved || loan->how == RECALL_DROPPING)) {
+    if (mount->inval != NULL && (expires || loan->how == RECALL_DROPPING)) {
         loan->ticket = inval_lent_name(mount->inval, loan->key.dir_nodeid, loan->key.name, expires);
     }
 }
@@ -467,6 +470,13 @@ void name_cache_check(struct mount *mount)
     }
 }
 
+bool name_cache_drain(struct mount *mount)
+{
+    mount->name_cache->drains_until_ms = uv_now(mount->loop) + LOAN_MS;
+    return mount->name_cache->borrower_count == 0 &&
+           clock_monotonic_ms() >= mount->handover->head->lent_until_ms;
+}
+
 /* ---- lending ---- */
 
 /* The ctime covers the changes from before this mount knew the node. */
@@ -497,15 +507,23 @@ static bool is_plain(const struct inode *node, uint64_t nodeid)
            (face == FACE_DIR || inode_type(&node->attr, face) == S_IFREG);
 }
 
+/* Beside a busy loop, such a thread can go without CPU time for seconds. A recall would wait for it (invariant 2). */
+static bool may_starve(pid_t tid)
+{
+    return getpriority(PRIO_PROCESS, (id_t)tid) >= NICE_STARVING ||
+           sched_getscheduler(tid) == SCHED_IDLE;
+}
+
 static bool may_lend(const struct mount *mount, const struct name_offer *offer)
 {
     uint64_t ino = 0;
     return offer->may_lend && mount->name_cache->is_on && !name_cache_is_recalling(mount) &&
+           uv_now(mount->loop) >= mount->name_cache->drains_until_ms &&
            !mount->events_missing && mount->reclaim == RECLAIM_NONE && may_have_loans(offer->dir) &&
            is_plain(offer->node, offer->nodeid) && is_quiet(mount, offer->dir) &&
            is_quiet(mount, offer->node) && !order_inode_waits(mount, offer->nodeid) &&
            names_find(mount, offer->dir, offer->name, strlen(offer->name), &ino) &&
-           ino == offer->node->ino;
+           ino == offer->node->ino && !may_starve(offer->tid);
 }
 
 /* Compares a reply with the earlier loan of its node. Returns true if the reply may renew that loan. */

@@ -24,6 +24,9 @@ void name_cache_begin(struct mount *mount);
 /* Turns the cache off if it has become unsafe. Call when the mount has found an overlay, or learned its key's limits. */
 void name_cache_check(struct mount *mount);
 
+/* Lends nothing for the next second. Returns true once all loans have run out, so that a new process need not wait. */
+bool name_cache_drain(struct mount *mount);
+
 /* ---- lending ---- */
 
 /* The reply to a LOOKUP. */
@@ -137,6 +140,7 @@ enum loan_state {
 struct name_cache {
     bool is_on;
     uint64_t quiet_ms;
+    uint64_t drains_until_ms;
     uint64_t idle_ms;    /* of the last name_cache_age */
     bool are_all_closed; /* the kernel may have lent names in unknown places */
     uint64_t closings;   /* how often a gate was closed */

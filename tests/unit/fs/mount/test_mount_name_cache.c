@@ -8,6 +8,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -79,16 +80,31 @@ TEST_F(a_gate_that_closes_again_during_a_wait_stays_closed)
     assert_int_equal(name_cache_gate(mount, root), GATE_OPEN);
 }
 
-TEST_F(the_loan_of_a_starved_thread_is_dropped_or_runs_out_a_second_after_the_thread_has_run)
+TEST_F(nothing_is_lent_to_a_thread_of_low_priority)
+{
+    assert_int_equal(setpriority(PRIO_PROCESS, (id_t)child, 19), 0);
+    assert_false(lends());
+}
+
+TEST_F(a_drain_lends_nothing_and_ends_when_the_loans_have_run_out)
+{
+    assert_true(lends());
+    name_cache_note_request(mount, child);
+    uint64_t ran_ms = clock_monotonic_ms();
+    assert_false(name_cache_drain(mount));
+    assert_false(lends());
+    RUN_UNTIL(name_cache_drain(mount));
+    assert_true(clock_monotonic_ms() - ran_ms >= 1000);
+}
+
+TEST_F(the_loan_of_a_starved_thread_is_not_dropped_and_runs_out_a_second_after_the_thread_has_run)
 {
     assert_true(lends());
     name_cache_recall(mount, FILE_INO, RECALL_KEEPING);
-    while (env.pushed_count == 0 && name_cache_is_recalling(mount)) {
-        (void)poll(NULL, 0, 10); /* The loop must not run, or it would look at the child. */
-        name_cache_progress(mount);
-    }
-    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 1);
-    assert_false(env.pushed[0].attr_only);
+    /* duration: longer than the loan. The loop must not run, or it would look at the child. */
+    (void)poll(NULL, 0, 1100);
+    name_cache_progress(mount);
+    assert_int_equal(fixture_invalidations(ROOT_NODEID, "f"), 0);
     name_cache_progress(mount);
     assert_int_equal(name_cache_gate(mount, root), GATE_AWAITS_NAMES);
     uint64_t ran_ms = clock_monotonic_ms();
