@@ -22,7 +22,7 @@
 # The kind `sanitized` repeats `unit` and `raft` with the build that `make check` names in QUORUMFS_SAN_UNIT. Only its
 # failures count.
 #
-# The kind `name_cache` repeats some mount tests with NAME_CACHE=1, as `FILE+name_cache`.
+# The kind `name_cache` repeats some mount tests with NAME_CACHE=1, as `FILE+name_cache`, and with NO_NAME_CACHE=1.
 #
 # The kind `kernel` runs some mount tests on Debian 12's kernel.
 #
@@ -76,7 +76,7 @@ limit_of()
 # tier_of FILE: prints the tag that selects the tests of this run, if any. All tests of clients are large.
 tier_of() { [ "${1#tests/clients/}" != "$1" ] || echo "$TIER"; }
 
-# select_tests FILE[+timed|+name_cache]: sets `source`, `tags` and the environment for tests/bats.bash.
+# select_tests FILE[+timed|+name_cache|+no_name_cache]: sets `source`, `tags` and the environment for tests/bats.bash.
 select_tests()
 {
     source=${1%+timed}
@@ -84,6 +84,11 @@ select_tests()
     *+name_cache)
         source=${1%+*} tags='!timed'
         export NAME_CACHE=1
+        return
+        ;;
+    *+no_name_cache)
+        source=${1%+*} tags='!timed,!large'
+        export NO_NAME_CACHE=1
         return
         ;;
     *+timed)
@@ -233,7 +238,7 @@ files_of()
     clients | mixed | mount | promises) bats_files tests/"$1"/*.bats ;;
     name_cache)
         for source in tests/mount/order.bats tests/mount/paths.bats tests/mount/inotify.bats; do
-            [ ! -e "$source" ] || echo "$source+name_cache"
+            [ ! -e "$source" ] || printf '%s\n' "$source+name_cache" "$source+no_name_cache"
         done
         ;;
     kernel) [ -n "${QUORUMFS_SAN:-}" ] || [ "$(uname -m)" != x86_64 ] || echo tests/kernel/debian.sh ;;

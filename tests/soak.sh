@@ -26,6 +26,7 @@ bits         BITS=200 SEED=$(date +%s) ONLY=cluster/bad_ make cluster-tests
 promises     make soak-promises
 sanitizers   make SAN=address,undefined mount-tests && make SAN=address,undefined soak-promises SECONDS=300
 name-cache   export NAME_CACHE=1 && make mount-tests && make soak-promises && make SAN=address,undefined soak-promises SECONDS=60
+no-names     export NO_NAME_CACHE=1 && make mount-tests && make soak-promises SECONDS=300
 names-old    export NAME_CACHE=1 && ONLY=kernel/debian make check && tests/kernel/debian11.sh
 upgrade      tests/upgrade.sh
 packages     make -j "$(nproc)" all && tests/bats.bash tests/release/upgrade.bats

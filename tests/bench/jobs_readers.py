@@ -120,13 +120,13 @@ def compare_readers():
     (T / 'bound/read').mkdir(parents=True)
     with contextlib.ExitStack() as stack:
         bindfs = stack.enter_context(mounted('bindfs', 'bindfs', '-f', T / 'local'))
-        plain = stack.enter_context(ours('plain', 'defaults')) + OURS.pids[:3]
+        plain = stack.enter_context(ours('plain', 'no_name_cache')) + OURS.pids[:3]
         cached = stack.enter_context(ours('cached', 'name_cache')) + OURS.pids[:3]
         run('mount', '--bind', T / 'cached/read', T / 'bound/read')
         stack.callback(run, 'umount', '--lazy', T / 'bound/read')
         time.sleep(QUIET_S)  # pace
         disk = subprocess.check_output(['findmnt', '-no', 'FSTYPE', '-T', T], text=True).split()[-1]
-        print(f'  {"":<28}', *(f'{title:>12}' for title in (f'{disk}, us', 'bindfs', 'quorumfs', 'name_cache', 'no root ACL')))
+        print(f'  {"":<28}', *(f'{title:>12}' for title in (f'{disk}, us', 'bindfs', 'no cache', 'name_cache', 'no root ACL')))
         for job, reader in [('stat', stat), ('cat', cat), ("Python's imports", imports), ('nginx, a file of 4 KB', nginx),
                             ('PHP, a page of 300 classes', php)]:
             costs = []
@@ -148,7 +148,7 @@ def compare_writers():
     for path in (path for job in changes for number in rounds for path in files(mount(0), job, number)):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text('x')
-    with ours('plain', 'defaults'), ours('cached', 'name_cache'):
+    with ours('plain', 'no_name_cache'), ours('cached', 'name_cache'):
         time.sleep(QUIET_S)  # pace
         for job, change in changes.items():
             times = [], []

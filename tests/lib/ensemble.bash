@@ -21,6 +21,8 @@ export BUSY_MS="${BUSY_MS:-$((3000 * ${SLOWNESS:-1}))}"
 
 # NAME_CACHE=1 gives every mount the option name_cache, with a quiet time of 0.
 [ -z "${NAME_CACHE:-}" ] || export QUORUMFS_NAME_CACHE=eager
+# NO_NAME_CACHE=1 gives them no_name_cache.
+[ -z "${NO_NAME_CACHE:-}" ] || export QUORUMFS_NAME_CACHE=off
 
 # A descriptor that never has data: `read -t` on it sleeps without starting a process. It also marks the processes of
 # this test file, which inherit it. Files that share a replica must share the mark too, to be able to end that replica.

@@ -7,7 +7,7 @@ load ../lib/mounts
 load ../lib/slow_clock
 
 : "${REPLICAS:=1}"
-unset QUORUMFS_NAME_CACHE # name_cache.bats counts the requests with that option
+export QUORUMFS_NAME_CACHE=off # name_cache.bats counts the requests with the cache
 
 # Creates d/f1 to d/f100 before $B is mounted, so that $B knows none of them.
 setup()

@@ -1,7 +1,7 @@
 # shellcheck shell=bats disable=SC2034
 # SPDX-License-Identifier: Apache-2.0
 #
-# The option name_cache (docs/reference/filesystem.md, "The name cache"). $B has it, with a quiet time of 0. With
+# The name cache (docs/reference/filesystem.md, "The name cache"). $B has it, with a quiet time of 0. With
 # NAME_CACHE=1, all other tests run that way too.
 
 load ../lib/mounts
@@ -13,7 +13,7 @@ setup()
     unset QUORUMFS_NAME_CACHE
     join_replicas
     export_folders
-    mount_tree a
+    OPTIONS='-o no_name_cache' mount_tree a
     QUORUMFS_NAME_CACHE=eager mount_tree b
 }
 
@@ -66,8 +66,9 @@ PYTHON
 }
 
 # bats test_tags=large
-@test "a name is cached only with the option, and only after three quiet seconds" {
-    OPTIONS='-o name_cache' mount_tree c
+@test "a name is cached by default, but only after three quiet seconds, and not with no_name_cache" {
+    mount_tree c
+    grep -x 'name_cache_off the option no_name_cache' "$A/.quorumfs/status"
     python <<'PYTHON'
 begin = time.monotonic()
 write(f'{T}/c/f', b'x')
@@ -133,4 +134,13 @@ PYTHON
     mount_other overlay -t overlay -o "lowerdir=$B/one:$B/two" overlay
     is_figure "$B" name_cache 0
     grep 'name_cache_off.*overlay' "$T/b.log"
+}
+
+# bats test_tags=large
+@test "a default that cannot apply logs nothing, and the status says why" {
+    OPTIONS='-o consistency=linearizable' mount_tree c
+    grep '^name_cache_off .*linearizable' "$T/c/.quorumfs/status"
+    QUORUMFS_KERNEL=6.1 mount_tree old
+    grep '^name_cache_off before Linux 6.2' "$T/old/.quorumfs/status"
+    [ "$(cat "$T/c.log" "$T/old.log" | grep -c name_cache_off)" = 0 ]
 }

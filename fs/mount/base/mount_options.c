@@ -75,8 +75,9 @@ const char mount_options_help[] =
     "  stop_jobs              end a job before it loses a lock in a directory with\n"
     "                         the lifetime 'lock'\n"
     "  cache=BYTES            memory for contents of closed files (default 64M)\n"
-    "  name_cache             let the kernel cache names that rarely change: cheaper\n"
-    "                         reads, which can pause for a second in an outage\n"
+    "  name_cache             let the kernel cache names that rarely change, for\n"
+    "                         cheaper reads (the default from Linux 6.2)\n"
+    "  no_name_cache          look up each name in each path\n"
     "  mirror=DIR             keep the whole tree in memory and save it in DIR, so\n"
     "                         that the host can boot without a replica\n"
     "  mirror_private         also save files that not everybody may read\n"
@@ -342,6 +343,7 @@ static enum err take_word(struct mount_options *out, const char *word, struct bu
         {"protect", &out->protect, true},
         {"noprotect", &out->protect, false},
         {"name_cache", &out->name_cache, true},
+        {"no_name_cache", &out->no_name_cache, true},
         {"nolock", &out->nolock, true},
         {"stop_jobs", &out->stop_jobs, true},
         {"mirror_private", &out->mirror_private, true},

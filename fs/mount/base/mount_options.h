@@ -34,7 +34,8 @@ struct mount_options {
     bool linearizable; /* each open and lookup is a read barrier */
     bool inotify_off;  /* changes made elsewhere are not replayed for watchers */
     bool versions_off; /* readers keep no old content when a file is replaced */
-    bool name_cache;   /* the kernel may cache quiet names */
+    bool name_cache;   /* the kernel may cache quiet names, also where that is not the default */
+    bool no_name_cache; /* it may not; this overrides name_cache */
     bool nolock;       /* flock and fcntl answer ENOLCK */
     bool stop_jobs;    /* jobs end before their locks do */
     bool background;   /* if the ensemble is away, let the caller go on, and mount later */

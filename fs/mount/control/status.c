@@ -110,6 +110,10 @@ void status_text(struct task *task)
         err = buffer_printf(&text, "lineage %016" PRIx64 "%016" PRIx64 "\nroster %s\n",
                             get_be64(status.lineage), get_be64(status.lineage + 8), status.roster);
     }
+    if (err == ERR_OK) {
+        const char *reason = mount->name_cache->off_reason;
+        err = buffer_printf(&text, "name_cache_off %s\n", reason != NULL ? reason : "-");
+    }
     if (err == ERR_OK && mount->mirror != NULL) {
         err = put_mirror(&mount->mirror_status, &text);
     }

@@ -10,11 +10,13 @@
  */
 #include "fs/mount/nodes/name_cache.h"
 
+#include <linux/capability.h>
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <utlist.h>
@@ -432,12 +434,30 @@ static const char *find_obstacle(const struct mount *mount)
     return probe_is_proc_ours() ? NULL : "/proc does not show the callers";
 }
 
+/* Returns why the cache needs its option here, or NULL. It would be safe, but programs could notice it. */
+static const char *find_drawback(const struct mount *mount)
+{
+    if (mount->fuse_minor < MINOR_WITH_EXPIRY) {
+        return "before Linux 6.2 it needs the option name_cache";
+    }
+    /* The mount could not tell fchmod(2) from chmod(2), and would refuse it after a rename of the cached name. */
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+    if (syscall(SYS_capget, &header, sets) != 0 || (sets[0].effective >> CAP_SYS_PTRACE & 1) == 0) {
+        return "without ptrace permission it needs the option name_cache";
+    }
+    return NULL;
+}
+
 static void stop(struct mount *mount, const char *reason)
 {
     struct name_cache *cache = mount->name_cache;
     if (cache->is_on) {
         cache->is_on = false;
-        log_warn("name_cache", "name_cache_off", "reason=\"%s\"", reason);
+        cache->off_reason = reason;
+        if (cache->is_wanted) {
+            log_warn("name_cache", "name_cache_off", "reason=\"%s\"", reason);
+        }
     }
     while (cache->lists[LOAN_LENT] != NULL) {
         recall(mount, cache->lists[LOAN_LENT], RECALL_KEEPING);
@@ -450,9 +470,16 @@ void name_cache_begin(struct mount *mount)
     /* Tests use fresh files, which would never be lent. */
     const char *test = getenv("QUORUMFS_NAME_CACHE");
     bool is_eager = test != NULL && strcmp(test, "eager") == 0;
-    cache->is_on = mount->options->name_cache || is_eager;
+    bool is_refused = mount->options->no_name_cache || (test != NULL && strcmp(test, "off") == 0);
+    cache->is_wanted = mount->options->name_cache || is_eager;
+    cache->is_on = !is_refused;
+    cache->off_reason = is_refused ? "the option no_name_cache" : NULL;
     cache->quiet_ms = is_eager ? 0 : QUIET_MS;
     name_cache_check(mount);
+    const char *drawback = cache->is_wanted ? NULL : find_drawback(mount);
+    if (drawback != NULL) {
+        stop(mount, drawback);
+    }
     for (size_t i = 0; i < HANDOVER_BORROWERS_MAX; i++) {
         cache->borrowers[i].since_ms = clock_monotonic_ms();
         cache->borrower_count += mount->handover->head->borrowers[i] != 0 ? 1 : 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The option name_cache: lends quiet names to the kernel for a second, so that it need not look them up
- * (docs/decisions.md, "The name cache"). Without the option, no function here has an effect.
+ * Lends quiet names to the kernel for a second, so that it need not look them up
+ * (docs/decisions.md, "The name cache"). While the cache is off, no function here has an effect.
  *
  * Recalling a name needs the lock of its directory, for which no reply may wait. But the kernel checks a directory's mode
  * before it uses a name in it, and that mode can be invalidated without a lock. So each directory has a "gate":
@@ -18,7 +18,7 @@
 #include "fs/mount/base/timer.h"
 #include "fs/mount/nodes/inode.h"
 
-/* Call when the kernel's INIT is done. Logs why the cache stays off, and waits out the loans of the previous process. */
+/* Call when the kernel's INIT is done. Logs if the option name_cache cannot apply, and waits out the loans of the previous process. */
 void name_cache_begin(struct mount *mount);
 
 /* Turns the cache off if it has become unsafe. Call when the mount has found an overlay, or learned its key's limits. */
@@ -139,6 +139,8 @@ enum loan_state {
 /* mount->name_cache. */
 struct name_cache {
     bool is_on;
+    bool is_wanted;         /* by the option, and not only by default */
+    const char *off_reason; /* NULL while it is on */
     uint64_t quiet_ms;
     uint64_t drains_until_ms;
     uint64_t idle_ms;    /* of the last name_cache_age */
