@@ -29,17 +29,17 @@ struct mount_options {
     bool read_only;
     bool allow_other;
     bool default_permissions;
-    bool hard;         /* wait forever for the ensemble; a signal can interrupt the wait */
-    bool sync;         /* publish each write */
-    bool linearizable; /* each open and lookup is a read barrier */
-    bool inotify_off;  /* changes made elsewhere are not replayed for watchers */
-    bool versions_off; /* readers keep no old content when a file is replaced */
-    bool name_cache;   /* the kernel may cache quiet names, also where that is not the default */
+    bool hard;          /* wait forever for the ensemble; a signal can interrupt the wait */
+    bool sync;          /* publish each write */
+    bool linearizable;  /* each open and lookup is a read barrier */
+    bool inotify_off;   /* changes made elsewhere are not replayed for watchers */
+    bool versions_off;  /* readers keep no old content when a file is replaced */
+    bool name_cache;    /* the kernel may cache quiet names, also where that is not the default */
     bool no_name_cache; /* it may not; this overrides name_cache */
-    bool nolock;       /* flock and fcntl answer ENOLCK */
-    bool stop_jobs;    /* jobs end before their locks do */
-    bool background;   /* if the ensemble is away, let the caller go on, and mount later */
-    bool protect;      /* make the directory beneath the mount immutable (mountpoint.h) */
+    bool nolock;        /* flock and fcntl answer ENOLCK */
+    bool stop_jobs;     /* jobs end before their locks do */
+    bool background;    /* if the ensemble is away, let the caller go on, and mount later */
+    bool protect;       /* make the directory beneath the mount immutable (mountpoint.h) */
     bool protect_given;
     uint64_t retry_ms; /* how long a start looks for the ensemble; UINT64_MAX: without end */
     bool retry_given;

@@ -10,22 +10,17 @@
  */
 #include "fs/mount/nodes/name_cache.h"
 
-#include <linux/capability.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/resource.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 
 #include <utlist.h>
 
 #include "common/base/clock.h"
 #include "common/base/logging.h"
-#include "fs/mount/base/probe.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/kernel/order.h"
+#include "fs/mount/nodes/lending.h"
 #include "fs/mount/nodes/names.h"
 
 #define LOAN_MS         1000u /* also the pause of readers if a name cannot be invalidated */
@@ -34,13 +29,8 @@
 #define WITHHOLD_MS     250u /* lets a repeated system call finish, even without a quiet time */
 #define TICK_MS         25u
 #define PROGRESS_TICKS  3u /* at least 10 ms of CPU time; consuming a reply takes microseconds */
-#define NICE_STARVING   5  /* a quarter of a CPU beside one busy loop */
 #define LOANS_MAX       65536u /* about 30 MB */
 #define LENT_NAME_BYTES 200u   /* a longer name may be the short form of another */
-
-/* Protocol versions. Before Linux 5.10, a late reply can undo the invalidation of attributes. */
-#define MINOR_WITH_GATES  32u
-#define MINOR_WITH_EXPIRY 38u
 
 /* A directory with loans. */
 struct gate {
@@ -413,42 +403,6 @@ static bool has_call_ended(struct mount *mount, struct gate *gate, pid_t tid)
 
 /* ---- beginning and stopping ---- */
 
-/* Returns why this mount must not lend names, or NULL. */
-static const char *find_obstacle(const struct mount *mount)
-{
-    if (geteuid() != 0 || !mount->options->default_permissions) {
-        return "it needs a mount by root, whose permissions the kernel checks";
-    }
-    if (mount->names_callers) {
-        return "with a --no-root key, the replicas check each caller";
-    }
-    if (mount->options->linearizable) {
-        return "with consistency=linearizable, each lookup asks the leader";
-    }
-    if (mount->handover->head->has_layers != 0) {
-        return "an overlay has a layer in this mount";
-    }
-    if (mount->fuse_minor < MINOR_WITH_GATES) {
-        return "it needs Linux 5.10";
-    }
-    return probe_is_proc_ours() ? NULL : "/proc does not show the callers";
-}
-
-/* Returns why the cache needs its option here, or NULL. It would be safe, but programs could notice it. */
-static const char *find_drawback(const struct mount *mount)
-{
-    if (mount->fuse_minor < MINOR_WITH_EXPIRY) {
-        return "before Linux 6.2 it needs the option name_cache";
-    }
-    /* The mount could not tell fchmod(2) from chmod(2), and would refuse it after a rename of the cached name. */
-    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
-    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
-    if (syscall(SYS_capget, &header, sets) != 0 || (sets[0].effective >> CAP_SYS_PTRACE & 1) == 0) {
-        return "without ptrace permission it needs the option name_cache";
-    }
-    return NULL;
-}
-
 static void stop(struct mount *mount, const char *reason)
 {
     struct name_cache *cache = mount->name_cache;
@@ -476,7 +430,7 @@ void name_cache_begin(struct mount *mount)
     cache->off_reason = is_refused ? "the option no_name_cache" : NULL;
     cache->quiet_ms = is_eager ? 0 : QUIET_MS;
     name_cache_check(mount);
-    const char *drawback = cache->is_wanted ? NULL : find_drawback(mount);
+    const char *drawback = cache->is_wanted ? NULL : lending_find_drawback(mount);
     if (drawback != NULL) {
         stop(mount, drawback);
     }
@@ -491,7 +445,7 @@ void name_cache_begin(struct mount *mount)
 
 void name_cache_check(struct mount *mount)
 {
-    const char *obstacle = mount->name_cache->is_on ? find_obstacle(mount) : NULL;
+    const char *obstacle = mount->name_cache->is_on ? lending_find_obstacle(mount) : NULL;
     if (obstacle != NULL) {
         stop(mount, obstacle);
     }
@@ -534,23 +488,16 @@ static bool is_plain(const struct inode *node, uint64_t nodeid)
            (face == FACE_DIR || inode_type(&node->attr, face) == S_IFREG);
 }
 
-/* Beside a busy loop, such a thread can go without CPU time for seconds. A recall would wait for it (invariant 2). */
-static bool may_starve(pid_t tid)
-{
-    return getpriority(PRIO_PROCESS, (id_t)tid) >= NICE_STARVING ||
-           sched_getscheduler(tid) == SCHED_IDLE;
-}
-
 static bool may_lend(const struct mount *mount, const struct name_offer *offer)
 {
     uint64_t ino = 0;
     return offer->may_lend && mount->name_cache->is_on && !name_cache_is_recalling(mount) &&
-           uv_now(mount->loop) >= mount->name_cache->drains_until_ms &&
-           !mount->events_missing && mount->reclaim == RECLAIM_NONE && may_have_loans(offer->dir) &&
+           uv_now(mount->loop) >= mount->name_cache->drains_until_ms && !mount->events_missing &&
+           mount->reclaim == RECLAIM_NONE && may_have_loans(offer->dir) &&
            is_plain(offer->node, offer->nodeid) && is_quiet(mount, offer->dir) &&
            is_quiet(mount, offer->node) && !order_inode_waits(mount, offer->nodeid) &&
            names_find(mount, offer->dir, offer->name, strlen(offer->name), &ino) &&
-           ino == offer->node->ino && !may_starve(offer->tid);
+           ino == offer->node->ino && !lending_may_starve(offer->tid);
 }
 
 /* Compares a reply with the earlier loan of its node. Returns true if the reply may renew that loan. */

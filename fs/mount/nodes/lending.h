@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tells which mounts and threads may use the name cache (name_cache.h).
+ */
+#pragma once
+
+#include <sys/types.h>
+
+#include "fs/mount/base/mount.h"
+
+#define MINOR_WITH_EXPIRY 38u /* the protocol version of Linux 6.2 */
+
+/* Returns why this mount must not lend names, or NULL. */
+const char *lending_find_obstacle(const struct mount *mount);
+
+/* Returns why the cache needs its option here, or NULL. It would be safe, but programs could notice it. */
+const char *lending_find_drawback(const struct mount *mount);
+
+/* Beside a busy loop, such a thread can go without CPU time for seconds. A recall would wait for it. */
+bool lending_may_starve(pid_t tid);
