@@ -140,6 +140,28 @@ bool process_lists(pid_t tid)
     return system_call_of(tid).number == SYS_getdents64;
 }
 
+bool process_holds_dir_lock(pid_t tid)
+{
+    /* Linux calls these with the lock held (fs/namei.c, fs/attr.c, fs/xattr.c). */
+    static const char *const functions[] = {
+        " vfs_unlink",  " vfs_rmdir",    " vfs_rename",    " vfs_mkdir",  " vfs_mknod",
+        " vfs_symlink", " vfs_link",     " vfs_create",    " may_delete", " may_o_create",
+        " lookup_open", " vfs_setxattr", " notify_change",
+    };
+    char stack[2048];
+    /* The stack is valid only once the thread sleeps. A stacked filesystem can walk a path below these functions. */
+    if (system_call_of(tid).number < 0 || !process_read_file(tid, "stack", stack, sizeof stack) ||
+        strstr(stack, " link_path_walk") != NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < sizeof functions / sizeof functions[0]; i++) {
+        if (strstr(stack, functions[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool process_opens(pid_t tid)
 {
     long number = system_call_of(tid).number;

@@ -22,6 +22,10 @@ bool process_opens(pid_t tid);
 /* Likewise for getdents64(2). */
 bool process_lists(pid_t tid);
 
+/* True if the kernel stack of the blocked thread `tid` shows that it has resolved its paths and locked a directory. This
+ * test needs CAP_SYS_ADMIN, and a kernel with /proc/TID/stack. Returns false if the stack is unknown. */
+bool process_holds_dir_lock(pid_t tid);
+
 /* True if thread `tid` is blocked in a system call that changes attributes or the length by path. Returns `if_unknown`
  * without ptrace access. */
 bool process_changes_by_path(pid_t tid, bool if_unknown);

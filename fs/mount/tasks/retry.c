@@ -327,6 +327,9 @@ void retry_fail_lookup(struct task *task, const struct inode *dir, const char *n
 
 bool retry_holds_lock(struct mount *mount, pid_t tid, const struct inode *dir)
 {
+    if (process_holds_dir_lock(tid)) {
+        return true;
+    }
     struct walk *walk = retry_find_walk(mount, tid);
     if (walk == NULL || walk->missed.dir != dir->ino || walk->missed.call_hash == 0) {
         return process_lists(tid);
