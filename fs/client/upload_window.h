@@ -20,15 +20,16 @@
 struct upload_window {
     uint64_t bytes_in_flight;
     uint64_t grown_bytes; /* by how much the window exceeds its minimum */
-    uint64_t
-        quickest_ms; /* the least time that an answer has taken, rounded up; 0 if none has come */
+    uint64_t quickest_ms; /* the least time of an answer, rounded up; 0 if none has come */
     uint64_t answered_ms; /* time of the last answer */
+    unsigned slow_count;  /* slow answers in a row that found the window at its minimum */
+    uint64_t drain_bytes; /* must be answered before the link is measured again */
 };
 
 /* Call before an upload. After a long pause the window starts small again, because the link may be another one. */
 void upload_window_refresh(struct upload_window *window, uint64_t now_ms);
 
-/* No part should be sent while this many bytes are in flight. */
+/* No part should be sent while this many bytes are in flight. At least 1, but it can be less than a part. */
 uint64_t upload_window_bytes(const struct upload_window *window);
 /* Returns the size of the next part, at most DATA_CHUNK_BYTES. */
 size_t upload_window_part_bytes(const struct upload_window *window);

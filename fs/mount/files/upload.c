@@ -244,6 +244,7 @@ static void send_up_to(struct upload *upload, uint64_t window_bytes)
 static void fill_window(struct uploads *uploads)
 {
     uint64_t window_bytes = upload_window_bytes(&uploads->window);
+    uint64_t part_bytes = upload_window_part_bytes(&uploads->window);
     struct upload *upload = NULL;
     DL_FOREACH2(uploads->first, upload, next)
     {
@@ -251,7 +252,7 @@ static void fill_window(struct uploads *uploads)
     }
     DL_FOREACH2(uploads->first, upload, next)
     {
-        send_up_to(upload, window_bytes - upload_window_part_bytes(&uploads->window));
+        send_up_to(upload, window_bytes - MIN(part_bytes, window_bytes));
     }
 }
 
