@@ -7,6 +7,8 @@
  *     bench_zookeeper pass             like get, but reads each node once
  *     bench_zookeeper fill             only creates the nodes that the other loads need
  *     bench_zookeeper heartbeat        sets one node of its own once a second
+ *     bench_zookeeper gap              sets one node without a pause, also across reconnects: the longest time without
+ *                                      a successful answer
  *     bench_zookeeper list             lists these nodes
  *     bench_zookeeper idle             keeps sessions that only ping
  *     bench_zookeeper watch            all sessions watch the same nodes: the time until a change has reached all
@@ -25,6 +27,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -598,6 +601,27 @@ static void run_heartbeat(void)
     }
 }
 
+/* Ends with a success, so that a pause at the end counts in full. */
+static void run_gap(void)
+{
+    struct session *session = &bench.sessions[0];
+    uint64_t begun_ns = clock_monotonic_ns();
+    double gap_ms = 0;
+
+    ask(TYPE_CREATE, "/gap");
+    tell("writing", begun_ns);
+    for (uint64_t last_ns = clock_monotonic_ns(); last_ns - begun_ns < bench.duration_ns;) {
+        uint64_t done = bench.done;
+        RUN_UNTIL(session->state == STATE_OPEN, "a reconnect");
+        ask(TYPE_SET, "/gap");
+        if (bench.done > done && bench.code == 0) {
+            gap_ms = MAX(gap_ms, load_ms_since(last_ns));
+            last_ns = clock_monotonic_ns();
+        }
+    }
+    (void)printf("gap ms=%.1f\n", gap_ms);
+}
+
 static void run_idle(void)
 {
     poll_for(bench.duration_ns);
@@ -748,6 +772,8 @@ int main(int argc, char **argv)
         run_return();
     } else if (strcmp(bench.what, "heartbeat") == 0) {
         run_heartbeat();
+    } else if (strcmp(bench.what, "gap") == 0) {
+        run_gap();
     } else {
         make_nodes();
         wait_for_nodes();

@@ -1,70 +1,112 @@
 #!/bin/bash
 # SPDX-License-Identifier: Apache-2.0
 #
-# `tests/bench/failover.sh [ROUNDS]` measures the longest time without an answered write in four cases: the leader is
-# killed, the leader is frozen, a follower that the client does not use is killed, and no fault (the baseline). The
-# cases alternate, so that all run under the same machine load. Exits with status 1 if the median of a case exceeds its
-# limit. Part of `make bench`.
+# `tests/bench/failover.sh [ROUNDS]` measures the longest time without an answered write, on quorumfs and on Apache
+# ZooKeeper if that is installed. One ZooKeeper client writes without a pause through a follower. There are four cases: no
+# fault (the floor), the other follower is killed, the leader is killed, and the leader is frozen. Cases and systems
+# alternate, so that all run under the same machine load. Exits with status 1 if a median of quorumfs exceeds its limit.
+# Part of `make bench`.
+#
+# shellcheck disable=SC2317 # gap calls the functions of a system by name
 set -eu
 
 cd "$(dirname "$0")/../.."
 . tests/lib/figures.bash
-. tests/lib/history.bash
-ROUNDS=${1:-20}
+. tests/lib/zookeeper.bash
+LOAD=$QUORUMFS_TESTS/bench/bench_zookeeper
+ROUNDS=${1:-9}
 
-start_ensemble 3
+quorumfs_leader() { leader; }
+quorumfs_address() { echo "127.0.0.1:${CLIENT_PORTS[$1]}"; }
+quorumfs_pid() { echo "${PIDS[$1]}"; }
+quorumfs_kill() { kill_replica "$1"; }
 
-# gap FAULT: runs one round, and appends the longest time without an answered write, in ms, to $T/FAULT.
-gap()
+quorumfs_restart()
 {
-    local leader follower i
-    leader=$(leader)
-    follower=$((leader % 3 + 1))
-    HISTORY_SERVERS=$(servers $((follower % 3 + 1))) start_history 2 --clients 1 --registers 1
-    sleep 0.5
-    case $1 in
-    leader_killed) kill_replica "$leader" ;;
-    leader_frozen) kill -STOP "${PIDS[leader]}" ;;
-    follower_killed) kill_replica "$follower" ;;
-    esac
-    wait "$HISTORY_PID"
-    case $1 in
-    leader_killed) start_replica "$leader" ;;
-    leader_frozen) kill -CONT "${PIDS[leader]}" ;;
-    follower_killed) start_replica "$follower" ;;
-    esac
-    value gap_ms >>"$T/$1"
+    start_replica "$1"
+    wait_for 20 serves "$1"
+    wait_for 20 leader_by "$1"
+    catches_up "$1" $(($1 % 3 + 1))
+}
+
+zookeeper_leader()
+{
+    local i
     for i in 1 2 3; do
-        wait_for 20 serves "$i"
-        wait_for 20 leader_by "$i"
-        catches_up "$i" $((i % 3 + 1))
+        [[ $(four_letters "$(zookeeper_address "$i")" srvr) != *'Mode: leader'* ]] || echo "$i"
     done
 }
 
-# show FAULT LIMIT: prints the times measured for FAULT, and compares their median with LIMIT.
+zookeeper_address() { cut -d , -f "$1" <<<"$ZOOKEEPER"; }
+zookeeper_pid() { echo "${ZOOKEEPER_PIDS[$1]}"; }
+
+zookeeper_kill()
+{
+    kill -9 "${ZOOKEEPER_PIDS[$1]}"
+    wait "${ZOOKEEPER_PIDS[$1]}" 2>/dev/null || true
+}
+
+zookeeper_restart()
+{
+    start_zookeeper_server "$1"
+    wait_for 60 zookeeper_serves "$(zookeeper_address "$1")"
+}
+
+# gap SYSTEM FAULT: runs one round, and appends the longest time without an answered write, in ms, to $T/SYSTEM-FAULT.
+gap()
+{
+    local leader victim
+    leader=$("$1_leader")
+    victim=$leader
+    [ "$2" != follower_killed ] || victim=$((leader % 3 + 1))
+    begin --server "$("$1_address" $(((leader + 1) % 3 + 1)))" --ms 1000 gap
+    wait_for 20 said writing
+    sleep 0.2
+    case $2 in
+    *_killed) "$1_kill" "$victim" ;;
+    *_frozen) kill -STOP "$("$1_pid" "$victim")" ;;
+    esac
+    wait "$LOAD_PID"
+    said_of gap ms >>"$T/$1-$2"
+    [ "$2" != leader_frozen ] || "$1_kill" "$victim"
+    [ "$2" = nothing ] || "$1_restart" "$victim"
+}
+
+# show SYSTEM FAULT LIMIT: prints the times, and compares their median with LIMIT.
 show()
 {
-    local median verdict=ok
-    sort -n "$T/$1" >"$T/sorted"
-    median=$(sed -n "$(((ROUNDS + 1) / 2))p" "$T/sorted")
-    if [ "$2" != - ] && [ "$median" -gt "$2" ]; then
+    local median verdict=
+    sort -g "$T/$1-$2" >"$T/sorted"
+    median=$(median <"$T/sorted")
+    if [ "$3" != - ] && [ "${median%.*}" -gt "$3" ]; then
         verdict=over
         STATUS=1
     fi
-    printf '%-16s %8s %8s %8s %8s  %s\n' "${1/_/ }" "$(head -n 1 "$T/sorted")" "$median" \
-        "$(tail -n 1 "$T/sorted")" "$2" "$verdict"
+    printf '%-10s %-16s %8s %8s %8s %8s  %s\n' "$1" "${2/_/ }" "$(head -n 1 "$T/sorted")" "$median" \
+        "$(tail -n 1 "$T/sorted")" "$3" "$verdict"
 }
 
+start_ensemble 3
+systems=(quorumfs)
+if [ -e /usr/share/java/zookeeper.jar ]; then
+    use_zookeeper_defaults
+    start_zookeeper 3
+    systems+=(zookeeper)
+    "$LOAD" --server "$ZOOKEEPER" --in-flight 16 --seconds 5 set >/dev/null # A cold JVM pauses to compile.
+fi
+cases=(nothing:- follower_killed:50 leader_killed:300 leader_frozen:1000)
 for _ in $(seq "$ROUNDS"); do
-    for fault in nothing follower_killed leader_killed leader_frozen; do
-        gap $fault
+    for case in "${cases[@]}"; do
+        for system in "${systems[@]}"; do
+            gap "$system" "${case%:*}"
+        done
     done
 done
 STATUS=0
-printf '%-16s %8s %8s %8s %8s   (longest ms without an answered write, %s rounds)\n' \
-    fault least median most limit "$ROUNDS"
-show nothing -
-show follower_killed 50
-show leader_killed 300
-show leader_frozen 1000
+printf '%-10s %-16s %8s %8s %8s %8s   (longest ms without an answered write, %s rounds)\n' \
+    system fault least median most limit "$ROUNDS"
+for case in "${cases[@]}"; do
+    show quorumfs "${case%:*}" "${case#*:}"
+    [ "${#systems[@]}" = 1 ] || show zookeeper "${case%:*}" -
+done
 exit $STATUS
