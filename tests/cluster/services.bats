@@ -296,6 +296,31 @@ resolves() { prints "192.0.2.$1" at 2 dig +short @127.0.0.1 ns.example.test; }
     reports app '.health == "well"'
 }
 
+@test "restart = true restarts only for changed files, and a failure shows its new lines of the journal to those who may read them" {
+    unit noisy.service '[Service]' 'ExecStartPre=sh /etc/noisy/start' 'ExecStart=tail -f /dev/null' 'ExecReload=touch /run/reloaded'
+    started() { at 2 systemctl show --value -p InvocationID noisy; }
+    echo 'echo first-line' | save 1 /srv/noisy/start
+    watch_unit noisy 'restart = true'
+    at 2 systemctl start noisy
+    before=$(started)
+    at 2 systemctl restart quorumfs-watch@noisy
+    echo 'echo first-line' | save 1 /srv/noisy/start.qtmpl
+    at 1 rm /srv/noisy/start
+    deploy noisy
+    prints "$before" started
+    echo 'echo second-line' | save 1 /srv/noisy/start.qtmpl
+    deploy noisy
+    [ "$(started)" != "$before" ]
+    at 2 test ! -e /run/reloaded
+    echo 'echo third-line; sleep 0.2; false' | save 1 /srv/noisy/start.qtmpl # duration: journald finds the unit of a live process
+    at 1 chmod 600 /srv/noisy/start.qtmpl
+    q put -r --delete /srv/noisy /config/noisy
+    reports noisy '.state == "refused" and (.output | test("Its last lines:\nthird-line") and (test("second-line") | not))'
+    run -3 at 1 runuser -u nobody -- quorumctl rollout status --long /config
+    [[ $output != *third-line* ]]
+    at 2 systemctl is-active noisy
+}
+
 @test "a unit that waits for its socket is probed, and one that was stopped with status 143 stays stopped" {
     unit lazy.socket '[Socket]' 'ListenStream=127.0.0.1:82'
     unit lazy.service '[Service]' 'StandardInput=socket' 'ExecStart=perl /etc/lazy/run'
