@@ -72,21 +72,21 @@ static enum err ask_rollout(struct source *source)
 }
 
 /* Makes a pin on one of the path's links hold the host back too, because the switch of a link is a change. */
-static enum err ask_turns(struct source *source)
+static enum err ask_hops(struct source *source)
 {
     const char *host = source->context->options->host;
     enum err err = ERR_OK;
 
-    for (const char *turn = NULL;
+    for (const char *hop = NULL;
          err == ERR_OK && source->context->ctl->feature_level >= FEATURE_HISTORY &&
          !source->context->undoes &&
-         (turn = watching_next_turn(source->context->watching, turn)) != NULL;) {
-        Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_PATH(turn, strlen(turn)),
+         (hop = watching_next_hop(source->context->watching, hop)) != NULL;) {
+        Wire__RolloutRead *read = WIRE(RolloutRead, rollout_read, .at = AT_PATH(hop, strlen(hop)),
                                        .host = wire_text(host));
         Wire__Answer *answer = NULL;
         /* A missing ancestor is no link, and its other pins do not concern this watch. */
-        if (path_is_within(source->context->ctl->path.data, source->context->ctl->path.len, turn,
-                           strlen(turn))) {
+        if (path_is_within(source->context->ctl->path.data, source->context->ctl->path.len, hop,
+                           strlen(hop))) {
             continue;
         }
         err = ctl_ask(source->context->ctl, REQUEST(ROLLOUT, rollout, read), &answer);
@@ -161,7 +161,7 @@ static enum err read_current(struct source *source, struct state *out)
     if (err == ERR_OK && out->attr.kind == WIRE__KIND__KIND_SYMLINK) {
         return ERR_STALE;
     }
-    if (is_missing(err) || (err == ERR_OK && watching->turn_count != 0)) {
+    if (is_missing(err) || (err == ERR_OK && watching->hop_count != 0)) {
         enum err resolved = resolve_now(ctl, FOLLOW_ALL, /* changes */ false, &again);
         bool is_same = resolved == ERR_OK &&
                        strcmp((const char *)again.data, (const char *)ctl->path.data) == 0;
@@ -190,7 +190,7 @@ static enum err try_allowed(struct source *source, struct state *out, uint64_t *
     enum err asked =
         err == ERR_OK || is_missing(err) || is_bad_link(source, err) ? ask_rollout(source) : err;
 
-    asked = asked == ERR_OK ? ask_turns(source) : asked;
+    asked = asked == ERR_OK ? ask_hops(source) : asked;
     *out_zxid = is_bad_link(source, err) ? source->asked_zxid : out->zxid;
     if (asked != ERR_OK) {
         return asked;

@@ -19,7 +19,7 @@ struct walk {
     size_t rest_at;
     bool is_off_tree; /* `done` is no directory, so no name below it needs a lookup */
     unsigned links;
-    unsigned turns;
+    unsigned hops;
     struct buffer link; /* "PATH -> TARGET" of the last link */
 };
 
@@ -55,7 +55,7 @@ static enum err might_have_links(const struct walk *walk, bool *out)
     Wire__Answer *answer = NULL;
 
     *out = walk->options->follow != FOLLOW_NONE && (follows_last || strrchr(path, '/') != path);
-    if (!*out || walk->options->out_turns != NULL || strstr(path, "/..") != NULL) {
+    if (!*out || walk->options->out_hops != NULL || strstr(path, "/..") != NULL) {
         return ERR_OK;
     }
     enum err err = look_up(walk, &walk->rest, &answer);
@@ -84,19 +84,19 @@ static void drop_name(struct buffer *path)
     }
 }
 
-/* A watch has room for CTL_LINKS_MAX + 1 turns. A path such as "a/../b/../c" can have any number of missing names. */
-static enum err note_turn(struct walk *walk)
+/* A watch has room for CTL_LINKS_MAX + 1 hops. A path such as "a/../b/../c" can have any number of missing names. */
+static enum err note_hop(struct walk *walk)
 {
-    struct buffer *turns = walk->options->out_turns;
+    struct buffer *hops = walk->options->out_hops;
 
-    if (turns == NULL) {
+    if (hops == NULL) {
         return ERR_OK;
     }
-    if (++walk->turns > CTL_LINKS_MAX + 1) {
+    if (++walk->hops > CTL_LINKS_MAX + 1) {
         return refuse(walk, ERR_TOO_MANY_LINKS, "leads through too many links and missing names");
     }
-    enum err err = buffer_append(turns, walk->done.data, walk->done.len);
-    return err == ERR_OK ? buffer_append_u8(turns, 0) : err;
+    enum err err = buffer_append(hops, walk->done.data, walk->done.len);
+    return err == ERR_OK ? buffer_append_u8(hops, 0) : err;
 }
 
 /* Sets `out` to the names that take the place of the link `done`, and `done` to the directory where they begin. */
@@ -162,13 +162,13 @@ static enum err examine(struct walk *walk)
     enum err err = look_up(walk, &walk->done, &answer);
 
     if (err == ERR_OK && is_link(answer)) {
-        err = note_turn(walk);
+        err = note_hop(walk);
         err = err == ERR_OK ? follow_link(walk, answer->data) : err;
     } else if (err == ERR_NO_NODE || err == ERR_NOT_DIR ||
                (err == ERR_OK && answer->attr->kind != WIRE__KIND__KIND_DIR &&
                 answer->attr->kind != WIRE__KIND__KIND_PLAIN)) {
         walk->is_off_tree = true;
-        err = walk->rest.data[walk->rest_at] != '\0' ? note_turn(walk) : ERR_OK;
+        err = walk->rest.data[walk->rest_at] != '\0' ? note_hop(walk) : ERR_OK;
     } else if (is_about_path(err)) {
         err = ERR_OK; /* A key may not look at the ancestors of its directory. */
     }
@@ -228,8 +228,8 @@ enum err resolve_path(struct ctl *ctl, const struct resolve_options *options, st
 
     ctl->link_err = ERR_OK;
     buffer_clear(&ctl->link_problem);
-    if (options->out_turns != NULL) {
-        buffer_clear(options->out_turns);
+    if (options->out_hops != NULL) {
+        buffer_clear(options->out_hops);
     }
     if (err == ERR_OK) {
         err = walk_path(&walk);

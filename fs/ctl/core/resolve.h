@@ -21,7 +21,7 @@ struct resolve_options {
     uint64_t zxid;
     /* If not NULL, is set to the other paths whose change can alter the result: each link that was followed, and the first
      * name that is missing or no directory. Each path ends with a NUL. They are valid after an error too. */
-    struct buffer *out_turns;
+    struct buffer *out_hops;
 };
 
 /* Resolves the last argument of ctl_path, and stores the path in `out` as a C string. Call after ctl_connect, as often as

@@ -20,9 +20,9 @@ struct watching {
 
     struct buffer target; /* the path of `watch` */
     struct client_watch *watch;
-    struct buffer turns; /* see resolve_options.out_turns */
-    struct client_watch *turn_watches[CTL_LINKS_MAX + 1];
-    size_t turn_count;
+    struct buffer hops; /* see resolve_options.out_hops */
+    struct client_watch *hop_watches[CTL_LINKS_MAX + 1];
+    size_t hop_count;
     /* the first change since watching_follow that might lead the path elsewhere, or 0 */
     uint64_t turned_zxid;
 
@@ -46,8 +46,8 @@ void watching_start(struct watching *watching, uint64_t since_zxid);
  * must have seen. Fails with the errors of resolve_path. A link that it refuses is still watched. */
 enum err watching_follow(struct watching *watching, uint64_t since_zxid);
 
-/* Returns the path in watching->turns after `turn`, or the first one for NULL. Returns NULL at the end. */
-const char *watching_next_turn(const struct watching *watching, const char *turn);
+/* Returns the path in watching->hops after `hop`, or the first one for NULL. Returns NULL at the end. */
+const char *watching_next_hop(const struct watching *watching, const char *hop);
 
 void watching_end(struct watching *watching);
 

@@ -15,7 +15,7 @@
 #include "fs/client/watch_text.h"
 #include "fs/ctl/watch/watch.h"
 
-#define TURN_POLL_MS  100u  /* how often a link that may have been switched is looked at again */
+#define HOP_POLL_MS   100u  /* how often a link that may have been switched is looked at again */
 #define WRITE_BYTES   4096u /* PIPE_BUF; a pipe that polls as writable accepts this much */
 #define WRITE_POLL_MS 50    /* how often the connection is serviced while stdout blocks */
 
@@ -100,7 +100,7 @@ static enum ctl_exit write_lines(struct watching *watching)
 }
 
 /* Follows the links after a change that might have switched one. The former target's earlier changes come first. */
-static void follow_turn(struct watching *watching)
+static void follow_hop(struct watching *watching)
 {
     struct ctl *ctl = watching->ctl;
     uint64_t zxid = watching->turned_zxid;
@@ -127,9 +127,9 @@ enum ctl_exit watching_print(struct watching *watching, uint64_t since_zxid)
         if (watching->lines.len == 0) {
             client_watch_more(watching->watch);
             ctl_wait(watching->ctl, watching->turned_zxid != 0
-                                        ? uv_now(&watching->ctl->loop) + TURN_POLL_MS
+                                        ? uv_now(&watching->ctl->loop) + HOP_POLL_MS
                                         : UINT64_MAX);
-            follow_turn(watching);
+            follow_hop(watching);
             continue;
         }
         code = write_lines(watching);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The streams of changes that one watch reads. A replica follows no symbolic links. So the watch has a stream for the
- * node to which its path leads, and one for each "turn": a link on the way, or the first name that is missing.
+ * node to which its path leads, and one for each "hop": a link on the way, or the first name that is missing.
  *
  * Invariant: a new stream begins no later than the state from which its path was resolved, so no switch is missed.
  */
@@ -58,14 +58,14 @@ static void on_gap(void *arg, uint64_t from, uint64_t to)
     watching->gap(watching, from, to);
 }
 
-static void ask_turns(struct watching *watching)
+static void ask_hops(struct watching *watching)
 {
-    for (size_t i = 0; i < watching->turn_count; i++) {
-        client_watch_more(watching->turn_watches[i]);
+    for (size_t i = 0; i < watching->hop_count; i++) {
+        client_watch_more(watching->hop_watches[i]);
     }
 }
 
-static void on_turn_changes(void *arg, Wire__Change *const *changes, size_t count)
+static void on_hop_changes(void *arg, Wire__Change *const *changes, size_t count)
 {
     struct watching *watching = arg;
 
@@ -75,10 +75,10 @@ static void on_turn_changes(void *arg, Wire__Change *const *changes, size_t coun
             watching->changes(watching, &changes[i], 1);
         }
     }
-    ask_turns(watching);
+    ask_hops(watching);
 }
 
-static void on_turn_gap(void *arg, uint64_t from, uint64_t to)
+static void on_hop_gap(void *arg, uint64_t from, uint64_t to)
 {
     struct watching *watching = arg;
 
@@ -86,7 +86,7 @@ static void on_turn_gap(void *arg, uint64_t from, uint64_t to)
     if (watching->reloads) {
         watching->gap(watching, from, to); /* A printing watch gets this gap from its target too. */
     }
-    ask_turns(watching);
+    ask_hops(watching);
 }
 
 static struct client_watch_options options_for(struct watching *watching, const char *path,
@@ -98,32 +98,32 @@ static struct client_watch_options options_for(struct watching *watching, const 
                                          .host = watching->host,
                                          .has_since = true,
                                          .since_zxid = since_zxid,
-                                         .changes = on_turn_changes,
-                                         .gap = on_turn_gap,
+                                         .changes = on_hop_changes,
+                                         .gap = on_hop_gap,
                                          .failed = on_failed,
                                          .arg = watching};
 }
 
-static void end_turns(struct watching *watching)
+static void end_hops(struct watching *watching)
 {
-    while (watching->turn_count > 0) {
-        client_watch_end(watching->turn_watches[--watching->turn_count]);
+    while (watching->hop_count > 0) {
+        client_watch_end(watching->hop_watches[--watching->hop_count]);
     }
 }
 
-static enum err watch_turns(struct watching *watching, uint64_t since_zxid)
+static enum err watch_hops(struct watching *watching, uint64_t since_zxid)
 {
     enum err err = ERR_OK;
 
-    end_turns(watching);
-    for (const char *turn = NULL;
-         err == ERR_OK && (turn = watching_next_turn(watching, turn)) != NULL;) {
-        const struct client_watch_options options = options_for(watching, turn, since_zxid);
+    end_hops(watching);
+    for (const char *hop = NULL;
+         err == ERR_OK && (hop = watching_next_hop(watching, hop)) != NULL;) {
+        const struct client_watch_options options = options_for(watching, hop, since_zxid);
         err = client_watch(watching->ctl->client, &options,
-                           &watching->turn_watches[watching->turn_count]);
-        watching->turn_count += err == ERR_OK ? 1 : 0;
+                           &watching->hop_watches[watching->hop_count]);
+        watching->hop_count += err == ERR_OK ? 1 : 0;
     }
-    ask_turns(watching);
+    ask_hops(watching);
     return err;
 }
 
@@ -209,40 +209,40 @@ void watching_start(struct watching *watching, uint64_t since_zxid)
 enum err watching_follow(struct watching *watching, uint64_t since_zxid)
 {
     struct ctl *ctl = watching->ctl;
-    struct buffer turns = {0};
+    struct buffer hops = {0};
 
     watching->turned_zxid = 0;
     enum err err = resolve_path(
-        ctl, &(struct resolve_options){.follow = FOLLOW_ALL, .out_turns = &turns}, &ctl->path);
-    if ((err == ERR_OK || err == ctl->link_err) && !is_equal(&turns, &watching->turns)) {
-        buffer_done(&watching->turns);
-        watching->turns = turns;
-        turns = (struct buffer){0};
-        watching->err = watching->err != ERR_OK ? watching->err : watch_turns(watching, since_zxid);
+        ctl, &(struct resolve_options){.follow = FOLLOW_ALL, .out_hops = &hops}, &ctl->path);
+    if ((err == ERR_OK || err == ctl->link_err) && !is_equal(&hops, &watching->hops)) {
+        buffer_done(&watching->hops);
+        watching->hops = hops;
+        hops = (struct buffer){0};
+        watching->err = watching->err != ERR_OK ? watching->err : watch_hops(watching, since_zxid);
     }
     if (err == ERR_OK && watching->err == ERR_OK && !is_equal(&ctl->path, &watching->target)) {
         watching->err = watch_target(watching, since_zxid);
     }
-    buffer_done(&turns);
+    buffer_done(&hops);
     return err;
 }
 
-const char *watching_next_turn(const struct watching *watching, const char *turn)
+const char *watching_next_hop(const struct watching *watching, const char *hop)
 {
-    const char *turns = (const char *)watching->turns.data;
-    size_t at = turn != NULL ? (size_t)(turn - turns) + strlen(turn) + 1 : 0;
+    const char *hops = (const char *)watching->hops.data;
+    size_t at = hop != NULL ? (size_t)(hop - hops) + strlen(hop) + 1 : 0;
 
-    return at < watching->turns.len ? turns + at : NULL;
+    return at < watching->hops.len ? hops + at : NULL;
 }
 
 void watching_end(struct watching *watching)
 {
-    end_turns(watching);
+    end_hops(watching);
     if (watching->watch != NULL) {
         client_watch_end(watching->watch);
     }
     buffer_done(&watching->name);
     buffer_done(&watching->target);
-    buffer_done(&watching->turns);
+    buffer_done(&watching->hops);
     buffer_done(&watching->lines);
 }
