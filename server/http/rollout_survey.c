@@ -64,7 +64,8 @@ static void add_deploy(json_t *row, const Wire__Rollout *rollout, bool has_path)
 {
     const Wire__Stage *stage = rollout->stage != NULL ? rollout->stage : WIRE(Stage, stage, );
 
-    if (rollout->turn == 0 || (json_object_get(row, "deploy") != NULL && !rollout->is_abandoned)) {
+    if (rollout->lock_zxid == 0 ||
+        (json_object_get(row, "deploy") != NULL && !rollout->is_abandoned)) {
         return;
     }
     (void)json_object_set_new(

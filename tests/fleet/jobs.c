@@ -60,10 +60,11 @@ static enum err transact(struct job *job, struct files files, uint64_t *out_zxid
 {
     struct machine *machine = &job->machine;
     struct fleet_change *change = &machine->fleet.change;
-    enum err err = ensemble_write(&job->link, files,
-                                  WIRE(CheckOp, check_op, .at = AT(TOP), .turn = machine->turn,
-                                       .change_zxid = machine->state_zxid),
-                                  out_zxid);
+    enum err err =
+        ensemble_write(&job->link, files,
+                       WIRE(CheckOp, check_op, .at = AT(TOP), .lock_zxid = machine->lock_zxid,
+                            .change_zxid = machine->state_zxid),
+                       out_zxid);
 
     if (err != ERR_OK) {
         return err;

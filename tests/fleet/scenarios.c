@@ -269,8 +269,8 @@ static bool a_bake_ends_if_the_hosts_take_turns_at_failing(void)
 {
     const struct job *job = bake(policy_of("100%", "100%"), good);
 
-    for (size_t turn = 0; turn < 12; turn++) {
-        for (size_t i = turn % 2; i < world.host_count; i += 2) {
+    for (size_t lock_zxid = 0; lock_zxid < 12; lock_zxid++) {
+        for (size_t i = lock_zxid % 2; i < world.host_count; i += 2) {
             world.hosts[i].sick_until_ms = world.now_ms + SECONDS(9);
         }
         run_for(SECONDS(12));

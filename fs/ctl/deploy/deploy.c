@@ -26,7 +26,7 @@ static enum err check_session(const struct deploy *deploy, const struct client_s
 {
     const struct client_status now = status_of(deploy);
 
-    if (deploy->machine.turn == 0) {
+    if (deploy->machine.lock_zxid == 0) {
         return ERR_OK;
     }
     if (now.session != deploy->session) {
@@ -131,10 +131,10 @@ static void pause_for(struct ctl *ctl, uint64_t pause_ms)
     }
 }
 
-static enum deploy_result drive(struct deploy *deploy, uint64_t turn)
+static enum deploy_result drive(struct deploy *deploy, uint64_t lock_zxid)
 {
     struct ctl *ctl = deploy->ctl;
-    struct machine_event event = {.zxid = turn, .now_ms = clock_monotonic_ms()};
+    struct machine_event event = {.zxid = lock_zxid, .now_ms = clock_monotonic_ms()};
     struct machine_action action;
 
     deploy->session = status_of(deploy).session;
@@ -263,9 +263,9 @@ enum deploy_result deploy_run(struct deploy *deploy)
     if (!deploy->ctl->timeout_given) {
         deploy->ctl->timeout_ms = MACHINE_CONTACT_MS;
     }
-    uint64_t turn = 0;
-    result = deploy_lock(deploy, &turn);
-    return result == DEPLOY_DONE ? drive(deploy, turn) : result;
+    uint64_t lock_zxid = 0;
+    result = deploy_lock(deploy, &lock_zxid);
+    return result == DEPLOY_DONE ? drive(deploy, lock_zxid) : result;
 }
 
 void deploy_done(struct deploy *deploy)

@@ -53,7 +53,7 @@ void deploy_done(struct deploy *deploy);
 /* ---- deploy_lock.c ---- */
 
 /* Waits for earlier deploys, or aborts one, and pins the path. deploy->table must be recent. Prints its errors. */
-enum deploy_result deploy_lock(struct deploy *deploy, uint64_t *out_turn);
+enum deploy_result deploy_lock(struct deploy *deploy, uint64_t *out_lock_zxid);
 
 /* ---- deploy_write.c ---- */
 

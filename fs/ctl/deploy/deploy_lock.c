@@ -23,12 +23,12 @@ static ProtobufCBinaryData name_deployer(const char *note, char text[static DEPL
 }
 
 /* Returns the state of the pin if a deploy with our key has set that state, or else 0. A deploy that has only taken the
- * pin over has a newer turn. The table must be from before our own turn. */
+ * pin over has a newer lock. The table must be from before our own lock. */
 static uint64_t own_pin_zxid(const struct deploy *deploy)
 {
     const Wire__Rollout *row = rollout_table_find(&deploy->table, deploy_path(deploy));
-    bool is_own =
-        row != NULL && !ctl_is_equal(row->deployer, wire_text("-")) && row->turn <= row->only_zxid;
+    bool is_own = row != NULL && !ctl_is_equal(row->deployer, wire_text("-")) &&
+                  row->lock_zxid <= row->only_zxid;
 
     return is_own ? row->only_zxid : 0;
 }
@@ -37,7 +37,7 @@ static uint64_t own_pin_zxid(const struct deploy *deploy)
 static const Wire__Rollout *find_deploy(const struct deploy *deploy)
 {
     for (size_t i = 0; i < deploy->table.row_count; i++) {
-        if (deploy->table.rows[i]->turn != 0) {
+        if (deploy->table.rows[i]->lock_zxid != 0) {
             return deploy->table.rows[i];
         }
     }
@@ -45,7 +45,7 @@ static const Wire__Rollout *find_deploy(const struct deploy *deploy)
 }
 
 /* An abort does not queue. Older replicas let it take only the lock of a dead deploy. */
-static enum err seize(struct deploy *deploy, Wire__RolloutOp *op, uint64_t *out_turn)
+static enum err seize(struct deploy *deploy, Wire__RolloutOp *op, uint64_t *out_lock_zxid)
 {
     const Wire__Rollout *row = find_deploy(deploy);
     Wire__Answer *answer = NULL;
@@ -54,7 +54,7 @@ static enum err seize(struct deploy *deploy, Wire__RolloutOp *op, uint64_t *out_
         return ERR_LOCK_LOST;
     }
     enum err err = ctl_ask(deploy->ctl, REQUEST_OP(ROLLOUT, rollout, op), &answer);
-    *out_turn = err == ERR_OK ? answer->zxid : 0;
+    *out_lock_zxid = err == ERR_OK ? answer->zxid : 0;
     ctl_free(answer);
     return err == ERR_BUSY && !op->aborts ? ERR_OLD_REPLICAS : err;
 }
@@ -88,7 +88,7 @@ static void explain(const struct deploy *deploy, enum err err)
     }
 }
 
-enum deploy_result deploy_lock(struct deploy *deploy, uint64_t *out_turn)
+enum deploy_result deploy_lock(struct deploy *deploy, uint64_t *out_lock_zxid)
 {
     const struct deploy_options *options = deploy->options;
     char deployer[DEPLOYER_BYTES_MAX];
@@ -96,9 +96,10 @@ enum deploy_result deploy_lock(struct deploy *deploy, uint64_t *out_turn)
 
     op.at = AT_TARGET(deploy->ctl);
     deploy->own_pin_zxid = own_pin_zxid(deploy);
-    enum err err = options->policy.aborts
-                       ? seize(deploy, &op, out_turn)
-                       : rollout_change_pin(deploy->ctl, &op, options->policy.wait_ms, out_turn);
+    enum err err =
+        options->policy.aborts
+            ? seize(deploy, &op, out_lock_zxid)
+            : rollout_change_pin(deploy->ctl, &op, options->policy.wait_ms, out_lock_zxid);
     if (err == ERR_OK || err == ERR_CANCELED) {
         return err == ERR_OK ? DEPLOY_DONE : DEPLOY_INTERRUPTED;
     }

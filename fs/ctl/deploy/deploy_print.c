@@ -456,9 +456,9 @@ enum ctl_exit deploy_print_end(const struct deploy *deploy, enum deploy_result r
         ctl_json_print(OBJECT_ADD(json_incref(deploy->json), FIELD("result", results[result].name),
                                   FIELD_IF(ctl->path.len != 0, "path", ctl->path),
                                   FIELD("zxid", deploy->machine.change_zxid),
-                                  FLAG("pinned", deploy->machine.turn != 0)));
+                                  FLAG("pinned", deploy->machine.lock_zxid != 0)));
     }
-    if (deploy->machine.turn != 0) {
+    if (deploy->machine.lock_zxid != 0) {
         print_pin_left(deploy);
     }
     if (result == DEPLOY_PARTIAL) {

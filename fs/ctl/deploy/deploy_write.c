@@ -9,9 +9,9 @@
 #include "fs/ctl/restore/restore_past.h"
 
 /* The transaction fails if the deploy has lost its lock, or if somebody else has changed the path. */
-#define CONDITION(deploy)                                                                   \
-    WIRE(CheckOp, check_op, .at = AT_TARGET((deploy)->ctl), .turn = (deploy)->machine.turn, \
-         .change_zxid = (deploy)->machine.state_zxid)
+#define CONDITION(deploy)                                   \
+    WIRE(CheckOp, check_op, .at = AT_TARGET((deploy)->ctl), \
+         .lock_zxid = (deploy)->machine.lock_zxid, .change_zxid = (deploy)->machine.state_zxid)
 
 /* For plan_options.renew. After a change that is not excluded, the transaction fails. */
 static uint64_t renew_condition(void *arg)

@@ -195,7 +195,7 @@ static enum err recall(struct look *look, const Wire__HostReport *report, struct
 /* Returns the state that the hosts of this row must have tried. */
 static uint64_t goal_of(const struct fleet *fleet, const Wire__Rollout *row)
 {
-    bool must_answer = fleet->change.switches_link && row->turn == fleet->turn;
+    bool must_answer = fleet->change.switches_link && row->lock_zxid == fleet->lock_zxid;
 
     return must_answer ? fleet->change.zxid : MIN(row->zxid, fleet->change.zxid);
 }

@@ -81,7 +81,7 @@ struct fleet {
     bool knows_leaving;  /* the replicas set HostReport.left_in_order */
     bool needs_proof;    /* false if no host was there, and the user has allowed that */
     uint64_t overdue_ms; /* without a limit: a silent host is slow if it was asked by then */
-    uint64_t turn;
+    uint64_t lock_zxid;
     uint64_t
         roll_call_zxid; /* a reached host is pending until it reports on this state or a later one */
     uint64_t mark_zxid; /* the entry that has marked the pin as a rollback, or 0 */

@@ -3,7 +3,7 @@
  * The state machine of a deploy. See machine.h.
  *
  * Invariants:
- *   1. Each transaction, and each release of hosts, names the turn and state_zxid. So the replicas refuse it if another
+ *   1. Each transaction, and each release of hosts, names lock_zxid and state_zxid. So the replicas refuse it if another
  *      deploy has taken over, or if somebody else has changed the path, however late the request arrives.
  *   2. While is_untested is set, the pin stays at the last good version. The replicas close it when the session ends, so
  *      the machine may exit at any point. Below FEATURE_LIVE_STAGES, the last stage advances the pin instead.
@@ -113,7 +113,7 @@ static Wire__RolloutOp *op_of_state(struct machine *machine)
     enum machine_state state = machine->state;
     Wire__RolloutOp *op = &machine->op;
 
-    *op = *WIRE(RolloutOp, rollout_op, .turn = machine->turn);
+    *op = *WIRE(RolloutOp, rollout_op, .lock_zxid = machine->lock_zxid);
     if (state != MACHINE_COMMITTING && state != MACHINE_UNPINNING) {
         op->only = patterns_of_stage(machine);
         /* Without a stage the pin stays as it is, but the replicas wake its hosts, and each of them reports. */
@@ -247,7 +247,7 @@ static enum machine_state after_error(struct machine *machine, enum err err)
         return after_lost_session(machine);
     }
     if (err == ERR_LOCK_LOST) {
-        machine->turn = 0;
+        machine->lock_zxid = 0;
         return MACHINE_INQUIRING;
     }
     /* The answer to RESUMING gives the next attempt a newer condition. */
@@ -277,7 +277,7 @@ static enum machine_state after_lost_lock(struct machine *machine,
     const Wire__Rollout *row = rollout_table_find(table, machine->fleet.path);
     bool is_held_back = row != NULL && row->only_zxid != 0 && row->only_zxid < machine->state_zxid;
 
-    machine->turn = 0;
+    machine->lock_zxid = 0;
     if (table->row_count != 0 && table->rows[0]->aborted_by.len != 0) {
         machine->aborted_by = table->rows[0]->aborted_by;
         machine->result = DEPLOY_ABORTED;
@@ -320,7 +320,7 @@ static enum machine_state after_survey(struct machine *machine, const Wire__Roll
 {
     /* The pin is older than the lock if an earlier deploy has left it. */
     machine->base_zxid = row->only_zxid;
-    machine->is_untested = row->only_zxid != machine->turn;
+    machine->is_untested = row->only_zxid != machine->lock_zxid;
     machine->fleet.needs_proof = fleet_count_online(&machine->fleet) != 0;
     if (has_failed(machine)) {
         return leave(machine);
@@ -515,7 +515,7 @@ static enum machine_state after_poll(struct machine *machine, const struct machi
     const Wire__Rollout *row = rollout_table_find(event->table, fleet->path);
     bool is_before = machine->state == MACHINE_SURVEYING || machine->state == MACHINE_SETTLING;
 
-    if (row == NULL || row->turn != machine->turn || machine->turn == 0) {
+    if (row == NULL || row->lock_zxid != machine->lock_zxid || machine->lock_zxid == 0) {
         return after_lost_lock(machine, event);
     }
     if (row->is_abandoned) {
@@ -538,7 +538,7 @@ static enum machine_state after_success(struct machine *machine, const struct ma
 {
     switch (machine->state) {
     case MACHINE_LOCKING:
-        machine->turn = machine->fleet.turn = machine->state_zxid = event->zxid;
+        machine->lock_zxid = machine->fleet.lock_zxid = machine->state_zxid = event->zxid;
         machine->is_untested = true;
         return MACHINE_SURVEYING;
     case MACHINE_SURVEYING:
@@ -561,7 +561,7 @@ static enum machine_state after_success(struct machine *machine, const struct ma
         return after_resume(machine, event->zxid);
     case MACHINE_COMMITTING:
     case MACHINE_UNPINNING:
-        machine->turn = 0;
+        machine->lock_zxid = 0;
         break;
     case MACHINE_ENDED:
         break;

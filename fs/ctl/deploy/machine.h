@@ -3,7 +3,7 @@
  * The decisions of a deploy (docs/using/deploying.md). The machine does no I/O and reads no clock: it returns an action,
  * and the driver answers with an event. deploy.c drives it for `quorumctl deploy`, and tests/fleet in virtual time.
  *
- * The driver first takes the deploy lock, which the protocol calls the "turn", with the operation of machine_lock_op. It
+ * The driver first takes the deploy lock, with the operation of machine_lock_op. It
  * passes the success as the first event, and calls machine_step until the action is DO_EXIT.
  */
 #pragma once
@@ -40,10 +40,10 @@ enum machine_state {
     MACHINE_UNPINNING, /* The path has no untested change, so the pin may go. */
     MACHINE_RESUMING,  /* The session may have ended, so the lock must pass to the present one. */
     MACHINE_INQUIRING, /* The lock is lost, and the deploy changes nothing more. */
-    MACHINE_ENDED,     /* `result` is final. A pin is left if `turn` is not 0. */
+    MACHINE_ENDED,     /* `result` is final. A pin is left if `lock_zxid` is not 0. */
 };
 
-/* Each transaction has `turn` and `state_zxid` as its conditions, and the driver describes it in fleet.change. */
+/* Each transaction has `lock_zxid` and `state_zxid` as its conditions, and the driver describes it in fleet.change. */
 enum machine_deed {
     /* Wait for the leader, then read all hosts, and then whether the path has changed after state_zxid. */
     DO_POLL,
@@ -107,7 +107,7 @@ struct machine {
     enum err err;                   /* of the last event */
     ProtobufCBinaryData aborted_by; /* points into the table; may be empty */
 
-    uint64_t turn;      /* 0 while the deploy has no pin */
+    uint64_t lock_zxid; /* 0 while the deploy has no pin */
     uint64_t base_zxid; /* the last good version */
     /* The path is as the deploy has left it, unless it has changed after this entry. The driver moves it past changes
      * that do not matter, such as those of excluded names. */

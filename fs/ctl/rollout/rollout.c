@@ -142,7 +142,8 @@ static enum ctl_exit verdict_of(const struct rollout_table *table, const struct 
     bool is_held_back = find_abandoned(table) != NULL;
 
     for (size_t i = 0; wait->outlasts_deploys && i < table->row_count; i++) {
-        is_held_back = is_held_back || (table->rows[i]->turn != 0 && table->rows[i]->pinned != 0);
+        is_held_back =
+            is_held_back || (table->rows[i]->lock_zxid != 0 && table->rows[i]->pinned != 0);
     }
     return verdict == CTL_OK && is_held_back ? CTL_INCOMPLETE : verdict;
 }
@@ -195,7 +196,7 @@ static bool is_up_to_deploy(const struct rollout_table *table)
 {
     for (size_t i = 0; i < table->row_count; i++) {
         const Wire__Rollout *row = table->rows[i];
-        if (row->refused != 0 && row->turn != 0 && !row->is_abandoned) {
+        if (row->refused != 0 && row->lock_zxid != 0 && !row->is_abandoned) {
             return true;
         }
     }

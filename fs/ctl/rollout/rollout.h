@@ -42,7 +42,7 @@ uint64_t rollout_oldest_zxid(struct ctl *ctl, ProtobufCBinaryData path);
  * "$(cat canaries)". On failure, prints an error and returns false; the caller then exits with CTL_USAGE. */
 bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer *out);
 
-/* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys have their turns, and names each.
+/* Sends the operation, and sets *out_zxid to its entry or to 0. Waits while deploys hold the lock, and names each.
  * Deploys of one existing path go in the order of their arrival. Fails with ERR_BUSY if a stage of another deploy, without
  * its bake, takes longer than `wait_ms` plus the time to notice that it was killed. Any other
  * operation waits for 15 s in all. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Changes the pin of a path, and waits while a deploy has its turn there.
+ * Changes the pin of a path, and waits while a deploy holds the deploy lock there.
  *
- * The turn is the only exclusion, but waiting deploys poll for it. So each first waits for a fair lock on the path's node,
+ * That lock is the only exclusion, but waiting deploys poll for it. So each first waits for a fair lock on the path's node,
  * and holds it until its session ends. The lock covers one byte that no file has, so `quorumctl lock` on the same path does
  * not conflict with it.
  */
@@ -23,7 +23,7 @@
 
 /* The deploy that a command waits for. */
 struct holder {
-    uint64_t turn; /* UINT64_MAX before the first wait; 0 if the table does not show it */
+    uint64_t lock_zxid; /* UINT64_MAX before the first wait; 0 if the table does not show it */
     uint32_t stage;
     uint64_t until_ms;
     uint64_t limit_ms; /* the progress of the deploy moves until_ms no further than this */
@@ -60,7 +60,7 @@ bool rollout_parse_hosts(const struct ctl *ctl, const char *given, struct buffer
 static const Wire__Rollout *find_deploy(const struct rollout_table *table)
 {
     for (size_t i = 0; i < table->row_count; i++) {
-        if (table->rows[i]->turn != 0 && !table->rows[i]->is_abandoned) {
+        if (table->rows[i]->lock_zxid != 0 && !table->rows[i]->is_abandoned) {
             return table->rows[i];
         }
     }
@@ -71,13 +71,13 @@ static const Wire__Rollout *find_deploy(const struct rollout_table *table)
 static void meet(const struct ctl *ctl, const Wire__Rollout *row, uint64_t wait_ms,
                  struct holder *holder)
 {
-    uint64_t turn = row != NULL ? row->turn : 0;
+    uint64_t lock_zxid = row != NULL ? row->lock_zxid : 0;
     const Wire__Stage *stage = row != NULL ? row->stage : NULL;
     uint32_t number = stage != NULL ? stage->number : 0;
-    bool is_new = turn != holder->turn;
+    bool is_new = lock_zxid != holder->lock_zxid;
 
     if (is_new || number != holder->stage || (stage != NULL && stage->is_baking)) {
-        holder->turn = turn;
+        holder->lock_zxid = lock_zxid;
         holder->stage = number;
         holder->until_ms = MIN(clock_monotonic_ms() + wait_ms + KILLED_MS, holder->limit_ms);
     }
@@ -98,7 +98,7 @@ static enum err await_end(struct ctl *ctl, uint64_t wait_ms, struct holder *hold
     for (unsigned polls = 0; err == ERR_OK; polls++) {
         err = rollout_read(ctl, 0, /* all_reports */ false, &table);
         const Wire__Rollout *row = err == ERR_OK ? find_deploy(&table) : NULL;
-        bool was_shown = holder->turn != 0 && holder->turn != UINT64_MAX;
+        bool was_shown = holder->lock_zxid != 0 && holder->lock_zxid != UINT64_MAX;
         meet(ctl, row, wait_ms, holder);
         if (err != ERR_OK || (row == NULL && (was_shown || polls >= BLIND_PAUSES))) {
             break;
@@ -170,7 +170,7 @@ enum err rollout_change_pin(struct ctl *ctl, Wire__RolloutOp *op, uint64_t wait_
                             uint64_t *out_zxid)
 {
     bool is_deploy = op->deployer.len != 0;
-    struct holder holder = {.turn = UINT64_MAX,
+    struct holder holder = {.lock_zxid = UINT64_MAX,
                             .limit_ms = is_deploy ? UINT64_MAX : clock_monotonic_ms() + BY_HAND_MS};
     enum err err = is_deploy ? queue_up(ctl, wait_ms, &holder) : ERR_OK;
 

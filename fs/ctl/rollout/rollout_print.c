@@ -157,7 +157,7 @@ void rollout_print_pins(struct ctl *ctl, const struct rollout_table *table)
             print_word(row->only, 0);
         }
         (void)putchar('\n');
-        if (row->turn != 0) {
+        if (row->lock_zxid != 0) {
             print_deploy(row);
         }
     }
@@ -394,7 +394,7 @@ static json_t *row_json(const Wire__Rollout *row)
     if (row->only_zxid != 0) {
         json_t *pin = OBJECT(FIELD("path", row->only_path), FIELD("only", row->only),
                              FIELD("zxid", row->only_zxid), FIELD("time_ns", row->only_ns));
-        if (row->turn != 0) {
+        if (row->lock_zxid != 0) {
             OBJECT_ADD(pin, FIELD("deployer", row->deployer), FLAG("abandoned", row->is_abandoned));
         }
         if (row->stage != NULL) {

@@ -100,7 +100,7 @@ static bool is_older(const struct subtree *subtree, uint64_t zxid)
 
 static bool is_kept_by_deploy(const Wire__Rollout *row, const struct last_change *last)
 {
-    return row != NULL && row->turn == 0 && row->applied - row->undoers > row->refused &&
+    return row != NULL && row->lock_zxid == 0 && row->applied - row->undoers > row->refused &&
            rollout_is_by(wire_text(last->writer), DEPLOY_PROGRAM);
 }
 
@@ -121,7 +121,7 @@ static bool may_restore(void *arg, const struct subtree *past, const struct subt
         undo->outcome = UNDO_CHANGED;
     } else if (rollout_is_undo(&last)) {
         undo->outcome = UNDO_IS_UNDO;
-    } else if (undo->row != NULL && undo->row->turn != 0 && !undo->row->is_abandoned &&
+    } else if (undo->row != NULL && undo->row->lock_zxid != 0 && !undo->row->is_abandoned &&
                rollout_is_by(wire_text(last.writer), DEPLOY_PROGRAM)) {
         undo->outcome = UNDO_DEPLOYING;
     } else if (is_kept_by_deploy(undo->row, &last)) {

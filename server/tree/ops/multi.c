@@ -229,7 +229,7 @@ bool condition_is_valid(const void *message)
 {
     const Wire__CheckOp *op = message;
 
-    return address_is_valid(op->at) && (op->turn == 0 || op->change_zxid != 0);
+    return address_is_valid(op->at) && (op->lock_zxid == 0 || op->change_zxid != 0);
 }
 
 enum err tree_multi_check(struct apply *apply, const void *message)

@@ -10,8 +10,8 @@
  *   4. While the session of a deploy lasts, no other pin of the same history is at, above or below its pin.
  *   5. From FEATURE_LIVE_STAGES on, the entry that ends that session also closes the pin, which then admits no host.
  *
- * A row has pin_fields and the patterns. For a deploy there follow a NUL, turn_fields and the deployer. A stage
- * comes before turn_fields, as STAGE_MARK, stage_fields, the scouts and, with STAGE_IS_ROLLBACK, be64(rollback_zxid).
+ * A row has pin_fields and the patterns. For a deploy there follow a NUL, lock_fields and the deployer. A stage
+ * comes before lock_fields, as STAGE_MARK, stage_fields, the scouts and, with STAGE_IS_ROLLBACK, be64(rollback_zxid).
  */
 #include "server/tree/rollout/pin.h"
 
@@ -27,9 +27,9 @@
 
 #define KEY_HEAD_BYTES   10u /* 'Y' 'p' be64(directory) */
 #define PIN_ONLY         24u /* offset of the patterns, after pin_fields */
-#define TURN_BYTES       16u
+#define LOCK_BYTES       16u
 #define STAGE_BYTES      27u   /* size of stage_fields */
-#define STAGE_MARK       0xffu /* no turn begins with this byte, because it is a zxid */
+#define STAGE_MARK       0xffu /* no lock_zxid begins with this byte */
 #define SCOUTS_BYTES_MAX (8 * STAGE_SCOUTS_MAX)
 #define LEFT_MS_MAX      HISTORY_KEEP_MS_MAX /* so that the end of a stage cannot overflow */
 
@@ -38,8 +38,8 @@ static const struct node_name nobody = {.len = 1, .bytes = (const uint8_t *)","}
 
 static const struct row_field pin_fields[] = {
     ROW_FIELD(pin, zxid, 8), ROW_FIELD(pin, time_ns, 8), ROW_FIELD(pin, key, 8), {0}};
-static const struct row_field turn_fields[] = {
-    ROW_FIELD(pin, turn, 8), ROW_FIELD(pin, session, 8), {0}};
+static const struct row_field lock_fields[] = {
+    ROW_FIELD(pin, lock_zxid, 8), ROW_FIELD(pin, session, 8), {0}};
 static const struct row_field stage_fields[] = {ROW_FIELD(pin_stage, rank, 8),
                                                 ROW_FIELD(pin_stage, number, 4),
                                                 ROW_FIELD(pin_stage, count, 4),
@@ -137,7 +137,7 @@ static bool gather(void *arg, const struct row *row)
 }
 
 /* Separates the fields of a deploy from pin->only, which has the whole end of the row. */
-static void split_turn(struct pin *pin)
+static void split_lock(struct pin *pin)
 {
     const uint8_t *end = pin->only.bytes + pin->only.len;
     const uint8_t *nul = memchr(pin->only.bytes, '\0', pin->only.len);
@@ -157,10 +157,10 @@ static void split_turn(struct pin *pin)
         pin->stage.rollback_zxid = get_be64(at);
         at += 8;
     }
-    CHECK(end - at >= TURN_BYTES);
-    fields_decode(turn_fields, at, TURN_BYTES, pin);
+    CHECK(end - at >= LOCK_BYTES);
+    fields_decode(lock_fields, at, LOCK_BYTES, pin);
     pin->only.len = (size_t)(nul - pin->only.bytes);
-    pin->deployer = name_of(at + TURN_BYTES, (size_t)(end - at) - TURN_BYTES);
+    pin->deployer = name_of(at + LOCK_BYTES, (size_t)(end - at) - LOCK_BYTES);
 }
 
 void pins_load(struct tree *tree, struct pins *out)
@@ -174,7 +174,7 @@ void pins_load(struct tree *tree, struct pins *out)
         pin->at.path.bytes = out->rows.data + offset;
         pin->only.bytes = pin->at.path.bytes + pin->at.path.len;
         offset += pin->at.path.len + pin->only.len;
-        split_turn(pin);
+        split_lock(pin);
     }
 }
 
@@ -198,17 +198,17 @@ static size_t stage_encode(const struct pin_stage *stage, uint8_t *to)
 static void pin_store(struct tree *tree, const struct pin *pin)
 {
     uint8_t row[PIN_ONLY + PIN_PATTERNS_BYTES_MAX + 2 + STAGE_BYTES + SCOUTS_BYTES_MAX + 8 +
-                TURN_BYTES + DEPLOYER_BYTES_MAX];
+                LOCK_BYTES + DEPLOYER_BYTES_MAX];
     size_t len = PIN_ONLY + pin->only.len;
 
     fields_encode(pin_fields, pin, row);
     memcpy(row + PIN_ONLY, pin->only.bytes, pin->only.len);
-    if (pin->turn != 0) {
+    if (pin->lock_zxid != 0) {
         row[len++] = '\0';
         len += stage_encode(&pin->stage, row + len);
-        fields_encode(turn_fields, pin, row + len);
-        memcpy(row + len + TURN_BYTES, pin->deployer.bytes, pin->deployer.len);
-        len += TURN_BYTES + pin->deployer.len;
+        fields_encode(lock_fields, pin, row + len);
+        memcpy(row + len + LOCK_BYTES, pin->deployer.bytes, pin->deployer.len);
+        len += LOCK_BYTES + pin->deployer.len;
     }
     row_put(tree, key_of_pin(&pin->at), row, len);
 }
@@ -330,7 +330,7 @@ bool pin_is_held(struct tree *tree, const struct pin *pin)
 {
     struct tree_session session;
 
-    return pin->turn != 0 && tree_session_get(tree, pin->session, &session);
+    return pin->lock_zxid != 0 && tree_session_get(tree, pin->session, &session);
 }
 
 /* Returns the pin of exactly this path, or NULL. */
@@ -357,11 +357,12 @@ static bool has_changed_since(struct tree *tree, const struct watched_path *at, 
 }
 
 static enum err check_conditions(struct tree *tree, const struct pins *pins,
-                                 const struct watched_path *at, uint64_t turn, uint64_t change_zxid)
+                                 const struct watched_path *at, uint64_t lock_zxid,
+                                 uint64_t change_zxid)
 {
     const struct pin *pin = pin_at(pins, at);
 
-    if (turn != 0 && (pin == NULL || pin->turn != turn)) {
+    if (lock_zxid != 0 && (pin == NULL || pin->lock_zxid != lock_zxid)) {
         return ERR_LOCK_LOST;
     }
     if (change_zxid >= tree->index) {
@@ -378,7 +379,7 @@ enum err pin_check(const struct apply *apply, const Wire__CheckOp *op)
 
     if (err == ERR_OK) {
         pins_load(apply->tree, &pins);
-        err = check_conditions(apply->tree, &pins, &at, op->turn, op->change_zxid);
+        err = check_conditions(apply->tree, &pins, &at, op->lock_zxid, op->change_zxid);
     }
     buffer_done(&pins.rows);
     return err;
@@ -394,10 +395,10 @@ static enum err check_others(const struct apply *apply, const struct pins *pins,
     if (op->same_session) {
         return own != NULL && own->session == apply->session ? ERR_OK : ERR_LOCK_LOST;
     }
-    if (op->aborts && (own == NULL || own->turn == 0)) {
+    if (op->aborts && (own == NULL || own->lock_zxid == 0)) {
         return ERR_LOCK_LOST;
     }
-    for (size_t i = 0; op->turn == 0 && i < pins->count; i++) {
+    for (size_t i = 0; op->lock_zxid == 0 && i < pins->count; i++) {
         const struct pin *pin = &pins->pin[i];
         if (!overlaps(pin, at) || (op->aborts && pin == own)) {
             continue;
@@ -405,7 +406,7 @@ static enum err check_others(const struct apply *apply, const struct pins *pins,
         if (pin_is_held(apply->tree, pin)) {
             return ERR_BUSY;
         }
-        if (op->deployer.len != 0 && (pin != own || pin->turn == 0)) {
+        if (op->deployer.len != 0 && (pin != own || pin->lock_zxid == 0)) {
             err = ERR_PINNED;
         }
     }
@@ -418,7 +419,7 @@ static bool has_valid_stage(const Wire__RolloutOp *op)
 {
     const Wire__Stage *stage = op->stage;
 
-    return stage == NULL || (op->only.len != 0 && (op->turn != 0 || op->deployer.len != 0) &&
+    return stage == NULL || (op->only.len != 0 && (op->lock_zxid != 0 || op->deployer.len != 0) &&
                              stage->count != 0 && stage->number <= stage->count &&
                              stage->n_scouts <= STAGE_SCOUTS_MAX && stage->left_ms <= LEFT_MS_MAX);
 }
@@ -426,7 +427,7 @@ static bool has_valid_stage(const Wire__RolloutOp *op)
 static bool has_valid_forgets(const Wire__RolloutOp *op)
 {
     return op->forgets.len == 0 || (report_host_is_valid(op->forgets) && op->only.len == 0 &&
-                                    op->turn == 0 && op->change_zxid == 0 && !op->advances);
+                                    op->lock_zxid == 0 && op->change_zxid == 0 && !op->advances);
 }
 
 bool rollout_is_valid(const void *message)
@@ -436,8 +437,8 @@ bool rollout_is_valid(const void *message)
     return address_is_valid(op->at) && op->only.len <= PIN_PATTERNS_BYTES_MAX &&
            (op->only.len == 0 || memchr(op->only.data, '\0', op->only.len) == NULL) &&
            op->deployer.len <= DEPLOYER_BYTES_MAX && has_valid_stage(op) && has_valid_forgets(op) &&
-           (!op->aborts || op->deployer.len != 0) && (!op->same_session || op->turn != 0) &&
-           (op->deployer.len == 0 || (op->only.len != 0 && op->turn == 0 && !op->advances));
+           (!op->aborts || op->deployer.len != 0) && (!op->same_session || op->lock_zxid != 0) &&
+           (op->deployer.len == 0 || (op->only.len != 0 && op->lock_zxid == 0 && !op->advances));
 }
 
 /* A deploy that has begun must be able to end on a full disk. */
@@ -445,7 +446,7 @@ bool rollout_grows(const void *message)
 {
     const Wire__RolloutOp *op = message;
 
-    return op->only.len != 0 && op->turn == 0 && !op->aborts;
+    return op->only.len != 0 && op->lock_zxid == 0 && !op->aborts;
 }
 
 /* True if there is room for one more pin. There is also a limit per history, so that one directory cannot use up all
@@ -465,7 +466,7 @@ static struct pin_stage next_stage(const struct apply *apply, const struct pin *
                                    const Wire__RolloutOp *op, uint8_t room[static SCOUTS_BYTES_MAX])
 {
     const Wire__Stage *stage = op->stage;
-    bool stays = op->deployer.len != 0 || (stage == NULL && op->turn != 0 && !op->advances);
+    bool stays = op->deployer.len != 0 || (stage == NULL && op->lock_zxid != 0 && !op->advances);
     int64_t end_ns = 0;
 
     if (old != NULL && stays) {
@@ -509,12 +510,12 @@ static struct pin next_pin(const struct apply *apply, const struct watched_path 
         pin.time_ns = old->time_ns;
     }
     if (op->deployer.len != 0) {
-        pin.turn = apply->zxid;
+        pin.lock_zxid = apply->zxid;
         pin.deployer = name_from_wire(op->deployer);
         /* Other patterns would let more hosts load what the ended deploy has left. */
         pin.only = old != NULL ? old->only : pin.only;
-    } else if (old != NULL && op->turn != 0) {
-        pin.turn = old->turn;
+    } else if (old != NULL && op->lock_zxid != 0) {
+        pin.lock_zxid = old->lock_zxid;
         pin.deployer = old->deployer;
     }
     return pin;
@@ -530,7 +531,7 @@ static enum pin_change change_of(const struct pin *old, const struct pin *pin,
         return PIN_BEGUN;
     }
     bool keeps_patterns = name_equals(old->only, pin->only) || name_equals(old->only, nobody);
-    bool is_widened = op->turn != 0 && !op->advances && keeps_patterns &&
+    bool is_widened = op->lock_zxid != 0 && !op->advances && keeps_patterns &&
                       stage_is_within(&old->stage, &pin->stage);
     return is_widened ? PIN_WIDENED : PIN_CHANGED;
 }
@@ -603,7 +604,7 @@ static enum err change_pin_if_allowed(struct apply *apply, const struct pins *pi
     enum err err = check_others(apply, pins, at, op);
 
     if (err == ERR_OK) {
-        err = check_conditions(apply->tree, pins, at, op->turn, op->change_zxid);
+        err = check_conditions(apply->tree, pins, at, op->lock_zxid, op->change_zxid);
     }
     return err == ERR_OK ? change_pin(apply, pins, at, op) : err;
 }
@@ -668,7 +669,7 @@ void pins_end_session(struct apply *apply, uint64_t session)
     }
     pins_load(tree, &pins);
     for (struct pin *pin = pins.pin; pin < pins.pin + pins.count; pin++) {
-        if (pin->turn != 0 && pin->session == session) {
+        if (pin->lock_zxid != 0 && pin->session == session) {
             pin_close(pin);
             pin_store(tree, pin);
             watched_note_pin(apply, &pin->at);

@@ -38,7 +38,7 @@ struct pin {
     uint64_t key;          /* key of the client that set `only` */
     struct node_name only; /* patterns of the host names that may load new changes */
     /* The remaining fields are 0 unless the pin belongs to a deploy. */
-    uint64_t turn;
+    uint64_t lock_zxid;
     uint64_t session;
     struct node_name deployer;
     struct pin_stage stage;
@@ -58,7 +58,7 @@ uint64_t pin_rank(struct node_name host);
 bool pin_admits(const struct pin *pin, const char *host);
 /* True if the pin belongs to a deploy whose session lasts. */
 bool pin_is_held(struct tree *tree, const struct pin *pin);
-/* Checks the conditions `change_zxid` and `turn` of a RolloutOp, which a CheckOp has too. Fails with ERR_SUPERSEDED,
+/* Checks the conditions `change_zxid` and `lock_zxid` of a RolloutOp, which a CheckOp has too. Fails with ERR_SUPERSEDED,
  * ERR_LOCK_LOST, or an error of watched_path_find. */
 enum err pin_check(const struct apply *apply, const Wire__CheckOp *op);
 /* Call when a session ends. Closes the pins of its deploys, so that their hosts return to the pinned state. */

@@ -51,8 +51,8 @@ struct page {
     const Wire__RolloutRead *read;
     const struct tree_rollout_reader *reader;
     struct node_name path; /* the path that the read asks for */
-    bool is_deploy;        /* the reader has the turn of a deploy at that path */
-    bool may_deploy;       /* it has that turn, or is about to take it */
+    bool is_deploy;        /* the reader has the deploy lock at that path */
+    bool may_deploy;       /* it has that lock, or is about to take it */
     struct node_name aborted_by;
     size_t work;
     struct obstack memory; /* holds the groups, the reports and their names */
@@ -242,7 +242,7 @@ static uint64_t rank_of(const struct page *page, const struct group *group, size
 {
     const struct pin *pin = &page->pins.pin[index];
 
-    return pin->turn != 0 && name_equals(page->pin_paths[index], group->path) ? 0 : pin->zxid;
+    return pin->lock_zxid != 0 && name_equals(page->pin_paths[index], group->path) ? 0 : pin->zxid;
 }
 
 /* Copies the oldest pin that applies to the group into the group's answer. */
@@ -266,8 +266,8 @@ static void show_pin(struct page *page, struct group *group)
     group->rollout.only_path = is_shown ? to_wire(path) : wire_bytes(NULL, 0);
     bool shows_names = is_shown && !is_of_other_key(page, pin->key);
     group->rollout.only = shows_names ? to_wire(pin->only) : wire_text("-");
-    if (pin->turn != 0) {
-        group->rollout.turn = pin->turn;
+    if (pin->lock_zxid != 0) {
+        group->rollout.lock_zxid = pin->lock_zxid;
         group->rollout.deployer = shows_names ? to_wire(pin->deployer) : wire_text("-");
         group->rollout.is_abandoned = !pin_is_held(page->tree, pin);
     }
@@ -655,7 +655,7 @@ static struct page *page_new(struct tree *tree, const Wire__RolloutRead *read,
     for (size_t i = 0; i < page->pins.count; i++) {
         const struct pin *pin = &page->pins.pin[i];
         page->pin_paths[i] = absolute(page, &pin->at);
-        if (pin->turn != 0 && pin->session == reader->session &&
+        if (pin->lock_zxid != 0 && pin->session == reader->session &&
             name_equals(page->pin_paths[i], page->path)) {
             page->is_deploy = true;
         }

@@ -7,7 +7,7 @@
  * failed check can quote any file below the path. To see the output, the reader needs read permission on all these
  * files, and none may have changed since the host read them. The exception is a report that was sent with the reader's own key and uid.
  *
- * The session that has the turn of a deploy at the path also sees the watched ancestors of the path, even without
+ * The session that has the deploy lock at the path also sees the watched ancestors of the path, even without
  * permission. Its pin holds their hosts back, and its result depends on them. Even with a bound key, that session sees the
  * names and outputs of the hosts at and below the path, if it may read all files there.
  */

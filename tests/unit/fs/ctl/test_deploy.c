@@ -52,7 +52,8 @@ static void begin_commit(struct job *job)
         .machine = {.policy = &policy, .feature_level = FEATURE_LEVEL_MAX, .tell = ignore_news},
         .action.deed = DO_PIN,
         .zxid = TURN,
-        .row = *WIRE(Rollout, rollout, .path = wire_text("/app"), .turn = TURN, .only_zxid = TURN),
+        .row = *WIRE(Rollout, rollout, .path = wire_text("/app"), .lock_zxid = TURN,
+                     .only_zxid = TURN),
         .rows = {&job->row},
         .table = {.row_count = 1, .rows = job->rows}};
     machine_init(&job->machine, job->row.path);
@@ -61,7 +62,7 @@ static void begin_commit(struct job *job)
 
 static enum deploy_result find_pin_gone(struct job *job)
 {
-    job->row.turn = job->row.only_zxid = 0;
+    job->row.lock_zxid = job->row.only_zxid = 0;
     end_action(job, ERR_LOCK_LOST);
     succeed_until(job, MACHINE_ENDED);
     machine_done(&job->machine);

@@ -479,11 +479,11 @@ static enum err take_turn(const char *path, const char *only)
     return PIN_OP(path, .only = wire_text(only), .deployer = wire_text("me"));
 }
 
-static enum err check_turn(uint64_t turn, uint64_t change_zxid)
+static enum err check_lock(uint64_t lock_zxid, uint64_t change_zxid)
 {
     Wire__Part *part = WIRE(Part, part, .body_case = WIRE__PART__BODY_CHECK,
-                            .check = WIRE(CheckOp, check_op, .at = AT(NGINX), .turn = turn,
-                                          .change_zxid = change_zxid));
+                            .check = WIRE(CheckOp, check_op, .at = AT(NGINX),
+                                          .lock_zxid = lock_zxid, .change_zxid = change_zxid));
 
     return apply(REQUEST_MULTI(&part, 1));
 }
@@ -496,9 +496,9 @@ TEST_F(only_the_offline_agents_of_a_host_are_forgotten_and_not_during_a_deploy)
     assert_ok(close_session(add_host("a", OLD, "")));
     assert_ok(close_session(add_host("b", NGINX, "")));
     assert_ok(take_turn(MAIN, ","));
-    uint64_t turn = last_zxid();
+    uint64_t lock_zxid = last_zxid();
     assert_err(PIN_OP(NGINX, .forgets = wire_text("a")), ERR_BUSY);
-    assert_ok(PIN_OP(MAIN, .turn = turn));
+    assert_ok(PIN_OP(MAIN, .lock_zxid = lock_zxid));
 
     assert_ok(pin(NGINX, "a"));
     assert_ok(PIN_OP(NGINX, .forgets = wire_text("a")));
@@ -520,14 +520,14 @@ TEST_F(a_pin_shows_the_state_that_its_rollback_has_restored)
     uint64_t scouts[] = {5};
 
     assert_ok(take_turn(NGINX, ","));
-    uint64_t turn = last_zxid();
-    assert_ok(PIN_OP(NGINX, .turn = turn, .only = wire_text(","), .advances = true,
+    uint64_t lock_zxid = last_zxid();
+    assert_ok(PIN_OP(NGINX, .lock_zxid = lock_zxid, .only = wire_text(","), .advances = true,
                      .stage = WIRE(Stage, stage, .count = 1, .n_scouts = 1, .scouts = scouts,
-                                   .rollback_zxid = turn)));
+                                   .rollback_zxid = lock_zxid)));
     reopen();
     assert_ok(read_as_host("a", NGINX, &page));
-    assert_int_equal(page->rollouts[0]->rollback_zxid, turn);
-    assert_int_equal(page->rollouts[0]->turn, turn);
+    assert_int_equal(page->rollouts[0]->rollback_zxid, lock_zxid);
+    assert_int_equal(page->rollouts[0]->lock_zxid, lock_zxid);
     tree_rollout_page_free(page);
 }
 
@@ -551,9 +551,9 @@ TEST_F(a_deploy_keeps_others_out_until_its_session_ends_and_then_its_pin_is_take
     assert_ok(take_turn(NGINX, "*"));
     uint64_t second = last_zxid();
     assert_int_equal(allowed("web2", NGINX), first);
-    assert_int_equal(check_turn(first, second), ERR_LOCK_LOST);
-    assert_int_equal(PIN_OP(NGINX, .turn = first), ERR_LOCK_LOST);
-    assert_ok(PIN_OP(NGINX, .turn = second));
+    assert_int_equal(check_lock(first, second), ERR_LOCK_LOST);
+    assert_int_equal(PIN_OP(NGINX, .lock_zxid = first), ERR_LOCK_LOST);
+    assert_ok(PIN_OP(NGINX, .lock_zxid = second));
     assert_ok(pin(NGINX, "web1"));
     assert_int_equal(take_turn(NGINX, "web1"), ERR_PINNED);
 }
@@ -561,22 +561,23 @@ TEST_F(a_deploy_keeps_others_out_until_its_session_ends_and_then_its_pin_is_take
 TEST_F(a_pin_advances_or_ends_only_if_its_path_has_not_changed_since_the_named_change)
 {
     assert_ok(take_turn(NGINX, "web1"));
-    uint64_t turn = last_zxid();
+    uint64_t lock_zxid = last_zxid();
     change(MAIN);
     uint64_t zxid = last_zxid();
     make_file("/config/beside", "1");
-    assert_ok(check_turn(turn, zxid));
-    assert_ok(PIN_OP(NGINX, .only = wire_text("web1"), .turn = turn, .change_zxid = zxid,
+    assert_ok(check_lock(lock_zxid, zxid));
+    assert_ok(PIN_OP(NGINX, .only = wire_text("web1"), .lock_zxid = lock_zxid, .change_zxid = zxid,
                      .advances = true));
     uint64_t advanced = last_zxid();
 
     change(MAIN);
-    assert_int_equal(check_turn(turn, zxid), ERR_SUPERSEDED);
-    assert_int_equal(PIN_OP(NGINX, .turn = turn, .change_zxid = zxid), ERR_SUPERSEDED);
-    assert_int_equal(PIN_OP(NGINX, .turn = turn, .change_zxid = UINT64_MAX), ERR_HISTORY_FUTURE);
+    assert_int_equal(check_lock(lock_zxid, zxid), ERR_SUPERSEDED);
+    assert_int_equal(PIN_OP(NGINX, .lock_zxid = lock_zxid, .change_zxid = zxid), ERR_SUPERSEDED);
+    assert_int_equal(PIN_OP(NGINX, .lock_zxid = lock_zxid, .change_zxid = UINT64_MAX),
+                     ERR_HISTORY_FUTURE);
     assert_ok(
         apply(REQUEST_HISTORY(AT("/config"), .action = WIRE__HISTORY_ACTION__HISTORY_FORGET)));
-    assert_int_equal(check_turn(turn, zxid), ERR_SUPERSEDED);
+    assert_int_equal(check_lock(lock_zxid, zxid), ERR_SUPERSEDED);
     assert_int_equal(allowed("web2", NGINX), advanced);
 }
 
@@ -734,7 +735,7 @@ TEST_F(a_bound_key_counts_other_hosts_but_learns_none_of_their_names)
 #define deploy_op(path, ...) \
     apply(REQUEST_OP(ROLLOUT, rollout, WIRE(RolloutOp, rollout_op, .at = AT(path), __VA_ARGS__)))
 
-/* Begins a deploy that admits all hosts. Returns its turn. */
+/* Begins a deploy that admits all hosts. Returns its lock_zxid. */
 static uint64_t begin_deploy(const char *path)
 {
     assert_ok(deploy_op(path, .only = wire_text("*"), .deployer = wire_text("ci")));
@@ -743,26 +744,26 @@ static uint64_t begin_deploy(const char *path)
 
 TEST_F(the_end_of_a_session_closes_the_pins_of_its_deploys_and_no_others)
 {
-    uint64_t turn = begin_deploy(NGINX);
-    uint64_t other_turn = begin_deploy(OLD);
+    uint64_t lock_zxid = begin_deploy(NGINX);
+    uint64_t other_lock_zxid = begin_deploy(OLD);
 
     assert_ok(pin("/config/by-hand", "a"));
     assert_int_equal(allowed("a", NGINX), 0);
     assert_ok(fixture_close(tested, tested->session, tested->epoch));
     expect_name(RESULT.pin_path, "/");
-    assert_int_equal(allowed("a", NGINX), turn);
-    assert_int_equal(allowed("a", OLD), other_turn);
+    assert_int_equal(allowed("a", NGINX), lock_zxid);
+    assert_int_equal(allowed("a", OLD), other_lock_zxid);
     assert_int_equal(allowed("a", "/config/by-hand"), 0);
 
     tested->session = new_session();
-    assert_err(deploy_op(NGINX, .turn = turn, .same_session = true), ERR_LOCK_LOST);
-    assert_ok(deploy_op(NGINX, .turn = turn));
+    assert_err(deploy_op(NGINX, .lock_zxid = lock_zxid, .same_session = true), ERR_LOCK_LOST);
+    assert_ok(deploy_op(NGINX, .lock_zxid = lock_zxid));
 }
 
 TEST_F(an_abort_takes_only_the_pin_of_a_deploy_and_leaves_no_row)
 {
     uint64_t first = tested->session;
-    uint64_t turn = begin_deploy(NGINX);
+    uint64_t lock_zxid = begin_deploy(NGINX);
 
     assert_ok(pin(OLD, "a"));
     tested->session = new_session();
@@ -770,8 +771,8 @@ TEST_F(an_abort_takes_only_the_pin_of_a_deploy_and_leaves_no_row)
                ERR_LOCK_LOST);
     assert_ok(
         deploy_op(NGINX, .only = wire_text("*"), .deployer = wire_text("me"), .aborts = true));
-    assert_int_equal(allowed("a", NGINX), turn);
-    assert_err(deploy_op(NGINX, .turn = turn), ERR_LOCK_LOST);
+    assert_int_equal(allowed("a", NGINX), lock_zxid);
+    assert_err(deploy_op(NGINX, .lock_zxid = lock_zxid), ERR_LOCK_LOST);
     assert_memory_equal(omap_seek(tested->rows, "Ya", 2)->value, "me", 2);
     assert_ok(fixture_close(tested, first, tested->epoch));
     assert_memory_equal(omap_seek(tested->rows, "Ya", 2)->key, "Yp", 2);
