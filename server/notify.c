@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Notifies clients of an applied entry. First its changes are recorded (recent_changes.h) and sent to all watchers.
- * Then the answer is sent to the requesting client. Sending the notifications can take several turns. A transaction can
+ * Then the answer is sent to the requesting client. Sending the notifications can take several iterations. A transaction can
  * have 65,536 changes, and a change can have 50,000 watchers.
  *
  * Invariant: until all notifications are sent, client requests wait (replica_is_notifying) and no other code reads
@@ -17,8 +17,9 @@
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
-#define TURN_CHANGES 1500u /* changes per turn: about 8 ms if all the work is watch events */
-#define WATCHERS     8u    /* this many watch events cost as much work as one change */
+#define ITERATION_CHANGES \
+    1500u           /* changes per iteration: about 8 ms if all the work is watch events */
+#define WATCHERS 8u /* this many watch events cost as much work as one change */
 
 /* Records a directory's number of children in the list of the largest directories. */
 static void note_directory(struct stats *stats, uint64_t ino, uint64_t children)
@@ -87,7 +88,8 @@ size_t notify_continue(struct replica *replica)
     uint64_t events_before = replica->events_sent;
     size_t work = 0;
 
-    for (size_t sent = 1; notifier->sent < result->change_count && work < TURN_CHANGES; sent++) {
+    for (size_t sent = 1; notifier->sent < result->change_count && work < ITERATION_CHANGES;
+         sent++) {
         notify_change(replica, notifier, notifier->sent++);
         work = sent + (size_t)(replica->events_sent - events_before) / WATCHERS;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The turn of a replica. A turn passes the environment's events to the consensus core. It passes the core's effects to
- * the log and the network, and applies committed entries to the tree. Then each module has its turn. The modules
+ * The iteration of a replica. An iteration passes the environment's events to the consensus core. It passes the core's effects to
+ * the log and the network, and applies committed entries to the tree. Then each module has its step. The modules
  * communicate through this file.
  *
  * Invariants:
@@ -49,16 +49,16 @@
 #include "server/replica_internal.h"
 #include "server/zk/zk.h"
 
-/* Work budget of one turn. Each applied log entry and each of its changes costs one unit. A single large entry is
+/* Work budget of one iteration. Each applied log entry and each of its changes costs one unit. A single large entry is
  * allowed to exceed the budget. */
-#define TURN_WORK_MAX  1000u
-#define WORK_BYTES     (4u * KIB) /* bytes of an entry or of its rows per unit of work */
-#define TURN_STEPS_MAX 64u        /* limit on the rounds of Raft effects in one turn */
+#define ITERATION_WORK_MAX  1000u
+#define WORK_BYTES          (4u * KIB) /* bytes of an entry or of its rows per unit of work */
+#define ITERATION_STEPS_MAX 64u        /* limit on the rounds of Raft effects in one iteration */
 /* Delay before clients are told that there is no leader. Most elections end sooner. */
 #define LEADERLESS_MS 100u
-/* A turn that is this much late indicates that the process was stalled. */
+/* An iteration that is this much late indicates that the process was stalled. */
 #define STALL_MS   250u
-#define FORMING_MS 500u /* turn interval until the ensemble has formed */
+#define FORMING_MS 500u /* iteration interval until the ensemble has formed */
 /* A replica looks for a leader for this long after its start, before it offers its own state to mounts. */
 #define ALONE_MS        2000u
 #define FETCH_COUNT_MAX APPEND_ENTRIES_MAX
@@ -165,7 +165,7 @@ static void spend(struct replica *replica, size_t work)
     *left -= work < *left ? work : *left;
 }
 
-/* Sends notifications of the newest log entry. If some notifications remain unsent, this turn applies no more
+/* Sends notifications of the newest log entry. If some notifications remain unsent, this iteration applies no more
  * entries. */
 static void continue_notifying(struct replica *replica)
 {
@@ -191,7 +191,7 @@ static void apply_entry(struct replica *replica, struct raft_entry *entry)
     }
     struct tree_result result;
     if (!tree_apply(replica->tree, &tree_entry, &result)) {
-        replica->loop->work_left = 0; /* The next turn continues this entry. */
+        replica->loop->work_left = 0; /* The next iteration continues this entry. */
         if (replica->loop->unfinished == NULL) {
             replica->loop->unfinished = raft_entry_ref(entry);
         }
@@ -611,63 +611,64 @@ static uint64_t announce_leaderless(struct replica *replica)
     return loop->leaderless_ms != 0 ? loop->leaderless_ms : UINT64_MAX;
 }
 
-/* All steps of a turn, in their order. Returns the time of the next turn. */
+/* All steps of an iteration, in their order. Returns the time of the next iteration. */
 static uint64_t run_steps(struct replica *replica)
 {
     uint64_t deadline = UINT64_MAX;
     bool more = true;
 
     replica_signal(replica, (struct raft_event){.type = RAFT_EV_TICK});
-    replica->loop->work_left = TURN_WORK_MAX;
+    replica->loop->work_left = ITERATION_WORK_MAX;
 
     /* These steps create work for each other, so they repeat until the core has no more effects. */
-    for (size_t i = 0; more && i < TURN_STEPS_MAX; i++) {
+    for (size_t i = 0; more && i < ITERATION_STEPS_MAX; i++) {
         replica_follow_role(replica);
-        members_turn(replica);
+        members_iteration(replica);
         replica_follow_members(replica);
-        member_requests_turn(replica);
-        member_changes_turn(replica);
-        forming_turn(replica);
-        deadline = proposals_turn(replica);
-        deadline = least(deadline, leases_turn(replica));
+        member_requests_iteration(replica);
+        member_changes_iteration(replica);
+        forming_iteration(replica);
+        deadline = proposals_iteration(replica);
+        deadline = least(deadline, leases_iteration(replica));
         effects_round(replica);
         leases_confirm(replica);
         leases_expire(replica);
         apply_committed(replica);
-        lag_turn(replica);
-        reaper_turn(replica);
-        scrubs_turn(replica);
+        lag_iteration(replica);
+        reaper_iteration(replica);
+        scrubs_iteration(replica);
         if (!replica_is_notifying(replica)) {
             follow_cut_off(replica);
             follow_serving(replica);
             follow_serving_stale(replica);
             clients_resume(replica);
-            waits_turn(replica);
+            waits_iteration(replica);
         }
         more = effects_any(replica, raft_effects(replica->raft)) ||
                proposals_any_new(replica->proposals);
     }
 
-    /* Unlike the steps in the loop above, the following steps run only once per turn. */
+    /* Unlike the steps in the loop above, the following steps run only once per iteration. */
     removed_nodes_fit_disk(replica->removed_nodes, replica->space.use.total,
                            space_removed_bytes_max(replica));
-    deadline = least(deadline, space_turn(replica, removed_nodes_bytes(replica->removed_nodes)));
+    deadline =
+        least(deadline, space_iteration(replica, removed_nodes_bytes(replica->removed_nodes)));
     if (space_is_short(replica)) {
         removed_nodes_make_room(replica->removed_nodes);
     }
-    shares_turn(replica);
-    deadline = least(deadline, host_records_turn(replica));
-    upkeep_turn(replica);
-    rebuild_turn(replica);
-    leadership_turn(replica);
-    agreement_turn(replica);
-    reconfig_turn(replica);
+    shares_iteration(replica);
+    deadline = least(deadline, host_records_iteration(replica));
+    upkeep_iteration(replica);
+    rebuild_iteration(replica);
+    leadership_iteration(replica);
+    agreement_iteration(replica);
+    reconfig_iteration(replica);
     if (!replica_is_notifying(replica)) {
-        drain_turn(replica);
+        drain_iteration(replica);
         waits_recheck(replica);
-        more = subtrees_turn(replica->subtrees) || more;
-        more = zk_turn(replica) || more;
-        more = feeds_turn(replica) || more;
+        more = subtrees_iteration(replica->subtrees) || more;
+        more = zk_iteration(replica) || more;
+        more = feeds_iteration(replica) || more;
     }
     deadline = least(deadline, feeds_deadline_ms(replica));
     deadline = least(deadline, announce_leaderless(replica));
@@ -678,7 +679,7 @@ static uint64_t run_steps(struct replica *replica)
     return more ? replica->now_ms : least(deadline, raft_effects(replica->raft)->deadline_ms);
 }
 
-/* The turn of a replica without a store. It knows only the founders, and learns of the members when they
+/* The iteration of a replica without a store. It knows only the founders, and learns of the members when they
  * connect. */
 static void await_snapshot(struct replica *replica)
 {
@@ -686,10 +687,10 @@ static void await_snapshot(struct replica *replica)
         members_follow(replica, /* before the first entry */ 0);
     }
     replica->env.disk_use(replica->env.context, &replica->space.use);
-    rebuild_turn(replica);
+    rebuild_iteration(replica);
 }
 
-uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
+uint64_t replica_iteration(struct replica *replica, uint64_t now_ms, int64_t time_ns)
 {
     uint64_t deadline = now_ms + FORMING_MS;
     replica_time(replica, now_ms);
@@ -699,9 +700,9 @@ uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns)
     } else if (replica->options.lacks_store) {
         await_snapshot(replica);
     } else {
-        forming_turn(replica);
+        forming_iteration(replica);
     }
-    reports_turn(replica, time_ns);
+    reports_iteration(replica, time_ns);
     replica->loop->deadline_ms = least(deadline, now_ms + 1000u);
     return replica->loop->deadline_ms;
 }

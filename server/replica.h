@@ -4,7 +4,7 @@
  * reports events to it and provides its callbacks (replica_env). The environment is server/host and server/net, or the
  * simulator in tests.
  *
- * In each turn of its loop, the environment calls any of the event functions below and then replica_turn(). That call
+ * In each iteration of its loop, the environment calls any of the event functions below and then replica_iteration(). That call
  * carries out all effects: it saves and sends entries, applies them, and then sends answers and events. Event loop
  * thread only.
  */
@@ -32,8 +32,8 @@ enum err replica_start(struct replica *replica, const struct log_state *state, u
  * time. */
 void replica_time(struct replica *replica, uint64_t now_ms);
 
-/* Sets the wall clock between two turns. Call it before reporting forwarded commands. They are dated at once, and the
- * time of the last turn can lie before their callers began. */
+/* Sets the wall clock between two iterations. Call it before reporting forwarded commands. They are dated at once, and the
+ * time of the last iteration can lie before their callers began. */
 void replica_clock(struct replica *replica, int64_t clock_ns);
 
 /* ---- events: log ---- */
@@ -87,13 +87,13 @@ enum err replica_peer_message(struct replica *replica, uint64_t from,
  *
  * Connection events are in server/clients/client.h. Messages go to server/native/native.h or server/zk/zk.h. */
 
-/* ---- the turn ---- */
+/* ---- the iteration ---- */
 
-/* Runs one turn at `now_ms` (monotonic) and `time_ns` (CLOCK_REALTIME): does all the work that the events require.
+/* Runs one iteration at `now_ms` (monotonic) and `time_ns` (CLOCK_REALTIME): does all the work that the events require.
  * Returns the deadline for the next call (monotonic ms). */
-uint64_t replica_turn(struct replica *replica, uint64_t now_ms, int64_t time_ns);
+uint64_t replica_iteration(struct replica *replica, uint64_t now_ms, int64_t time_ns);
 
-/* True while the notifications of a log entry are being sent, which can take several turns. During that time, the
+/* True while the notifications of a log entry are being sent, which can take several iterations. During that time, the
  * caller must not pass client requests to the replica. */
 bool replica_is_notifying(const struct replica *replica);
 
@@ -111,13 +111,13 @@ void replica_transfer_leader(struct replica *replica);
 /* Returns the id of the ensemble, which is set when that forms. The pointer lives as long as the replica. */
 const uint8_t *replica_ensemble(const struct replica *replica);
 
-/* Call before a planned stop, and then run turns until replica_may_stop is true. A leader hands over meanwhile. */
+/* Call before a planned stop, and then run iterations until replica_may_stop is true. A leader hands over meanwhile. */
 void replica_leave(struct replica *replica);
 /* Call after replica_leave, if the replica can still serve its clients while they move to other replicas. */
 void replica_drain(struct replica *replica);
 bool replica_may_stop(const struct replica *replica);
 
-/* Sends the last messages to clients. Call after the last turn before a planned stop. */
+/* Sends the last messages to clients. Call after the last iteration before a planned stop. */
 void replica_stopping(struct replica *replica);
 
 void replica_raft_status(const struct replica *replica, struct raft_status *out);

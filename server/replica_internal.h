@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Private to the files of this folder, which connect the modules of a replica: replica_life.c (new, start, free),
- * replica_peer.c (messages of other replicas), replica.c (the turn), notify.c and losses.c (lost log data).
+ * replica_peer.c (messages of other replicas), replica.c (the iteration), notify.c and losses.c (lost log data).
  */
 #pragma once
 
@@ -22,10 +22,10 @@ struct notifier {
 
 /* The state that only the files in this folder use. */
 struct replica_loop {
-    uint64_t deadline_ms;      /* returned by the last turn */
+    uint64_t deadline_ms;      /* returned by the last iteration */
     int64_t clock_ns;          /* the wall clock of this machine */
     uint64_t apply_index;      /* the index to apply up to, as soon as the store has room */
-    size_t work_left;          /* remaining work budget of this turn (TURN_WORK_MAX) */
+    size_t work_left;          /* remaining work budget of this iteration (ITERATION_WORK_MAX) */
     uint64_t log_bytes;        /* total size of all entries applied so far */
     uint64_t polled_log_bytes; /* log_bytes as the store knows it */
     /* when the read index was requested, or 0 if it was not requested yet */
@@ -71,5 +71,5 @@ bool losses_end_older_copy(const struct replica *replica, const struct replica_h
 void notify_begin(struct replica *replica, uint64_t index, const struct tree_result *result);
 /* Marks a log entry as applied. Call it after all notifications of the entry are sent. */
 void notify_end(struct replica *replica, uint64_t index);
-/* Sends as many notifications as one turn allows. Returns the work done, counted in changes. */
+/* Sends as many notifications as one iteration allows. Returns the work done, counted in changes. */
 size_t notify_continue(struct replica *replica);

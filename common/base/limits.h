@@ -146,13 +146,13 @@
 /* Limit for the queued requests of all ZooKeeper clients together. At this size, the replica stops reading from every
  * client that has a queued request. */
 #define ZK_WAITING_BYTES_MAX   (64u * MIB)
-#define ZK_LISTING_PAGE        2000u /* names read per turn of the event loop, in one listing */
+#define ZK_LISTING_PAGE        2000u /* names read per iteration of the event loop, in one listing */
 #define ZK_DIR_CACHE_NAMES_MIN 100u  /* smallest directory whose names are cached */
 /* Memory for all cached listings. A directory that does not fit is read twice for each listing: once to count its
  * names, and once to send them. */
 #define ZK_DIR_CACHE_BYTES_MAX (96u * MIB)
 #define ZK_DIR_CACHE_IDLE_MS   600000u /* cache lifetime after the last listing */
-#define ZK_DIR_CACHE_PAGE      8000u   /* names loaded into the cache per turn */
+#define ZK_DIR_CACHE_PAGE      8000u   /* names loaded into the cache per iteration */
 /* Size of one answer to a multi-read. It holds the largest file and 16 MiB more. */
 #define ZK_MULTI_READ_BYTES_MAX (FILE_BYTES_LIMIT + 16u * MIB)
 /* Memory for the watches of one connection. It is enough for 400,000 watches on paths of 64 bytes. */

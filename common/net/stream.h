@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * One connection as a stream of frames. A stream splits its input into frames, batches its output into one system call
- * per turn (iteration) of the event loop, and closes exactly once. The interface is the same for TCP and unix sockets,
+ * per iteration of the event loop, and closes exactly once. The interface is the same for TCP and unix sockets,
  * with or without TLS.
  *
- * All streams of an event loop share a hub. In each turn, the owner of the loop calls stream_hub_resume, does its own
+ * All streams of an event loop share a hub. In each iteration, the owner of the loop calls stream_hub_resume, does its own
  * work, calls stream_hub_flush, and then waits for I/O. Call all functions from the loop thread.
  */
 #pragma once
@@ -38,7 +38,7 @@ struct stream_hub {
     uv_loop_t *loop;
     struct stream_list changed;               /* streams with something to write or to close */
     struct stream_list continued;             /* streams that only go on with a long output */
-    struct stream_list waiting[STREAM_RANKS]; /* streams whose input waits for a later turn */
+    struct stream_list waiting[STREAM_RANKS]; /* streams whose input waits for a later iteration */
     struct lookup_list lookups; /* host name lookups; they can outlive their streams */
     uint8_t *read_bytes;        /* shared read buffer for streams without a partial frame */
     struct buffer plain;        /* shared buffer for decrypted input */
@@ -46,12 +46,13 @@ struct stream_hub {
     bool has_output_backlog;    /* the last stream_hub_flush had no time for all new output */
     bool is_busy;               /* a stream had an event since the last stream_hub_flush began */
     bool is_suspended;          /* set by the owner: only urgent streams deliver frames */
-    uint64_t turn;
-    uint64_t turn_ns;     /* time budget of each phase of a turn, normally STREAM_TURN_NS */
-    uint64_t turn_end_ns; /* end of the current phase; 0 if the phase has not begun */
+    uint64_t iteration;
+    uint64_t
+        iteration_ns; /* time budget of each phase of an iteration, normally STREAM_ITERATION_NS */
+    uint64_t iteration_end_ns; /* end of the current phase; 0 if the phase has not begun */
 };
 
-#define STREAM_TURN_NS 3000000u
+#define STREAM_ITERATION_NS 3000000u
 
 enum stream_break {
     STREAM_CLOSED,         /* the other side has closed, between two frames */
@@ -64,7 +65,7 @@ enum stream_break {
 };
 
 struct stream_events {
-    /* If set, the stream's work is never postponed to a later turn of the event loop. Links between replicas need this,
+    /* If set, the stream's work is never postponed to a later iteration of the event loop. Links between replicas need this,
      * because a replica treats silence as a failure. */
     bool is_urgent;
     /* Set if this side sends requests and receives answers. The stream then delivers incoming frames even if much
@@ -94,10 +95,10 @@ struct stream_events {
 enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop);
 void stream_hub_done(struct stream_hub *hub);
 
-/* Serves the postponed input. Input is postponed if its stream is paused or a turn runs out of time. */
+/* Serves the postponed input. Input is postponed if its stream is paused or an iteration runs out of time. */
 void stream_hub_resume(struct stream_hub *hub);
 
-/* False if this turn should spend no time on long outputs, because pings or their answers may be waiting. */
+/* False if this iteration should spend no time on long outputs, because pings or their answers may be waiting. */
 bool stream_hub_allows_bulk(const struct stream_hub *hub);
 
 /* Writes the output queued since the last call. Returns true if the event loop must run again without waiting. */
@@ -169,7 +170,7 @@ size_t stream_unsent_bytes(const struct stream *stream);
 /* True if the kernel has accepted output since the last call, or if no output is pending. */
 bool stream_moves(struct stream *stream);
 
-/* stream_pause stops the delivery after the current frame. stream_resume restarts the delivery in the next turn. */
+/* stream_pause stops the delivery after the current frame. stream_resume restarts the delivery in the next iteration. */
 void stream_pause(struct stream *stream);
 void stream_resume(struct stream *stream);
 

@@ -3,8 +3,8 @@
  * Shares the time of an event loop among its streams: urgent ones first, then the admitted ones, and new ones only as
  * fast as the admitted ones are served (docs/internals/consensus.md, "Reconnect storms").
  *
- * A turn has five phases: waiting input of admitted streams, waiting input of new streams, new output, the rest of long
- * outputs, and fresh input. Each phase ends after hub->turn_ns, and leaves its remaining work to the next turn. Urgent
+ * An iteration has five phases: waiting input of admitted streams, waiting input of new streams, new output, the rest of long
+ * outputs, and fresh input. Each phase ends after hub->iteration_ns, and leaves its remaining work to the next iteration. Urgent
  * streams are exempt.
  *
  * New streams are served newest first. In a crowd the oldest are about to give up, so their handshakes would be wasted,
@@ -16,9 +16,10 @@
 #include "common/base/check.h"
 #include "common/net/stream_internal.h"
 
-/* While an admitted stream has waited this long, a turn admits only one new stream. */
-#define LATE_NS    50000000u
-#define BULK_TURNS 8u /* while short messages wait, long outputs get one turn in this many */
+/* While an admitted stream has waited this long, an iteration admits only one new stream. */
+#define LATE_NS 50000000u
+#define BULK_ITERATIONS \
+    8u /* while short messages wait, long outputs get one iteration in this many */
 
 /* ---- time ---- */
 
@@ -33,8 +34,8 @@ static uint64_t now_ns(void)
 
 void stream_hub_start_budget(struct stream_hub *hub)
 {
-    if (hub->turn_end_ns == 0) {
-        hub->turn_end_ns = now_ns() + hub->turn_ns;
+    if (hub->iteration_end_ns == 0) {
+        hub->iteration_end_ns = now_ns() + hub->iteration_ns;
     }
 }
 
@@ -42,7 +43,8 @@ bool stream_is_time_over(const struct stream *stream)
 {
     const struct stream_hub *hub = stream->hub;
 
-    return stream->rank != STREAM_URGENT && hub->turn_end_ns != 0 && now_ns() >= hub->turn_end_ns;
+    return stream->rank != STREAM_URGENT && hub->iteration_end_ns != 0 &&
+           now_ns() >= hub->iteration_end_ns;
 }
 
 static bool is_late(const struct stream_hub *hub)
@@ -55,7 +57,7 @@ static bool is_late(const struct stream_hub *hub)
 bool stream_has_to_wait(const struct stream *stream)
 {
     const struct stream_hub *hub = stream->hub;
-    bool has_begun = hub->turn_end_ns != 0;
+    bool has_begun = hub->iteration_end_ns != 0;
 
     return stream->rank != STREAM_URGENT &&
            (hub->is_suspended || stream_is_time_over(stream) ||
@@ -112,7 +114,7 @@ void stream_set_input(struct stream *stream, enum stream_input input)
     if (input != INPUT_WAITING) {
         return;
     }
-    stream->waiting_turn = stream->hub->turn;
+    stream->waiting_iteration = stream->hub->iteration;
     stream->waiting_ns = now_ns();
     if (stream->rank == STREAM_NEW) {
         TAILQ_INSERT_HEAD(waiting, stream, in_waiting);
@@ -126,7 +128,7 @@ void stream_set_input(struct stream *stream, enum stream_input input)
 enum err stream_hub_init(struct stream_hub *hub, uv_loop_t *loop)
 {
     *hub = (struct stream_hub){
-        .loop = loop, .read_bytes = malloc(STREAM_READ_BYTES), .turn_ns = STREAM_TURN_NS};
+        .loop = loop, .read_bytes = malloc(STREAM_READ_BYTES), .iteration_ns = STREAM_ITERATION_NS};
     TAILQ_INIT(&hub->changed);
     TAILQ_INIT(&hub->continued);
     for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
@@ -146,14 +148,14 @@ void stream_hub_done(struct stream_hub *hub)
 
 void stream_hub_resume(struct stream_hub *hub)
 {
-    hub->turn++;
+    hub->iteration++;
     for (size_t rank = 0; rank < STREAM_RANKS; rank++) {
         struct stream *stream = NULL;
 
-        hub->turn_end_ns = 0;
-        /* A stream that has begun to wait during this call is left to the next turn. */
+        hub->iteration_end_ns = 0;
+        /* A stream that has begun to wait during this call is left to the next iteration. */
         while ((stream = TAILQ_FIRST(&hub->waiting[rank])) != NULL &&
-               stream->waiting_turn != hub->turn && !stream_has_to_wait(stream)) {
+               stream->waiting_iteration != hub->iteration && !stream_has_to_wait(stream)) {
             stream_set_input(stream, INPUT_STOPPED);
             stream_take_input(stream);
         }
@@ -164,19 +166,19 @@ static void flush_phase(struct stream_hub *hub, struct stream_list *list)
 {
     struct stream *stream = NULL;
 
-    hub->turn_end_ns = 0;
+    hub->iteration_end_ns = 0;
     while ((stream = TAILQ_FIRST(list)) != NULL && !stream_is_time_over(stream)) {
         stream_cancel_flush(stream);
         stream_hub_start_budget(hub);
         stream_flush(stream);
     }
-    hub->turn_end_ns = 0;
+    hub->iteration_end_ns = 0;
 }
 
 bool stream_hub_allows_bulk(const struct stream_hub *hub)
 {
     return (TAILQ_EMPTY(&hub->waiting[STREAM_ADMITTED]) && !hub->has_output_backlog) ||
-           hub->turn % BULK_TURNS == 0;
+           hub->iteration % BULK_ITERATIONS == 0;
 }
 
 bool stream_hub_flush(struct stream_hub *hub)

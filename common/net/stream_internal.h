@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Declarations shared by stream.c (closing, reading), stream_hub.c (turns), stream_open.c (accepting and dialing) and
+ * Declarations shared by stream.c (closing, reading), stream_hub.c (iterations), stream_open.c (accepting and dialing) and
  * stream_write.c (sending). Private to these files.
  */
 #pragma once
@@ -94,8 +94,8 @@ struct stream {
     uint64_t handed_bytes; /* total bytes passed to the kernel or to libuv */
     uint64_t seen_bytes;   /* total bytes that the kernel had accepted at the last stream_moves */
     int connect_status;    /* a libuv error, for FAULT_CONNECT */
-    uint64_t waiting_turn; /* the turn in which the stream entered hub->waiting */
-    uint64_t waiting_ns;   /* and the time */
+    uint64_t waiting_iteration; /* the iteration in which the stream entered hub->waiting */
+    uint64_t waiting_ns;        /* and the time */
     enum stream_life life;
     enum stream_connection connection;
     enum stream_security security;
@@ -121,7 +121,7 @@ static inline bool stream_is_secured(const struct stream *stream)
 
 /* ---- stream.c ---- */
 
-/* Schedules the delivery of frames for the next turn. Delivers nothing during this call. */
+/* Schedules the delivery of frames for the next iteration. Delivers nothing during this call. */
 void stream_schedule_input(struct stream *stream);
 
 /* Marks the stream as broken and tells the owner why. Only the event `closed` follows. */
@@ -147,13 +147,13 @@ void stream_cancel_flush(struct stream *stream);
 /* Changes stream->input, and keeps hub->waiting in step. */
 void stream_set_input(struct stream *stream, enum stream_input input);
 
-/* Starts the time budget of the current phase of the turn, unless it is running already. */
+/* Starts the time budget of the current phase of the iteration, unless it is running already. */
 void stream_hub_start_budget(struct stream_hub *hub);
 
-/* True if the current phase of the turn has used up its time budget. Always false for an urgent stream. */
+/* True if the current phase of the iteration has used up its time budget. Always false for an urgent stream. */
 bool stream_is_time_over(const struct stream *stream);
 
-/* True if the stream's next input must wait for a later turn. */
+/* True if the stream's next input must wait for a later iteration. */
 bool stream_has_to_wait(const struct stream *stream);
 
 /* ---- stream_open.c ---- */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The output side of a stream: collects output during a turn, encrypts it and hands it to libuv.
+ * The output side of a stream: collects output during an iteration, encrypts it and hands it to libuv.
  */
 #include <sys/param.h>
 

@@ -347,7 +347,7 @@ static enum err call_admit(const struct client *client, Wire__Request *request)
 }
 
 /* Checks whether an accepted call must fail without being sent. Returns the error or ERR_OK. The call receives the
- * error in the next turn of the loop. */
+ * error in the next iteration of the loop. */
 static enum err call_early_error(const struct client *client, bool write, uint32_t timeout_ms)
 {
     if (write && client->session.is_restored) {
@@ -505,7 +505,7 @@ void calls_deliver(struct client *client)
 {
     struct call *ending = client->calls.ending;
 
-    client->calls.ending = NULL; /* Calls that end while `done` runs wait for the next turn. */
+    client->calls.ending = NULL; /* Calls that end while `done` runs wait for the next iteration. */
     while (ending != NULL) {
         struct call *call = ending;
         DL_DELETE(ending, call);

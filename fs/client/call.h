@@ -13,7 +13,7 @@
 enum call_state {
     CALL_WAITING, /* not sent and not numbered yet; in the table, and in a waiting_* list */
     CALL_SENT,    /* in the table, and in sent_reads or sent_writes */
-    CALL_ENDING,  /* in the list `ending`, with end_err set; `done` is called in the next turn */
+    CALL_ENDING, /* in the list `ending`, with end_err set; `done` is called in the next iteration */
 };
 
 /* One request. */
@@ -99,7 +99,7 @@ void call_enter(struct client *client, struct call *call);
 void call_leave(struct client *client, struct call *call);
 void call_free(struct call *call);
 
-/* Removes a call from its list and from the table. The next loop turn calls the `done` callback. A call that has no
+/* Removes a call from its list and from the table. The next loop iteration calls the `done` callback. A call that has no
  * callback is freed. */
 void call_end(struct client *client, struct call *call, enum err err);
 

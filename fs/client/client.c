@@ -2,9 +2,9 @@
  *
  * Creates and closes a client, and drives the other files of this folder from the event loop.
  *
- * A turn is one iteration of the loop. The timer and incoming frames change state and deliver answers. After that,
- * client_turn completes the calls that ended without an answer, sends pending messages and sets the timer. It runs
- * twice per turn, before the loop waits (prepare) and afterwards (check), so that calls made from any callback are sent
+ *  The timer and incoming frames change state and deliver answers. After that,
+ * client_iteration completes the calls that ended without an answer, sends pending messages and sets the timer. It runs
+ * twice per iteration, before the loop waits (prepare) and afterwards (check), so that calls made from any callback are sent
  * promptly.
  *
  * Invariant: done and state callbacks come from the loop only, never from client_call.
@@ -59,7 +59,7 @@ void client_note_stale(struct client *client)
 }
 
 /* The offset starts at this host's own clock, and moves only as far as an answer proves it wrong. So slow answers do
- * not disturb it. A leader dates an entry by the start of its turn, so the result can be a little behind a right clock,
+ * not disturb it. A leader dates an entry by the start of its iteration, so the result can be a little behind a right clock,
  * as the entries are. */
 void client_note_time(struct client *client, int64_t time_ns, uint64_t asked_ns)
 {
@@ -74,7 +74,7 @@ void client_note_time(struct client *client, int64_t time_ns, uint64_t asked_ns)
     client->status.clock_offset_ns = MIN(offset_ns, time_ns - (int64_t)asked_ns);
 }
 
-/* ---- the turn ---- */
+/* ---- the iteration ---- */
 
 static void on_idle(uv_idle_t *idle)
 {
@@ -100,15 +100,15 @@ static void arm_timer(struct client *client)
         due = MIN(due, client->close.deadline_ms);
     }
     /* on_timer takes a time in the past for a stall, so only a timer that is late keeps one. */
-    due = MAX(due, MIN(now_ms, client->turn.timer_ms));
-    if (due == client->turn.timer_ms) {
+    due = MAX(due, MIN(now_ms, client->iteration.timer_ms));
+    if (due == client->iteration.timer_ms) {
         return;
     }
-    client->turn.timer_ms = due;
+    client->iteration.timer_ms = due;
     if (due == UINT64_MAX) {
-        (void)uv_timer_stop(&client->turn.timer);
+        (void)uv_timer_stop(&client->iteration.timer);
     } else {
-        (void)uv_timer_start(&client->turn.timer, on_timer, due - MIN(due, now_ms),
+        (void)uv_timer_start(&client->iteration.timer, on_timer, due - MIN(due, now_ms),
                              /* repeat */ 0);
     }
 }
@@ -118,7 +118,7 @@ static void on_handle_closed(uv_handle_t *handle)
     client_handle_closed(handle->data);
 }
 
-static void client_turn(struct client *client)
+static void client_iteration(struct client *client)
 {
     if (client->life == CLIENT_CLOSED) {
         return;
@@ -130,40 +130,40 @@ static void client_turn(struct client *client)
     if (client_is_closing(client) && close_is_over(client)) {
         attach_stop(client);
         client->life = CLIENT_CLOSED;
-        uv_close((uv_handle_t *)&client->turn.timer, on_handle_closed);
-        uv_close((uv_handle_t *)&client->turn.prepare, on_handle_closed);
-        uv_close((uv_handle_t *)&client->turn.check, on_handle_closed);
-        uv_close((uv_handle_t *)&client->turn.idle, on_handle_closed);
+        uv_close((uv_handle_t *)&client->iteration.timer, on_handle_closed);
+        uv_close((uv_handle_t *)&client->iteration.prepare, on_handle_closed);
+        uv_close((uv_handle_t *)&client->iteration.check, on_handle_closed);
+        uv_close((uv_handle_t *)&client->iteration.idle, on_handle_closed);
         return;
     }
     calls_send(client);
     promises_send(client);
     watches_send(client);
     if (stream_hub_flush(&client->hub) || ends_calls || client->calls.ending != NULL) {
-        (void)uv_idle_start(&client->turn.idle, on_idle);
+        (void)uv_idle_start(&client->iteration.idle, on_idle);
     } else {
-        (void)uv_idle_stop(&client->turn.idle);
+        (void)uv_idle_stop(&client->iteration.idle);
     }
     arm_timer(client);
 }
 
 static void on_prepare(uv_prepare_t *prepare)
 {
-    client_turn(prepare->data);
+    client_iteration(prepare->data);
 }
 
 static void on_check(uv_check_t *check)
 {
-    client_turn(check->data);
+    client_iteration(check->data);
 }
 
 static void on_timer(uv_timer_t *timer)
 {
     struct client *client = timer->data;
     uint64_t now_ms = uv_now(client->loop);
-    uint64_t planned_ms = client->turn.timer_ms;
+    uint64_t planned_ms = client->iteration.timer_ms;
 
-    client->turn.timer_ms = UINT64_MAX;
+    client->iteration.timer_ms = UINT64_MAX;
     if (now_ms > planned_ms + STALL_MS) {
         /* Timers run before the loop reads. So leave time to read the answers that came during the stall. */
         attach_shift(client, now_ms - planned_ms + STALL_MS);
@@ -215,17 +215,17 @@ static void ignore_sigpipe(void)
 static void handles_start(struct client *client)
 {
     /* None of these can fail. */
-    (void)uv_timer_init(client->loop, &client->turn.timer);
-    (void)uv_prepare_init(client->loop, &client->turn.prepare);
-    (void)uv_check_init(client->loop, &client->turn.check);
-    (void)uv_idle_init(client->loop, &client->turn.idle);
-    client->turn.timer.data = client;
-    client->turn.prepare.data = client;
-    client->turn.check.data = client;
-    client->turn.idle.data = client;
+    (void)uv_timer_init(client->loop, &client->iteration.timer);
+    (void)uv_prepare_init(client->loop, &client->iteration.prepare);
+    (void)uv_check_init(client->loop, &client->iteration.check);
+    (void)uv_idle_init(client->loop, &client->iteration.idle);
+    client->iteration.timer.data = client;
+    client->iteration.prepare.data = client;
+    client->iteration.check.data = client;
+    client->iteration.idle.data = client;
     client->handles = 4;
-    (void)uv_prepare_start(&client->turn.prepare, on_prepare);
-    (void)uv_check_start(&client->turn.check, on_check);
+    (void)uv_prepare_start(&client->iteration.prepare, on_prepare);
+    (void)uv_check_start(&client->iteration.check, on_check);
 }
 
 enum err client_new(uv_loop_t *loop, const struct client_options *options, struct client **out,
@@ -262,7 +262,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     }
     if (err == ERR_OK) {
         err = stream_hub_init(&client->hub, loop);
-        client->hub.turn_ns = DELIVERY_NS;
+        client->hub.iteration_ns = DELIVERY_NS;
     }
     if (err != ERR_OK) {
         client_free(client);
@@ -276,7 +276,7 @@ enum err client_new(uv_loop_t *loop, const struct client_options *options, struc
     ignore_sigpipe();
     uv_update_time(loop);
     client->timers = timers_default;
-    client->turn.timer_ms = UINT64_MAX;
+    client->iteration.timer_ms = UINT64_MAX;
     client->calls.wake_ms = UINT64_MAX;
     client->calls.next_sequence = 1;
     client->zxid_seen = options->zxid_seen;

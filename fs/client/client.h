@@ -168,14 +168,14 @@ void client_note_seen(struct client *client, uint64_t zxid);
 /* Sets what the pings report about the owner's mirror. */
 void client_report_mirror(struct client *client, Wire__MirrorHealth health, uint64_t age_ms);
 
-/* Cancels a call. If the call is a read or has not been sent, it ends with ERR_CANCELED on the next turn. If the call
+/* Cancels a call. If the call is a read or has not been sent, it ends with ERR_CANCELED on the next iteration. If the call
  * is a write that was already sent, the client sends a cancel command. The call then ends with ERR_CANCELED, or with
  * the write's answer if the write took effect. If the cancel command gets no answer in time, the call ends with
  * ERR_TIMEOUT. */
 void client_cancel(struct client *client, struct call *call);
 
 /* Tells the replica that the kernel has dropped a node from its cache. The replica can then stop reporting changes of
- * that node. The client sends these notices together at the end of the loop turn. */
+ * that node. The client sends these notices together at the end of the loop iteration. */
 void client_forget(struct client *client, uint64_t ino, uint64_t grant);
 
 /* A replica promises to report changes of cached nodes. After a reconnect, client_reclaim asks the replica to renew
@@ -235,8 +235,8 @@ struct client_status {
     /* The time (CLOCK_BOOTTIME) since which reads might return stale data. 0 while the client is connected and a leader
      * is known. */
     uint64_t stale_since_ms;
-    const char *server;      /* the address in use, "" if none; valid until the next turn */
-    const char *roster;      /* roster.h; valid until the next turn */
+    const char *server;      /* the address in use, "" if none; valid until the next iteration */
+    const char *roster;      /* roster.h; valid until the next iteration */
     bool is_key_refused;     /* the replicas keep refusing the key, so it was removed or replaced */
     const uint8_t *ensemble; /* its id; zeros until a replica has answered */
     bool is_reached;         /* a server has accepted the connection, but need not have answered */

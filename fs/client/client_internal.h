@@ -53,7 +53,7 @@ struct key_renewal {
     bool is_reading;     /* counts in client.handles */
 };
 
-struct client_turn {
+struct client_iteration {
     uv_timer_t timer;
     uint64_t timer_ms; /* when the timer fires, or UINT64_MAX if it is stopped */
     uv_prepare_t prepare;
@@ -91,18 +91,18 @@ struct client {
     uint64_t leader;
     uint64_t zxid_seen;
 
-    struct client_turn turn;         /* client.c */
-    struct client_closing close;     /* client.c */
-    struct attach attach;            /* attach.c */
-    struct client_session session;   /* session.c */
-    struct pings pings;              /* ping.c */
-    struct probe probe;              /* probe.c */
-    struct discovery discovery;      /* discovery.c */
-    struct scout scout;              /* scout.c */
-    struct calls calls;              /* call.c, giveup.c */
-    struct client_promises promises; /* promises.c */
-    struct key_renewal renewal;      /* key_renewal.c */
-    struct client_watch *watches;    /* watch.c */
+    struct client_iteration iteration; /* client.c */
+    struct client_closing close;       /* client.c */
+    struct attach attach;              /* attach.c */
+    struct client_session session;     /* session.c */
+    struct pings pings;                /* ping.c */
+    struct probe probe;                /* probe.c */
+    struct discovery discovery;        /* discovery.c */
+    struct scout scout;                /* scout.c */
+    struct calls calls;                /* call.c, giveup.c */
+    struct client_promises promises;   /* promises.c */
+    struct key_renewal renewal;        /* key_renewal.c */
+    struct client_watch *watches;      /* watch.c */
     uint64_t last_watch;
 };
 

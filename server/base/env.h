@@ -136,7 +136,7 @@ struct replica_env {
      * recover by resending. */
     void (*peer_send_raft)(void *context, const struct raft_message *message);
     void (*peer_send)(void *context, uint64_t replica, const Wire__PeerMessage *message);
-    /* Sends the queued messages to the peers now, without waiting for the end of the turn. This callback is NULL if the
+    /* Sends the queued messages to the peers now, without waiting for the end of the iteration. This callback is NULL if the
      * environment does not queue messages. */
     void (*peer_flush)(void *context);
     bool (*peer_is_connected)(void *context, uint64_t replica);
@@ -146,7 +146,7 @@ struct replica_env {
     /* True if the send queue for this peer holds fewer than FORWARD_UNSENT_BYTES_MAX bytes. */
     bool (*peer_has_room)(void *context, uint64_t replica);
     /* Packs a message at once and sends it to a client. If the send queue exceeds SEND_QUEUE_BYTES_MAX, the environment
-     * closes the connection and calls client_closed in a later turn. */
+     * closes the connection and calls client_closed in a later iteration. */
     void (*client_send)(void *context, struct client_conn *conn, const Wire__ToClient *message);
     /* Like client_send, for a ZooKeeper client: sends the bytes unchanged. */
     void (*client_send_bytes)(void *context, struct client_conn *conn, const void *bytes,
@@ -174,7 +174,7 @@ struct replica_env {
     void (*disk_use)(void *context, struct disk_use *out);
     bool (*reclaim)(void *context, const struct reclaim_request *request);
     /* Asks the environment to close the store, and to start this replica anew. It may put that off; the replica asks in
-     * each turn. */
+     * each iteration. */
     void (*reopen_store)(void *context);
     /* Like reopen_store, but the store is deleted. Each start then sets options.lacks_store, until a snapshot has
      * arrived. */
@@ -188,7 +188,7 @@ struct replica_env {
     struct validity (*certificates)(void *context);
     /* Called when the ensemble has formed. The environment must take three steps in order. First it durably appends log
      * entry 1 (term 1, type MEMBERS, identity->founders, founded_ns). Then it makes `identity` durable. Finally, in a
-     * later turn, it calls replica_start. */
+     * later iteration, it calls replica_start. */
     void (*formed)(void *context, const struct replica_identity *identity);
     /* Sets the replicas to dial. The list can include this replica. */
     void (*members)(void *context, const struct raft_members *members);
@@ -203,7 +203,7 @@ struct replica_env {
     /* Writes `count` random bytes. */
     void (*random)(void *context, void *to, size_t count);
     /* Returns CLOCK_MONOTONIC in microseconds, to measure durations. If this callback is NULL, the time of the current
-     * turn is used. */
+     * iteration is used. */
     uint64_t (*clock_us)(void *context);
     /* Processes one SASL token of a client. *login is NULL at the first step. Fails with ERR_ACCESS if the login is
      * refused, or with ERR_MEMORY. This callback is NULL if SASL is not configured. */

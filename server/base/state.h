@@ -104,7 +104,7 @@ struct space {
     uint64_t short_ms;      /* since when this replica is short of free space; 0: it is not */
     uint64_t idle_ms;       /* for how much of that time the store has had nothing to do */
     uint64_t measured_ms;
-    uint64_t capacity; /* of the ensemble; 0 before the first turn */
+    uint64_t capacity; /* of the ensemble; 0 before the first iteration */
     bool must_wait;
     bool has_ready_majority; /* a majority of the voters keeps up, and is not short */
     bool was_full;
@@ -145,7 +145,7 @@ struct replica {
     uint64_t started_ms;
     int64_t time_ns; /* the wall-clock time that a majority agrees on */
     uint64_t applied_index;
-    enum raft_role role; /* as of the last turn */
+    enum raft_role role; /* as of the last iteration */
     uint64_t term;
     uint64_t leader;   /* 0: none is known */
     bool is_cut_off;   /* that leader confirms none of this replica's touches */
@@ -228,7 +228,7 @@ enum read_purpose {
 #define READ_AGAIN_MS      500u
 #define READ_PURPOSE_SHIFT 56u
 
-/* Passes one event to the Raft core, with the time of this turn. If the core runs out of memory, the process exits. */
+/* Passes one event to the Raft core, with the time of this iteration. If the core runs out of memory, the process exits. */
 enum err replica_step(const struct replica *replica, struct raft_event *event);
 /* Like replica_step, but ignores the result. Use it if the core cannot refuse the event, or if a refusal needs no
  * reaction. Does nothing before replica_start. */

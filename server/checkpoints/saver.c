@@ -51,7 +51,7 @@ struct saver {
     const uint8_t *ensemble;
     enum saver_state state;
     uint64_t id;        /* id of the client's request */
-    uint64_t now_ms;    /* time of the newest turn */
+    uint64_t now_ms;    /* time of the newest iteration */
     uint64_t polled_ms; /* time of the client's last poll */
     uint64_t read_ms;   /* time of the last poll that asked for data */
     enum err err;
@@ -315,7 +315,7 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
 
 /* ---- lifecycle ---- */
 
-void saver_turn(struct saver *saver, uint64_t now_ms)
+void saver_iteration(struct saver *saver, uint64_t now_ms)
 {
     bool is_abandoned =
         saver->state != SAVER_IDLE && (now_ms > saver->polled_ms + ABANDONED_MS ||

@@ -26,7 +26,7 @@ enum err saver_ask(struct saver *saver, const Wire__Save *wanted, struct save_st
 
 /* Reports that a checkpoint has ended with `err`. Returns false if the saver did not start this checkpoint. */
 bool saver_checkpointed(struct saver *saver, enum err err);
-void saver_turn(struct saver *saver, uint64_t now_ms);
+void saver_iteration(struct saver *saver, uint64_t now_ms);
 
 /* Asks the writing thread to stop. The loop must keep running until the thread has stopped. */
 void saver_stop(struct saver *saver);

@@ -234,7 +234,7 @@ void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index, uint
     snapshots->started = true;
 }
 
-void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms)
+void snapshots_iteration(struct snapshots *snapshots, uint64_t now_ms)
 {
     enum err err = ERR_OK;
 
@@ -243,9 +243,9 @@ void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms)
         !scrubber_checkpointed(snapshots->scrubber, err)) {
         snapshot_sender_checkpointed(snapshots->sender, err);
     }
-    snapshot_sender_turn(snapshots->sender, now_ms);
-    snapshot_receiver_turn(snapshots->receiver, intact_index(snapshots), now_ms);
-    saver_turn(snapshots->saver, now_ms);
+    snapshot_sender_iteration(snapshots->sender, now_ms);
+    snapshot_receiver_iteration(snapshots->receiver, intact_index(snapshots), now_ms);
+    saver_iteration(snapshots->saver, now_ms);
 }
 
 void snapshots_stop(struct snapshots *snapshots)

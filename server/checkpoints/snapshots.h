@@ -49,8 +49,8 @@ uint64_t snapshots_compactable(struct snapshots *snapshots, uint64_t index);
  * most that term may end just before the entry. The log must then not be compacted. */
 void snapshots_start(struct snapshots *snapshots, uint64_t compacted_index, uint64_t intact_term);
 
-/* Once per turn of the loop. */
-void snapshots_turn(struct snapshots *snapshots, uint64_t now_ms);
+/* Once per iteration of the loop. */
+void snapshots_iteration(struct snapshots *snapshots, uint64_t now_ms);
 
 /* Call before the peers are closed. Then run the loop until it ends, and call snapshots_free. */
 void snapshots_stop(struct snapshots *snapshots);

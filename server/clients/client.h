@@ -145,6 +145,6 @@ void client_end(struct replica *replica, struct client *client, const char *reas
 void clients_end(struct replica *replica, const char *reason);
 /* Call after a key has lost a secret. Calls client_end for all clients that authenticated with the key. */
 void clients_end_key(struct replica *replica, uint64_t key);
-/* Call in each turn. A global limit can pause the reading from clients. This function resumes the reading once the
+/* Call in each iteration. A global limit can pause the reading from clients. This function resumes the reading once the
  * total pending work is below half of each limit. */
 void clients_resume(struct replica *replica);

@@ -10,5 +10,5 @@
 /* Sets replica->drain, unless there are only a few clients, or memory is lacking. */
 void drain_begin(struct replica *replica);
 /* Sends more clients away. Calls drain_end when all have moved that can, or after 25 s. */
-void drain_turn(struct replica *replica);
+void drain_iteration(struct replica *replica);
 void drain_end(struct replica *replica);

@@ -357,7 +357,7 @@ static void sweep(struct replica *replica)
     records->swept_next = node;
 }
 
-uint64_t host_records_turn(struct replica *replica)
+uint64_t host_records_iteration(struct replica *replica)
 {
     struct host_records *records = replica->host_records;
     bool is_due = replica->now_ms >= records->sweep_due_ms;

@@ -77,7 +77,7 @@ void host_records_note_mirror(struct replica *replica, struct client *client,
 struct host_mirror host_mirror_worst(struct host_mirror a, struct host_mirror b);
 
 /* Sends changed records to the peers, and drops old ones. Returns the time of the next call. */
-uint64_t host_records_turn(struct replica *replica);
+uint64_t host_records_iteration(struct replica *replica);
 /* Merges the records of the replica `from`. Fails with ERR_MALFORMED if a name is too long. */
 enum err host_records_take(struct replica *replica, uint64_t from,
                            const Wire__HostRecords *message);

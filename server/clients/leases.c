@@ -308,7 +308,7 @@ static void touch_overdue(void *arg, struct session *session)
     }
 }
 
-static void touches_turn(struct replica *replica)
+static void touches_iteration(struct replica *replica)
 {
     struct leases *leases = replica->leases;
 
@@ -507,9 +507,9 @@ void leases_follow(struct replica *replica, const struct tree_result *result)
     }
 }
 
-uint64_t leases_turn(struct replica *replica)
+uint64_t leases_iteration(struct replica *replica)
 {
-    touches_turn(replica);
+    touches_iteration(replica);
     begin_expiry(replica);
     continue_closing(replica);
     uint64_t due_ms = replica->leases->touch_due_ms;

@@ -33,4 +33,4 @@ void leases_follow(struct replica *replica, const struct tree_result *result);
 /* Copies the current state of a session from the tree to the session table. If memory runs out, the process exits. */
 enum err leases_take_session(struct replica *replica, const struct tree_session *from);
 /* Does the periodic work on sessions. Returns the time at which the next call is due. */
-uint64_t leases_turn(struct replica *replica);
+uint64_t leases_iteration(struct replica *replica);

@@ -86,7 +86,7 @@ void member_requests_client_closed(struct replica *replica, const struct client 
     }
 }
 
-void member_requests_turn(struct replica *replica)
+void member_requests_iteration(struct replica *replica)
 {
     for (size_t i = 0; i < MEMBER_REQUESTS_MAX; i++) {
         struct member_request *request = &replica->member_requests.slot[i];

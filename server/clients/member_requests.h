@@ -13,7 +13,7 @@ enum err member_requests_begin(struct replica *replica, struct client *client, u
                                Wire__MembersChange *change, Wire__Reconfig *reconfig);
 void member_requests_client_closed(struct replica *replica, const struct client *client);
 /* Times out the requests that the leader has not answered. */
-void member_requests_turn(struct replica *replica);
+void member_requests_iteration(struct replica *replica);
 
 /* Handles a request from another replica that believes this replica to be the leader. Fails with ERR_MALFORMED. */
 enum err member_requests_take(struct replica *replica, uint64_t from,

@@ -10,7 +10,7 @@
  *
  * Invariants:
  *   1. The hash table keeps the order of admission (uthash iterates in order of insertion).
- *   2. All proposals before unsent_from have been offered, so a turn visits only the new ones. If unsent_from is
+ *   2. All proposals before unsent_from have been offered, so an iteration visits only the new ones. If unsent_from is
  *      NULL, all proposals have been offered.
  *   3. Each proposal is in its client's list, so a disconnect does not scan the proposals of other clients.
  */
@@ -41,7 +41,7 @@ struct proposals {
     /* Offers are paused until this time. A pause begins when the leader has no room. */
     uint64_t paused_until_ms;
     bool has_moved; /* the oldest proposal was removed since the last offers */
-    bool any_new;   /* proposals were added since the last turn */
+    bool any_new;   /* proposals were added since the last iteration */
 };
 
 /* ---- the table ---- */
@@ -114,7 +114,7 @@ enum err proposals_add(struct proposals *proposals, const struct proposal *propo
     if (row != NULL) {
         release(proposals, row);
         /* The new proposal has not been offered yet. It reuses an existing row, which can be anywhere in the table. So
-         * the next turn must scan the table from the start. */
+         * the next iteration must scan the table from the start. */
         proposals->unsent_from = proposals->all;
     } else if ((row = row_new(proposals, &proposal->key)) == NULL) {
         return ERR_MEMORY;
@@ -312,7 +312,7 @@ static void send_to_leader(const struct replica *replica)
     }
 }
 
-uint64_t proposals_turn(struct replica *replica)
+uint64_t proposals_iteration(struct replica *replica)
 {
     struct proposals *proposals = replica->proposals;
     uint64_t leader = replica->leader;

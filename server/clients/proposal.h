@@ -80,7 +80,7 @@ void proposals_offer(struct proposals *proposals, uint64_t now_ms, uint64_t agai
 
 size_t proposals_count(const struct proposals *proposals);
 size_t proposals_bytes(const struct proposals *proposals);
-/* True if proposals were added since the last proposals_turn. */
+/* True if proposals were added since the last proposals_iteration. */
 bool proposals_any_new(const struct proposals *proposals);
 
 /* ---- between follower and leader ---- */
@@ -89,7 +89,7 @@ bool proposals_any_new(const struct proposals *proposals);
 void proposals_offer_again(const struct replica *replica);
 /* Offers the pending proposals to the leader. Returns the time at which the next call is due, or UINT64_MAX if there is
  * no deadline. */
-uint64_t proposals_turn(struct replica *replica);
+uint64_t proposals_iteration(struct replica *replica);
 /* Handles a refusal from the leader. The refusal covers one offer and all offers after that one. */
 void proposals_take_refusal(const struct replica *replica, uint64_t from,
                             const Wire__ForwardRefused *refused);

@@ -162,7 +162,7 @@ static void let_go(struct replica *replica, struct client *client)
     }
 }
 
-void shares_turn(struct replica *replica)
+void shares_iteration(struct replica *replica)
 {
     struct client *next = NULL;
 

@@ -49,4 +49,4 @@ void share_applied(struct replica *replica, const struct proposal *proposal,
 void share_client_closed(struct replica *replica, struct client *client);
 
 /* Makes proposals of the commands whose turn has come. */
-void shares_turn(struct replica *replica);
+void shares_iteration(struct replica *replica);

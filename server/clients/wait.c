@@ -2,12 +2,12 @@
  *
  * Queues the waits of clients, requests read indexes from Raft, and calls the protocol back when a wait is over.
  *
- * Clients can queue hundreds of thousands of waits. So the code never searches for a wait, and a turn visits only the
+ * Clients can queue hundreds of thousands of waits. So the code never searches for a wait, and an iteration visits only the
  * waits that may be over:
  *   1. One read index serves all waits that arrived before it was requested. These are queued in order of arrival.
  *   2. Waits whose zxid is known are sorted by zxid.
  *   3. Of the waits that need rows from disk (`cold`), only the first few are visited, because the store fetches only a
- *      few rows at a time. Each fetched row triggers another turn.
+ *      few rows at a time. Each fetched row triggers another iteration.
  *   4. If a client's send queue is full (`blocked`), only its first wait is visited.
  *   5. Of the waits that need memory for a large answer (`large`), only the first is visited. So no reader starves.
  */
@@ -196,7 +196,7 @@ static void ask(struct replica *replica)
     }
 }
 
-void waits_turn(struct replica *replica)
+void waits_iteration(struct replica *replica)
 {
     struct wait *wait = NULL;
     ask(replica);

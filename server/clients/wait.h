@@ -30,9 +30,9 @@ enum wait_place {
 
 /* The obstacles that can delay a reply after the awaited entry is applied. */
 enum wait_obstacle {
-    WAIT_READY,     /* none */
-    WAIT_ON_DISK,   /* the store is still fetching rows; the wait moves to WAIT_COLD */
-    WAIT_NO_ROOM,   /* the client's queue or this turn is full; the wait moves to WAIT_BLOCKED */
+    WAIT_READY,   /* none */
+    WAIT_ON_DISK, /* the store is still fetching rows; the wait moves to WAIT_COLD */
+    WAIT_NO_ROOM, /* the client's queue or this iteration is full; the wait moves to WAIT_BLOCKED */
     WAIT_NO_MEMORY, /* see waits_admit_large; the wait moves to WAIT_LARGE */
 };
 
@@ -76,6 +76,6 @@ void waits_confirmed(struct replica *replica, uint64_t number, uint64_t index, e
 /* The number of pending wait_for_ensemble calls. */
 size_t waits_count(const struct replica *replica);
 /* Call in each iteration of the loop in run_steps. Completes each wait whose log entry is applied. */
-void waits_turn(struct replica *replica);
-/* Call once per turn. Retries the waits that had an obstacle. */
+void waits_iteration(struct replica *replica);
+/* Call once per iteration. Retries the waits that had an obstacle. */
 void waits_recheck(struct replica *replica);

@@ -218,7 +218,7 @@ bool agreement_knows_level(const struct replica *replica)
     return false;
 }
 
-void agreement_turn(const struct replica *replica)
+void agreement_iteration(const struct replica *replica)
 {
     if (replica->now_ms < replica->agreement->due_ms) {
         return;

@@ -83,7 +83,7 @@ static void send_form(const struct replica *replica, uint64_t to)
     buffer_done(&members);
 }
 
-void forming_turn(struct replica *replica)
+void forming_iteration(struct replica *replica)
 {
     if (!replica->identity.formed && !replica->options.join) {
         try_to_found(replica);

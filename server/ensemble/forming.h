@@ -11,4 +11,4 @@
 enum err forming_join(struct replica *replica, const Wire__Form *form);
 /* Founds the ensemble if this replica is allowed to. Once the ensemble exists, sends a Form message to each member
  * whose data folder is empty. */
-void forming_turn(struct replica *replica);
+void forming_iteration(struct replica *replica);

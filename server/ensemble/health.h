@@ -55,7 +55,7 @@ struct health_reason {
     char text[HEALTH_TEXT_BYTES];
 };
 
-/* The pointers are valid until the replica gets its next event or turn. All texts are ASCII without double quotes. */
+/* The pointers are valid until the replica gets its next event or iteration. All texts are ASCII without double quotes. */
 struct health {
     enum health_state state;
     char summary[HEALTH_SUMMARY_BYTES]; /* "at risk: member 1 is unreachable since ..." */

@@ -49,7 +49,7 @@ static bool waits_for_ensemble(const struct replica *replica)
     return !raft.leader_ready;
 }
 
-void lag_turn(struct replica *replica)
+void lag_iteration(struct replica *replica)
 {
     struct lag *lag = &replica->lag;
     uint64_t others = applied_by_others(replica);

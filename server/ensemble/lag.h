@@ -7,7 +7,7 @@
 
 #include "server/base/state.h"
 
-void lag_turn(struct replica *replica);
+void lag_iteration(struct replica *replica);
 /* True if this replica has not applied an entry that another replica had applied some seconds ago. Clients are then
  * better off elsewhere. */
 bool lag_is_behind(const struct replica *replica);

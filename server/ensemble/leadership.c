@@ -220,7 +220,7 @@ bool leadership_may_stop(const struct replica *replica)
            (own->leave_again_ms == 0 && replica->role != RAFT_LEADER);
 }
 
-void leadership_turn(struct replica *replica)
+void leadership_iteration(struct replica *replica)
 {
     struct leadership *own = &replica->leadership;
     struct raft_status raft;

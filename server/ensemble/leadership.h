@@ -13,7 +13,7 @@ void leadership_note_sync(struct replica *replica, uint64_t sync_us);
 bool leadership_disk_is_slow(const struct replica *replica);
 /* Records that the leader has asked this replica to lead `term`. */
 void leadership_note_chosen(struct replica *replica, uint64_t term);
-void leadership_turn(struct replica *replica);
+void leadership_iteration(struct replica *replica);
 
 /* Prepares a planned stop: a leader hands over. leadership_may_stop tells when to stop. */
 void leadership_leave(struct replica *replica);

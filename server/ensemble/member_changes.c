@@ -354,7 +354,7 @@ static bool step(const struct replica *replica, const struct raft_status *status
     return false;
 }
 
-void member_changes_turn(struct replica *replica)
+void member_changes_iteration(struct replica *replica)
 {
     struct raft_members members = *members_now(replica);
     struct raft_status status;

@@ -14,4 +14,4 @@
 enum err member_changes_execute(const struct replica *replica, Wire__MembersChange *change,
                                 const Wire__Reconfig *reconfig);
 /* On the leader, makes the next membership change that is due for a joining or wiped member. */
-void member_changes_turn(struct replica *replica);
+void member_changes_iteration(struct replica *replica);

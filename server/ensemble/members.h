@@ -139,4 +139,4 @@ void members_take_hello(struct replica *replica, const struct replica_hello *hel
 /* Rebuilds the peers from the member list in log entry `index`. Then tells the environment which replicas to dial. */
 void members_follow(struct replica *replica, uint64_t index);
 /* Reacts to membership changes in the Raft core, and detects the removal of this replica. */
-void members_turn(struct replica *replica);
+void members_iteration(struct replica *replica);

@@ -99,7 +99,7 @@ static void reap_nodes(struct replica *replica)
     reaper->due_ms = replica->now_ms + (last != 0 ? REAP_PAUSE_MS : replica->options.reap_ms);
 }
 
-void reaper_turn(struct replica *replica)
+void reaper_iteration(struct replica *replica)
 {
     reap_nodes(replica);
     expire_histories(replica);

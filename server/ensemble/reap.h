@@ -6,4 +6,4 @@
 
 #include "server/base/state.h"
 
-void reaper_turn(struct replica *replica);
+void reaper_iteration(struct replica *replica);

@@ -153,7 +153,7 @@ static void pause_asking(struct replica *replica)
     set_source(replica, 0);
 }
 
-void rebuild_turn(struct replica *replica)
+void rebuild_iteration(struct replica *replica)
 {
     const struct rebuild *rebuild = &replica->rebuild;
     bool retries = replica->options.is_damaged && choose_source(replica) == 0 &&

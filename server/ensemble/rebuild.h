@@ -14,7 +14,7 @@ bool rebuild_is_damaged(const struct replica *replica, uint64_t id);
 bool rebuild_stands_aside(const struct replica *replica);
 
 /* Has the store reopened, or asks a peer for a snapshot, if that is due. Also runs while there is no store. */
-void rebuild_turn(struct replica *replica);
+void rebuild_iteration(struct replica *replica);
 
 /* Decides about the offer of a snapshot of entry `index`, whose files have this size. Returns true if it can be
  * received. If it fits only in place of the store, has the store dropped first. */

@@ -218,7 +218,7 @@ static enum err propose(const struct replica *replica, const struct lists *lists
     return replica_propose_op(replica, WIRE_OP(CONFIG, .config = config));
 }
 
-void reconfig_turn(struct replica *replica)
+void reconfig_iteration(struct replica *replica)
 {
     struct lists wanted = {0};
     uint64_t version = 0;

@@ -26,7 +26,7 @@ enum err reconfig_servers(const struct replica *replica, const struct raft_membe
 /* Returns what this replica's settings say about the addresses in the text; never ZK_PUBLISH_UNKNOWN. */
 enum zk_publish reconfig_own_wish(const struct replica *replica);
 
-void reconfig_turn(struct replica *replica);
+void reconfig_iteration(struct replica *replica);
 
 /* On the leader: gives the text a new version, although the members stay the same. This fires the watches on the text,
  * as each reconfig does in ZooKeeper. Does nothing below FEATURE_RECONFIGS. Fails like replica_propose_op. */

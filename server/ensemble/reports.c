@@ -183,7 +183,7 @@ static void send_report(const struct replica *replica, int64_t clock_ns)
     peers_send(replica, WIRE_TO_PEER(REPORT, .report = &report));
 }
 
-void reports_turn(const struct replica *replica, int64_t clock_ns)
+void reports_iteration(const struct replica *replica, int64_t clock_ns)
 {
     struct reports *reports = replica->reports;
 

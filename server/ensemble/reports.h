@@ -35,8 +35,8 @@ struct reports {
 };
 
 /* Sends the report when it is due. `clock_ns` is the clock of this machine. */
-void reports_turn(const struct replica *replica, int64_t clock_ns);
-/* Makes the next turn send a report. */
+void reports_iteration(const struct replica *replica, int64_t clock_ns);
+/* Makes the next iteration send a report. */
 void reports_send_soon(const struct replica *replica);
 /* Records a sign of life from the peer. The sign is ignored while this replica cannot send to the peer. So a connection
  * counts as broken if it works in only one direction. */

@@ -79,7 +79,7 @@ static void propose(struct replica *replica)
     }
 }
 
-void scrubs_turn(struct replica *replica)
+void scrubs_iteration(struct replica *replica)
 {
     struct scrubs *scrubs = &replica->scrubs;
     const struct scrub own = scrubs_of(replica, replica->identity.id);

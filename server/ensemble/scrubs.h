@@ -12,7 +12,7 @@ void scrubs_ask(struct replica *replica, uint64_t index);
 
 /* Call after each applied entry, before the next one changes a row. */
 void scrubs_applied(struct replica *replica);
-void scrubs_turn(struct replica *replica);
+void scrubs_iteration(struct replica *replica);
 
 /* Returns the newest scrub of this replica, or the newest that a peer has reported. */
 struct scrub scrubs_of(const struct replica *replica, uint64_t id);

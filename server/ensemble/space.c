@@ -47,9 +47,9 @@
 #define WAIT_MS_MAX 4000u
 /* A short replica gives up when its store has been idle for this long. A slow disk may still be removing old segments of
  * the log, so it gets the longer time. */
-#define IDLE_MS_MAX      4000u
-#define IDLE_SLOW_MS_MAX 60000u
-#define SHORT_TURN_MS    20u /* interval of the checks while a replica is short */
+#define IDLE_MS_MAX        4000u
+#define IDLE_SLOW_MS_MAX   60000u
+#define SHORT_ITERATION_MS 20u /* interval of the checks while a replica is short */
 /* The pause after a reclaim: at least this long, and PAUSE_FACTOR times as long as the reclaim took. */
 #define PAUSE_MS     2000u
 #define PAUSE_FACTOR 4u
@@ -253,7 +253,7 @@ bool space_allows_flush(const struct replica *replica)
 {
     struct disk_use use;
 
-    /* space.use lacks the rows of this turn, which may be all that a replay has. */
+    /* space.use lacks the rows of this iteration, which may be all that a replay has. */
     replica->env.disk_use(replica->env.context, &use);
     return PLANT(REPLAY_FLUSHES, true, use.total == 0 || use.free > use.unflushed);
 }
@@ -268,7 +268,7 @@ static void follow_shortage(struct replica *replica, bool is_short)
     } else if (!space_is_short(replica)) {
         space->short_ms = MAX(replica->now_ms, 1);
     } else if (!space->use.is_writing && !space->use.is_reclaiming) {
-        space->idle_ms += MIN(replica->now_ms - space->measured_ms, SHORT_TURN_MS);
+        space->idle_ms += MIN(replica->now_ms - space->measured_ms, SHORT_ITERATION_MS);
     }
     space->measured_ms = replica->now_ms;
 }
@@ -367,7 +367,7 @@ static void log_room(struct replica *replica)
         is_full || (replica->space.was_full && space_room(replica) < headroom(&replica->space));
 }
 
-uint64_t space_turn(struct replica *replica, uint64_t removed_bytes)
+uint64_t space_iteration(struct replica *replica, uint64_t removed_bytes)
 {
     struct space *space = &replica->space;
 
@@ -380,7 +380,7 @@ uint64_t space_turn(struct replica *replica, uint64_t removed_bytes)
     }
     follow_voters(replica);
     log_room(replica);
-    return space->report.is_short ? replica->now_ms + SHORT_TURN_MS : UINT64_MAX;
+    return space->report.is_short ? replica->now_ms + SHORT_ITERATION_MS : UINT64_MAX;
 }
 
 /* ---- the log ---- */

@@ -23,7 +23,7 @@ struct space_parts {
 
 /* Takes the newest measurement, and starts a reclaim if one is due. `removed_bytes` is the data of removed files that
  * the store still keeps for their readers. Returns the time of the next call, or UINT64_MAX. */
-uint64_t space_turn(struct replica *replica, uint64_t removed_bytes);
+uint64_t space_iteration(struct replica *replica, uint64_t removed_bytes);
 
 /* Returns the size that capacities are compared with. It is the same on all replicas, as far as they have applied. */
 uint64_t space_tree_bytes(const struct replica *replica);

@@ -119,9 +119,9 @@ void upkeep_log_saved(struct replica *replica, const struct log_saved *saved)
     follow_space(replica, saved->low_space);
 }
 
-/* ---- the turn ---- */
+/* ---- the iteration ---- */
 
-void upkeep_turn(struct replica *replica)
+void upkeep_iteration(struct replica *replica)
 {
     if (replica->now_ms < replica->upkeep.compact_due_ms) {
         if (space_is_short(replica)) {

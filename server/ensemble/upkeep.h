@@ -19,7 +19,7 @@ bool upkeep_is_low(const struct replica *replica, uint64_t id);
  * nearly full and no replica with free space can take over. */
 bool upkeep_refuses_growth(const struct replica *replica);
 /* Compacts the log when a compaction is due. */
-void upkeep_turn(struct replica *replica);
+void upkeep_iteration(struct replica *replica);
 
 /* ---- handing leadership over ---- */
 

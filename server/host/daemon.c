@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The replica process. It gives the replica one turn in each iteration of the event loop.
+ * The replica process. It gives the replica one iteration in each iteration of the event loop.
  *
  * Invariants:
  *   1. Before the loop blocks, three things happen in this order: received frames whose processing was put off are
- *      handled, the replica has its turn, and all its output is written.
+ *      handled, the replica runs its iteration, and all its output is written.
  *   2. Until the ensemble has formed, only this thread uses the log and the identity. The log thread is started
  *      afterwards, together with consensus.
  */
@@ -63,7 +63,7 @@ static void snapshot_complete(void *arg)
     daemon_restart(arg, RESTART_INSTALL);
 }
 
-/* ---- turns ---- */
+/* ---- iterations ---- */
 
 static void wake(void *arg)
 {
@@ -161,7 +161,7 @@ static void on_idle(uv_idle_t *idle)
     (void)idle; /* only keeps the loop from blocking */
 }
 
-static void turn(uv_prepare_t *prepare)
+static void iteration(uv_prepare_t *prepare)
 {
     struct daemon *daemon = prepare->data;
 
@@ -171,24 +171,24 @@ static void turn(uv_prepare_t *prepare)
     stream_hub_resume(&daemon->hub);
     uint64_t now_ms = clock_monotonic_ms();
     poll_log(daemon, now_ms);
-    uint64_t peers_due_ms = peer_conns_turn(daemon->peers, now_ms);
-    client_conns_begin_turn(daemon->clients);
-    uint64_t replica_due_ms = replica_turn(daemon->replica, now_ms, clock_realtime_ns());
+    uint64_t peers_due_ms = peer_conns_iteration(daemon->peers, now_ms);
+    client_conns_begin_iteration(daemon->clients);
+    uint64_t replica_due_ms = replica_iteration(daemon->replica, now_ms, clock_realtime_ns());
     if (daemon->log_thread != NULL) {
         uint64_t term = 0;
         log_thread_commit(daemon->log_thread, replica_applied(daemon->replica, &term));
     }
     daemon->hub.is_suspended = replica_is_notifying(daemon->replica);
     uint64_t deadline = MIN(peers_due_ms, replica_due_ms);
-    daemon_disk_turn(daemon);
-    snapshots_turn(daemon->snapshots, now_ms);
+    daemon_disk_iteration(daemon);
+    snapshots_iteration(daemon->snapshots, now_ms);
     if (now_ms >= daemon->sweep_ms || client_conns_need_sweep(daemon->clients)) {
         client_conns_sweep(daemon->clients, now_ms);
     }
     if (now_ms >= daemon->sweep_ms) {
         health_log_update(&daemon->health_log, daemon->replica);
         memory_give_back(&daemon->free_heap_bytes);
-        hosts_file_turn(&daemon->hosts_file, now_ms);
+        hosts_file_iteration(&daemon->hosts_file, now_ms);
         daemon->sweep_ms = now_ms + SWEEP_MS;
     }
     notify_systemd(daemon, now_ms);
@@ -451,11 +451,11 @@ static void run(struct daemon *daemon)
     const uint64_t watchdog_us = systemd_watchdog_us();
 
     if (watchdog_us != 0) {
-        /* Notify the watchdog four times per timeout. This needs no timer, because the loop runs at least one turn per
+        /* Notify the watchdog four times per timeout. This needs no timer, because the loop runs at least one iteration per
          * second. */
         daemon->watchdog_ms = watchdog_us / 4000 + 1;
     }
-    uv_prepare_start(&daemon->prepare, turn);
+    uv_prepare_start(&daemon->prepare, iteration);
     uv_signal_start(&daemon->on_term, on_signal, SIGTERM);
     uv_signal_start(&daemon->on_int, on_signal, SIGINT);
     uv_signal_start(&daemon->on_hup, on_hup, SIGHUP);

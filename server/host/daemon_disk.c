@@ -54,7 +54,7 @@ void daemon_disk_open(struct daemon *daemon)
     }
 }
 
-void daemon_disk_turn(struct daemon *daemon)
+void daemon_disk_iteration(struct daemon *daemon)
 {
     bool is_damaged = daemon->data.is_damaged || store_is_damaged(daemon->data.store);
 

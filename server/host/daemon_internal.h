@@ -37,7 +37,7 @@ struct daemon {
     int lock_fd;
     uv_loop_t loop;
     uv_prepare_t prepare;
-    uv_idle_t idle; /* active while another turn is due at once */
+    uv_idle_t idle; /* active while another iteration is due at once */
     uv_timer_t timer;
     uv_async_t woken; /* signaled by the log thread and the store thread */
     uv_signal_t on_term;
@@ -55,7 +55,7 @@ struct daemon {
     struct snapshots *snapshots;
     struct health_log health_log;
     struct hosts_file hosts_file;
-    bool must_start; /* consensus starts in the next turn */
+    bool must_start; /* consensus starts in the next iteration */
     bool is_ready;   /* systemd was told that the start is complete */
     uint64_t sweep_ms;
     size_t free_heap_bytes; /* for memory_give_back */
@@ -78,7 +78,7 @@ void daemon_restart(struct daemon *daemon, enum restart why);
 
 /* Call after data_open. */
 void daemon_disk_open(struct daemon *daemon);
-void daemon_disk_turn(struct daemon *daemon);
+void daemon_disk_iteration(struct daemon *daemon);
 struct scrubber_env daemon_disk_scrubs(struct daemon *daemon);
 /* Replaces the files that a scrub has found damaged. Call between the end of the log thread and data_close. */
 void daemon_disk_close(struct daemon *daemon);

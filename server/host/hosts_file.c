@@ -98,7 +98,7 @@ static bool pack(struct hosts_file *file)
     return file->bytes.len != 0;
 }
 
-void hosts_file_turn(struct hosts_file *file, uint64_t now_ms)
+void hosts_file_iteration(struct hosts_file *file, uint64_t now_ms)
 {
     bool is_outdated =
         file->has_failed || file->saved_changes != host_records_changes(file->replica);

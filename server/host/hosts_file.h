@@ -32,6 +32,6 @@ struct hosts_file {
 void hosts_file_open(struct hosts_file *file, uv_loop_t *loop, struct replica *replica,
                      const char *data);
 /* Saves the records in the background if that is due. */
-void hosts_file_turn(struct hosts_file *file, uint64_t now_ms);
+void hosts_file_iteration(struct hosts_file *file, uint64_t now_ms);
 /* Saves the records and waits for the disk. Call it after the loop has ended. */
 void hosts_file_close(struct hosts_file *file);

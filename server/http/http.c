@@ -325,7 +325,7 @@ void http_accept(void *arg, int fd)
     }
     /* The library closes the descriptor, also on failure. */
     (void)MHD_add_connection(http->daemon, fd, (struct sockaddr *)&address, len);
-    /* Start the timer instead of running the library now. A single run then serves all connections that this turn
+    /* Start the timer instead of running the library now. A single run then serves all connections that this iteration
      * accepts. Runs should be few, because each run can take RUN_NS. */
     uv_timer_start(&http->timer, on_timer, 1, 0);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Collects the state of all rollouts for the status page and the metrics. Counting thousands of hosts would take too
- * long for one HTTP request, so a background task (a "survey") reads one page per turn. Event loop thread only.
+ * long for one HTTP request, so a background task (a "survey") reads one page per iteration. Event loop thread only.
  */
 #pragma once
 

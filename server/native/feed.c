@@ -31,14 +31,14 @@
 #include "server/native/read.h"
 #include "server/tree/rollout/rollout.h"
 
-#define BATCH_MAX       1024u  /* changes per message */
-#define CHANGE_OVERHEAD 48u    /* approximate size of a Change without its paths */
-#define EVENT_OVERHEAD  256u   /* generous size of a Change.event */
-#define PROGRESS_MS     1000u  /* minimum interval between progress-only messages */
-#define TURN_WORK_MAX   50000u /* work budget per turn; scanning one record costs 1 */
-#define WORK_BYTES      64u    /* one unit of work is charged per this many bytes sent */
-#define WORK_RIGHTS     32u    /* cost of a permission check */
-#define WORK_PINS       256u   /* cost of finding the pins of a host */
+#define BATCH_MAX          1024u  /* changes per message */
+#define CHANGE_OVERHEAD    48u    /* approximate size of a Change without its paths */
+#define EVENT_OVERHEAD     256u   /* generous size of a Change.event */
+#define PROGRESS_MS        1000u  /* minimum interval between progress-only messages */
+#define ITERATION_WORK_MAX 50000u /* work budget per iteration; scanning one record costs 1 */
+#define WORK_BYTES         64u    /* one unit of work is charged per this many bytes sent */
+#define WORK_RIGHTS        32u    /* cost of a permission check */
+#define WORK_PINS          256u   /* cost of finding the pins of a host */
 
 /* The rate limit of paced streams, in credits. Sending a message costs MESSAGE_CREDIT, and visiting a stream that has
  * nothing to send costs 1. */
@@ -81,7 +81,7 @@ struct feeds {
     uint64_t paced_ms;   /* when paced_left was last reset */
     uint64_t credit;
     uint64_t credit_ms; /* the time up to which credit has been added */
-    size_t work;        /* budget left in this turn */
+    size_t work;        /* budget left in this iteration */
     /* The message being built. */
     Wire__Change change[BATCH_MAX];
     Wire__Change *change_at[BATCH_MAX];
@@ -542,7 +542,7 @@ static void gather(struct replica *replica, struct feed *feed)
 }
 
 /* Serves one stream. Returns true if a message was sent. */
-static bool feed_turn(struct replica *replica, struct feed *feed, uint64_t progress_ms)
+static bool feed_iteration(struct replica *replica, struct feed *feed, uint64_t progress_ms)
 {
     if (!feed->wanted) {
         return false;
@@ -580,7 +580,7 @@ static struct feed *rotate(struct feed_list *list)
     return feed;
 }
 
-static void paced_turn(struct replica *replica)
+static void paced_iteration(struct replica *replica)
 {
     struct feeds *feeds = replica->feeds;
     uint64_t progress_ms = PROGRESS_MS + PROGRESS_MS_PER_PACED * feeds->paced_count;
@@ -594,23 +594,23 @@ static void paced_turn(struct replica *replica)
         feeds->paced_zxid = replica->applied_index;
         feeds->paced_ms = replica->now_ms;
     }
-    feeds->work = TURN_WORK_MAX;
+    feeds->work = ITERATION_WORK_MAX;
     while (feeds->paced_left > 0 && feeds->credit >= MESSAGE_CREDIT && feeds->work > 0) {
         feeds->credit -=
-            feed_turn(replica, rotate(&feeds->paced), progress_ms) ? MESSAGE_CREDIT : 1;
+            feed_iteration(replica, rotate(&feeds->paced), progress_ms) ? MESSAGE_CREDIT : 1;
         /* If the work budget ran out, this stream might have more to send. In that case, visit all streams again. */
         feeds->paced_left = feeds->work > 0 ? feeds->paced_left - 1 : feeds->paced_count;
     }
 }
 
-bool feeds_turn(struct replica *replica)
+bool feeds_iteration(struct replica *replica)
 {
     struct feeds *feeds = replica->feeds;
 
-    paced_turn(replica);
-    feeds->work = TURN_WORK_MAX;
+    paced_iteration(replica);
+    feeds->work = ITERATION_WORK_MAX;
     for (size_t i = 0; i < feeds->count && feeds->work > 0; i++) {
-        (void)feed_turn(replica, rotate(&feeds->list), PROGRESS_MS);
+        (void)feed_iteration(replica, rotate(&feeds->list), PROGRESS_MS);
     }
     return feeds->work == 0;
 }
@@ -621,8 +621,8 @@ void feeds_stopping(struct replica *replica, struct client *client)
 
     LIST_FOREACH(feed, &native_of(client)->feeds, in_client)
     {
-        replica->feeds->work = TURN_WORK_MAX;
-        (void)feed_turn(replica, feed, /* progress_ms */ 0);
+        replica->feeds->work = ITERATION_WORK_MAX;
+        (void)feed_iteration(replica, feed, /* progress_ms */ 0);
     }
 }
 

@@ -22,8 +22,8 @@ enum err feeds_watch(struct replica *replica, struct client *client, const Wire_
 void feeds_more(const struct client *client, uint64_t watch);
 void feeds_unwatch(struct replica *replica, struct client *client, uint64_t watch);
 void feeds_client_closed(struct replica *replica, struct client *client);
-/* Sends pending changes. Returns true if work remains for the next turn. */
-bool feeds_turn(struct replica *replica);
+/* Sends pending changes. Returns true if work remains for the next iteration. */
+bool feeds_iteration(struct replica *replica);
 /* Sends the client's streams their last message before a planned stop, without waiting for the rate limits. */
 void feeds_stopping(struct replica *replica, struct client *client);
 /* Returns the time when the streams that wait for the rate limit can continue. Returns UINT64_MAX if no stream is

@@ -31,7 +31,7 @@ bool answer_is_cached(struct replica *replica, const Wire__Request *request);
 /* True if the answer will probably be longer than SEND_PIECE_BYTES. */
 bool answer_is_large(struct replica *replica, const Wire__Request *request);
 
-/* Like answer_is_cached, for a read with Request.for_mirror. Returns false if the read must wait for another turn. */
+/* Like answer_is_cached, for a read with Request.for_mirror. Returns false if the read must wait for another iteration. */
 bool answer_is_due(struct replica *replica, struct client *client, const Wire__Request *request);
 
 /* Appends data[from, to) of the node to `out`. Returns false and appends nothing if that is more than

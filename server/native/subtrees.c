@@ -19,7 +19,7 @@
 #include "server/native/native.h"
 #include "server/tree/nodes/guarded.h"
 
-#define TURN_ROWS 3000 /* rows that are read for mirrors in one turn: about 3 ms */
+#define ITERATION_ROWS 3000 /* rows that are read for mirrors in one iteration: about 3 ms */
 
 struct mirrored {
     uint64_t ino;
@@ -35,8 +35,8 @@ struct subtrees {
     struct mirrored *dirs;
     uint64_t stamp;
     bool is_used;      /* a mirror has connected since this replica started */
-    int64_t rows_left; /* in this turn; later turns make up for a negative number */
-    bool has_refused;  /* work is waiting for the next turn */
+    int64_t rows_left; /* in this iteration; later iterations make up for a negative number */
+    bool has_refused;  /* work is waiting for the next iteration */
 };
 
 static const struct tree_identity trusted = {.trusted = true};
@@ -149,7 +149,7 @@ static enum err scan_dir(struct subtrees *subtrees, struct tree *tree, struct mi
     if (err != ERR_OK) {
         return err;
     }
-    /* Only a scan that yields a result counts. Each turn passes the ancestors again, and must get beyond them. */
+    /* Only a scan that yields a result counts. Each iteration passes the ancestors again, and must get beyond them. */
     if (stack->len == stack_len || !end) {
         subtrees->rows_left -= scan.rows;
     }
@@ -177,7 +177,7 @@ enum err subtrees_compute(struct subtrees *subtrees, struct tree *tree, const st
     while (stack.len > 0 && err == ERR_OK) {
         struct mirrored *top =
             find(subtrees, *(const uint64_t *)(void *)(stack.data + stack.len - sizeof(uint64_t)));
-        /* Only a first sum waits for another turn. Otherwise a subtree that changes in each turn would never get
+        /* Only a first sum waits for another iteration. Otherwise a subtree that changes in each iteration would never get
          * one. */
         if (top->has_sum) {
             stack.len -= sizeof(uint64_t);
@@ -308,11 +308,11 @@ bool subtrees_may_read(struct subtrees *subtrees, uint32_t rows)
     return true;
 }
 
-bool subtrees_turn(struct subtrees *subtrees)
+bool subtrees_iteration(struct subtrees *subtrees)
 {
     bool has_refused = subtrees->has_refused;
 
     subtrees->has_refused = false;
-    subtrees->rows_left = MIN(subtrees->rows_left + TURN_ROWS, TURN_ROWS);
+    subtrees->rows_left = MIN(subtrees->rows_left + ITERATION_ROWS, ITERATION_ROWS);
     return has_refused;
 }

@@ -2,7 +2,7 @@
  *
  * The directories that mirrors hold, with their digests (docs/internals/consensus.md, "Mirrors"). This table is in
  * memory only. It finds the subtree promises that a change concerns, and reads no row of an ancestor for that. It also
- * limits the work that mirrors cause in one turn. Event loop thread only.
+ * limits the work that mirrors cause in one iteration. Event loop thread only.
  */
 #pragma once
 
@@ -30,7 +30,7 @@ struct subtrees *subtrees_new(void);           /* Returns NULL if out of memory.
 void subtrees_free(struct subtrees *subtrees); /* accepts NULL */
 
 /* Computes the sums of a directory and of all directories below it. Their changes are followed from then on. Fails with
- * ERR_BUSY if the work needs another turn, and with ERR_TOO_BIG above MIRROR_NODES_MAX nodes. */
+ * ERR_BUSY if the work needs another iteration, and with ERR_TOO_BIG above MIRROR_NODES_MAX nodes. */
 enum err subtrees_compute(struct subtrees *subtrees, struct tree *tree,
                           const struct node_attr *dir);
 
@@ -45,8 +45,8 @@ bool subtrees_are_used(const struct subtrees *subtrees);
 void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct watches *watches,
                      const struct tree_change *change, struct buffer *promises);
 
-/* Asks for permission to read so many rows for a mirror. Returns false if that must wait for another turn. */
+/* Asks for permission to read so many rows for a mirror. Returns false if that must wait for another iteration. */
 bool subtrees_may_read(struct subtrees *subtrees, uint32_t rows);
 
-/* Call at the end of each turn. Returns true if work is waiting for the next turn. */
-bool subtrees_turn(struct subtrees *subtrees);
+/* Call at the end of each iteration. Returns true if work is waiting for the next iteration. */
+bool subtrees_iteration(struct subtrees *subtrees);

@@ -31,7 +31,7 @@
 #define SILENT_MS  10000u /* a connection that has sent nothing is closed after this */
 #define STALLED_MS 30000u /* a client that reads nothing for this long is closed */
 #define LEFT_MS    10000u /* time allowed to close the session of a disconnected client */
-/* Time for writing the last messages before a stop. The budget of a turn would serve only a few hundred clients. */
+/* Time for writing the last messages before a stop. The budget of an iteration would serve only a few hundred clients. */
 #define LAST_FLUSH_NS 2000000000u
 /* limit on the bytes read from a client that is refused as unencrypted */
 #define PLAIN_BYTES_MAX 1024u
@@ -291,7 +291,7 @@ static void on_frame(void *arg, const struct frame *frame)
         refuse(conn, err_text(err));
     } else if (conn->protocol == PROTOCOL_WORD || client_is_full(replica, conn->client)) {
         /* Stop reading after a four-letter word, so that an EOF does not close the connection. Many tools close their
-         * side at once, but the reply can take several turns. */
+         * side at once, but the reply can take several iterations. */
         stream_pause(conn->stream);
     } else {
         client_conn_check_backlog(conn);
@@ -603,7 +603,7 @@ void client_conns_close(struct client_conns *conns)
 {
     struct client_conn *conn = NULL;
 
-    conns->hub->turn_ns = LAST_FLUSH_NS;
+    conns->hub->iteration_ns = LAST_FLUSH_NS;
     (void)stream_hub_flush(conns->hub);
     LIST_FOREACH(conn, &conns->all, link)
     {

@@ -35,9 +35,9 @@ void client_conns_sweep(struct client_conns *conns, uint64_t now_ms);
 /* True if so much output was queued that the next sweep must not wait, because of SEND_QUEUES_BYTES_MAX. */
 bool client_conns_need_sweep(const struct client_conns *conns);
 
-/* Call before each turn of the replica. One turn builds only a few large answers. */
-void client_conns_begin_turn(struct client_conns *conns);
-/* True if the turn has reached that limit, so that the next turn must follow at once. */
+/* Call before each iteration of the replica. One iteration builds only a few large answers. */
+void client_conns_begin_iteration(struct client_conns *conns);
+/* True if the iteration has reached that limit, so that the next iteration must follow at once. */
 bool client_conns_are_busy(const struct client_conns *conns);
 
 /* ---- struct replica_env ---- */
@@ -45,7 +45,7 @@ bool client_conns_are_busy(const struct client_conns *conns);
 void client_conn_send(struct client_conn *conn, const Wire__ToClient *message);
 void client_conn_send_bytes(struct client_conn *conn, const void *bytes, size_t len);
 /* True if the connection's send queue is short. With `for_large`, the large replies of all connections, and
- * those of this turn, must be within their limits too. */
+ * those of this iteration, must be within their limits too. */
 bool client_conn_has_room(const struct client_conn *conn, bool for_large);
 void client_conn_end(struct client_conn *conn, const char *reason);
 void client_conn_resume(struct client_conn *conn);

@@ -57,9 +57,9 @@ struct client_conns {
     size_t count;
     size_t count_max;
     struct outboxes outboxes;
-    struct buffer packed;    /* the message that is being sent */
-    size_t queued_bytes;     /* added to outboxes since the last sweep, without bodies */
-    size_t turn_large_bytes; /* large answers since client_conns_begin_turn */
+    struct buffer packed;         /* the message that is being sent */
+    size_t queued_bytes;          /* added to outboxes since the last sweep, without bodies */
+    size_t iteration_large_bytes; /* large answers since client_conns_begin_iteration */
     const struct tls_certificates *certificates; /* NULL: none */
     bool plain_everywhere;
 };

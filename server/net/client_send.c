@@ -14,13 +14,13 @@
 #include "server/clients/client.h"
 #include "server/net/client_internal.h"
 
-#define END_MS               2000u /* time limit for a closing connection to send its output */
-#define STREAM_BYTES         (62u * KIB) /* a stream with this much output takes no more messages */
-#define ROOM_BYTES           (256u * KIB) /* an outbox with this much takes no more answers to reads */
-#define BACKLOG_BYTES        (2u * MIB) /* above ROOM_BYTES and the largest answer to a read */
-#define TURN_LARGE_BYTES_MAX (2u * MIB) /* a turn builds about as much as it can send */
-#define ZK_HEAD_BYTES        16u /* length, xid and zxid: what differs between replies to the same read */
-#define DATA_START_BYTES     256u /* enough of the data of an answer to find it in its frame */
+#define END_MS                    2000u /* time limit for a closing connection to send its output */
+#define STREAM_BYTES              (62u * KIB) /* a stream with this much output takes no more messages */
+#define ROOM_BYTES                (256u * KIB) /* an outbox with this much takes no more answers to reads */
+#define BACKLOG_BYTES             (2u * MIB) /* above ROOM_BYTES and the largest answer to a read */
+#define ITERATION_LARGE_BYTES_MAX (2u * MIB) /* an iteration builds about as much as it can send */
+#define ZK_HEAD_BYTES             16u /* length, xid and zxid: what differs between replies to the same read */
+#define DATA_START_BYTES          256u /* enough of the data of an answer to find it in its frame */
 
 static bool is_open(const struct client_conn *conn)
 {
@@ -46,7 +46,7 @@ static void send_in_order(struct client_conn *conn, const struct outgoing *messa
     } else if (stream_send_begin(conn->stream) != NULL) {
         conn->has_used_outbox = true;
         conn->conns->queued_bytes += message->len - message->body_len;
-        conn->conns->turn_large_bytes += message->body_len;
+        conn->conns->iteration_large_bytes += message->body_len;
         stream_send_end(conn->stream, outbox->own_bytes > SEND_QUEUE_BYTES_MAX
                                           ? ERR_LIMIT
                                           : outbox_add(outbox, message));
@@ -202,12 +202,13 @@ void client_conn_drained(void *arg)
     }
 }
 
-void client_conns_begin_turn(struct client_conns *conns)
+void client_conns_begin_iteration(struct client_conns *conns)
 {
-    conns->turn_large_bytes = stream_hub_allows_bulk(conns->hub) ? 0 : TURN_LARGE_BYTES_MAX;
+    conns->iteration_large_bytes =
+        stream_hub_allows_bulk(conns->hub) ? 0 : ITERATION_LARGE_BYTES_MAX;
 }
 
 bool client_conns_are_busy(const struct client_conns *conns)
 {
-    return conns->turn_large_bytes >= TURN_LARGE_BYTES_MAX;
+    return conns->iteration_large_bytes >= ITERATION_LARGE_BYTES_MAX;
 }

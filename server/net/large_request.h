@@ -2,7 +2,7 @@
  *
  * Splits a ZooKeeper request that does not fit in one log entry. Such a request is a create, a setData or a multi
  * (transaction) with long data. The data is passed on in pieces as it arrives, so that a long request needs neither
- * much memory nor a long turn of the event loop. The request's other fields (the "rest") follow in a packet that refers
+ * much memory nor a long iteration of the event loop. The request's other fields (the "rest") follow in a packet that refers
  * to the pieces.
  *
  * In a long transaction, even the rest can be too large. It is then split into several packets, each with a whole

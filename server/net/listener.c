@@ -24,10 +24,10 @@
 
 /* When a replica dies, all its mounts connect to the surviving replicas at once. So the queue must be long. Linux cuts
  * it to net.core.somaxconn, by default 4,096. */
-#define BACKLOG              32768
-#define WHAT_BYTES           300u /* buffer size for an address in an error message */
-#define PAUSE_MS             100u
-#define ACCEPTS_PER_TURN_MAX 64u /* after this many accepts, the loop does other work */
+#define BACKLOG                   32768
+#define WHAT_BYTES                300u /* buffer size for an address in an error message */
+#define PAUSE_MS                  100u
+#define ACCEPTS_PER_ITERATION_MAX 64u /* after this many accepts, the loop does other work */
 
 struct listener {
     int fd;
@@ -106,7 +106,7 @@ static void on_ready(uv_poll_t *poll, int status, int events)
 
     (void)status; /* accept4 gives a more precise error */
     (void)events;
-    for (unsigned i = 0; i < ACCEPTS_PER_TURN_MAX; i++) {
+    for (unsigned i = 0; i < ACCEPTS_PER_ITERATION_MAX; i++) {
         int fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
         if (fd >= 0) {
             listener->is_failing = false;

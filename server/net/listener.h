@@ -33,5 +33,5 @@ enum err listener_try_unix(const char *path, long *out_pid, struct buffer *error
  * run out, the connections wait and the accept is retried. */
 enum err listener_start(struct listener *listener, void (*ready)(void *arg, int fd), void *arg);
 
-/* Stops listening, removes the socket file, and frees the listener in a later turn. Accepts NULL. */
+/* Stops listening, removes the socket file, and frees the listener in a later iteration. Accepts NULL. */
 void listener_close(struct listener *listener);

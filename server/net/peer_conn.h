@@ -55,7 +55,7 @@ void peer_conns_accept(void *arg, int fd);
 
 /* Dials the peers that are due, and closes connections whose handshake has timed out. Returns the time at which to
  * call it again. */
-uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms);
+uint64_t peer_conns_iteration(struct peer_conns *conns, uint64_t now_ms);
 
 /* Opens a bulk connection to one of the replicas that we dial. bulk_events reports the outcome. Returns NULL if there
  * is no such replica or memory runs out. */

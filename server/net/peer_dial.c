@@ -149,7 +149,7 @@ uint64_t peer_conn_replica(const struct peer_conn *conn)
     return conn->id;
 }
 
-uint64_t peer_conns_turn(struct peer_conns *conns, uint64_t now_ms)
+uint64_t peer_conns_iteration(struct peer_conns *conns, uint64_t now_ms)
 {
     uint64_t deadline = now_ms + DIAL_MS_MAX;
     struct peer_conn *conn = NULL;

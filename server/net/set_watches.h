@@ -2,7 +2,7 @@
  *
  * Splits long SetWatches requests. A ZooKeeper client sends such a request to restore its watches after reconnecting.
  * The C client puts all its watches into one packet of unlimited length. This module forwards the request in packets of
- * bounded length while the bytes arrive. So a long request needs neither much memory nor a long turn of the event loop.
+ * bounded length while the bytes arrive. So a long request needs neither much memory nor a long iteration of the event loop.
  * Pure.
  */
 #pragma once

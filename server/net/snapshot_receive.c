@@ -287,7 +287,8 @@ void snapshot_receiver_closed(struct snapshot_receiver *receiver, struct peer_co
     }
 }
 
-void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied, uint64_t now_ms)
+void snapshot_receiver_iteration(struct snapshot_receiver *receiver, uint64_t applied,
+                                 uint64_t now_ms)
 {
     if (receiver->from == 0 || receiver->is_busy || receiver->stopped || receiver->is_complete) {
         return;

@@ -40,9 +40,10 @@ struct snapshot_receiver *snapshot_receiver_new(uv_loop_t *loop, struct peer_con
 enum err snapshot_receiver_offer(struct snapshot_receiver *receiver, uint64_t from,
                                  const Wire__SnapshotOffer *offer, uint64_t applied);
 
-/* Call once per turn. Reconnects when due. Abandons the snapshot if this replica has meanwhile caught up from another
+/* Call once per iteration. Reconnects when due. Abandons the snapshot if this replica has meanwhile caught up from another
  * leader's log. */
-void snapshot_receiver_turn(struct snapshot_receiver *receiver, uint64_t applied, uint64_t now_ms);
+void snapshot_receiver_iteration(struct snapshot_receiver *receiver, uint64_t applied,
+                                 uint64_t now_ms);
 
 /* Returns the last log index that the incoming snapshot covers. That snapshot is being fetched or is ready to install.
  * Returns UINT64_MAX if there is no such snapshot. The log must keep the entries after this index. This replica might

@@ -43,7 +43,7 @@ void snapshot_sender_checkpointed(struct snapshot_sender *sender, enum err err);
 
 /* Call regularly. Repeats the offer to receivers that have not begun to read, and gives up on receivers that stay
  * silent. */
-void snapshot_sender_turn(struct snapshot_sender *sender, uint64_t now_ms);
+void snapshot_sender_iteration(struct snapshot_sender *sender, uint64_t now_ms);
 
 /* ---- struct bulk_events ---- */
 

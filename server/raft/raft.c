@@ -8,7 +8,7 @@
  *      (docs/internals/consensus.md, "Terms and votes"). Only one record is saved at a time, so RAFT_EV_TERM_SAVED is
  *      never ambiguous.
  *   3. Effects stay pending until raft_effects_done. Between raft_effects and raft_effects_done, an event is allowed
- *      only if it cannot truncate the log. The effects of such an event belong to the next turn.
+ *      only if it cannot truncate the log. The effects of such an event belong to the next iteration.
  */
 #include "common/base/plant.h"
 #include "server/raft/raft_internal.h"

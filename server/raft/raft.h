@@ -2,7 +2,7 @@
  *
  * The Raft core: a pure step function. It uses no socket, file, clock, thread or random source.
  *
- * In each turn the caller passes events to raft_step(), and then carries out the result of raft_effects() in order:
+ * In each iteration the caller passes events to raft_step(), and then carries out the result of raft_effects() in order:
  *   1. Send the messages. Messages that must wait for a save are not listed yet.
  *   2. Submit `save_*` to the log thread: first the {term, vote} record, then the entries.
  *   3. Fetch old entries for slow followers, and report them with RAFT_EV_FETCHED.

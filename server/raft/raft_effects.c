@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The output side of the core. While raft_step runs, this file collects messages, fetch requests and read results.
- * It then builds the effects of the turn. Appends, heartbeats, acknowledgements and saves are computed here, once for
- * all events of the turn.
+ * It then builds the effects of the iteration. Appends, heartbeats, acknowledgements and saves are computed here, once for
+ * all events of the iteration.
  */
 #include "common/base/plant.h"
 #include "server/raft/raft_internal.h"
@@ -231,7 +231,7 @@ const struct raft_effects *raft_effects(struct raft *raft)
     return effects;
 }
 
-/* Removes the first `reported` elements of an array. Elements added since raft_effects stay for the next turn. */
+/* Removes the first `reported` elements of an array. Elements added since raft_effects stay for the next iteration. */
 static void drop_first(void *array, size_t *count, size_t reported, size_t size)
 {
     *count -= reported;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The leader: appends, heartbeats, commit index, leadership transfer. Messages are batched and sent once per turn.
+ * The leader: appends, heartbeats, commit index, leadership transfer. Messages are batched and sent once per iteration.
  *
  * Invariants of a leader:
  *   1. It never removes or rewrites an entry of its log.

@@ -35,9 +35,9 @@
 #include "server/store/store_thread.h"
 #include "server/store/warm.h"
 
-#define UPDATES_IN_A_TURN 1024u  /* rows updated in the cache per turn */
-#define SCAN_START_ROWS   32u    /* starting a scan takes as long as stepping over this many rows */
-#define COLD_MS           10000u /* how long has_cold_rows stays set after a cold row was seen */
+#define UPDATES_IN_AN_ITERATION 1024u /* rows updated in the cache per iteration */
+#define SCAN_START_ROWS         32u /* starting a scan takes as long as stepping over this many rows */
+#define COLD_MS                 10000u /* how long has_cold_rows stays set after a cold row was seen */
 
 enum checkpoint_state {
     CHECKPOINT_NONE,
@@ -395,7 +395,7 @@ static void begin_checkpoint(struct store *store)
  * of rows, to keep the event loop responsive. */
 static void update_cache(struct store *store)
 {
-    for (size_t i = 0; i < UPDATES_IN_A_TURN && store->rows_to_update != 0; i++) {
+    for (size_t i = 0; i < UPDATES_IN_AN_ITERATION && store->rows_to_update != 0; i++) {
         const struct omap_entry *row =
             row_map_at(store->overlay.frozen[0], --store->rows_to_update);
         if (row->deleted) {

@@ -3,7 +3,7 @@
  * The replicated tree: applies committed commands to nodes, sessions and saved answers, and reads them. It is
  * deterministic: results depend only on the rows in the kv and on the log entry, which supplies times, ids and
  * identities (docs/internals/consensus.md, "Applying entries"). A "saved answer" is the stored result of a command,
- * which is returned again if the command is retried. A "turn" is one iteration of the event loop.
+ * which is returned again if the command is retried. An "iteration" is one pass of the event loop.
  * Call all functions from one thread. Names are bytes, not NUL-terminated.
  */
 #pragma once
@@ -44,12 +44,12 @@ void tree_free(struct tree *tree);
 /* Applies one committed entry: writes rows, applied index, term and digest to the kv, and the outcome to *out. A
  * malformed or refused command sets out->err and changes only the applied index and the saved answer. The session is
  * checked first (SESSION_EXPIRED), then the epoch (SESSION_MOVED), then whether the answer is already saved. Returns
- * false if the entry needs more than one turn. Readers then see no change yet. The caller must repeat the call with the
+ * false if the entry needs more than one iteration. Readers then see no change yet. The caller must repeat the call with the
  * same entry until it returns true, and must not apply any other entry in between. The entry's data must stay at its
  * address until then. */
 bool tree_apply(struct tree *tree, const struct tree_entry *entry, struct tree_result *out);
 
-/* True while an entry that needs more than one turn is in progress. */
+/* True while an entry that needs more than one iteration is in progress. */
 bool tree_waits(const struct tree *tree);
 
 /* Index, term and time of the last entry that was applied to the kv, or 0 if the kv is empty. */

@@ -116,7 +116,7 @@ static enum err apply_once(struct apply *apply, const Wire__Command *command, en
         return saved.err;
     }
     err = decoded;
-    /* An operation that needs several turns has passed its conditions in the first. */
+    /* An operation that needs several iterations has passed its conditions in the first. */
     if (err == ERR_OK && !tree_waits(apply->tree)) {
         err = seen_check(apply, command);
     }
@@ -201,7 +201,7 @@ static void apply_command(struct tree *tree, const struct tree_entry *entry,
     }
 }
 
-/* The state that every log entry changes. If an entry needs another turn, the old values are restored. Readers then do
+/* The state that every log entry changes. If an entry needs another iteration, the old values are restored. Readers then do
  * not see the entry as applied. */
 struct applied_state {
     uint64_t index;

@@ -90,7 +90,7 @@ struct tree {
     struct tree_staged staged;
     uint64_t put_bytes; /* bytes of the rows that this entry wrote, as a measure of work */
     uint64_t scans;     /* number of scans so far, likewise */
-    /* The state of an entry that continues in the next turn. All three are NULL if there is no such entry. */
+    /* The state of an entry that continues in the next iteration. All three are NULL if there is no such entry. */
     Wire__Command *command;
     struct patch *patch; /* the entry's write (update/patch.c) */
     struct multi *multi; /* the entry's transaction (ops/multi.c) */

@@ -272,9 +272,9 @@ struct tree_result {
     struct node_name pin_path; /* the path whose pin a rollout has changed, or empty */
     enum pin_change pin_change;
     size_t expired_rows;  /* number of rows that histories dropped, as a measure of work */
-    size_t written_bytes; /* size of the rows that the entry's last turn wrote, likewise */
+    size_t written_bytes; /* size of the rows that the entry's last iteration wrote, likewise */
     size_t command_bytes; /* size of the entry */
-    uint64_t row_bytes;   /* size of the rows that all its turns wrote */
+    uint64_t row_bytes;   /* size of the rows that all its iterations wrote */
     size_t grant_count;
     const struct tree_grant *grants; /* valid until the next tree_apply */
 };

@@ -24,7 +24,7 @@
  * are set by path and are local to this replica. The watch events of a log entry are sent before any answer that shows
  * the changes of that entry.
  *
- * All functions run on the event loop thread. A "turn" is one iteration of that loop.
+ * All functions run on the event loop thread. An "iteration" is one pass of that loop.
  */
 #pragma once
 
@@ -78,7 +78,7 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
  * ERR_MALFORMED if the word is unknown, or with ERR_MEMORY. */
 enum err zk_word(struct replica *replica, struct client *client, const uint8_t name[static 4]);
 /* Appends the answer to a four-letter word, even if the configuration does not allow the word. Omits the "report" (the
- * lines per connection, session or watch), because it can take several turns. So `stat` yields only its heading. Fails
+ * lines per connection, session or watch), because it can take several iterations. So `stat` yields only its heading. Fails
  * with ERR_NO_NODE if the word is unknown or if its whole answer is a report. */
 enum err zk_word_text(struct replica *replica, const char *name, struct buffer *out);
 /* The maximum packet size: ZooKeeper's jute.maxbuffer. */
@@ -98,10 +98,10 @@ void zk_event(struct replica *replica, const struct tree_result *result,
 /* Records the size of a command that this replica has applied as leader. */
 void zk_proposed(struct zk *zk, size_t bytes);
 
-/* Call once a turn. Disconnects the clients if there has been no leader for a second. Also continues answers that are
+/* Call once an iteration. Disconnects the clients if there has been no leader for a second. Also continues answers that are
  * being built or are waiting for send buffer space. Returns true if more work is ready. */
-bool zk_turn(struct replica *replica);
+bool zk_iteration(struct replica *replica);
 
 /* True while the replica must not apply log entries. This pause lets a read of large data finish. Such a read restarts
- * whenever the data changes, so without the pause it might never end. The pause lasts a few turns. */
+ * whenever the data changes, so without the pause it might never end. The pause lasts a few iterations. */
 bool zk_blocks_apply(const struct zk *zk);

@@ -26,8 +26,8 @@
  * the queue. */
 #define QUICK_BYTES_MAX (SEND_QUEUE_BYTES_MAX / 2)
 
-/* Approximate number of bytes of deferred writes to propose per turn. This amount takes about 10 ms. */
-#define DEFERRED_BYTES_TURN (256u * KIB)
+/* Approximate number of bytes of deferred writes to propose per iteration. This amount takes about 10 ms. */
+#define DEFERRED_BYTES_ITERATION (256u * KIB)
 
 /* True if the commands queued behind `call` must not be proposed yet. */
 static bool is_barrier(const struct zk_call *call)
@@ -108,7 +108,7 @@ static unsigned kind_of(int32_t type)
     }
 }
 
-/* Returns false, without answering, if the read takes more than a turn. */
+/* Returns false, without answering, if the read takes more than an iteration. */
 static bool read_now(struct replica *replica, struct client *client, const struct zk_call *header,
                      const uint8_t *body, size_t len)
 {
@@ -148,7 +148,7 @@ static bool is_cached(struct replica *replica, int32_t type, const uint8_t *body
 }
 
 /* Like is_cached, but limits the fetches while stalled clients are being resumed. The store can fetch only
- * ROWS_FETCHED_MAX rows at a time. Once that many clients wait for the disk in this turn, the function returns false
+ * ROWS_FETCHED_MAX rows at a time. Once that many clients wait for the disk in this iteration, the function returns false
  * without checking. */
 static bool is_cached_within_limit(struct replica *replica, int32_t type, const uint8_t *body,
                                    size_t len)
@@ -176,7 +176,7 @@ static bool can_read_now(struct replica *replica, struct client *client, int32_t
             !zk_is_large_read(replica, type, body, len));
 }
 
-/* Adds the client to the list of stalled clients, or removes it. Each turn tries to resume the clients on that list. */
+/* Adds the client to the list of stalled clients, or removes it. Each iteration tries to resume the clients on that list. */
 static void set_stalled(struct zk *all, struct zk_client *zk, bool is_stalled)
 {
     if (is_stalled && !zk->is_stalled) {
@@ -348,7 +348,7 @@ static enum err propose_parts(struct replica *replica, struct client *client, st
     return err;
 }
 
-/* Proposes deferred writes up to the next barrier, or as many as fit into one turn. */
+/* Proposes deferred writes up to the next barrier, or as many as fit into one iteration. */
 static void propose_deferred(struct replica *replica, struct client *client)
 {
     struct zk_client *zk = zk_of(client);
@@ -357,7 +357,7 @@ static void propose_deferred(struct replica *replica, struct client *client)
     size_t bytes = 0;
     enum err err = ERR_OK;
 
-    for (; call != NULL && bytes < DEFERRED_BYTES_TURN && err == ERR_OK &&
+    for (; call != NULL && bytes < DEFERRED_BYTES_ITERATION && err == ERR_OK &&
            (call->state == CALL_DEFERRED || !remains_barrier(replica, client, call));
          call = next) {
         next = TAILQ_NEXT(call, link);
@@ -370,7 +370,7 @@ static void propose_deferred(struct replica *replica, struct client *client)
     zk->barrier = call;
     if (err != ERR_OK) {
         zk_client_end(replica, client, "out of memory");
-    } else if (call != NULL && bytes >= DEFERRED_BYTES_TURN) {
+    } else if (call != NULL && bytes >= DEFERRED_BYTES_ITERATION) {
         set_stalled(replica->zk, zk, true);
         replica->zk->has_deferred = true;
     }
@@ -534,7 +534,7 @@ void zk_calls_drop(struct replica *replica, struct zk_client *zk)
     set_stalled(replica->zk, zk, false);
 }
 
-void zk_stalled_turn(struct replica *replica)
+void zk_stalled_iteration(struct replica *replica)
 {
     struct zk *all = replica->zk;
     struct zk_client *zk = TAILQ_FIRST(&all->stalled);

@@ -18,7 +18,7 @@
 #define CONNECT_VERSION 0
 /* Set in the ids of read-only sessions. Other session ids are log indexes, which are far smaller. */
 #define READ_ONLY_SESSION (1ull << 62)
-#define WATCHES_PAGE      4000u /* number of watches to drop per turn, for closed clients */
+#define WATCHES_PAGE      4000u /* number of watches to drop per iteration, for closed clients */
 
 const struct tree_identity zk_trusted = {.trusted = true};
 
@@ -445,7 +445,7 @@ const struct client_protocol zk_protocol = {
     .closed = closed,
 };
 
-/* ---- the turn ---- */
+/* ---- the iteration ---- */
 
 /* True if this replica can no longer serve the client. */
 static bool cannot_serve(const struct replica *replica, const struct zk_client *client)
@@ -490,19 +490,19 @@ static void track_leader(struct replica *replica)
     if (replica->now_ms - zk->leaderless_ms < LEADERLESS_MS) {
         return;
     }
-    /* Restart the timer. Otherwise a client that connects from now on would be disconnected in the very next turn. */
+    /* Restart the timer. Otherwise a client that connects from now on would be disconnected in the very next iteration. */
     zk->leaderless_ms = replica->now_ms;
     zk->serves_read_only = zk->options.read_only;
     close_unserved(replica, "no leader");
 }
 
-bool zk_turn(struct replica *replica)
+bool zk_iteration(struct replica *replica)
 {
     track_leader(replica);
-    zk_stalled_turn(replica);
-    zk_reconfigs_turn(replica);
+    zk_stalled_iteration(replica);
+    zk_reconfigs_iteration(replica);
     free_closed(replica->zk, WATCHES_PAGE);
-    bool is_reporting = zk_reports_turn(replica);
-    return zk_listings_turn(replica) || is_reporting || replica->zk->has_deferred ||
+    bool is_reporting = zk_reports_iteration(replica);
+    return zk_listings_iteration(replica) || is_reporting || replica->zk->has_deferred ||
            !LIST_EMPTY(&replica->zk->closed);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Statistics of ZooKeeper clients: packets, latencies, sizes and connections per address. Times are taken once a turn
+ * Statistics of ZooKeeper clients: packets, latencies, sizes and connections per address. Times are taken once an iteration
  * and are in milliseconds, as in ZooKeeper.
  *
  * Invariant: an address is in the table as long as it has counted connections.

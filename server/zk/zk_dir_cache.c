@@ -2,7 +2,7 @@
  *
  * Caches the names of directories with at least ZK_DIR_CACHE_NAMES_MIN children. Caching starts when a client lists
  * such a directory, or when a directory reaches that size while ZooKeeper clients are connected. The names are loaded
- * once, one page per turn, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
+ * once, one page per iteration, and zk_names_apply_change then applies each change. A directory is evicted after long disuse
  * or when memory is needed.
  *
  * Invariant: after each applied log entry, cached->packed holds exactly those names of the directory whose cookies are
@@ -153,7 +153,7 @@ bool zk_dir_cache_is_loading(const struct zk_dir_cache *dir_cache, uint64_t ino)
     return cached != NULL && !zk_cached_dir_is_complete(cached);
 }
 
-bool zk_dir_cache_turn(struct replica *replica)
+bool zk_dir_cache_iteration(struct replica *replica)
 {
     struct zk_dir_cache *dir_cache = &replica->zk->dir_cache;
     struct zk_cached_dir *oldest = TAILQ_FIRST(&dir_cache->complete);

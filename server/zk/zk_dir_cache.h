@@ -44,5 +44,5 @@ bool zk_cached_dir_is_complete(const struct zk_cached_dir *cached);
 /* True if the directory's names are being loaded. */
 bool zk_dir_cache_is_loading(const struct zk_dir_cache *dir_cache, uint64_t ino);
 
-/* Call once a turn: loads one page. Returns true if more work is ready. */
-bool zk_dir_cache_turn(struct replica *replica);
+/* Call once an iteration: loads one page. Returns true if more work is ready. */
+bool zk_dir_cache_iteration(struct replica *replica);

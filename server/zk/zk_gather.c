@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Builds the answers to multiRead, getEphemerals, getAllChildrenNumber, and getData of a large node, one page per turn.
+ * Builds the answers to multiRead, getEphemerals, getAllChildrenNumber, and getData of a large node, one page per iteration.
  *
- * The tree can change between turns. So the parts of a multiRead may show different states, but no part shows an older
+ * The tree can change between iterations. So the parts of a multiRead may show different states, but no part shows an older
  * state than the part before it. The size of a multiRead answer is limited, because a request could name the same large
  * node any number of times. A read of large data restarts if the node changes. After repeated restarts, no log entry is
  * applied until the read ends (zk_blocks_apply). If a descendant is created or removed during a count, the count might
@@ -20,8 +20,8 @@
 #define DATA_BYTES_PAGE   (1u * MIB)
 /* Maximum number of attempts to read a node's data. No log entries are applied during the last attempt. */
 #define DATA_ATTEMPTS_MAX 3u
-#define EPHEMERALS_PAGE   200u /* nodes per turn; each takes several lookups, perhaps on disk */
-#define PARTS_AHEAD       200u /* parts of a multiRead whose sizes are looked up in one turn */
+#define EPHEMERALS_PAGE   200u /* nodes per iteration; each takes several lookups, perhaps on disk */
+#define PARTS_AHEAD       200u /* parts of a multiRead whose sizes are looked up in one iteration */
 #define DIR_COST          8u   /* finding a directory costs as much as reading this many names */
 
 /* ---- getData ---- */
@@ -38,7 +38,7 @@ static enum err begin_data(struct zk_listing *listing, const struct node_attr *n
         return ERR_TOO_BIG;
     }
     enum err err = buffer_append_be32(packet, 0);
-    /* Reserve all space now, because copying the data into a larger buffer later would take too long for one turn. */
+    /* Reserve all space now, because copying the data into a larger buffer later would take too long for one iteration. */
     return err == ERR_OK && buffer_reserve(packet, node->data_bytes + ZK_STAT_BYTES) == NULL
                ? ERR_MEMORY
                : err;
@@ -133,7 +133,7 @@ static enum err fail_part(struct zk_listing *listing, size_t before, enum err er
 }
 
 /* Reserves space for this part and the next ones. Otherwise the next part would copy this one into a larger buffer,
- * which takes too long for one turn. If memory is short, the part that needs it reports the error. */
+ * which takes too long for one iteration. If memory is short, the part that needs it reports the error. */
 static void reserve_parts(struct replica *replica, struct zk_listing *listing)
 {
     struct buffer *packet = &listing->packet;
@@ -154,7 +154,7 @@ static void reserve_parts(struct replica *replica, struct zk_listing *listing)
     (void)buffer_reserve(packet, MIN(bytes, packet->max - packet->len));
 }
 
-/* Writes the result of a getData part, in pages if the data is long. Clears *out_end if the part needs another turn. */
+/* Writes the result of a getData part, in pages if the data is long. Clears *out_end if the part needs another iteration. */
 static enum err put_data_part(struct replica *replica, struct zk_listing *listing,
                               const struct jute_bytes *path, bool *out_end)
 {

@@ -2,7 +2,7 @@
  *
  * Types and functions private to server/zk.
  *
- * A "call" is a request that is not answered yet. A "listing" is a read that takes several turns of the event loop.
+ * A "call" is a request that is not answered yet. A "listing" is a read that takes several iterations of the event loop.
  * zk_client.c handles the connection, and zk_calls.c orders the calls. Four files execute the calls: zk_write.c
  * (changes), zk_read.c (reads), zk_list.c (listings) and zk_reconfig.c (membership changes).
  */
@@ -42,7 +42,7 @@ enum zk_call_state {
     CALL_PROPOSED, /* its command is proposed */
     CALL_SYNCING,  /* a sync that waits for this replica to catch up */
     CALL_SYNCED,   /* a sync that has caught up and waits for earlier calls */
-    CALL_LISTING,  /* zk_list.c is producing the answer over several turns */
+    CALL_LISTING,  /* zk_list.c is producing the answer over several iterations */
     CALL_RECONFIG, /* the call is changing the membership */
 };
 
@@ -103,7 +103,8 @@ struct zk_client {
     struct zk_address *address;
     struct zk_listing *listing; /* the long read for the first call in `calls`, or NULL */
     struct zk_reconfig *reconfig;
-    bool is_stalled; /* in zk->stalled: waits for send buffer space, the disk or the next turn */
+    bool
+        is_stalled; /* in zk->stalled: waits for send buffer space, the disk or the next iteration */
     TAILQ_ENTRY(zk_client) in_stalled;
 };
 
@@ -132,10 +133,10 @@ struct zk {
     size_t client_count;
     LIST_HEAD(, zk_client) closed;             /* closed clients that still have watches */
     TAILQ_HEAD(zk_stalled, zk_client) stalled; /* longest waiting first */
-    size_t cold_count;                 /* stalled clients that wait for the disk in this turn */
-    bool is_resuming;                  /* zk_stalled_turn is running */
-    bool has_deferred;                 /* a stalled client has writes ready to propose */
-    TAILQ_HEAD(, zk_report) reports;   /* least recently served first */
+    size_t cold_count;               /* stalled clients that wait for the disk in this iteration */
+    bool is_resuming;                /* zk_stalled_iteration is running */
+    bool has_deferred;               /* a stalled client has writes ready to propose */
+    TAILQ_HEAD(, zk_report) reports; /* least recently served first */
     TAILQ_HEAD(, zk_listing) listings; /* least recently served first */
     struct zk_listing *gathered;       /* the listing whose answer is built in memory, or NULL */
     /* total size of the answers that were built in memory and are being sent */
@@ -166,7 +167,7 @@ static inline void zk_note(enum err *err, enum err now)
     }
 }
 
-/* Subtracts `cost` from the budget of a turn, down to 0. */
+/* Subtracts `cost` from the budget of an iteration, down to 0. */
 static inline void zk_spend(size_t *budget, size_t cost)
 {
     *budget -= cost < *budget ? cost : *budget;
@@ -223,26 +224,26 @@ void zk_calls_drop(struct replica *replica, struct zk_client *zk);
 /* Callback of client_protocol. It runs after the tree has applied a client's command or closed the client's session. */
 void zk_applied_call(struct replica *replica, struct client *client, uint64_t number,
                      const struct tree_result *result, bool tell_me);
-/* Call once a turn: runs the queued calls of the clients in zk->stalled. */
-void zk_stalled_turn(struct replica *replica);
+/* Call once an iteration: runs the queued calls of the clients in zk->stalled. */
+void zk_stalled_iteration(struct replica *replica);
 
 /* ---- zk_report.c ---- */
 
 /* Call when a connection closes. Frees this client's reports. The reports for other clients then skip this client. */
 void zk_reports_closed(struct replica *replica, const struct zk_client *zk);
-/* Call once a turn. Returns true if more work is ready. */
-bool zk_reports_turn(struct replica *replica);
+/* Call once an iteration. Returns true if more work is ready. */
+bool zk_reports_iteration(struct replica *replica);
 
 /* ---- zk_read.c ---- */
 
 /* True if the answer to this request might be much larger than a client's packet. */
 bool zk_is_large_read(const struct replica *replica, int32_t type, const uint8_t *body, size_t len);
 /* Estimates the answer size of a read that would run after the client's queued calls. Returns SIZE_MAX if the read
- * might take more than one turn. */
+ * might take more than one iteration. */
 size_t zk_answer_bytes(const struct replica *replica, const struct client *client, int32_t type,
                        const uint8_t *body, size_t len);
 /* Reads the current tree and builds the answer in zk->answer. Returns false, with no effect, if the read takes more
- * than one turn (ZK_LISTING_PAGE); the caller then uses zk_list_begin. */
+ * than one iteration (ZK_LISTING_PAGE); the caller then uses zk_list_begin. */
 bool zk_read(struct replica *replica, struct client *client, const struct zk_call *header,
              const uint8_t *body, size_t len, struct jute_out *out);
 /* The tree address of a non-null path. An empty path means the root, as in ZooKeeper. */
@@ -270,8 +271,8 @@ void zk_list_drop(struct zk *zk, struct zk_client *client);
 bool zk_list_defer(struct zk_client *client, const struct buffer *packet);
 /* Updates the listings after an entry was applied. */
 void zk_listings_changed(struct replica *replica, const struct tree_result *result);
-/* Call once a turn. Returns true if more work is ready. */
-bool zk_listings_turn(struct replica *replica);
+/* Call once an iteration. Returns true if more work is ready. */
+bool zk_listings_iteration(struct replica *replica);
 
 /* ---- zk_reconfig.c ---- */
 
@@ -285,8 +286,8 @@ void zk_reconfig_drop(struct zk_client *client);
 /* Callback of client_protocol: the leader has started or refused the change. */
 void zk_reconfig_answered(struct replica *replica, struct client *client, uint64_t call,
                           enum err err);
-/* Advances each running reconfig. Call once a turn. */
-void zk_reconfigs_turn(struct replica *replica);
+/* Advances each running reconfig. Call once an iteration. */
+void zk_reconfigs_iteration(struct replica *replica);
 
 /* ---- zk_log.c ---- */
 /* On the leader, logs that a command exceeded a quota. The tree has already enforced the hard limits. */

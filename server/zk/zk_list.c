@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads that take more than one turn: large directories, large data, multiRead, getEphemerals and descendant counts. A
- * million names take seconds to read. Each turn therefore reads one page of one such read, while the tree keeps
+ * Reads that take more than one iteration: large directories, large data, multiRead, getEphemerals and descendant counts. A
+ * million names take seconds to read. Each iteration therefore reads one page of one such read, while the tree keeps
  * changing and other clients are served.
  *
  * A getChildren answer is streamed rather than built in memory, because it can be huge and many clients may ask at
@@ -16,7 +16,7 @@
  * The other answers are "gathered": built whole in memory (zk_gather.c), because their length is not known earlier.
  * Only one answer is gathered at a time. No gathering starts while the gathered answers in transmission exceed
  * LARGE_ANSWERS_BYTES_MAX in total. Gathered answers are sent in pages, because copying a million paths takes more than
- * a turn.
+ * an iteration.
  *
  * Invariant: while an answer is being sent in pages, the client is sent nothing else, because the answer is a single
  * packet. Other packets, such as watch events, are deferred until its end. If the connection ends first, the deferred
@@ -87,7 +87,7 @@ static enum err send_head(struct replica *replica, struct zk_listing *listing, s
 }
 
 /* Determines the total size of the directory's names, from the cache or by counting. Sets *out_is_known when done.
- * `dir` may be a different directory in each turn, because the path is resolved again. */
+ * `dir` may be a different directory in each iteration, because the path is resolved again. */
 static enum err find_names(struct replica *replica, struct zk_listing *listing,
                            const struct node_attr *dir, size_t *out_bytes, bool *out_is_known)
 {
@@ -180,7 +180,7 @@ bool zk_list_defer(struct zk_client *client, const struct buffer *packet)
 
 #define SEND_BYTES_PAGE (256u * KIB)
 
-/* Finishes a gathered answer. Sending starts in the next turn. */
+/* Finishes a gathered answer. Sending starts in the next iteration. */
 static void begin_sending(struct replica *replica, struct zk_listing *listing)
 {
     struct buffer *packet = &listing->packet;
@@ -381,9 +381,9 @@ static enum err read_or_send_page(struct replica *replica, struct zk_listing *li
     return err;
 }
 
-bool zk_listings_turn(struct replica *replica)
+bool zk_listings_iteration(struct replica *replica)
 {
-    bool is_reading = zk_dir_cache_turn(replica);
+    bool is_reading = zk_dir_cache_iteration(replica);
     struct zk_listing *listing = pick(replica);
     bool is_end = false;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Listings: reads that take more than one turn. zk_list.c schedules and sends them; zk_gather.c builds the answers that
+ * Listings: reads that take more than one iteration. zk_list.c schedules and sends them; zk_gather.c builds the answers that
  * are kept whole in memory.
  */
 #pragma once
@@ -19,7 +19,7 @@ struct zk_listing {
     bool has_begun;
     struct buffer path;   /* holds the unescaped path */
     struct buffer packet; /* the answer, or the next bytes to send if is_sending */
-    size_t left;          /* budget of this turn, in names, nodes or KiB of data */
+    size_t left;          /* budget of this iteration, in names, nodes or KiB of data */
     enum err err;
 
     struct zk_names names;        /* names read from the tree */
@@ -41,9 +41,9 @@ struct zk_listing {
     uint64_t count;        /* descendants or ephemeral nodes found so far */
 };
 
-/* Adds one turn's worth of data to the answer in listing->packet. Sets *out_end when the answer is complete. After
+/* Adds one iteration's worth of data to the answer in listing->packet. Sets *out_end when the answer is complete. After
  * ERR_TOO_BIG or ERR_MEMORY the caller must close the connection. Other errors are sent to the client. */
 enum err zk_gather(struct zk_listing *listing, bool *out_end);
-/* Tries to append the whole answer to `out`. Sets *out_is_long if one turn was not enough. Fails like zk_gather. */
+/* Tries to append the whole answer to `out`. Sets *out_is_long if one iteration was not enough. Fails like zk_gather. */
 enum err zk_gather_at_once(struct replica *replica, struct client *client, int32_t type,
                            const struct jute_in *request, struct jute_out *out, bool *out_is_long);

@@ -2,7 +2,7 @@
  *
  * Answers the requests of ZooKeeper clients that read the tree or set watches, from the applied state.
  *
- * Invariant: a watch is set in the turn that builds the answer. So the client's first event is the first change that
+ * Invariant: a watch is set in the iteration that builds the answer. So the client's first event is the first change that
  * the answer does not show.
  */
 #include <string.h>
@@ -18,7 +18,7 @@ struct reading {
     struct jute_in in;
     struct buffer memory; /* holds the unescaped path */
     struct jute_out out;
-    bool is_long; /* the read needs several turns (zk_list.c) */
+    bool is_long; /* the read needs several iterations (zk_list.c) */
 };
 
 /* ---- nodes ---- */
@@ -113,11 +113,11 @@ static enum err read_data(struct reading *reading, const struct jute_bytes *path
 {
     struct node_attr attr;
 
-    /* A read that spans several turns could see writes that the client sent after it. So if such writes are already
+    /* A read that spans several iterations could see writes that the client sent after it. So if such writes are already
      * proposed, do the whole read now, whatever its size. */
     reading->is_long = zk_of(reading->client)->proposed == 0 &&
                        zk_look_up(reading->replica, reading->client, path, &attr) == ERR_OK &&
-                       attr.data_bytes > ZK_DATA_TURN;
+                       attr.data_bytes > ZK_DATA_ITERATION;
     return reading->is_long ? ERR_OK
                             : zk_put_data(reading->replica, reading->client, path, &reading->out);
 }
@@ -149,7 +149,7 @@ static enum err read_children(struct reading *reading, const struct jute_bytes *
     struct node_attr dir;
     enum err err = zk_find_dir(reading->replica, reading->client, path, &dir);
 
-    /* A read that spans several turns could see writes that the client sent after it. So if such writes are already
+    /* A read that spans several iterations could see writes that the client sent after it. So if such writes are already
      * proposed, do the whole read now, whatever its size. */
     reading->is_long =
         err == ERR_OK && zk_of(reading->client)->proposed == 0 && dir.children > ZK_LISTING_PAGE;
@@ -481,7 +481,7 @@ size_t zk_answer_bytes(const struct replica *replica, const struct client *clien
     case ZK_GET_DATA:
         now = node_of(replica, body, len).data_bytes;
         now = now > written ? now : written;
-        return now > ZK_DATA_TURN ? SIZE_MAX : now;
+        return now > ZK_DATA_ITERATION ? SIZE_MAX : now;
     case ZK_GET_CHILDREN:
     case ZK_GET_CHILDREN2:
         now = node_of(replica, body, len).children;

@@ -436,7 +436,7 @@ static void advance(struct replica *replica, struct zk_reconfig *reconfig)
     }
 }
 
-void zk_reconfigs_turn(struct replica *replica)
+void zk_reconfigs_iteration(struct replica *replica)
 {
     struct zk_reconfig *reconfig = LIST_FIRST(&replica->zk->reconfigs);
 

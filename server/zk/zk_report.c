@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Reports: the answers to stat, cons, wchc, wchp and dump, in the format of ZooKeeper 3.8. There may be a million
- * lines, so one page is sent per turn. Each line shows the state when it is written.
+ * lines, so one page is sent per iteration. Each line shows the state when it is written.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,8 +10,8 @@
 
 #include "server/zk/zk_words.h"
 
-#define PAGE_STEPS    1000u        /* maximum number of connections or watches per turn */
-#define PAGE_BYTES    (128u * KIB) /* approximate maximum of bytes sent per turn */
+#define PAGE_STEPS    1000u        /* maximum number of connections or watches per iteration */
+#define PAGE_BYTES    (128u * KIB) /* approximate maximum of bytes sent per iteration */
 #define SESSIONS_PAGE 200u         /* sessions collected in one step */
 /* Each node counts as this many steps, because finding its path takes several lookups. */
 #define NODE_COST 4u
@@ -51,7 +51,7 @@ struct zk_report {
     struct client *client;
     enum zk_report_kind kind;
     struct zk_text out;     /* the page being written */
-    size_t left;            /* budget left in this turn; each line costs at least 1 */
+    size_t left;            /* budget left in this iteration; each line costs at least 1 */
     struct zk_client *next; /* next connection to list, or NULL */
     struct zk_watch_cursor cursor;
     uint64_t group; /* the last cursor.group whose heading was written */
@@ -312,7 +312,7 @@ static bool put_node(void *arg, uint64_t ino)
     return true;
 }
 
-/* Writes as many ephemeral nodes of the current session as this turn allows. */
+/* Writes as many ephemeral nodes of the current session as this iteration allows. */
 static void put_nodes(struct zk_report *report)
 {
     struct dump *dump = &report->dump;
@@ -450,7 +450,7 @@ void zk_reports_closed(struct replica *replica, const struct zk_client *zk)
     }
 }
 
-bool zk_reports_turn(struct replica *replica)
+bool zk_reports_iteration(struct replica *replica)
 {
     struct zk_report *report = NULL;
 

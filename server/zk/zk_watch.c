@@ -11,7 +11,7 @@
  *   2. A path is in the table as long as it has watches.
  *   3. A client gets an event once, however many of its watches match.
  *   4. The totals in struct zk_watches are updated with every change, because counting up to 400,000 watches on demand
- *      would take too long for one turn.
+ *      would take too long for one iteration.
  */
 #include <stdlib.h>
 #include <string.h>

@@ -28,5 +28,5 @@ enum zk_report_kind {
 void zk_put_server(struct replica *replica, struct zk_text *out);
 /* Closes the connection once the whole answer to a four-letter word has been sent. */
 void zk_word_answered(struct replica *replica, struct client *client);
-/* Sends the first page now and the others in later turns, then closes the connection. May fail with ERR_MEMORY. */
+/* Sends the first page now and the others in later iterations, then closes the connection. May fail with ERR_MEMORY. */
 enum err zk_report_begin(struct replica *replica, struct client *client, enum zk_report_kind kind);

@@ -11,8 +11,8 @@
 struct zk_call;
 struct zk_client;
 
-/* Data longer than this is read over several turns. */
-#define ZK_DATA_TURN (2u * MIB)
+/* Data longer than this is read over several iterations. */
+#define ZK_DATA_ITERATION (2u * MIB)
 
 /* A transaction whose last packet has not arrived yet. */
 struct zk_parts {

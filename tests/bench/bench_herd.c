@@ -14,7 +14,7 @@
  *   check       waits until each host is attached, and counts what the hosts have lost and where they are
  *
  * The hosts share one thread, so each waits while the others work. `check` prints the longest such wait as stalled_ms. A
- * move takes several turns, so on a busy machine long stalls cost leases that real hosts would keep.
+ * move takes several iterations, so on a busy machine long stalls cost leases that real hosts would keep.
  */
 #include <err.h>
 #include <inttypes.h>
@@ -33,7 +33,7 @@
 #include "tests/lib/load_watcher.h"
 
 #define HOSTS_MAX     30000u
-#define IN_LOOP_MAX   64u /* few, because each turn of a loop runs all its clients */
+#define IN_LOOP_MAX   64u /* few, because each iteration of a loop runs all its clients */
 #define LOOPS_MAX     (HOSTS_MAX / IN_LOOP_MAX + 2)
 #define LOCKS_IN_FILE 100u
 #define LOOK_MS       100u        /* interval of the checks of all leases and links */
@@ -153,7 +153,7 @@ static void run_group(size_t number)
 }
 
 /* Waits for any event, and runs the loops that have work. Returns true if `input` is readable. */
-static bool turn(int input)
+static bool iteration(int input)
 {
     uint64_t now_ms = clock_monotonic_ms();
     uint64_t due_ms = herd.look_ms;
@@ -181,7 +181,7 @@ static void run_until(const uint64_t *counter, uint64_t wanted, const char *what
     uint64_t end_ms = clock_monotonic_ms() + PATIENCE_MS;
 
     while (*counter < wanted) {
-        (void)turn(-1);
+        (void)iteration(-1);
         if (clock_monotonic_ms() > end_ms) {
             errx(1, "%s: timed out at %" PRIu64 " of %" PRIu64, what, *counter, wanted);
         }
@@ -479,7 +479,7 @@ int main(int argc, char **argv)
     herd.admin.client =
         load_connect(&herd.admin.group->loop, (struct client_options){0}, &herd.admin_server, 1, 0);
     for (;;) {
-        while (!turn(STDIN_FILENO)) {
+        while (!iteration(STDIN_FILENO)) {
         }
         if (fgets(line, sizeof line, stdin) == NULL) {
             return 0;

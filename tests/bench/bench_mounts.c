@@ -23,7 +23,7 @@
 #include "tests/lib/load.h"
 
 #define MOUNTS_MAX 20000u
-/* Most clients per event loop. The number is limited because each turn of a loop runs all its clients. */
+/* Most clients per event loop. The number is limited because each iteration of a loop runs all its clients. */
 #define IN_LOOP_MAX   250u
 #define LOOPS_MAX     (MOUNTS_MAX / IN_LOOP_MAX)
 #define COMING_MAX    200u /* most clients that connect at once; real hosts start gradually */
@@ -78,7 +78,7 @@ static void read_line(void)
 }
 
 /* Waits for any event, and runs the loops that have work. */
-static void turn(void)
+static void iteration(void)
 {
     uint64_t now_ns = uv_hrtime();
     uint64_t due_ns = now_ns + 1000000000u;
@@ -108,7 +108,7 @@ static void run_until(const uint64_t *counter, uint64_t wanted, const char *what
     uint64_t begin_ns = uv_hrtime();
 
     while (*counter < wanted) {
-        turn();
+        iteration();
         if (load_ms_since(begin_ns) > PATIENCE_MS) {
             errx(1, "%s: timed out at %" PRIu64 " of %" PRIu64, what, *counter, wanted);
         }
@@ -126,7 +126,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
 static void ask(struct mount *mount, Wire__Request *request, client_answer_fn *done)
 {
     load_call(mount->client, request, done, mount);
-    mount->group->due_ns = 0; /* The request is sent in the next turn. */
+    mount->group->due_ns = 0; /* The request is sent in the next iteration. */
 }
 
 /* ---- connecting ---- */
@@ -324,7 +324,7 @@ int main(int argc, char **argv)
     for (uint64_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         /* Keep the clients pinging while waiting for the next input line. */
         while (bench.lines < i) {
-            turn();
+            iteration();
         }
         steps[i]();
         (void)fflush(stdout);

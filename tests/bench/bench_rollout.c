@@ -20,7 +20,7 @@
 #include "tests/lib/load_watcher.h"
 
 #define HOSTS_MAX 20000u
-/* Most clients per event loop. The number is limited because each turn of a loop runs all its clients. */
+/* Most clients per event loop. The number is limited because each iteration of a loop runs all its clients. */
 #define IN_LOOP_MAX 250u
 #define LOOPS_MAX   (HOSTS_MAX / IN_LOOP_MAX)
 #define COMING_MAX  200u /* most hosts that start at the same time */
@@ -43,7 +43,7 @@ static void host_start(size_t number, uv_loop_t *loop, char **servers, size_t co
 }
 
 /* Waits for input, and runs each loop that has input or a due timer. */
-static void turn(uv_loop_t *loops, size_t count)
+static void iteration(uv_loop_t *loops, size_t count)
 {
     struct pollfd wakes[LOOPS_MAX];
 
@@ -71,12 +71,12 @@ static void run_hosts(size_t count, char **servers, size_t server_count)
         host_start(i, &loops[loop_count - 1], servers, server_count);
         (void)uv_run(&loops[loop_count - 1], UV_RUN_NOWAIT);
         while (load_watchers.ready + (i + 1 < count ? COMING_MAX : 0) <= i) {
-            turn(loops, loop_count);
+            iteration(loops, loop_count);
         }
     }
     (void)printf("ready hosts=%zu\n", count);
     for (;;) {
-        turn(loops, loop_count);
+        iteration(loops, loop_count);
     }
 }
 

@@ -22,7 +22,7 @@
 #define ROWS_MAX         100000000u
 #define ROW_BYTES        200u /* a node with a short name and a small file */
 #define NAMES_PER_FOLDER 100u
-#define POLL_EVERY       64u /* entries in one turn of the event loop */
+#define POLL_EVERY       64u /* entries in one iteration of the event loop */
 #define PUT_LOG_BYTES    300u
 
 struct bench {

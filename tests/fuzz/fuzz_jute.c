@@ -47,7 +47,7 @@ static enum err take(struct replica_fixture *fixture, struct client_conn *conn,
     enum err err = zk_packet(fixture->replica, conn->client, packet, len);
 
     CHECK(err == ERR_OK || err == ERR_MALFORMED || err == ERR_NOT_READY || err == ERR_TOO_BIG);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     return err;
 }
 
@@ -67,7 +67,7 @@ static void take_packets(struct replica_fixture *fixture, struct client_conn *co
         size -= 4 + len;
     }
     conn->is_slow = false;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -101,7 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         check_packets(&conn->bytes);
     }
     client_closed(fixture->replica, conn->client);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     CHECK(replica_fixture_teardown(&state) == 0);
     return 0;
 }

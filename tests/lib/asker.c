@@ -19,7 +19,7 @@ struct client_conn *asker_new(void)
 
     (void)asker_begin_connect();
     assert_ok(asker_send(conn));
-    replica_fixture_turn(the_fixture);
+    replica_fixture_iteration(the_fixture);
     assert_true(conn->bytes.len > 8);
     buffer_clear(&conn->bytes);
     return conn;
@@ -29,7 +29,7 @@ void asker_leave(struct client_conn *conn)
 {
     client_closed(the_fixture->replica, conn->client);
     buffer_clear(&conn->bytes);
-    replica_fixture_turn(the_fixture);
+    replica_fixture_iteration(the_fixture);
 }
 
 struct client_conn *asker_word(const char *word)
@@ -175,8 +175,8 @@ struct asker_answer asker_take(struct client_conn *conn)
 
 struct asker_answer asker_await(struct client_conn *conn)
 {
-    for (unsigned i = 0; i < ASKER_TURNS_MAX && !asker_has_answer(conn); i++) {
-        replica_fixture_turn(the_fixture);
+    for (unsigned i = 0; i < ASKER_ITERATIONS_MAX && !asker_has_answer(conn); i++) {
+        replica_fixture_iteration(the_fixture);
     }
     return asker_take(conn);
 }

@@ -8,10 +8,10 @@
 #include "server/zk/zk_numbers.h"
 #include "tests/lib/replica_fixture.h"
 
-#define ASKER_HEADER_BYTES 20u /* header of an answer: length, xid, zxid, code */
-#define ASKER_STAT_BYTES   68u
-#define ASKER_MANY         4090 /* nodes that asker_create_many creates: three pages */
-#define ASKER_TURNS_MAX    40u  /* any answer is complete after this many turns */
+#define ASKER_HEADER_BYTES   20u /* header of an answer: length, xid, zxid, code */
+#define ASKER_STAT_BYTES     68u
+#define ASKER_MANY           4090 /* nodes that asker_create_many creates: three pages */
+#define ASKER_ITERATIONS_MAX 40u  /* any answer is complete after this many iterations */
 
 extern const struct client_origin asker_origin;
 
@@ -48,7 +48,7 @@ void asker_put_part(const struct asker_request *part);
 /* Appends the marker after the last part. */
 void asker_put_end(void);
 
-/* ---- sending: the replica does not run a turn ---- */
+/* ---- sending: the replica does not run an iteration ---- */
 
 /* Passes the written packet to the replica. */
 enum err asker_send(struct client_conn *conn);
@@ -70,11 +70,11 @@ struct asker_answer {
 bool asker_has_answer(const struct client_conn *conn);
 /* Takes the next packet, which must be complete. */
 struct asker_answer asker_take(struct client_conn *conn);
-/* Like asker_take, but first runs turns until the packet is complete. */
+/* Like asker_take, but first runs iterations until the packet is complete. */
 struct asker_answer asker_await(struct client_conn *conn);
 /* Like asker_await for an answer with ZK_OK. Returns its body. */
 struct jute_in asker_await_ok(struct client_conn *conn);
-/* Sends a request and returns the code of its answer, which must come without a turn. */
+/* Sends a request and returns the code of its answer, which must come without an iteration. */
 #define ASK_NOW(conn, ...) (ASK(conn, __VA_ARGS__), asker_take(conn).code)
 
 /* True if the bytes equal the text. */

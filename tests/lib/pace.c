@@ -12,13 +12,13 @@
 
 bool pace_ask(void)
 {
-    static uint64_t turn;
+    static uint64_t iteration;
     static unsigned asked;
     const char *steady = getenv("LOAD_STEADY");
-    uint64_t now = clock_monotonic_ms() / PACE_TURN_MS;
+    uint64_t now = clock_monotonic_ms() / PACE_ITERATION_MS;
 
-    if (now != turn) {
-        turn = now;
+    if (now != iteration) {
+        iteration = now;
         asked = 0;
     }
     if (asked >= PACE_ASKS && (steady == NULL || strcmp(steady, "1") != 0)) {

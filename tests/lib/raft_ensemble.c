@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The ensemble of Raft cores that tests drive step by step: turns, disks, network, trace.
+ * The ensemble of Raft cores that tests drive step by step: iterations, disks, network, trace.
  */
 #include "tests/lib/raft_ensemble.h"
 
@@ -273,7 +273,7 @@ bool ensemble_sync_one(struct ensemble *e, uint64_t id)
         const struct raft_entry *last = node->entries[node->entry_count - 1];
         ensemble_step_only(e, id, RAFT_EVENT(LOG_SAVED, .index = last->index, .term = last->term));
     }
-    ensemble_turn(e, id);
+    ensemble_iteration(e, id);
     return true;
 }
 
@@ -369,7 +369,7 @@ enum err ensemble_message(struct ensemble *e, struct raft_message message)
     return ensemble_step(e, message.to, RAFT_EVENT(MESSAGE, .message = &message));
 }
 
-/* ---- turns ---- */
+/* ---- iterations ---- */
 
 static void fetch(struct ensemble *e, struct ensemble_node *node, const struct raft_fetch *fetch)
 {
@@ -416,7 +416,7 @@ static void apply(struct ensemble *e, struct ensemble_node *node, uint64_t apply
     CHECK_OP(apply_index, <=, node->entry_count); /* only entries on its own disk */
     TRACE(e, "%" PRIu64 ": apply %" PRIu64 "\n", node->id, apply_index);
     CHECK(ensemble_step_only(e, node->id, RAFT_EVENT(APPLIED, .index = apply_index)) == ERR_OK);
-    ensemble_check_turn(e, node->id);
+    ensemble_check_iteration(e, node->id);
     node->applied_index = apply_index;
 }
 
@@ -457,14 +457,14 @@ static bool effects_round(struct ensemble *e, struct ensemble_node *node)
     return again;
 }
 
-void ensemble_turn(struct ensemble *e, uint64_t id)
+void ensemble_iteration(struct ensemble *e, uint64_t id)
 {
     struct ensemble_node *node = node_of(e, id);
 
     CHECK(node->raft != NULL);
     while (effects_round(e, node)) {
     }
-    ensemble_check_turn(e, id);
+    ensemble_check_iteration(e, id);
 }
 
 enum err ensemble_step_only(struct ensemble *e, uint64_t id, struct raft_event event)
@@ -477,7 +477,7 @@ enum err ensemble_step(struct ensemble *e, uint64_t id, struct raft_event event)
 {
     enum err err = ensemble_step_only(e, id, event);
 
-    ensemble_turn(e, id);
+    ensemble_iteration(e, id);
     return err;
 }
 
@@ -609,7 +609,7 @@ void ensemble_start(struct ensemble *e, uint64_t id, uint64_t applied_index)
     node->applied_index = applied_index;
     node->raft = raft_new(&config, &start);
     CHECK(node->raft != NULL);
-    ensemble_turn(e, id);
+    ensemble_iteration(e, id);
 }
 
 void ensemble_crash(struct ensemble *e, uint64_t id, size_t pieces)

@@ -19,7 +19,7 @@
 /* An event as an expression, such as RAFT_EVENT(TICK) or RAFT_EVENT(READ, .context = 7). */
 #define RAFT_EVENT(...) ((struct raft_event){.type = RAFT_EV_##__VA_ARGS__})
 
-/* The data that one turn asks to save. */
+/* The data that one iteration asks to save. */
 struct ensemble_save {
     struct ensemble_save *next;
     struct raft_effects effects; /* only the term, the vote and the truncation are used */
@@ -100,9 +100,9 @@ void ensemble_disk_lose(struct ensemble *e, uint64_t id, uint64_t last, bool kno
 
 /* Passes one event to the node and carries out its effects. */
 enum err ensemble_step(struct ensemble *e, uint64_t id, struct raft_event event);
-/* Passes one event to the node; its effects wait for ensemble_turn. */
+/* Passes one event to the node; its effects wait for ensemble_iteration. */
 enum err ensemble_step_only(struct ensemble *e, uint64_t id, struct raft_event event);
-void ensemble_turn(struct ensemble *e, uint64_t id);
+void ensemble_iteration(struct ensemble *e, uint64_t id);
 
 enum err ensemble_propose(struct ensemble *e, uint64_t id, const char *data);
 enum err ensemble_read(struct ensemble *e, uint64_t id, uint64_t context);
@@ -158,7 +158,7 @@ const char *ensemble_role_name(enum raft_role role);
 /* Appends a reference to a growing array of entries. */
 void ensemble_entries_add(struct raft_entry ***entries, size_t *count, struct raft_entry *entry);
 
-/* Checks the rules that must always hold. Every turn calls it. See raft_ensemble_rules.c. */
-void ensemble_check_turn(struct ensemble *e, uint64_t id);
+/* Checks the rules that must always hold. Every iteration calls it. See raft_ensemble_rules.c. */
+void ensemble_check_iteration(struct ensemble *e, uint64_t id);
 void ensemble_check_packet(struct ensemble *e, const struct raft_message *message);
 void ensemble_check_logs(const struct ensemble *e);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The rules of Raft (dissertation, figure 3.2, and docs/internals/consensus.md), checked on an ensemble of
- * cores. They are checked at every turn and for every message.
+ * cores. They are checked at every iteration and for every message.
  */
 #include "tests/lib/raft_ensemble.h"
 
@@ -109,7 +109,7 @@ static void check_leader(struct ensemble *e, uint64_t id, uint64_t term)
     }
 }
 
-void ensemble_check_turn(struct ensemble *e, uint64_t id)
+void ensemble_check_iteration(struct ensemble *e, uint64_t id)
 {
     struct ensemble_node *node = &e->node[id];
     struct raft_status status;

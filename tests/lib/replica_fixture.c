@@ -206,8 +206,8 @@ static void failed(UNUSED void *context, enum err err, const char *what)
 void replica_fixture_step(struct replica_fixture *fixture, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
-        fixture->due_ms =
-            replica_turn(fixture->replica, fixture->now_ms, (int64_t)fixture->now_ms * 1000000);
+        fixture->due_ms = replica_iteration(fixture->replica, fixture->now_ms,
+                                            (int64_t)fixture->now_ms * 1000000);
     }
 }
 
@@ -221,7 +221,7 @@ void replica_fixture_finish_saves(struct replica_fixture *fixture)
     replica_log_saved(fixture->replica, &saved);
 }
 
-void replica_fixture_turn(struct replica_fixture *fixture)
+void replica_fixture_iteration(struct replica_fixture *fixture)
 {
     replica_fixture_step(fixture, 1);
     while (fixture->saved_any && !fixture->delays_saves) {
@@ -233,7 +233,7 @@ void replica_fixture_turn(struct replica_fixture *fixture)
 void replica_fixture_run_until_idle(struct replica_fixture *fixture)
 {
     do {
-        replica_fixture_turn(fixture);
+        replica_fixture_iteration(fixture);
     } while (fixture->due_ms <= fixture->now_ms);
 }
 
@@ -241,7 +241,7 @@ void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms)
 {
     for (uint64_t until_ms = fixture->now_ms + ms; fixture->now_ms < until_ms;) {
         fixture->now_ms += 10;
-        replica_fixture_turn(fixture);
+        replica_fixture_iteration(fixture);
     }
 }
 
@@ -452,7 +452,7 @@ struct client_conn *conn_with_session(const struct client_origin *origin)
     nonce[15] = (char)the_fixture->conn_count;
     conn->wants_promises = origin->key != 0;
     conn_ask_session(conn, NULL, nonce);
-    replica_fixture_turn(the_fixture);
+    replica_fixture_iteration(the_fixture);
     assert_int_equal(conn->opened_count, 1);
     assert_ok(conn->opened_err);
     return conn;
@@ -502,7 +502,7 @@ enum err conn_ask(struct client_conn *conn, Wire__Request *request)
     if (err != ERR_OK) {
         return err;
     }
-    replica_fixture_turn(the_fixture);
+    replica_fixture_iteration(the_fixture);
     assert_int_equal(conn->answer_count, answers + 1);
     return conn_result(conn);
 }

@@ -53,7 +53,7 @@ struct replica_fixture {
     struct omap *rows;
     struct kv kv;
     uint64_t now_ms;
-    uint64_t due_ms;                         /* the wake-up time that the last turn asked for */
+    uint64_t due_ms; /* the wake-up time that the last iteration asked for */
     struct raft_entry *entries[ENTRIES_MAX]; /* indexed by log index */
     uint64_t last;
     uint64_t first_wanted; /* earlier entries may be compacted */
@@ -113,12 +113,12 @@ int replica_fixture_teardown(void **state);
     REPLICA_SETUP(name##_setup, __VA_ARGS__) \
     TEST_WITH(name, name##_setup, replica_fixture_teardown)
 
-/* Runs turns until nothing more becomes durable. */
-void replica_fixture_turn(struct replica_fixture *fixture);
+/* Runs iterations until nothing more becomes durable. */
+void replica_fixture_iteration(struct replica_fixture *fixture);
 void replica_fixture_pass_time(struct replica_fixture *fixture, uint64_t ms);
-/* Runs exactly `count` turns. The clock stands still and nothing becomes durable. */
+/* Runs exactly `count` iterations. The clock stands still and nothing becomes durable. */
 void replica_fixture_step(struct replica_fixture *fixture, unsigned count);
-/* Runs all turns that need no time to pass. */
+/* Runs all iterations that need no time to pass. */
 void replica_fixture_run_until_idle(struct replica_fixture *fixture);
 /* Ends `delays_saves`, and reports all delayed saves to the replica at once. */
 void replica_fixture_finish_saves(struct replica_fixture *fixture);
@@ -132,13 +132,13 @@ extern const struct client_origin admin_origin;
 
 /* Sends the hello of a new connection, which must be welcomed. Returns `conn`. */
 struct client_conn *conn_greet(struct client_conn *conn);
-/* Asks for a new session, or for the session of `owner`. The replica does not run a turn. */
+/* Asks for a new session, or for the session of `owner`. The replica does not run an iteration. */
 void conn_ask_session(struct client_conn *conn, const struct client_conn *owner,
                       const char nonce[static 16]);
 /* Connects a client and opens a session for it. */
 struct client_conn *conn_with_session(const struct client_origin *origin);
 
-/* These functions pass a message to the replica, which must accept it and does not run a turn. */
+/* These functions pass a message to the replica, which must accept it and does not run an iteration. */
 void conn_hand_in(struct client_conn *conn, const Wire__ToReplica *message);
 void conn_send(struct client_conn *conn, Wire__Request *request);
 void conn_send_close(struct client_conn *conn);

@@ -23,23 +23,23 @@ static inline void streams_init(void)
     assert_ok(stream_hub_init(&hub, &loop));
 }
 
-static inline void streams_turn(void)
+static inline void streams_iteration(void)
 {
     stream_hub_resume(&hub);
     (void)stream_hub_flush(&hub);
     (void)uv_run(&loop, UV_RUN_NOWAIT);
 }
 
-#define TURN_UNTIL(condition)                                                              \
-    for (uint64_t end_ms = clock_monotonic_ms() + WAIT_MS; !(condition); streams_turn()) { \
-        assert_true(clock_monotonic_ms() < end_ms);                                        \
+#define ITERATION_UNTIL(condition)                                                              \
+    for (uint64_t end_ms = clock_monotonic_ms() + WAIT_MS; !(condition); streams_iteration()) { \
+        assert_true(clock_monotonic_ms() < end_ms);                                             \
     }
 
 /* Closes the listener and the loop. All streams must be closed or closing. */
 static inline void streams_done(struct listener *listener)
 {
     listener_close(listener);
-    TURN_UNTIL(hub.count == 0 && !uv_loop_alive(&loop));
+    ITERATION_UNTIL(hub.count == 0 && !uv_loop_alive(&loop));
     stream_hub_done(&hub);
     assert_int_equal(uv_loop_close(&loop), 0);
 }

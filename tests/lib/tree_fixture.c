@@ -413,8 +413,8 @@ enum err fixture_apply_bytes(struct tree_fixture *fixture, const uint8_t *bytes,
     fixture->pauses = 0;
     while (!tree_apply(fixture->tree, &entry, &fixture->result)) {
         fixture->pauses++;
-        if (fixture->between_turns != NULL) {
-            fixture->between_turns(fixture);
+        if (fixture->between_iterations != NULL) {
+            fixture->between_iterations(fixture);
         }
     }
     assert_int_equal(tree_applied_index(fixture->tree), entry.index);

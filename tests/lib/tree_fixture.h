@@ -20,9 +20,9 @@ struct tree_fixture {
     Wire__Identity identity;
     bool enforces_limits;
     struct buffer packed; /* the last command */
-    unsigned pauses;      /* how often the last entry asked for another turn */
-    /* If set, it is called between the turns of an entry that takes several. */
-    void (*between_turns)(struct tree_fixture *fixture);
+    unsigned pauses;      /* how often the last entry asked for another iteration */
+    /* If set, it is called between the iterations of an entry that takes several. */
+    void (*between_iterations)(struct tree_fixture *fixture);
 };
 
 /* cmocka's setup and teardown: *state is the fixture, with a session open and a trusted identity.

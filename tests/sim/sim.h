@@ -45,7 +45,7 @@ struct sim_rates {
     uint32_t split_ppm;      /* an append is split in two, and one half may be lost */
     bool in_order;           /* messages between two replicas do not overtake each other */
     uint64_t delay_us_max;   /* longest delay of a message */
-    uint64_t batch_us_max;   /* how long a replica gathers events before its turn */
+    uint64_t batch_us_max;   /* how long a replica gathers events before its iteration */
     uint64_t sync_us_max;    /* duration of a write to disk */
     uint32_t depose_ppm;     /* chance that a new leader crashes soon */
     uint64_t lead_us_max;    /* how long such a leader leads before it crashes */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The simulator's invariants of replicas. They are checked after every turn of a node, and at the end, after a while
+ * The simulator's invariants of replicas. They are checked after every iteration of a node, and at the end, after a while
  * without faults.
  */
 #include <inttypes.h>
@@ -100,7 +100,7 @@ void sim_check_majority(struct sim *sim, uint64_t index, uint64_t hash)
     }
 }
 
-/* ---- after each turn ---- */
+/* ---- after each iteration ---- */
 
 /* Feeds the model with the entries that the node has applied since the last call. */
 static void show_applied(struct sim_node *node)

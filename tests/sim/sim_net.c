@@ -52,7 +52,7 @@ static bool hello(struct sim_node *to, const struct sim_node *from)
     sim_node_time(to);
     replica_own_hello(from->replica, &hello);
     enum err err = replica_peer_hello(to->replica, &hello, /* why */ NULL);
-    /* Two refusals are legitimate: a newly added node may be refused until the next turn, and a removed node refuses
+    /* Two refusals are legitimate: a newly added node may be refused until the next iteration, and a removed node refuses
      * all others. */
     if (err != ERR_OK && !members_has_left(to->replica) && from->id <= from->sim->founders &&
         raft_members_find(members_now(to->replica), from->id) != NULL) {

@@ -58,7 +58,7 @@ static void wake(struct sim *sim, void *arg)
     struct sim_node *node = arg;
     if (sim->now_us >= node->paused_until_us) {
         backlog_run(node);
-        sim_node_turn(node);
+        sim_node_iteration(node);
     }
 }
 
@@ -196,18 +196,18 @@ static void node_replica_new(struct sim_node *node)
     CHECK(node->replica != NULL);
 }
 
-/* ---- turns ---- */
+/* ---- iterations ---- */
 
 void sim_node_time(struct sim_node *node)
 {
     replica_time(node->replica, node->sim->now_us / 1000 + node->clock_ms);
 }
 
-static void turn_due(struct sim *sim, void *arg)
+static void iteration_due(struct sim *sim, void *arg)
 {
     struct sim_node *node = arg;
-    if (sim_node_is_running(node) && node->turn_at_us == sim->now_us) {
-        sim_node_turn(node);
+    if (sim_node_is_running(node) && node->iteration_at_us == sim->now_us) {
+        sim_node_iteration(node);
     }
 }
 
@@ -215,7 +215,7 @@ static void soon_due(struct sim *sim, void *arg)
 {
     struct sim_node *node = arg;
     if (node->soon_at_us == sim->now_us && sim_node_is_running(node)) {
-        sim_node_turn(node);
+        sim_node_iteration(node);
     }
 }
 
@@ -240,14 +240,14 @@ void sim_node_soon(struct sim_node *node)
         return;
     }
     if (sim->rates.batch_us_max == 0) {
-        sim_node_turn(node);
+        sim_node_iteration(node);
     } else if (node->soon_at_us == 0) {
         node->soon_at_us = sim->now_us + 1 + sim_random(sim, sim->rates.batch_us_max);
         sim_at(sim, node->soon_at_us, soon_due, node);
     }
 }
 
-void sim_node_turn(struct sim_node *node)
+void sim_node_iteration(struct sim_node *node)
 {
     struct sim *sim = node->sim;
     if (!sim_node_is_running(node)) {
@@ -268,19 +268,19 @@ void sim_node_turn(struct sim_node *node)
         sim_node_time(node);
         replica_log_saved(node->replica, &(struct log_saved){.low_space = sim_space_is_low(node)});
     }
-    uint64_t deadline_ms = replica_turn(
+    uint64_t deadline_ms = replica_iteration(
         node->replica, now_ms, (int64_t)sim->now_us * 1000 + node->skew_ns + node->wrong_ns);
     if (node->space.run.must_restart && !node->failed) {
-        sim_check_node(node); /* The answers of this turn have been sent. */
+        sim_check_node(node); /* The answers of this iteration have been sent. */
     }
     if (ends(node)) {
         return;
     }
     uint64_t next =
         deadline_ms <= now_ms ? sim->now_us + ONE_MOMENT_US : (deadline_ms - node->clock_ms) * 1000;
-    if (node->turn_at_us != next) {
-        node->turn_at_us = next;
-        sim_at(sim, next, turn_due, node);
+    if (node->iteration_at_us != next) {
+        node->iteration_at_us = next;
+        sim_at(sim, next, iteration_due, node);
     }
     sim_check_node(node);
 }
@@ -329,7 +329,7 @@ void sim_node_start(struct sim_node *node)
     sim_trace(sim, "node %" PRIu64 " starts, log to %" PRIu64 ", applied %" PRIu64, node->id,
               node->log_state.last_index, node->replica->applied_index);
     sim_net_open(node);
-    sim_node_turn(node);
+    sim_node_iteration(node);
 }
 
 void sim_node_crash(struct sim_node *node)

@@ -84,7 +84,7 @@ struct sim_node {
     uint64_t id;
     uint64_t life; /* incremented by each start and crash; events with an older value are dropped */
     bool up;
-    bool failed; /* will crash at the end of this turn, sends nothing any more */
+    bool failed; /* will crash at the end of this iteration, sends nothing any more */
     uint64_t paused_until_us;
     struct sim_event *backlog; /* events that wait for the end of the pause, in order */
     size_t backlog_count;
@@ -94,7 +94,7 @@ struct sim_node {
     int64_t wrong_ns;  /* additional offset while its wall clock is wrong; else 0 */
     struct replica *replica;
     struct replica_identity identity; /* durable */
-    /* The ensemble has formed, so the next turn calls replica_start. */
+    /* The ensemble has formed, so the next iteration calls replica_start. */
     bool start_due;
     struct sim_disk *disk;
     struct log_io io;
@@ -130,9 +130,9 @@ struct sim_node {
     struct sim_save *saves;
     struct sim_save **saves_end;
     bool saving;
-    uint64_t turn_at_us;   /* the wake-up time that the last turn asked for */
-    uint64_t soon_at_us;   /* time of the turn scheduled for new events, or 0 */
-    uint64_t shown_before; /* the newest zxid that any client had seen when the node started */
+    uint64_t iteration_at_us; /* the wake-up time that the last iteration asked for */
+    uint64_t soon_at_us;      /* time of the iteration scheduled for new events, or 0 */
+    uint64_t shown_before;    /* the newest zxid that any client had seen when the node started */
     uint64_t applied_seen;
     uint64_t commit_seen;
     uint64_t term_seen;
@@ -180,8 +180,8 @@ bool sim_node_is_running(const struct sim_node *node);
 bool sim_node_awake(struct sim_node *node, sim_run_fn *run, void *arg);
 /* Updates the replica's clock. Call this before passing events to it. */
 void sim_node_time(struct sim_node *node);
-void sim_node_turn(struct sim_node *node);
-void sim_node_soon(struct sim_node *node); /* schedules a turn to handle new events */
+void sim_node_iteration(struct sim_node *node);
+void sim_node_soon(struct sim_node *node); /* schedules an iteration to handle new events */
 
 /* ---- log of a node (sim_save.c) ---- */
 

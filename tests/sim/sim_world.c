@@ -256,7 +256,7 @@ static void full_no_more(struct sim *sim, void *arg)
     struct sim_node *node = arg;
     (void)sim;
     if (sim_node_is_running(node)) {
-        sim_node_turn(node);
+        sim_node_iteration(node);
     }
 }
 
@@ -438,7 +438,7 @@ static void heal(struct sim *sim, void *arg)
         node->slow_sync_us = 0;
         sim_disk_fail_at(node->disk, 0, 0);
         if (node->up) {
-            sim_node_turn(node);
+            sim_node_iteration(node);
         } else {
             sim_node_start(node);
         }

@@ -18,7 +18,7 @@
 #define SET_ID_BITS (uint32_t)(S_ISUID | S_ISGID)
 #define CAPABILITY  "security.capability"
 
-/* A transaction holds the data that it writes in a replica's memory, and writes each file in one turn. So it writes only
+/* A transaction holds the data that it writes in a replica's memory, and writes each file in one iteration. So it writes only
  * small files itself, and only so much in all. Other data is staged first. */
 #define CARRIED_FILE_BYTES_MAX UPLOAD_BYTES_MIN
 #define CARRIED_BYTES_MAX      (4u * MIB)

@@ -344,8 +344,8 @@ static void supervise_program(struct keeper *keeper)
     check_lease(keeper); /* The lease might have ended while the program was starting. */
     while (!family->ended || (keeper->is_killing && !family->is_empty)) {
         ctl_wait(keeper->ctl, UINT64_MAX);
-        if (keeper->turn != NULL && !family->ended) {
-            keeper->turn(keeper);
+        if (keeper->iteration != NULL && !family->ended) {
+            keeper->iteration(keeper);
         }
     }
     launcher_take_terminal(&keeper->launcher, family->program);

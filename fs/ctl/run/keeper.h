@@ -26,7 +26,7 @@ struct keeper {
     bool needs_session;                           /* terminate the program if the session is lost */
     enum ctl_exit (*work)(struct keeper *keeper); /* the command's work within the session */
     /* called after each event while the program runs; may be NULL */
-    void (*turn)(struct keeper *keeper);
+    void (*iteration)(struct keeper *keeper);
 
     /* Updated by events from the ensemble. */
     /* Set when the client has (re)attached its session. Code that must notice the next reconnect clears this flag. */

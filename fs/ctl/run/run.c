@@ -12,7 +12,7 @@
 #define WAIT_MS_MAX 1000u /* extra time for the ensemble to expire a session */
 
 struct running {
-    /* must be first: register_and_run and turn cast its address to this struct */
+    /* must be first: register_and_run and iteration cast its address to this struct */
     struct keeper keeper;
     struct registration list[CTL_LIST_MAX];
     const char *failed; /* the path of the registration that has failed */
@@ -40,7 +40,7 @@ static enum err register_all(struct running *running)
 }
 
 /* Recreates the nodes in the new session after a session was lost. */
-static void turn(struct keeper *keeper)
+static void iteration(struct keeper *keeper)
 {
     struct running *running = (struct running *)keeper;
 
@@ -125,7 +125,8 @@ static enum err take_registration(struct ctl *ctl, const char *text, struct regi
 static enum ctl_exit run(struct ctl *ctl)
 {
     struct running running = {
-        .keeper = {.ctl = ctl, .program = ctl->argv, .work = register_and_run, .turn = turn}};
+        .keeper = {
+            .ctl = ctl, .program = ctl->argv, .work = register_and_run, .iteration = iteration}};
     enum ctl_exit code = CTL_OK;
 
     if (!keeper_take_options(&running.keeper)) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The two ways of a switch. Each happens within one turn of the loop, so programs see one state or the other. The
+ * The two ways of a switch. Each happens within one iteration of the loop, so programs see one state or the other. The
  * comparison takes the place of a Reclaim for the nodes that the copy has.
  */
 #include "fs/mount/changes/copy_switch.h"

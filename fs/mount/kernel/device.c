@@ -36,9 +36,9 @@
 #include "fs/mount/kernel/opened.h"
 #include "fs/mount/kernel/statx.h"
 
-/* Maximum number of requests read per turn of the event loop, so that the replica's answers and events are not
+/* Maximum number of requests read per iteration of the event loop, so that the replica's answers and events are not
  * starved. */
-#define REQUESTS_PER_TURN 64
+#define REQUESTS_PER_ITERATION 64
 
 /* These are missing in <linux/fuse.h> of Debian 12. */
 #define FUSE_2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* in flags2 */
@@ -347,7 +347,7 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 {
     struct device *device = poll->data;
     (void)events;
-    for (int i = 0; i < REQUESTS_PER_TURN && device->polled; i++) {
+    for (int i = 0; i < REQUESTS_PER_ITERATION && device->polled; i++) {
         ssize_t got = read_request(device);
         int error = got < 0 ? errno : EIO;
         /* ENOENT means that the request was interrupted. */

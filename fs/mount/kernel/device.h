@@ -71,7 +71,7 @@ void device_abort(const struct device *device);
 /* Stops reading requests and calls `ended`, as if the kernel had unmounted. */
 void device_stop(struct device *device);
 
-/* Ends the FUSE session and unmounts if still mounted. The event loop does that in its next turn. `device` may be
+/* Ends the FUSE session and unmounts if still mounted. The event loop does that in its next iteration. `device` may be
  * NULL. */
 void device_close(struct device *device);
 

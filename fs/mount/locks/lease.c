@@ -24,7 +24,7 @@
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/tasks/task.h"
 
-/* A time in the past, which makes the timer fire in the next turn of the loop. */
+/* A time in the past, which makes the timer fire in the next iteration of the loop. */
 #define AT_ONCE_MS 1u
 
 static bool depends_on_session(const struct handle *handle)

@@ -217,7 +217,7 @@ static void on_answer(void *arg, enum err err, const Wire__Answer *answer)
     free(call);
 }
 
-/* ---- the turn ---- */
+/* ---- the iteration ---- */
 
 /* Makes all nodes wanted again that lack something and have no call. */
 static void retry_all(struct fill *fill)
@@ -237,7 +237,7 @@ static void retry_all(struct fill *fill)
     fill->retry_ms = 0;
 }
 
-void fill_turn(struct fill *fill)
+void fill_iteration(struct fill *fill)
 {
     struct copy *copy = fill->copy;
     if (copy == NULL) {

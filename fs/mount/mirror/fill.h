@@ -12,7 +12,7 @@
 struct fill {
     struct mount *mount;
     struct backlog *backlog;
-    void (*progress)(void *arg); /* called after each answer; it should call fill_turn */
+    void (*progress)(void *arg); /* called after each answer; it should call fill_iteration */
     void *arg;
     struct copy *copy; /* NULL while stopped */
     /* The copy has had the replica's digest. Until then it is no state of the tree, and need not stand still. */
@@ -33,7 +33,7 @@ void fill_start(struct fill *fill, struct copy *copy);
 void fill_stop(struct fill *fill);
 
 /* Sends as many requests as there is room for. */
-void fill_turn(struct fill *fill);
+void fill_iteration(struct fill *fill);
 
 /* True if a listing, or anything at all, is being fetched or is waiting for its turn. A node that never rests long enough
  * is skipped for some seconds, and does not count. Otherwise it would hold up all other changes. */

@@ -236,7 +236,7 @@ void mirror_turn_off(struct mirror *mirror, enum err err)
     mirror_start_over(mirror, OFF);
 }
 
-/* ---- the turn ---- */
+/* ---- the iteration ---- */
 
 static void on_probe(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -244,7 +244,7 @@ static void on_probe(void *arg, enum err err, const Wire__Answer *answer)
     (void)err;
     mirror->is_probing = false;
     backlog_note_zxid(&mirror->backlog, answer != NULL ? answer->zxid : 0);
-    mirror_turn(mirror);
+    mirror_iteration(mirror);
 }
 
 /* The last changes of a log entry might lie outside the subtree. Only a later message then shows its end. */
@@ -345,7 +345,7 @@ static void catch_up(struct mirror *mirror)
     if (mirror_is_followed(mirror)) {
         follow(mirror);
     }
-    fill_turn(&mirror->fill);
+    fill_iteration(&mirror->fill);
     mirror_compare(mirror);
     note_backlog(mirror);
 }
@@ -381,10 +381,10 @@ void mirror_update_status(struct mirror *mirror)
 
 static void on_timer(uv_timer_t *timer)
 {
-    mirror_turn(timer->data);
+    mirror_iteration(timer->data);
 }
 
-void mirror_turn(struct mirror *mirror)
+void mirror_iteration(struct mirror *mirror)
 {
     struct mount *mount = mirror->mount;
     if (mirror->is_stopped) {
@@ -403,7 +403,7 @@ void mirror_turn(struct mirror *mirror)
     }
 }
 
-void mirror_turn_soon(struct mirror *mirror)
+void mirror_iteration_soon(struct mirror *mirror)
 {
     CHECK(uv_timer_start(&mirror->timer, on_timer, 0, 0) == 0);
 }
@@ -465,7 +465,7 @@ bool mirroring_holds(struct mount *mount, Wire__ToClient *message)
             (void)backlog_apply(&mirror->backlog, mirror->next, mirror->fill.is_verified);
         }
         note_backlog(mirror);
-        mirror_turn_soon(mirror);
+        mirror_iteration_soon(mirror);
     }
     return is_taken;
 }
@@ -518,7 +518,7 @@ bool mirroring_attached(struct mount *mount)
         mount->grant_seen = 0; /* Grant numbers restart with each connection. */
     }
     mirror_start_over(mirror, BEHIND);
-    mirror_turn_soon(mirror);
+    mirror_iteration_soon(mirror);
     return mount->copy != NULL;
 }
 
@@ -535,5 +535,5 @@ void mirroring_detached(struct mount *mount)
     }
     mirror->has_tried_alone = false;
     mirror_start_over(mirror, AWAY);
-    mirror_turn_soon(mirror);
+    mirror_iteration_soon(mirror);
 }

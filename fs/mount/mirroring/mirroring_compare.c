@@ -106,7 +106,7 @@ static void on_comparison(void *arg, enum err err, const Wire__Answer *answer)
                 AWAY); /* A replica without a leader might be out of date, or too old to answer. */
         }
     }
-    mirror_turn(mirror);
+    mirror_iteration(mirror);
 }
 
 static bool needs_comparison(const struct mirror *mirror)

@@ -62,9 +62,9 @@ static inline bool origin_is_other(const struct copy_origin *origin, const uint8
 /* ---- mirroring.c ---- */
 
 /* Does all that is due. */
-void mirror_turn(struct mirror *mirror);
-/* Runs a turn after the messages that have already arrived, so that one switch serves them all. */
-void mirror_turn_soon(struct mirror *mirror);
+void mirror_iteration(struct mirror *mirror);
+/* Runs an iteration after the messages that have already arrived, so that one switch serves them all. */
+void mirror_iteration_soon(struct mirror *mirror);
 
 /* Stops following the events. A mount that shows a copy stays at that state. Its answers wait only in BEHIND. */
 void mirror_start_over(struct mirror *mirror, enum mirror_state state);

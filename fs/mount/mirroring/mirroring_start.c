@@ -109,7 +109,7 @@ static void take_saved(struct mirror *mirror)
 
 static void on_fill_progress(void *arg)
 {
-    mirror_turn(arg);
+    mirror_iteration(arg);
 }
 
 enum err mirroring_open(struct mount *mount, const struct mirroring_start *start,
@@ -145,7 +145,7 @@ enum err mirroring_open(struct mount *mount, const struct mirroring_start *start
     CHECK(uv_timer_init(mount->loop, &mirror->timer) == 0);
     mirror->timer.data = mirror;
     mirror_update_status(mirror);
-    mirror_turn_soon(mirror);
+    mirror_iteration_soon(mirror);
     return ERR_OK;
 }
 

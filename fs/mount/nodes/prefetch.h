@@ -9,7 +9,7 @@
  *    it lists it, or uses many nodes below it. If it reads many files of that tree, all its small files come too.
  *
  * The answers go into the ordinary caches (names.h, listing.h, content.h), with the ordinary promises. The functions
- * below only record what is wanted. The requests follow in the next turn of the loop, behind the program's own.
+ * below only record what is wanted. The requests follow in the next iteration of the loop, behind the program's own.
  *
  * `caller` is the program's identity, or NULL if the replica needs none (caller.h).
  */

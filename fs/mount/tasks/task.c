@@ -152,7 +152,7 @@ void task_end(struct task *task)
 {
     struct mount *mount = task->mount;
     end_pause(task);
-    CHECK(task->call == NULL && task->turn.list == NULL);
+    CHECK(task->call == NULL && task->in_order.list == NULL);
     CHECK(task->fetch.fetch == NULL && task->publish.publish == NULL);
     DL_DELETE2(mount->tasks->first, task, previous, next);
     if (task->ended != NULL) {
@@ -224,7 +224,7 @@ void task_lose(struct task *task)
     bool gave_up = task->gave_up;
     answer_lost(task);
     end_pause(task);
-    order_leave(&task->turn);
+    order_leave(&task->in_order);
     content_fetch_cancel(&task->fetch);
     publish_cancel(&task->publish);
     if (task->call != NULL) {
@@ -266,10 +266,10 @@ static void reply_unless_dead(struct task *task)
     }
 }
 
-static void on_invalidated(struct order_waiter *turn)
+static void on_invalidated(struct order_waiter *in_order)
 {
-    struct task *task = (void *)((char *)turn - offsetof(struct task, turn));
-    if (turn->is_stuck && task->has_lock) {
+    struct task *task = (void *)((char *)in_order - offsetof(struct task, in_order));
+    if (in_order->is_stuck && task->has_lock) {
         task_lose(task);
     } else {
         reply_unless_dead(task);
@@ -279,9 +279,9 @@ static void on_invalidated(struct order_waiter *turn)
 void task_reply(struct task *task, void (*reply)(struct task *task))
 {
     task->reply = reply;
-    task->turn.done = on_invalidated;
-    task->turn.is_local = task->mount->copy != NULL && !task->has_asked;
-    if (!order_await_answer(task->mount, &task->turn, task->holds_pages)) {
+    task->in_order.done = on_invalidated;
+    task->in_order.is_local = task->mount->copy != NULL && !task->has_asked;
+    if (!order_await_answer(task->mount, &task->in_order, task->holds_pages)) {
         reply_unless_dead(task);
     }
 }
@@ -669,7 +669,7 @@ void task_fail_all(struct mount *mount)
         CHECK(task->call == NULL); /* client_close has ended all calls. */
         content_fetch_cancel(&task->fetch);
         publish_cancel(&task->publish);
-        order_leave(&task->turn);
+        order_leave(&task->in_order);
         task_fail(task, ERR_CLOSED);
     }
 }

@@ -61,8 +61,8 @@ struct task {
     struct fetch_waiter fetch;
     struct publish_waiter publish;
     void (*done)(struct task *task, enum err err); /* called after a fetch or a publish */
-    struct order_waiter turn;
-    void (*reply)(struct task *task); /* called after the invalidations that `turn` waits for */
+    struct order_waiter in_order;
+    void (*reply)(struct task *task); /* called after the invalidations that `in_order` waits for */
     void (*then)(struct task *task);  /* after a barrier, a pause, or a wait in quota.c or lock.c */
 
     struct task *paused_previous; /* link in mount->tasks->paused; NULL unless paused */
@@ -164,7 +164,7 @@ void task_reply(struct task *task, void (*reply)(struct task *task));
 /* True if the task's work is done, and only its reply is waiting. */
 static inline bool task_is_replying(const struct task *task)
 {
-    return task->turn.list != NULL || (task->has_lock && task->paused_previous != NULL);
+    return task->in_order.list != NULL || (task->has_lock && task->paused_previous != NULL);
 }
 
 /* Answers with success and ends the task. */

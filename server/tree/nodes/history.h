@@ -75,7 +75,7 @@ struct tree_log_cursor {
 };
 
 /* Calls each() for the changes at and below a relative path. Renames of the path's ancestors are included. Starts at
- * the cursor and advances it. Stops when each() returns false, or when the work limit of one turn is reached. Returns
+ * the cursor and advances it. Stops when each() returns false, or when the work limit of one iteration is reached. Returns
  * true at the end of the history. The change is valid during the call, and each() is allowed to read the tree.
  * Permissions are not checked. */
 typedef bool tree_logged_fn(void *arg, const struct tree_logged *change);

@@ -375,7 +375,7 @@ enum err tree_create(struct apply *apply, const void *message)
     const struct stage stage = plan.stage;
     err = find_free(apply, op, at, &name);
     /* Replace a node that is left over from an ended session, unless the new data comes from a stage, an O_TMPFILE file
-     * or another node. Writing such data can take several turns, and the tree must not change before the last turn. */
+     * or another node. Writing such data can take several iterations, and the tree must not change before the last iteration. */
     if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && op->from == NULL &&
         at->has_node && is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);

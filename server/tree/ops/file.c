@@ -191,7 +191,7 @@ static void report_write(struct apply *apply, const struct node *node,
     }
 }
 
-/* Applies a patch that has passed all checks. Returns early if the patch needs another turn. */
+/* Applies a patch that has passed all checks. Returns early if the patch needs another iteration. */
 static void do_patch(struct apply *apply, struct node *node, struct write_plan *plan)
 {
     struct node_attr *attr = &node->attr;

@@ -2,7 +2,7 @@
  *
  * Transactions (multi): applies all parts, or rolls all back if one fails.
  *
- * Invariant: a transaction that failed, or that waits for its next turn, has left the rows, the counters and the digest
+ * Invariant: a transaction that failed, or that waits for its next iteration, has left the rows, the counters and the digest
  * as they were, and has reported no change. The only exception is that a failed transaction drops its stage.
  */
 #include "server/tree/ops/multi.h"
@@ -20,12 +20,12 @@ static size_t changes_max(const struct tree *tree)
     return tree->feature_level >= FEATURE_POSIX ? 2u * MULTI_PARTS_LIMIT : 4u * MULTI_PARTS_MAX;
 }
 
-/* One turn applies TURN_PARTS parts, which is about 10 ms of work. Writing PART_BYTES of data counts as one part. So
+/* One iteration applies ITERATION_PARTS parts, which is about 10 ms of work. Writing PART_BYTES of data counts as one part. So
  * does unpacking UNPACKED_PARTS parts, or PART_SCANS scans; a part that reads the past needs about ten. */
-#define TURN_PARTS     500u
-#define PART_BYTES     (4u * KIB)
-#define UNPACKED_PARTS 10u
-#define PART_SCANS     2u
+#define ITERATION_PARTS 500u
+#define PART_BYTES      (4u * KIB)
+#define UNPACKED_PARTS  10u
+#define PART_SCANS      2u
 
 /* The tree's counters in memory, which a rollback restores. */
 struct counters {
@@ -94,7 +94,7 @@ enum err multi_as_one(struct apply *apply,
     return err;
 }
 
-/* ---- turns ---- */
+/* ---- iterations ---- */
 
 /* The progress of a transaction. */
 struct progress {
@@ -106,7 +106,7 @@ struct progress {
     size_t next; /* index of the next part in `staged` or in the operation */
 };
 
-/* A transaction that waits for its next turn. Its changes are reported when it ends. */
+/* A transaction that waits for its next iteration. Its changes are reported when it ends. */
 struct multi {
     struct counters counters; /* the counters after the parts tried so far */
     struct omap *draft;       /* owned */
@@ -132,7 +132,7 @@ static bool has_staged_changes(const struct apply *apply, const Wire__MultiOp *o
            apply->who.zookeeper_len == 0;
 }
 
-/* Begins the transaction, or resumes it from the previous turn. Fails with ERR_STAGE_LOST if its stage is missing or
+/* Begins the transaction, or resumes it from the previous iteration. Fails with ERR_STAGE_LOST if its stage is missing or
  * incomplete. */
 static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struct progress *out)
 {
@@ -404,7 +404,7 @@ enum err tree_multi(struct apply *apply, const void *message)
         return err;
     }
     while (progress.tried < count && err == ERR_OK) {
-        if (work >= TURN_PARTS) {
+        if (work >= ITERATION_PARTS) {
             suspend(tree, &before, &progress);
             return ERR_OK;
         }

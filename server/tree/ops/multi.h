@@ -6,7 +6,7 @@
 
 #include "server/tree/tree_internal.h"
 
-/* Discards a transaction that is suspended until the next turn. */
+/* Discards a transaction that is suspended until the next iteration. */
 void multi_drop(struct tree *tree);
 /* Runs `change` atomically: all its writes are kept, or none. */
 enum err multi_as_one(struct apply *apply,

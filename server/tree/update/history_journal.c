@@ -12,8 +12,8 @@
 #define PART_RECORDS 64u
 /* The index covers only the first INDEX_DEPTH levels of a path. For a deeper path, a reader looks up that prefix and
  * filters the changes. */
-#define INDEX_DEPTH  16u
-#define TURN_ENTRIES 256u /* entries that one call of tree_history_log examines */
+#define INDEX_DEPTH       16u
+#define ITERATION_ENTRIES 256u /* entries that one call of tree_history_log examines */
 
 enum index_kind {
     INDEX_BELOW = 'p',  /* the entry changed something at or below the path */
@@ -434,7 +434,7 @@ bool tree_history_log(struct tree *tree, const struct tree_history *history, str
     struct reader reader = {.dir = history->ino, .path = path, .each = each, .arg = arg};
     bool is_at_end = false;
 
-    for (size_t count = 0; count < TURN_ENTRIES; count++) {
+    for (size_t count = 0; count < ITERATION_ENTRIES; count++) {
         uint64_t zxid = index_find(tree, history, path, cursor->zxid);
         is_at_end = zxid <= history->since_zxid;
         if (zxid != cursor->zxid) {

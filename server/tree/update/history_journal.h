@@ -11,7 +11,7 @@ void journal_note(struct tree *tree, struct tree_change *change);
 /* Sets change->to_path for a rename. Call this after the node has moved. */
 void journal_note_target(struct tree *tree, struct tree_change *change);
 /* Adds the changes since the last call to the index by path. A transaction calls this after each part, which spreads the
- * work over its turns. */
+ * work over its iterations. */
 void journal_index(struct tree *tree);
 /* Adds a note to the current entry in the history of its first listed change. Does nothing if there is no such change. */
 void journal_add_note(struct tree *tree, struct node_name note);

@@ -1,29 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Applies the patch of a write, over several turns if needed: writing 60 MiB takes a third of a second.
+ * Applies the patch of a write, over several iterations if needed: writing 60 MiB takes a third of a second.
  *
- * In each turn, the log entry is applied again from its beginning. The checks are repeated. The patch then resumes and
+ * In each iteration, the log entry is applied again from its beginning. The checks are repeated. The patch then resumes and
  * does a limited amount of work. Finished rows go into a draft, so readers still see the tree as it was before the
- * entry. The last turn commits the draft to the kv.
+ * entry. The last iteration commits the draft to the kv.
  *
  * Invariants:
- *   1. No other entry is applied while a patch waits, so every turn sees the same tree.
+ *   1. No other entry is applied while a patch waits, so every iteration sees the same tree.
  *   2. Rows and digest are the same as if the patch had been applied at once.
  */
 #include "server/tree/nodes/data.h"
 #include "server/tree/tree_internal.h"
 
-/* Limits on the work of one turn: the bytes of staged parts to examine, and the chunks to write. Each amounts to about
+/* Limits on the work of one iteration: the bytes of staged parts to examine, and the chunks to write. Each amounts to about
  * 10 ms. */
-#define TURN_PART_BYTES (4u * MIB)
-#define TURN_CHUNKS     PATCH_CHUNKS
+#define ITERATION_PART_BYTES (4u * MIB)
+#define ITERATION_CHUNKS     PATCH_CHUNKS
 
 struct patch {
     uint64_t index; /* index of the entry */
     struct data_patch data;
     struct stage_part *parts; /* owned; the parts of the stage */
     uint32_t parts_known;
-    struct omap *rows; /* owned; holds the draft between turns */
+    struct omap *rows; /* owned; holds the draft between iterations */
     uint64_t digest;   /* the tree's digest with the draft applied */
 };
 
@@ -40,7 +40,7 @@ static void copy(struct data_patch *data, const struct node *from)
     }
 }
 
-/* Writes the new data one window at a time, combining all sources of the write. Returns false if this turn's budget is
+/* Writes the new data one window at a time, combining all sources of the write. Returns false if this iteration's budget is
  * used up. */
 static bool write_windows(struct data_patch *data, const struct stage_part *parts,
                           const struct write_plan *plan, size_t touched_max)
@@ -77,7 +77,7 @@ static void sum_up_parts(const struct stage_part *parts, struct write_plan *plan
     }
 }
 
-/* Starts a patch that will take several turns of the event loop. */
+/* Starts a patch that will take several iterations of the event loop. */
 static struct patch *patch_new(struct tree *tree, struct node *node, const struct write_plan *plan)
 {
     struct patch *patch = malloc(sizeof(*patch));
@@ -102,20 +102,20 @@ void patch_drop(struct tree *tree)
     }
 }
 
-/* Does one turn's share of the patch. Returns true if the patch is complete. */
-static bool write_turn(struct tree *tree, const struct write_plan *plan)
+/* Does one iteration's share of the patch. Returns true if the patch is complete. */
+static bool write_iteration(struct tree *tree, const struct write_plan *plan)
 {
     struct patch *patch = tree->patch;
 
     if (patch->parts_known < plan->stage.part_count) {
         patch->parts_known = stage_scan(tree, &plan->stage, patch->parts, patch->parts_known,
-                                        plan->append_at, TURN_PART_BYTES);
+                                        plan->append_at, ITERATION_PART_BYTES);
         return false;
     }
     tree->digest = patch->digest;
     draft_resume(tree, patch->rows);
     bool is_done =
-        write_windows(&patch->data, patch->parts, plan, patch->data.touched + TURN_CHUNKS);
+        write_windows(&patch->data, patch->parts, plan, patch->data.touched + ITERATION_CHUNKS);
     patch->rows = draft_suspend(tree);
     patch->digest = tree->digest;
     return is_done;
@@ -148,7 +148,7 @@ static void do_at_once(struct tree *tree, struct node *node, struct write_plan *
 bool patch_do(struct tree *tree, struct node *node, struct write_plan *plan)
 {
     bool is_little = plan->stage.part_count == 0 &&
-                     plan->bytes + plan->saved <= TURN_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
+                     plan->bytes + plan->saved <= ITERATION_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
 
     if (plan->stage.kind == STAGE_CHUNKS) {
         data_replace(tree, node, plan->stage.data_id, plan->bytes);
@@ -159,7 +159,7 @@ bool patch_do(struct tree *tree, struct node *node, struct write_plan *plan)
         !node_data_is_inline(plan->saved)) {
         data_replace(tree, node, tree->next_ino++, 0);
     }
-    /* a part of a transaction is always written in one turn */
+    /* a part of a transaction is always written in one iteration */
     if (is_little || tree->draft != NULL) {
         do_at_once(tree, node, plan);
         return true;
@@ -169,7 +169,7 @@ bool patch_do(struct tree *tree, struct node *node, struct write_plan *plan)
     }
     CHECK_OP(tree->patch->index, ==, tree->index);
     tree->patch->data.node = node;
-    if (!write_turn(tree, plan)) {
+    if (!write_iteration(tree, plan)) {
         return false;
     }
     sum_up_parts(tree->patch->parts, plan);

@@ -71,7 +71,7 @@ struct write_plan {
 /* Finds the node whose data is to be copied, and checks read permission. The node is in tree->scratch.to. */
 enum err write_find_source(struct apply *apply, const Wire__Address *at, const struct node **out);
 /* Writes the node's new data, including the staged parts. The caller must then call node_store and stage_drop_used.
- * Returns false if the work needs another turn. In that case nothing is visible yet, and the caller must apply the same
+ * Returns false if the work needs another iteration. In that case nothing is visible yet, and the caller must apply the same
  * log entry again. */
 bool patch_do(struct tree *tree, struct node *node, struct write_plan *plan);
 /* Discards the write that is in progress. */

@@ -6,7 +6,7 @@
  * bytes are data to append.
  *
  * The parts of a stage of chunks are 'D' rows under a new data id instead. A transaction can then replace any amount of
- * data in short turns and with little memory, because each write only changes the data id of its node.
+ * data in short iterations and with little memory, because each write only changes the data id of its node.
  *
  * Invariants:
  *   1. A stage has a row exactly while it has parts. A session has a row with its total exactly while it has stages.

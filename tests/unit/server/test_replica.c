@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the replica of an ensemble of one: the requests that it admits to the log, and how much of the log it
- * applies in one turn. The tests count entries, changes and events, because time depends on the machine.
+ * applies in one iteration. The tests count entries, changes and events, because time depends on the machine.
  */
 #include "server/base/state.h"
 #include "server/ensemble/upkeep.h"
@@ -10,7 +10,7 @@
 
 REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX);
 
-TEST_REPLICA(a_single_replica_answers_a_sync_in_the_next_turn, .feature_level = FEATURE_BASE)
+TEST_REPLICA(a_single_replica_answers_a_sync_in_the_next_iteration, .feature_level = FEATURE_BASE)
 {
     struct client_conn *conn = conn_greet(conn_new(&admin_origin));
 
@@ -130,12 +130,12 @@ TEST_REPLICA(statfs_reports_the_quota_above_a_node, .feature_level = FEATURE_ZOO
     assert_int_equal(conn_ask(conn, REQUEST_STATFS(AT("/none"))), ERR_NO_NODE);
 }
 
-/* ---- the work of one turn ---- */
+/* ---- the work of one iteration ---- */
 
 #define TRANSACTIONS 5
 #define NAMES        900u /* names of one file: each change has an event for each name */
 
-TEST_F(a_turn_applies_one_large_transaction_at_most)
+TEST_F(an_iteration_applies_one_large_transaction_at_most)
 {
     struct client_conn *conns[TRANSACTIONS]; /* one client may have only one in the log at a time */
 
@@ -157,7 +157,7 @@ TEST_F(a_turn_applies_one_large_transaction_at_most)
     }
 }
 
-/* Applies an entry that has more events than one turn may send. */
+/* Applies an entry that has more events than one iteration may send. */
 static void begin_to_notify(struct replica_fixture *fixture)
 {
     asker_send_creates(asker_new(), "", 0, 6000);
@@ -175,7 +175,7 @@ TEST_F(the_log_keeps_an_entry_until_all_its_events_are_sent)
 
     begin_to_notify(fixture);
     replica->now_ms += 1000;
-    (void)upkeep_turn(replica);
+    (void)upkeep_iteration(replica);
     assert_in_range(fixture->first_wanted, 1, replica->applied_index + 1);
     replica_fixture_run_until_idle(fixture);
 }
@@ -192,7 +192,7 @@ TEST_F(clients_get_no_mark_until_all_events_of_an_entry_are_sent)
     assert_int_not_equal(restored_mark(fixture->replica), 0);
 }
 
-/* Sends a transaction that repeats one part, and runs one turn. */
+/* Sends a transaction that repeats one part, and runs one iteration. */
 static void send_repeated(struct client_conn *conn, Wire__Part *part, size_t count)
 {
     Wire__Part *parts[NAMES];
@@ -240,7 +240,7 @@ TEST_REPLICA(a_transaction_of_an_old_ensemble_takes_bounded_memory, .feature_lev
     assert_int_equal(fixture->last, before);
     conn->sequence--;
     send_repeated(conn, PART(WRITE, write, grow), 2);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_ok(conn_result(conn));
     assert_true(fixture->last > before);
 }

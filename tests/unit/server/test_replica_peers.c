@@ -35,7 +35,7 @@ static void forward(struct replica_fixture *fixture, uint64_t round, uint64_t fi
     assert_ok(replica_peer_message(replica, OTHER, message));
     replica->peers->count = 0;
     free(command);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
 }
 
 TEST_F(a_full_leader_takes_no_command_after_one_that_it_refused)
@@ -70,7 +70,7 @@ TEST_F(a_reelected_leader_takes_no_command_until_the_earlier_ones_are_offered_ag
         .type = RAFT_MSG_HEARTBEAT, .from = OTHER, .to = replica->identity.id, .term = term + 1};
     assert_ok(replica_step(replica,
                            &(struct raft_event){.type = RAFT_EV_MESSAGE, .message = &heartbeat}));
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     for (unsigned i = 0; i < 50 && replica->role != RAFT_LEADER; i++) {
         replica_fixture_pass_time(fixture, 200);
     }
@@ -152,7 +152,7 @@ static void admit(struct follower *follower, char letter)
 static void expect_sent(struct follower *follower, const char *letters)
 {
     memset(follower->sent, 0, sizeof follower->sent);
-    (void)proposals_turn(&follower->replica);
+    (void)proposals_iteration(&follower->replica);
     assert_string_equal(follower->sent, letters);
 }
 
@@ -224,7 +224,7 @@ static void meet(struct replica_fixture *fixture, uint64_t members_index, bool n
                                   .member_count = names_us ? 2 : 1,
                                   .member = {OTHER, 1}};
     assert_ok(replica_peer_hello(fixture->replica, &hello, /* why */ NULL));
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
 }
 
 static int setup_leaving(void **state)
@@ -242,7 +242,7 @@ static void receive(struct replica_fixture *fixture, struct raft_message message
     message.from = OTHER;
     message.to = 1;
     assert_ok(replica_peer_raft(fixture->replica, &message));
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
 }
 
 #define RECEIVE(...) receive(fixture, (struct raft_message){__VA_ARGS__})
@@ -290,6 +290,6 @@ TEST_LEAVING(a_removed_leader_leaves_when_the_removal_is_committed)
     assert_false(members_has_left(fixture->replica));
     lead(fixture);
     assert_int_equal(fixture->raft_sent.type, RAFT_MSG_TRANSFER);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_true(members_has_left(fixture->replica));
 }

@@ -24,7 +24,7 @@ TEST_REPLICA(a_refused_close_is_answered, .feature_level = FEATURE_BASE)
 
     conn_ask_session(second, first, "nonce of the 2nd");
     conn_send_close(first);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_ok(second->opened_err);
     assert_int_equal(second->epoch, 2);
     assert_int_equal(first->answer_count, 1);
@@ -39,18 +39,18 @@ TEST_REPLICA(an_open_repeated_on_another_connection_closes_the_first, .feature_l
     struct client_conn *second = conn_greet(conn_new(&admin_origin));
 
     conn_ask_session(first, NULL, "one nonce of two");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     conn_ask_session(second, NULL, "one nonce of two");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_ok(second->opened_err);
     assert_int_equal(second->session, first->session);
     assert_int_equal(second->epoch, first->epoch);
     assert_true(first->closed);
     conn_send_close(first);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(conn_result(first), ERR_SESSION_MOVED);
     conn_send_close(second);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_ok(conn_result(second));
 }
 
@@ -96,7 +96,7 @@ TEST_REPLICA(a_ping_is_not_confirmed_when_its_session_may_be_closed, .feature_le
     replica_fixture_pass_time(fixture, 500);
     assert_int_equal(conn->confirmed_ping, 0);
     fixture->delays_saves = false;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_true(conn->closed);
 }
 
@@ -123,7 +123,7 @@ TEST_REPLICA(a_stall_of_the_process_ends_no_session, .feature_level = FEATURE_BA
     /* Opening the session has touched it. Let the leader process that touch first. */
     replica_fixture_pass_time(fixture, 300);
     fixture->now_ms += 5 * TIMEOUT_MS;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     replica_fixture_pass_time(fixture, TIMEOUT_MS / 2);
     assert_false(conn->closed);
     replica_fixture_pass_time(fixture, TIMEOUT_MS);
@@ -137,7 +137,7 @@ TEST_REPLICA(a_ping_that_ends_a_stall_counts_from_its_arrival, .feature_level = 
     replica_fixture_pass_time(fixture, 300);
     fixture->now_ms += 5 * TIMEOUT_MS;
     conn_send_ping(conn, 1);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     replica_fixture_pass_time(fixture, TIMEOUT_MS - 200);
     assert_false(conn->closed);
     assert_int_equal(conn->confirmed_ping, 1);
@@ -249,7 +249,7 @@ TEST_F(two_kills_of_the_same_session_are_both_answered)
     conn_send(killer, REQUEST_SESSION_KILL(victim->session));
     assert_int_equal(killer->answer_count, 1);
     assert_int_equal(killer->answer->err, ERR_BUSY);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(killer->answer_count, 2);
     assert_ok(killer->answer->err);
 }

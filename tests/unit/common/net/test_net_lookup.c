@@ -113,7 +113,7 @@ static struct attempt dial_to_the_end(const char *host)
     struct attempt attempt;
 
     dial(&attempt, host);
-    TURN_UNTIL(attempt.stream == NULL);
+    ITERATION_UNTIL(attempt.stream == NULL);
     return attempt;
 }
 
@@ -123,9 +123,9 @@ static void dial_and_give_up(const char *host, unsigned count)
     struct attempt attempt;
 
     dial(&attempt, host);
-    TURN_UNTIL(waiting == count);
+    ITERATION_UNTIL(waiting == count);
     stream_close(attempt.stream);
-    TURN_UNTIL(attempt.stream == NULL);
+    ITERATION_UNTIL(attempt.stream == NULL);
 }
 
 static void answer_all(void)
@@ -133,7 +133,7 @@ static void answer_all(void)
     for (unsigned count = waiting; count > 0; count--) {
         assert_int_equal(sem_post(&may_answer), 0);
     }
-    TURN_UNTIL(waiting == 0);
+    ITERATION_UNTIL(waiting == 0);
 }
 
 static nlink_t count_threads(void)
@@ -162,7 +162,7 @@ static int teardown(UNUSED void **state)
     stream_hub_done(&hub);
     assert_false(uv_loop_alive(&loop));
     answer_all();
-    TURN_UNTIL(answers == 0 && count_threads() <= threads);
+    ITERATION_UNTIL(answers == 0 && count_threads() <= threads);
     assert_int_equal(uv_loop_close(&loop), 0);
     (void)close(listener);
     return 0;
@@ -186,7 +186,7 @@ TEST_F(later_attempts_wait_for_the_running_lookup)
     dial(&attempts[0], "slow");
     dial(&attempts[1], "slow");
     answer_all();
-    TURN_UNTIL(attempts[0].stream == NULL && attempts[1].stream == NULL);
+    ITERATION_UNTIL(attempts[0].stream == NULL && attempts[1].stream == NULL);
     assert_true(attempts[0].is_connected && attempts[1].is_connected);
     assert_int_equal(calls, 1);
 }
@@ -195,7 +195,7 @@ TEST_F(a_known_address_is_used_while_the_name_server_is_silent)
 {
     dial_and_give_up("slow", 1);
     answer_all();
-    TURN_UNTIL(dial_to_the_end("slow").is_connected && waiting == 1);
+    ITERATION_UNTIL(dial_to_the_end("slow").is_connected && waiting == 1);
     assert_true(dial_to_the_end("slow").is_connected);
 }
 
@@ -207,7 +207,7 @@ TEST_F(the_address_that_worked_outlives_missing_and_wrong_answers)
         assert_true(dial_to_the_end("name").is_connected);
     }
     hosts = "2";
-    TURN_UNTIL(!dial_to_the_end("name").is_connected);
+    ITERATION_UNTIL(!dial_to_the_end("name").is_connected);
     assert_true(dial_to_the_end("name").is_connected);
 }
 
@@ -226,7 +226,7 @@ TEST_F(a_name_that_has_moved_is_followed)
     hosts = "2";
     assert_false(dial_to_the_end("name").is_connected);
     hosts = "1";
-    TURN_UNTIL(dial_to_the_end("name").is_connected);
+    ITERATION_UNTIL(dial_to_the_end("name").is_connected);
 }
 
 TEST_F(kept_addresses_serve_the_next_process)

@@ -9,7 +9,7 @@
 #include "common/wire/wire.h"
 #include "tests/lib/stream_fixture.h"
 
-#define TURNS_MAX 200000
+#define ITERATIONS_MAX 200000
 
 static const struct tls_psk web1 = {.name = "web1", .secret = "0123456789abcdef0123456789abcde"};
 
@@ -118,7 +118,7 @@ static int setup_tcp(UNUSED void **state)
     listener = listen_on_free_port(&port);
     assert_ok(listener_start(listener, accept_it, NULL));
     peer_fd = connect_to(port);
-    TURN_UNTIL(server.stream != NULL);
+    ITERATION_UNTIL(server.stream != NULL);
     return 0;
 }
 
@@ -144,10 +144,10 @@ static int teardown(UNUSED void **state)
 
 FIXTURE(void, setup_tcp, teardown);
 
-static void run_many_turns(void)
+static void run_many_iterations(void)
 {
     for (int i = 0; i < 100; i++) {
-        streams_turn();
+        streams_iteration();
     }
 }
 
@@ -184,10 +184,10 @@ static void peer_writes_frames(uint64_t count, size_t missing)
     buffer_done(&bytes);
 }
 
-/* Runs turns until the stream has closed for this reason, after this many frames. */
+/* Runs iterations until the stream has closed for this reason, after this many frames. */
 static void expect_break(enum stream_break what, int frames)
 {
-    TURN_UNTIL(server.closed);
+    ITERATION_UNTIL(server.closed);
     assert_true(server.broken);
     assert_int_equal(server.what, what);
     assert_int_equal(server.frames, frames);
@@ -202,9 +202,9 @@ TEST_F(frames_in_pieces_of_one_byte_arrive_whole)
     assert_ok(wire_frame(&message->base, (uint8_t[8]){[7] = 2}, 8, &bytes));
     for (size_t i = 0; i < bytes.len; i++) {
         peer_writes(bytes.data + i, 1);
-        streams_turn();
+        streams_iteration();
     }
-    TURN_UNTIL(server.frames == 2);
+    ITERATION_UNTIL(server.frames == 2);
     assert_int_equal(server.bytes, 16);
     assert_false(server.broken);
     buffer_done(&bytes);
@@ -215,8 +215,8 @@ TEST_F(a_paused_stream_keeps_its_frames_until_it_is_resumed)
     server.pauses = true;
     peer_writes_frames(3, 0);
     for (int frames = 1; frames <= 3; frames++) {
-        TURN_UNTIL(server.frames == frames);
-        run_many_turns();
+        ITERATION_UNTIL(server.frames == frames);
+        run_many_iterations();
         assert_int_equal(server.frames, frames);
         stream_resume(server.stream);
     }
@@ -250,20 +250,20 @@ TEST_F(a_close_between_two_frames_is_orderly)
 
 TEST_F(a_close_is_reported_after_the_frames_before_it)
 {
-    hub.turn_ns = 0;
+    hub.iteration_ns = 0;
     peer_writes_frames(5, 0);
     close_peer();
     expect_break(STREAM_CLOSED, 5);
 }
 
-TEST_F(a_turn_without_time_delivers_only_one_waiting_and_one_new_frame)
+TEST_F(an_iteration_without_time_delivers_only_one_waiting_and_one_new_frame)
 {
-    hub.turn_ns = 0;
+    hub.iteration_ns = 0;
     peer_writes_frames(10, 0);
-    TURN_UNTIL(server.frames > 0);
+    ITERATION_UNTIL(server.frames > 0);
     for (int before = server.frames; before < 10; before = server.frames) {
-        assert_true(stream_hub_flush(&hub)); /* another turn is due at once */
-        streams_turn();
+        assert_true(stream_hub_flush(&hub)); /* another iteration is due at once */
+        streams_iteration();
         assert_in_range(server.frames, before + 1, before + 2);
     }
 }
@@ -309,15 +309,15 @@ TEST_F(bytes_that_are_read_are_progress_however_many_are_left)
     size_t unsent = 0;
 
     send_bytes(8u * MIB);
-    for (int i = 0; i < TURNS_MAX && stream_moves(server.stream); i++) {
-        streams_turn();
+    for (int i = 0; i < ITERATIONS_MAX && stream_moves(server.stream); i++) {
+        streams_iteration();
     }
     assert_false(stream_moves(server.stream)); /* The other side reads nothing. */
     unsent = stream_unsent_bytes(server.stream);
     send_bytes(4u * MIB); /* More than the other side reads now. */
-    for (int i = 0; i < TURNS_MAX && !stream_moves(server.stream); i++) {
+    for (int i = 0; i < ITERATIONS_MAX && !stream_moves(server.stream); i++) {
         assert_true(recv(peer_fd, some, sizeof(some), MSG_DONTWAIT) > 0 || errno == EAGAIN);
-        streams_turn();
+        streams_iteration();
     }
     assert_true(stream_unsent_bytes(server.stream) > unsent);
 }
@@ -335,10 +335,10 @@ TEST_F(output_sent_early_arrives_once_and_in_order)
     assert_ok(buffer_append(stream_send_begin(server.stream), sent.data, large));
     stream_send_end(server.stream, ERR_OK);
     stream_send_now(server.stream);
-    assert_int_equal(recv(peer_fd, got.data, 8, MSG_WAITALL), 8); /* without a turn */
+    assert_int_equal(recv(peer_fd, got.data, 8, MSG_WAITALL), 8); /* without an iteration */
     for (got.len = 8; got.len < large && !server.broken;) {
         stream_send_now(server.stream);
-        streams_turn();
+        streams_iteration();
         ssize_t count = recv(peer_fd, got.data + got.len, large - got.len, MSG_DONTWAIT);
         got.len += count > 0 ? (size_t)count : 0;
     }
@@ -348,7 +348,7 @@ TEST_F(output_sent_early_arrives_once_and_in_order)
     buffer_done(&got);
 }
 
-/* stream_send_now does not report the error itself, because its caller is in the middle of a turn and cannot handle a
+/* stream_send_now does not report the error itself, because its caller is in the middle of an iteration and cannot handle a
  * callback. */
 TEST_F(an_error_of_an_early_send_is_reported_by_the_next_flush)
 {
@@ -360,7 +360,7 @@ TEST_F(an_error_of_an_early_send_is_reported_by_the_next_flush)
     send_bytes(64);
     stream_send_now(server.stream);
     assert_false(server.broken);
-    TURN_UNTIL(server.broken);
+    ITERATION_UNTIL(server.broken);
 }
 
 TEST_F(an_ended_stream_still_sends_its_queued_frames)
@@ -371,7 +371,7 @@ TEST_F(an_ended_stream_still_sends_its_queued_frames)
     assert_ok(buffer_append(out, "goodbye", 7));
     stream_send_end(server.stream, ERR_OK);
     stream_end(server.stream);
-    TURN_UNTIL(server.closed);
+    ITERATION_UNTIL(server.closed);
     assert_false(server.broken);
     assert_int_equal(recv(peer_fd, text, sizeof(text), 0), 7);
     assert_string_equal(text, "goodbye");
@@ -393,7 +393,7 @@ TEST_F(a_dial_to_a_port_without_a_listener_fails)
 
     dial_target(&(struct stream_target){.host = "127.0.0.1", .port = port});
     assert_false(stream_is_reached(client.stream)); /* The dial is still in progress. */
-    TURN_UNTIL(client.closed);
+    ITERATION_UNTIL(client.closed);
     assert_int_equal(client.what, STREAM_CONNECT_FAILED);
     (void)close(reserved);
 }
@@ -440,7 +440,7 @@ static void dial(const struct tls_psk *key)
 static void connect_with(const struct tls_psk *key)
 {
     dial(key);
-    TURN_UNTIL(client.connected);
+    ITERATION_UNTIL(client.connected);
 }
 
 /* Sends the frames numbered `from` to `to`, each with `bytes` bytes. */
@@ -456,27 +456,27 @@ TEST_TLS(frames_pass_in_both_directions)
 {
     connect_with(&web1);
     send_frames(&client, 1, 100, 50000);
-    TURN_UNTIL(server.frames == 100);
+    ITERATION_UNTIL(server.frames == 100);
     assert_string_equal(server.key_name, "web1");
     assert_int_equal(server.bytes, 100 * 50000);
     send_frames(&server, 1, 3, 3u * MIB);
-    TURN_UNTIL(client.frames == 3);
+    ITERATION_UNTIL(client.frames == 3);
     assert_int_equal(stream_unsent_bytes(server.stream), 0);
 }
 
-TEST_TLS(a_turn_without_time_still_makes_progress)
+TEST_TLS(an_iteration_without_time_still_makes_progress)
 {
-    hub.turn_ns = 0;
+    hub.iteration_ns = 0;
     connect_with(&web1);
     send_frames(&client, 1, 10, 300000);
-    TURN_UNTIL(server.frames == 10);
+    ITERATION_UNTIL(server.frames == 10);
 }
 
 TEST_TLS(a_client_without_tls_is_served_too)
 {
     connect_with(NULL);
     send_frames(&client, 1, 2, 8);
-    TURN_UNTIL(server.frames == 2);
+    ITERATION_UNTIL(server.frames == 2);
     assert_string_equal(server.key_name, "");
 }
 
@@ -486,7 +486,7 @@ TEST_TLS(both_ends_report_why_a_key_is_wrong)
 
     wrong.secret[0] ^= 1;
     dial(&wrong);
-    TURN_UNTIL(client.closed && server.closed);
+    ITERATION_UNTIL(client.closed && server.closed);
     assert_int_equal(client.what, STREAM_INSECURE);
     assert_int_equal(server.what, STREAM_INSECURE);
     assert_string_equal(client.reason, "it has a different secret for the key 'web1'");
@@ -498,7 +498,7 @@ TEST_TLS(a_close_during_the_handshake_is_reported_as_such)
 {
     offers_tls = false; /* the server takes the TLS hello for a bad frame, and closes */
     dial(&web1);
-    TURN_UNTIL(client.closed && server.closed);
+    ITERATION_UNTIL(client.closed && server.closed);
     assert_int_equal(server.what, STREAM_MALFORMED);
     assert_int_equal(client.what, STREAM_CLOSED);
     assert_string_equal(client.reason, "closed during the TLS handshake");
@@ -509,7 +509,7 @@ TEST_TLS(an_ended_tls_stream_still_sends_its_queued_frames)
     connect_with(&web1);
     send_frames(&client, 1, 5, 2u * MIB);
     stream_end(client.stream);
-    TURN_UNTIL(client.closed && server.closed);
+    ITERATION_UNTIL(client.closed && server.closed);
     assert_false(client.broken);
     assert_int_equal(server.frames, 5);
     assert_int_equal(server.what, STREAM_CLOSED);
@@ -522,9 +522,9 @@ TEST_TLS(the_end_waits_until_paused_frames_are_taken)
     connect_with(&web1);
     send_frames(&client, 1, 3, 8);
     stream_end(client.stream);
-    TURN_UNTIL(client.closed);
+    ITERATION_UNTIL(client.closed);
     for (int frames = 1; frames <= 3; frames++) {
-        run_many_turns();
+        run_many_iterations();
         assert_int_equal(server.frames, frames);
         assert_false(server.broken);
         stream_resume(server.stream);
@@ -536,12 +536,12 @@ TEST_TLS(a_tls_peer_that_never_reads_is_closed_at_the_limit)
 {
     client.pauses = true;
     dial(&web1);
-    TURN_UNTIL(client.connected && server.key_name[0] != '\0');
+    ITERATION_UNTIL(client.connected && server.key_name[0] != '\0');
     for (uint64_t number = 1;
          number <= 100 && server.stream != NULL && stream_send_begin(server.stream) != NULL;
          number++) {
         send_frames(&server, number, number, MIB);
-        streams_turn();
+        streams_iteration();
     }
     expect_break(STREAM_FULL, 0);
 }
@@ -553,13 +553,13 @@ TEST_TLS(tls_begins_after_a_frame)
     server.begins_tls_at = 3;
     client.begins_tls_at = 1;
     dial(NULL);
-    TURN_UNTIL(client.connected && server.stream != NULL);
+    ITERATION_UNTIL(client.connected && server.stream != NULL);
     send_frames(&client, 1, 3, 100);
     send_frames(&server, 1, 1, 100);
-    TURN_UNTIL(client.key_name[0] != '\0' && server.key_name[0] != '\0');
+    ITERATION_UNTIL(client.key_name[0] != '\0' && server.key_name[0] != '\0');
     send_frames(&client, 4, 40, 100000);
     send_frames(&server, 2, 4, 100);
-    TURN_UNTIL(server.frames == 40 && client.frames == 4);
+    ITERATION_UNTIL(server.frames == 40 && client.frames == 4);
 }
 
 TEST_TLS(a_plain_frame_after_the_start_of_tls_is_refused)

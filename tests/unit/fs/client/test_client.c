@@ -669,7 +669,7 @@ TEST_F(events_are_delivered_in_order_and_advance_zxid_seen)
     assert_int_equal(first->open_zxid_seen, 901);
 }
 
-TEST_F(the_forgets_of_a_turn_are_sent_in_one_message)
+TEST_F(the_forgets_of_an_iteration_are_sent_in_one_message)
 {
     bench_attach(1);
     for (uint64_t ino = 1; ino <= 5; ino++) {

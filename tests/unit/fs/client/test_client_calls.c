@@ -152,7 +152,7 @@ TEST_F(a_write_without_any_replica_fails_with_no_leader)
     bench_close();
 }
 
-TEST_F(a_timeout_ends_the_turn_of_the_loop_although_no_other_timer_is_near)
+TEST_F(a_timeout_ends_the_iteration_of_the_loop_although_no_other_timer_is_near)
 {
     bench.timers.connect_ms = 10 * BENCH_LIMIT_MS;
     first->mute = true;

@@ -6,7 +6,7 @@
 #include "fs/ctl/deploy/machine.h"
 #include "tests/lib/test.h"
 
-#define TURN      10u
+#define ITERATION 10u
 #define STEPS_MAX 20u
 
 /* A deploy of a path without hosts. */
@@ -51,9 +51,9 @@ static void begin_commit(struct job *job)
     *job = (struct job){
         .machine = {.policy = &policy, .feature_level = FEATURE_LEVEL_MAX, .tell = ignore_news},
         .action.deed = DO_PIN,
-        .zxid = TURN,
-        .row = *WIRE(Rollout, rollout, .path = wire_text("/app"), .lock_zxid = TURN,
-                     .only_zxid = TURN),
+        .zxid = ITERATION,
+        .row = *WIRE(Rollout, rollout, .path = wire_text("/app"), .lock_zxid = ITERATION,
+                     .only_zxid = ITERATION),
         .rows = {&job->row},
         .table = {.row_count = 1, .rows = job->rows}};
     machine_init(&job->machine, job->row.path);

@@ -16,7 +16,7 @@ static int setup(void **state)
 
 FIXTURE(void, setup, mount_teardown);
 
-static void on_turn(struct task *task)
+static void on_iteration(struct task *task)
 {
     static const char *const names[] = {"0", "1", "2"};
     fixture_reply(fixture_waiter(names[task - tasks]), "OK");
@@ -26,7 +26,7 @@ static void on_turn(struct task *task)
 static void reply(size_t index)
 {
     tasks[index].mount = mount;
-    task_reply(&tasks[index], on_turn);
+    task_reply(&tasks[index], on_iteration);
 }
 
 /* Completes the first `count` invalidations of inodes. */
@@ -92,8 +92,8 @@ TEST_F(a_task_that_leaves_the_queue_gets_no_reply)
     order_inode(mount, 4, false);
     reply(0);
     reply(1);
-    order_leave(&tasks[0].turn);
-    order_leave(&tasks[0].turn);
+    order_leave(&tasks[0].in_order);
+    order_leave(&tasks[0].in_order);
     complete(1);
     expect_events("1 -> OK");
 }

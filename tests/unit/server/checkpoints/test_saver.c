@@ -87,7 +87,7 @@ static void expect_snapshot_for(uint64_t id)
 
 TEST_F(a_client_that_comes_back_too_late_leaves_the_next_one_its_snapshot)
 {
-    saver_turn(saver, clock_monotonic_ms() + LONG_MS);
+    saver_iteration(saver, clock_monotonic_ms() + LONG_MS);
     unblock_and_run();
     assert_int_equal(ASK(1), ERR_CANCELED);
     assert_ok(ASK(2, .begin = true));
@@ -98,7 +98,7 @@ TEST_F(a_client_that_comes_back_too_late_leaves_the_next_one_its_snapshot)
 TEST_F(a_client_need_not_wait_for_one_that_was_killed)
 {
     assert_int_equal(ASK(2, .begin = true), ERR_BUSY);
-    saver_turn(saver, clock_monotonic_ms() + SILENT_MS);
+    saver_iteration(saver, clock_monotonic_ms() + SILENT_MS);
     assert_ok(ASK(2, .begin = true));
     unblock_and_run();
     expect_snapshot_for(2);
@@ -108,7 +108,7 @@ TEST_F(a_client_need_not_wait_for_one_that_was_killed)
 
 TEST_F(a_replica_that_stops_begins_no_other_snapshot)
 {
-    saver_turn(saver, clock_monotonic_ms() + SILENT_MS);
+    saver_iteration(saver, clock_monotonic_ms() + SILENT_MS);
     assert_ok(ASK(2, .begin = true));
     saver_stop(saver);
     unblock_and_run();
@@ -118,7 +118,7 @@ TEST_F(a_replica_that_stops_begins_no_other_snapshot)
 /* Client 2 takes over, and asks for a stream. Returns when the whole backup is in the pipe. */
 static void begin_stream(void)
 {
-    saver_turn(saver, clock_monotonic_ms() + SILENT_MS);
+    saver_iteration(saver, clock_monotonic_ms() + SILENT_MS);
     assert_ok(ASK(2, .begin = true, .streams = true));
     unblock_and_run();
     finish_checkpoint();
@@ -149,7 +149,7 @@ TEST_F(a_client_that_polls_but_never_reads_loses_its_stream)
 
     begin_stream();
     for (uint64_t ms = SILENT_MS; ms < LONG_MS && err == ERR_OK; ms += SILENT_MS) {
-        saver_turn(saver, now_ms + ms);
+        saver_iteration(saver, now_ms + ms);
         err = ASK(2);
     }
     assert_int_equal(err, ERR_NO_NODE);

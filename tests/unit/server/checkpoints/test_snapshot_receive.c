@@ -162,7 +162,7 @@ static void send_files(void)
 static void apply_up_to(uint64_t index)
 {
     applied = index;
-    snapshots_turn(snapshots, 1);
+    snapshots_iteration(snapshots, 1);
     (void)uv_run(&loop, UV_RUN_DEFAULT);
 }
 

@@ -34,9 +34,9 @@ TEST_F(the_removal_of_a_key_in_the_backlog_stops_only_the_leases_of_that_key)
     fixture->delays_saves = true;
     conn_ask_session(conn_greet(conn_new(&removed)), changer, "with another key");
     conn_ask_session(conn_greet(conn_new(&kept)), mover, "with its own key");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     conn_send(bound.root, REQUEST_KEY(wire_text("removed"), .remove = true));
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_true(is_renewed_early(fixture, bound.root));
     assert_true(is_renewed_early(fixture, mover));
     assert_false(is_renewed_early(fixture, holder));

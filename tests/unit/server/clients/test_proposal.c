@@ -71,7 +71,7 @@ TEST_F(each_proposal_is_offered_once_in_order_of_admission)
     assert_string_equal(offer(101, 8), "");
 }
 
-TEST_F(a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_turn)
+TEST_F(a_proposal_that_the_leader_had_no_room_for_is_offered_in_the_next_iteration)
 {
     add(1, &first);
     add(2, &first);

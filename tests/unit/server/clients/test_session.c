@@ -133,15 +133,15 @@ TEST_F(a_batch_is_confirmed_except_for_sessions_that_may_be_about_to_end)
 {
     uint64_t ids[3];
     uint64_t batch = 0;
-    for (int turn = 0; turn < 2; turn++) {
+    for (int iteration = 0; iteration < 2; iteration++) {
         for (uint64_t id = 1; id <= 3; id++) {
             send_ping(add_attached(id), 1u << id);
         }
         assert_int_equal(sessions_take_batch(sessions, ids, 3, &batch), 3);
-        struct session_ids except = {.ids = turn == 0 ? &ids[1] : (uint64_t[]){ids[0], 77},
+        struct session_ids except = {.ids = iteration == 0 ? &ids[1] : (uint64_t[]){ids[0], 77},
                                      .count = 2};
         /* The answer names a session that was not in the batch, so none of it can be trusted. */
-        assert_int_equal(confirmed_but(batch, except), turn == 0 ? 1u << ids[0] : 0);
+        assert_int_equal(confirmed_but(batch, except), iteration == 0 ? 1u << ids[0] : 0);
     }
 }
 
@@ -180,7 +180,7 @@ TEST_F(each_touched_session_gets_its_turn)
     for (uint64_t id = 1; id <= 5; id++) {
         add(id);
     }
-    for (int turn = 0; turn < 3; turn++) {
+    for (int iteration = 0; iteration < 3; iteration++) {
         uint64_t ids[2];
         for (uint64_t id = 1; id <= 5; id++) {
             session_touch(sessions, sessions_find(sessions, id));

@@ -356,7 +356,7 @@ static void raise_tree(uint32_t level)
 static void pass(uint64_t ms)
 {
     world.replica->now_ms += ms;
-    agreement_turn(world.replica);
+    agreement_iteration(world.replica);
 }
 
 TEST_F(a_digest_is_sent_once_to_each_other_replica)

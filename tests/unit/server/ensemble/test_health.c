@@ -56,11 +56,11 @@ static void report_disk(uint64_t from, uint64_t total_bytes, uint64_t free_bytes
     assert_ok(report(from, body));
 }
 
-/* Runs a turn this many seconds after the start, with a report from the leader. */
-static void turn_at(uint64_t seconds)
+/* Runs an iteration this many seconds after the start, with a report from the leader. */
+static void iteration_at(uint64_t seconds)
 {
-    (void)replica_turn(world.replica, BEGIN_MS + seconds * 1000,
-                       (BEGIN_S + (int64_t)seconds) * 1000000000);
+    (void)replica_iteration(world.replica, BEGIN_MS + seconds * 1000,
+                            (BEGIN_S + (int64_t)seconds) * 1000000000);
     report_disk(2, GIB, GIB);
 }
 
@@ -92,7 +92,7 @@ static void begin(bool is_formed)
     assert_non_null(world.replica);
     world.replica->leader = is_formed ? 2 : 0;
     world.replica->serving = is_formed;
-    turn_at(0);
+    iteration_at(0);
 }
 
 static int teardown(UNUSED void **state)
@@ -112,7 +112,7 @@ FIXTURE(void, setup, teardown);
 
 TEST_F(a_member_of_an_older_release_has_no_figures_and_may_be_silent)
 {
-    turn_at(60);
+    iteration_at(60);
     assert_string_equal(summary(), "works");
     assert_null(world.health.member[2].version);
     assert_false(world.health.member[2].has_clock);
@@ -131,19 +131,19 @@ TEST_F(a_certificate_is_a_risk_before_it_begins_and_from_30_days_before_its_end)
     assert_string_equal(
         summary(),
         "at risk: a certificate in tls_cert of member 3 is not valid before 2026-12-23 07:47 UTC");
-    turn_at(day_s - 1);
+    iteration_at(day_s - 1);
     assert_string_equal(summary(), "works");
-    turn_at(day_s);
+    iteration_at(day_s);
     assert_string_equal(
         summary(), "at risk: a certificate in tls_ca of member 3 expires on 2027-01-23 07:46 UTC");
-    turn_at(31 * day_s + 1);
+    iteration_at(31 * day_s + 1);
     assert_contains(summary(), "member 3 expired on 2027-01-23 07:46 UTC");
 }
 
 static void report_capacity(uint64_t from, uint64_t capacity, bool is_own_disk)
 {
     assert_ok(report(from, WIRE(Report, report, .capacity = capacity, .own_disk = is_own_disk)));
-    (void)space_turn(world.replica, 0);
+    (void)space_iteration(world.replica, 0);
 }
 
 static void assert_room(uint64_t bytes)
@@ -172,10 +172,10 @@ TEST_F(a_voter_that_has_fallen_silent_neither_limits_the_tree_nor_makes_writes_w
 {
     assert_ok(
         report(3, WIRE(Report, report, .capacity = 1, .own_disk = true, .wants_pause = true)));
-    (void)space_turn(world.replica, 0);
+    (void)space_iteration(world.replica, 0);
     assert_true(space_must_wait(world.replica) && space_room(world.replica) == 0);
-    turn_at(6);
-    (void)space_turn(world.replica, 0);
+    iteration_at(6);
+    (void)space_iteration(world.replica, 0);
     assert_false(space_must_wait(world.replica));
     assert_true(space_room(world.replica) == SPACE_UNLIMITED);
 }
@@ -183,20 +183,20 @@ TEST_F(a_voter_that_has_fallen_silent_neither_limits_the_tree_nor_makes_writes_w
 TEST_F(a_member_that_goes_back_to_an_older_release_may_be_silent_again)
 {
     report_disk(3, GIB, GIB);
-    turn_at(60);
+    iteration_at(60);
     assert_contains(summary(), "member 3 has been unreachable");
     replica_peer_closed(world.replica, 3);
-    turn_at(61);
+    iteration_at(61);
     assert_string_equal(summary(), "works");
 }
 
 TEST_F(the_summary_counts_spare_voters_and_names_the_day_of_an_old_failure)
 {
     world.is_unreachable[3] = true;
-    turn_at(120);
+    iteration_at(120);
     assert_string_equal(
         summary(), "at risk: member 3 has been unreachable since 07:46 UTC: 1 more voter may fail");
-    turn_at(86400);
+    iteration_at(86400);
     world.is_unreachable[4] = true;
     assert_string_equal(
         summary(),
@@ -210,7 +210,7 @@ TEST_F(a_member_that_only_the_leader_misses_is_unreachable)
         *WIRE(Progress, progress, .id = 4, .unreachable = true, .silent_ms = 300000);
     Wire__Progress *rows[MEMBERS_MAX + 1] = {&row};
 
-    turn_at(600);
+    iteration_at(600);
     Wire__Report *body = WIRE(Report, report, .progress = rows, .n_progress = 1);
     assert_ok(report(3, body));
     assert_string_equal(summary(), "works");

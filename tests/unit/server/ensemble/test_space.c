@@ -19,7 +19,7 @@ static void set_disk(uint64_t store, uint64_t others)
                                           .blobs = store,
                                           .store = store,
                                           .usable = TOTAL - others};
-    replica_fixture_turn(the_fixture);
+    replica_fixture_iteration(the_fixture);
 }
 
 static Wire__CreateOp file_at(Wire__Address *at, size_t bytes)
@@ -126,7 +126,7 @@ TEST_F(rows_that_a_reclaim_finds_beyond_the_estimate_take_room_and_are_no_garbag
     set_disk(5 * MIB + 4 * KIB, 0);
     fixture->disk.expected_live = 2 * MIB;
     fixture->disk.found_live = 5 * MIB;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(writable(conn), room - 3 * MIB);
     assert_true(space_parts(fixture->replica).garbage < 4 * KIB);
 }
@@ -145,10 +145,10 @@ TEST_F(scans_over_many_tombstones_cause_a_reclaim)
 {
     set_disk(0, 0);
     fixture->disk.skipped_rows = 1000;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(fixture->reclaims, 0);
     fixture->disk.skipped_rows = STORE_FLUSH_BYTES;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(fixture->reclaims, 1);
 }
 
@@ -188,7 +188,7 @@ TEST_F(a_resent_write_gets_its_answer_although_no_room_is_left)
 
     set_disk(2 * MIB + 4 * KIB, 9 * MIB + MIB / 2);
     conn_ask_session(again, conn, "another nonce...");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     again->sequence = conn->sequence - 1;
     assert_ok(create(again, "/b", MIB));
     assert_int_equal(again->answer->zxid, zxid);

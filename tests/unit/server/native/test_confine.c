@@ -210,7 +210,7 @@ static void expect_changes(const char *text)
 {
     conn_hand_in(bound.conn,
                  TO_REPLICA(WATCH_MORE, watch_more, WIRE(WatchMore, watch_more, .watch = 1)));
-    replica_fixture_turn(the_fixture);
+    replica_fixture_iteration(the_fixture);
     assert_string_equal((const char *)bound.changes.data, text);
     buffer_clear(&bound.changes);
 }
@@ -300,7 +300,7 @@ TEST_F(a_host_changes_its_key_without_losing_its_session)
     struct tree_session session;
 
     conn_ask_session(newer, bound.conn, "nonce of the new");
-    replica_fixture_turn(the_fixture);
+    replica_fixture_iteration(the_fixture);
     assert_ok(newer->opened_err);
     assert_ok(remove_key());
     replica_fixture_pass_time(the_fixture, 500);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests that queued requests cost a replica linear time: the queue is not searched from the start for each request,
- * and a turn does not visit all waiting requests.
+ * and an iteration does not visit all waiting requests.
  */
 #include <time.h>
 
@@ -9,11 +9,11 @@
 #include "server/native/promises.h"
 #include "tests/lib/asker.h"
 
-#define FEW     1000u
-#define MANY    (16u * FEW)
-#define TURNS   200
-#define TRIES   5
-#define CLIENTS 100u
+#define FEW        1000u
+#define MANY       (16u * FEW)
+#define ITERATIONS 200
+#define TRIES      5
+#define CLIENTS    100u
 /* A search would make each of MANY items about 16 times as expensive as one of FEW. Page faults and cache misses alone can
  * give a factor of 4. */
 #define RATIO_MAX 8
@@ -72,7 +72,7 @@ static void sync_all(struct replica_fixture *fixture, size_t count)
     for (size_t i = 0; i < count; i++) {
         conn_send(conn, REQUEST_SYNC());
     }
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(conn->answer_count - before, count);
 }
 
@@ -82,25 +82,25 @@ TEST_F(syncs_take_linear_time)
     expect_linear_time(fixture, sync_all);
 }
 
-/* Queues `count` reads that wait for a log entry which never comes, and then runs TURNS turns. */
-static void turn_beside_many(struct replica_fixture *fixture, size_t count)
+/* Queues `count` reads that wait for a log entry which never comes, and then runs ITERATIONS iterations. */
+static void iteration_beside_many(struct replica_fixture *fixture, size_t count)
 {
     struct client_conn *conn = &fixture->conn[0];
 
     while (conn->client->waiting < count) {
         look_up(conn, UINT64_MAX - conn->client->waiting);
     }
-    for (size_t i = 0; i < TURNS; i++) {
-        replica_fixture_turn(fixture);
+    for (size_t i = 0; i < ITERATIONS; i++) {
+        replica_fixture_iteration(fixture);
     }
 }
 
 TEST_F(reads_that_wait_for_an_entry_do_not_slow_turns_down)
 {
     (void)conn_with_session(&admin_origin);
-    double few = cost_of_one(turn_beside_many, fixture, FEW) * FEW;
-    double many = cost_of_one(turn_beside_many, fixture, MANY) * MANY;
-    print_message("%.0f ns for %u turns beside %u, %.0f ns beside %u\n", few, TURNS, FEW, many,
+    double few = cost_of_one(iteration_beside_many, fixture, FEW) * FEW;
+    double many = cost_of_one(iteration_beside_many, fixture, MANY) * MANY;
+    print_message("%.0f ns for %u turns beside %u, %.0f ns beside %u\n", few, ITERATIONS, FEW, many,
                   MANY);
     assert_true(many < RATIO_MAX * few);
 }
@@ -113,13 +113,13 @@ TEST_F(reads_that_wait_for_the_disk_are_visited_in_batches)
     for (size_t i = 0; i < FEW; i++) {
         look_up(conn, 0);
     }
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     fixture->cold_looks = 0;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_in_range(fixture->cold_looks, 1, ROWS_FETCHED_MAX);
     assert_int_equal(conn->answer_count, 0);
     fixture->is_cold = false;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(conn->answer_count, FEW);
 }
 
@@ -131,13 +131,13 @@ TEST_F(only_one_read_of_a_slow_client_is_visited)
     for (size_t i = 0; i < FEW; i++) {
         conn_send(conn, REQUEST_SYNC());
     }
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     fixture->room_looks = 0;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(fixture->room_looks, 1);
     assert_int_equal(conn->answer_count, 0);
     conn->is_slow = false;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(conn->answer_count, FEW);
 }
 
@@ -152,13 +152,13 @@ TEST_F(large_reads_wait_for_memory_in_order_and_small_ones_pass)
     early->answer_count = 0;
     early->is_overloaded = true;
     conn_send(early, REQUEST_DATA(AT("/large"), .bytes_max = FILE_BYTES_MAX));
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     conn_send(late, REQUEST_DATA(AT("/large"), .bytes_max = FILE_BYTES_MAX));
     assert_ok(conn_ask(
         late, REQUEST_DATA(AT("/large"), .offset = SEND_PIECE_BYTES, .bytes_max = FILE_BYTES_MAX)));
     assert_int_equal(early->answer_count + late->answer_count, 1);
     early->is_overloaded = false;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(early->answer_count + late->answer_count, 3);
 }
 
@@ -222,12 +222,12 @@ TEST_F(clients_whose_rows_are_on_the_disk_are_visited_in_batches)
     for (size_t i = 0; i < CLIENTS; i++) {
         ASK(&fixture->conn[i], ZK_EXISTS, "/");
     }
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     fixture->cold_looks = 0;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_in_range(fixture->cold_looks, 1, ROWS_FETCHED_MAX);
     fixture->is_cold = false;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     for (size_t i = 0; i < CLIENTS; i++) {
         assert_int_not_equal(fixture->conn[i].bytes.len, 0);
     }

@@ -92,9 +92,9 @@ FIXTURE(void, setup, teardown);
                 WIRE(Watch, watch, .watch = (number), .path = wire_text(path_), __VA_ARGS__))
 #define SINCE(zxid) .has_since = true, .since_zxid = (zxid)
 
-static void turn(void)
+static void iteration(void)
 {
-    while (feeds_turn(&replica)) {
+    while (feeds_iteration(&replica)) {
     }
 }
 
@@ -102,10 +102,10 @@ static void turn(void)
 static void read_more(uint64_t number)
 {
     feeds_more(&client, number);
-    turn();
+    iteration();
 }
 
-/* Passes the changes of a command, which must have succeeded, to the replica and runs its turns. */
+/* Passes the changes of a command, which must have succeeded, to the replica and runs its iterations. */
 static void follow(enum err err)
 {
     const struct tree_result *result = &tree->result;
@@ -116,7 +116,7 @@ static void follow(enum err err)
         recent_changes_add(replica.recent_changes, tree->tree, result->changes,
                            result->change_count, i, 0);
     }
-    turn();
+    iteration();
 }
 
 static void create(const char *path, enum node_kind kind)
@@ -195,7 +195,7 @@ TEST_F(a_stream_reports_its_position_about_once_a_second)
     assert_true(received.zxid > replica.applied_index - 11);
     for (size_t i = 0; i < 30; i++) { /* Without changes no message is sent. */
         replica.now_ms += 1000;
-        turn();
+        iteration();
     }
     assert_in_range(received.messages, 4, 5);
 }
@@ -324,7 +324,7 @@ static size_t changes_for_pin(const char *path, bool rollouts)
     feeds_more(&client, 1);
     recent_changes_add_pin(replica.recent_changes, ++replica.applied_index, pinned, PIN_CHANGED);
     replica.now_ms += 2;
-    turn();
+    iteration();
     feeds_unwatch(&replica, &client, 1);
     return received.changes - before;
 }
@@ -357,7 +357,7 @@ TEST_F(hosts_that_reload_are_woken_at_a_pace_and_each_gets_its_turn)
         assert_int_equal(received.changes, woken + 1);
         assert_int_equal(feeds_deadline_ms(&replica), replica.now_ms + 1);
         replica.now_ms += 4;
-        turn();
+        iteration();
     }
     assert_int_equal(received.changes, count + 1);
     assert_int_equal(feeds_deadline_ms(&replica), UINT64_MAX);

@@ -132,7 +132,7 @@ TEST_F(a_new_tree_has_nothing_left_of_removed_nodes)
     fixture_recount(fixture);
 }
 
-#define PARTS 601u /* more than one turn */
+#define PARTS 601u /* more than one iteration */
 
 /* Applies one transaction that removes /a and then checks `path` again and again. */
 static enum err remove_and_check(struct tree_fixture *fixture, const char *path)
@@ -156,9 +156,9 @@ TEST_F(a_file_that_a_long_transaction_removes_is_dropped_after_it)
 {
     uint64_t ino = make(fixture, "/a", large);
     assert_ok(fixture_raise(fixture, FEATURE_FILES));
-    fixture->between_turns = let_time_go_on;
+    fixture->between_iterations = let_time_go_on;
     assert_ok(remove_and_check(fixture, "/"));
-    fixture->between_turns = NULL;
+    fixture->between_iterations = NULL;
     expect_kept(ino, large);
 }
 
@@ -209,7 +209,8 @@ static void expect_version(const struct node_attr *old, const char *end)
 TEST_F(replaced_data_is_kept_as_long_as_it_is_read)
 {
     const struct node_attr first = refill(fixture, 2 * CHUNK, "first");
-    const struct node_attr second = refill(fixture, 8 * CHUNK, "second"); /* in several turns */
+    const struct node_attr second =
+        refill(fixture, 8 * CHUNK, "second"); /* in several iterations */
     assert_true(fixture->pauses > 0);
     const struct node_attr small = refill(fixture, 5, "small");
     fixture_expect_data(fixture, "/a", "small");

@@ -76,7 +76,7 @@ static void expect_all_served(void (*accept_it)(void *arg, int fd), void *arg)
     for (size_t i = 0; i < CONNECTIONS; i++) {
         int fd = connect_to(port);
         good_callocs = i % 2;
-        TURN_UNTIL(is_closed(fd));
+        ITERATION_UNTIL(is_closed(fd));
         good_callocs = SIZE_MAX;
         (void)close(fd);
     }

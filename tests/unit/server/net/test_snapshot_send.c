@@ -175,7 +175,7 @@ TEST_F(a_connection_that_closes_during_the_next_checkpoint_causes_no_empty_offer
     want_snapshot();
     wait_until_checkpoint_begins();
     snapshot_sender_closed(sender, bulk);
-    snapshot_sender_turn(sender, clock_monotonic_ms() + 1000);
+    snapshot_sender_iteration(sender, clock_monotonic_ms() + 1000);
     assert_int_equal(offered_id, 0);
     finish_checkpoint();
 }

@@ -140,7 +140,7 @@ TEST_F(reads_of_a_follower_share_a_request)
     for (uint64_t i = 0; i < 50; i++) {
         assert_ok(ensemble_step_only(e, 2, RAFT_EVENT(READ, .context = i)));
     }
-    ensemble_turn(e, 2);
+    ensemble_iteration(e, 2);
     assert_int_equal(count_packets(RAFT_MSG_READ_INDEX, 1), 1);
     ensemble_settle(e);
     assert_int_equal(e->node[2].read_count, 50);

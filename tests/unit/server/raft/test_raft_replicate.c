@@ -21,7 +21,7 @@ static void reject(uint64_t from, uint64_t index, uint64_t hint_index, uint64_t 
          .hint_index = hint_index, .hint_term = hint_term);
 }
 
-/* Proposes an entry of at most 1 MiB. Its effects wait for the next turn. */
+/* Proposes an entry of at most 1 MiB. Its effects wait for the next iteration. */
 static enum err propose_only(size_t len)
 {
     static const uint8_t zeros[MIB];
@@ -32,12 +32,12 @@ static enum err propose_only(size_t len)
     return err;
 }
 
-/* Proposes `count` entries, each in a turn of its own. */
+/* Proposes `count` entries, each in an iteration of its own. */
 static void propose_many(size_t count, size_t len)
 {
     for (size_t i = 0; i < count; i++) {
         assert_ok(propose_only(len));
-        ensemble_turn(e, 1);
+        ensemble_iteration(e, 1);
     }
 }
 
@@ -130,20 +130,20 @@ TEST_F(an_acknowledgement_of_an_older_term_or_beyond_the_log_does_not_count)
     assert_int_equal(status(1).commit_index, 2);
 }
 
-TEST_F(proposals_of_a_turn_are_one_save_and_one_append)
+TEST_F(proposals_of_an_iteration_are_one_save_and_one_append)
 {
     start_leader(3);
     for (size_t i = 0; i < 10; i++) {
         assert_ok(propose_only(1));
     }
-    ensemble_turn(e, 1);
+    ensemble_iteration(e, 1);
     assert_int_equal(e->node[1].saves->count, 10);
     assert_null(e->node[1].saves->next);
     assert_int_equal(count_packets(RAFT_MSG_APPEND, 2), 1);
     assert_int_equal(PACKET(APPEND, 2)->message.entry_count, 10);
 }
 
-TEST_F(a_follower_learns_of_a_commit_in_the_turn_in_which_it_acknowledges_the_entry)
+TEST_F(a_follower_learns_of_a_commit_in_the_iteration_in_which_it_acknowledges_the_entry)
 {
     start_leader(3);
     propose();
@@ -210,7 +210,7 @@ TEST_F(the_bytes_of_uncommitted_entries_are_limited)
     start_leader(3);
     while (taken <= 16 && propose_only(MIB) == ERR_OK) {
         taken++;
-        ensemble_turn(e, 1);
+        ensemble_iteration(e, 1);
     }
     assert_in_range(taken, 14, 16);
     assert_int_equal(propose_only(MIB), ERR_LIMIT);
@@ -286,11 +286,11 @@ TEST_F(a_slow_link_carries_each_entry_once)
     size_t carried = 0;
 
     start_elected(3, /* learners */ 0);
-    for (size_t turn = 1, sent = 0; turn <= 600; turn++) {
-        size_t allowed = turn * (MIB / 20); /* 1 MiB a second */
+    for (size_t iteration = 1, sent = 0; iteration <= 600; iteration++) {
+        size_t allowed = iteration * (MIB / 20); /* 1 MiB a second */
         tick_after(1, 50);
         for (; sent < 20 && propose_only(MIB) == ERR_OK; sent++) {
-            ensemble_turn(e, 1);
+            ensemble_iteration(e, 1);
             settle_others();
         }
         while (next_packet(true) != NULL && carried + bytes_of(next_packet(true)) <= allowed) {
@@ -444,7 +444,7 @@ TEST_F(an_entry_leaves_memory_once_every_peer_has_it)
     assert_int_equal(e->node[1].fetches, 0);
 }
 
-TEST_F(effects_may_be_read_twice_and_those_of_a_later_event_wait_for_the_next_turn)
+TEST_F(effects_may_be_read_twice_and_those_of_a_later_event_wait_for_the_next_iteration)
 {
     start_leader(3);
     struct raft *raft = e->node[1].raft;

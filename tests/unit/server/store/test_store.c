@@ -339,7 +339,7 @@ TEST_F(no_old_row_is_seen_while_many_written_rows_leave_memory)
         }
         store_fixture_freeze(&local);
         expect_many_rows(round);
-        while (store_is_writing(local.store)) { /* This takes several turns. */
+        while (store_is_writing(local.store)) { /* This takes several iterations. */
             store_fixture_wait(&local);
             store_poll(local.store, 0, 0);
             expect_many_rows(round);

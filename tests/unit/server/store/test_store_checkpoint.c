@@ -6,8 +6,9 @@
 #include "tests/lib/store_fixture.h"
 #include "tests/lib/temp_folder.h"
 
-#define ROUNDS    50u
-#define TURNS_MAX 20u /* More turns during one checkpoint would only use up the processor. */
+#define ROUNDS 50u
+#define ITERATIONS_MAX \
+    20u /* More iterations during one checkpoint would only use up the processor. */
 
 static struct store_fixture local;
 static struct omap *model;
@@ -78,7 +79,7 @@ static void expect_checkpoint(void)
 
 TEST_F(a_checkpoint_holds_the_rows_of_the_moment_when_it_began)
 {
-    unsigned turns = 0;
+    unsigned iterations = 0;
     uint64_t log_bytes = 0;
 
     seed = test_seed(27182);
@@ -93,9 +94,9 @@ TEST_F(a_checkpoint_holds_the_rows_of_the_moment_when_it_began)
         }
         change(below(3) * 10);
         start_checkpoint("copy");
-        for (unsigned i = 0; i < TURNS_MAX && !store_checkpoint_poll(local.store, &err); i++) {
+        for (unsigned i = 0; i < ITERATIONS_MAX && !store_checkpoint_poll(local.store, &err); i++) {
             change(5);
-            turns++;
+            iterations++;
             log_bytes += MIB;
             store_poll(local.store, 0, log_bytes);
             store_fixture_check(&local, model);
@@ -104,7 +105,7 @@ TEST_F(a_checkpoint_holds_the_rows_of_the_moment_when_it_began)
         change(5);
         expect_checkpoint();
     }
-    assert_true(turns > ROUNDS); /* Rows did change while checkpoints were made. */
+    assert_true(iterations > ROUNDS); /* Rows did change while checkpoints were made. */
 }
 
 TEST_F(a_checkpoint_waits_for_an_overlay_that_is_being_written)

@@ -137,13 +137,13 @@ static int write_until_killed(const char *folder, unsigned base)
     store_fixture_init_at(&local, folder);
     store_fixture_open(&local);
     unsigned number = number_of(store_fixture_get(&local, COUNTER));
-    for (uint64_t turn = 1;; turn++) {
+    for (uint64_t iteration = 1;; iteration++) {
         /* A map has about ten entries. Half of these maps have a large value, and the others become tables. */
-        uint64_t log_bytes = turn * (STORE_FLUSH_BYTES / 10);
+        uint64_t log_bytes = iteration * (STORE_FLUSH_BYTES / 10);
         apply_entry(&local, NULL, base, ++number);
         store_poll(local.store, 0, log_bytes);
         /* Let the disk keep up. A kill mostly hits while the store writes. */
-        while (turn % 10 == 0 && store_is_writing(local.store)) {
+        while (iteration % 10 == 0 && store_is_writing(local.store)) {
             store_fixture_wait(&local);
             store_poll(local.store, 0, log_bytes);
         }

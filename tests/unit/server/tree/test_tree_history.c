@@ -346,7 +346,7 @@ static void make_large(uint64_t offset)
                          .append = wire_text("end"), .bytes_max = FILE_BYTES_LIMIT));
 }
 
-TEST_F(emptying_a_large_file_takes_several_turns)
+TEST_F(emptying_a_large_file_takes_several_iterations)
 {
     make_large(16 * MIB);
     assert_ok(write_text("/h/f", ""));

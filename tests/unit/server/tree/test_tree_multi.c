@@ -245,7 +245,7 @@ static enum err create_many(const char *last, bool is_staged)
         }
     }
 
-    tested->between_turns = expect_nothing_yet;
+    tested->between_iterations = expect_nothing_yet;
     enum err err = fixture_apply(
         tested, is_staged
                     ? OP(MULTI, multi,
@@ -272,7 +272,7 @@ static void expect_all_or_nothing(bool is_staged)
     }
 }
 
-TEST_F(a_large_transaction_takes_several_turns_and_is_seen_when_it_is_done)
+TEST_F(a_large_transaction_takes_several_iterations_and_is_seen_when_it_is_done)
 {
     expect_all_or_nothing(/* is_staged */ false);
 }

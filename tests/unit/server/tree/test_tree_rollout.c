@@ -474,7 +474,7 @@ TEST_F(a_pin_keeps_its_state_while_its_patterns_change)
 #define PIN_OP(path, ...) \
     apply(REQUEST_OP(ROLLOUT, rollout, WIRE(RolloutOp, rollout_op, .at = AT(path), __VA_ARGS__)))
 
-static enum err take_turn(const char *path, const char *only)
+static enum err take_iteration(const char *path, const char *only)
 {
     return PIN_OP(path, .only = wire_text(only), .deployer = wire_text("me"));
 }
@@ -495,7 +495,7 @@ TEST_F(only_the_offline_agents_of_a_host_are_forgotten_and_not_during_a_deploy)
     assert_ok(close_session(add_host("a", NGINX, "")));
     assert_ok(close_session(add_host("a", OLD, "")));
     assert_ok(close_session(add_host("b", NGINX, "")));
-    assert_ok(take_turn(MAIN, ","));
+    assert_ok(take_iteration(MAIN, ","));
     uint64_t lock_zxid = last_zxid();
     assert_err(PIN_OP(NGINX, .forgets = wire_text("a")), ERR_BUSY);
     assert_ok(PIN_OP(MAIN, .lock_zxid = lock_zxid));
@@ -519,7 +519,7 @@ TEST_F(a_pin_shows_the_state_that_its_rollback_has_restored)
     struct tree_rollout_page *page = NULL;
     uint64_t scouts[] = {5};
 
-    assert_ok(take_turn(NGINX, ","));
+    assert_ok(take_iteration(NGINX, ","));
     uint64_t lock_zxid = last_zxid();
     assert_ok(PIN_OP(NGINX, .lock_zxid = lock_zxid, .only = wire_text(","), .advances = true,
                      .stage = WIRE(Stage, stage, .count = 1, .n_scouts = 1, .scouts = scouts,
@@ -537,30 +537,30 @@ TEST_F(a_deploy_keeps_others_out_until_its_session_ends_and_then_its_pin_is_take
     uint64_t first_session = new_session();
 
     tested->session = first_session;
-    assert_ok(take_turn(NGINX, "web1"));
+    assert_ok(take_iteration(NGINX, "web1"));
     uint64_t first = last_zxid();
     tested->session = own_session;
-    assert_int_equal(take_turn(NGINX, "web2"), ERR_BUSY);
-    assert_int_equal(take_turn("/config", "web2"), ERR_BUSY);
+    assert_int_equal(take_iteration(NGINX, "web2"), ERR_BUSY);
+    assert_int_equal(take_iteration("/config", "web2"), ERR_BUSY);
     assert_int_equal(pin(MAIN, "web2"), ERR_BUSY);
     assert_int_equal(pin(NGINX, ""), ERR_BUSY);
-    assert_ok(take_turn("/config/other", "web2"));
+    assert_ok(take_iteration("/config/other", "web2"));
 
     assert_ok(close_session(first_session));
-    assert_int_equal(take_turn(MAIN, "web2"), ERR_PINNED);
-    assert_ok(take_turn(NGINX, "*"));
+    assert_int_equal(take_iteration(MAIN, "web2"), ERR_PINNED);
+    assert_ok(take_iteration(NGINX, "*"));
     uint64_t second = last_zxid();
     assert_int_equal(allowed("web2", NGINX), first);
     assert_int_equal(check_lock(first, second), ERR_LOCK_LOST);
     assert_int_equal(PIN_OP(NGINX, .lock_zxid = first), ERR_LOCK_LOST);
     assert_ok(PIN_OP(NGINX, .lock_zxid = second));
     assert_ok(pin(NGINX, "web1"));
-    assert_int_equal(take_turn(NGINX, "web1"), ERR_PINNED);
+    assert_int_equal(take_iteration(NGINX, "web1"), ERR_PINNED);
 }
 
 TEST_F(a_pin_advances_or_ends_only_if_its_path_has_not_changed_since_the_named_change)
 {
-    assert_ok(take_turn(NGINX, "web1"));
+    assert_ok(take_iteration(NGINX, "web1"));
     uint64_t lock_zxid = last_zxid();
     change(MAIN);
     uint64_t zxid = last_zxid();

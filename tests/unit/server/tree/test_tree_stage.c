@@ -50,16 +50,16 @@ static void expect_old_data(struct tree_fixture *fixture)
     fixture_expect_data(fixture, "/f", "0123456789");
 }
 
-TEST_F(a_long_write_takes_several_turns_and_is_seen_when_it_is_done)
+TEST_F(a_long_write_takes_several_iterations_and_is_seen_when_it_is_done)
 {
     const uint32_t parts = 8;
 
     for (uint32_t i = 0; i < parts; i++) {
         assert_ok(stage_text(1, i, repeated('x', FILE_BYTES_MAX)));
     }
-    tested->between_turns = expect_old_data;
+    tested->between_iterations = expect_old_data;
     assert_ok(commit(1, parts, .bytes_max = FILE_BYTES_LIMIT));
-    /* Reading the parts takes one turn. Each further turn writes two chunks. */
+    /* Reading the parts takes one iteration. Each further iteration writes two chunks. */
     assert_in_range(tested->pauses, parts / 2 + 1, parts);
     expect_attr("/f", .data_bytes == 10 + parts * FILE_BYTES_MAX);
     expect_staged_rows(0);

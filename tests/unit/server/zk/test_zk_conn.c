@@ -49,7 +49,7 @@ TEST_F(a_connect_request_of_another_version_with_extra_bytes_is_accepted)
     jute_put_int(asker_begin_connect(), 1);
     put_be32(fixture->packet.data, 7);
     assert_ok(asker_send(conn));
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(get_be32(conn->bytes.data + 4), 0);      /* the version */
     assert_int_not_equal(get_be64(conn->bytes.data + 12), 0); /* the session */
 }
@@ -84,7 +84,7 @@ TEST_F(a_request_with_flipped_bits_and_a_cut_end_is_answered_or_refused)
         packet->len -= (size_t)rand_r(&seed) % 4;
         enum err err = asker_send(conn);
         assert_true(err == ERR_OK || err == ERR_MALFORMED);
-        replica_fixture_turn(fixture);
+        replica_fixture_iteration(fixture);
         if (err != ERR_OK || conn->closed) {
             asker_leave(conn);
             conn = asker_new();

@@ -52,7 +52,7 @@ static void clear_dir_cache(void)
     while (!TAILQ_EMPTY(&dir_cache()->complete)) {
         TAILQ_FIRST(&dir_cache()->complete)->used_ms =
             the_fixture->replica->now_ms - ZK_DIR_CACHE_IDLE_MS;
-        replica_fixture_turn(the_fixture);
+        replica_fixture_iteration(the_fixture);
     }
     assert_null(dir_cache()->by_ino);
 }
@@ -73,7 +73,7 @@ static struct client_conn *with_large_dir(size_t batches)
 static void begin_listing(struct client_conn *conn, bool watch)
 {
     ASK(conn, ZK_GET_CHILDREN2, "/0", .watch = watch);
-    for (unsigned i = 0; i < ASKER_TURNS_MAX && conn->bytes.len == 0; i++) {
+    for (unsigned i = 0; i < ASKER_ITERATIONS_MAX && conn->bytes.len == 0; i++) {
         replica_fixture_step(the_fixture, 1);
     }
     assert_true(conn->bytes.len != 0 && !asker_has_answer(conn));
@@ -192,7 +192,7 @@ TEST_BOTH(a_listing_shows_the_moment_when_its_sending_begins)
             clear_dir_cache();
         }
         ASK(conn, ZK_GET_CHILDREN2, "/0");
-        for (unsigned i = 0; i < ASKER_TURNS_MAX && !asker_has_answer(conn); i++) {
+        for (unsigned i = 0; i < ASKER_ITERATIONS_MAX && !asker_has_answer(conn); i++) {
             bool has_begun = conn->bytes.len != 0;
             replica_fixture_step(fixture, 1);
             if (!has_begun && conn->bytes.len != 0) {
@@ -242,7 +242,7 @@ TEST_F(a_listing_does_not_show_later_writes_of_other_clients)
     ASK(other, ZK_DELETE, "/0/7");
     ASK(other, ZK_DELETE, "/0/8");
     ASK(other, ZK_CREATE, "/0/8");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     replica_fixture_step(fixture, 4);
     struct jute_in names = asker_take(conn).body;
     assert_false(asker_lists(names, "new"));
@@ -355,7 +355,7 @@ TEST_F(names_stay_cached_until_nobody_has_listed_them_for_long)
     ASK(other, ZK_GET_CHILDREN2, "/0");
     size_t len = expect_same_answer(conn, other);
     ASK(other, ZK_DELETE, "/0/7");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     ASK(conn, ZK_GET_CHILDREN2, "/0");
     assert_int_equal(asker_await_ok(conn).left, len - strlen("7") - 4);
     assert_ptr_equal(TAILQ_FIRST(&dir_cache()->complete), cached);
@@ -366,7 +366,7 @@ TEST_F(names_stay_cached_until_nobody_has_listed_them_for_long)
 TEST_F(a_directory_that_grows_has_its_names_cached)
 {
     (void)with_large_dir(1);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_non_null(TAILQ_FIRST(&dir_cache()->complete));
     assert_int_equal(TAILQ_FIRST(&dir_cache()->complete)->packed.count, ASKER_MANY);
 }
@@ -380,14 +380,14 @@ TEST_UNCACHED(a_slow_client_is_sent_a_page_when_it_has_room_and_others_are_serve
     size_t len = 0;
 
     ASK(conn, ZK_GET_CHILDREN2, "/0");
-    for (unsigned turns = 0; !asker_has_answer(conn); turns++) {
-        assert_true(turns < ASKER_TURNS_MAX);
+    for (unsigned iterations = 0; !asker_has_answer(conn); iterations++) {
+        assert_true(iterations < ASKER_ITERATIONS_MAX);
         replica_fixture_step(fixture, 1);
         assert_true(conn->bytes.len - len <= ZK_LISTING_PAGE * 8);
         len = conn->bytes.len;
         conn->is_slow = true;
         assert_int_equal(ASK_NOW(other, ZK_EXISTS, "/0"), ZK_OK);
-        replica_fixture_turn(fixture);
+        replica_fixture_iteration(fixture);
         assert_int_equal(conn->bytes.len, len);
         conn->is_slow = false;
     }
@@ -402,8 +402,8 @@ TEST_UNCACHED(listings_of_several_clients_are_sent_side_by_side)
 
     ASK(conn, ZK_GET_CHILDREN2, "/0");
     ASK(other, ZK_GET_CHILDREN2, "/0");
-    for (unsigned turns = 0; conn->bytes.len == 0 || other->bytes.len == 0; turns++) {
-        assert_true(turns < ASKER_TURNS_MAX);
+    for (unsigned iterations = 0; conn->bytes.len == 0 || other->bytes.len == 0; iterations++) {
+        assert_true(iterations < ASKER_ITERATIONS_MAX);
         replica_fixture_step(fixture, 1);
     }
     assert_false(asker_has_answer(conn) || asker_has_answer(other));

@@ -62,7 +62,7 @@ static void expect_listing_between_writes(struct client_conn *conn)
     EXPECT_ANSWER(conn, ZK_OK);
 }
 
-TEST_F(a_read_of_many_turns_does_not_show_later_writes)
+TEST_F(a_read_of_many_iterations_does_not_show_later_writes)
 {
     struct client_conn *conn = asker_new();
 
@@ -91,7 +91,7 @@ TEST_F(a_read_of_a_slow_client_does_not_show_later_writes)
     ASK(conn, ZK_SET_DATA, "/a", .data = "1");
     ASK(conn, ZK_GET_DATA, "/a");
     ASK(conn, ZK_SET_DATA, "/a", .data = "2");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     conn->is_slow = false;
     EXPECT_ANSWER(conn, ZK_OK);
     expect_data(conn, "1");
@@ -108,7 +108,7 @@ TEST_F(large_answers_to_a_slow_client_wait_and_so_do_later_writes)
         ASK(conn, ZK_GET_DATA, "/a");
     }
     ASK(conn, ZK_SET_DATA, "/a", .data = "2");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_true(conn->bytes.len < SEND_QUEUE_BYTES_MAX);
     conn->is_slow = false;
     EXPECT_ANSWER(conn, ZK_OK);
@@ -124,10 +124,10 @@ TEST_F(answers_wait_in_order_until_there_is_room)
 
     ASK(conn, ZK_EXISTS, "/");
     ASK(conn, ZK_EXISTS, "/none");
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(conn->bytes.len, 0);
     conn->is_slow = false;
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     assert_int_equal(asker_take(conn).code, ZK_OK);
     assert_int_equal(asker_take(conn).code, ZK_NO_NODE);
 }
@@ -223,7 +223,7 @@ TEST_F(a_transaction_in_packets_has_one_answer_even_if_it_changes_nothing)
     assert_int_equal(conn->bytes.len, 0);
     zk_of(conn->client)->is_read_only = true;
     delete_in_two_packets(conn);
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     EXPECT_ANSWER(conn, ZK_NOT_READ_ONLY);
     assert_int_equal(conn->bytes.len, 0);
 }
@@ -308,7 +308,7 @@ TEST_F(a_client_with_a_large_waiting_request_is_no_longer_read)
     ASK(conn, ZK_GET_EPHEMERALS, "/");
     for (; piece.number < WRITES_WAITING_BYTES_MAX / ZK_PIECE_BYTES; piece.number++) {
         assert_ok(zk_piece(fixture->replica, conn->client, &piece));
-        replica_fixture_turn(fixture);
+        replica_fixture_iteration(fixture);
     }
     assert_false(client_is_full(fixture->replica, conn->client));
     struct jute_out *out = asker_begin(ZK_SET_DATA);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of large reads of ZooKeeper clients: they have a limit, and take several turns.
+ * Tests of large reads of ZooKeeper clients: they have a limit, and take several iterations.
  */
 #include "tests/lib/asker.h"
 
@@ -48,7 +48,7 @@ TEST_F(a_multi_read_above_its_limit_ends_the_connection)
     assert_int_equal(conn->bytes.len, 0);
 }
 
-TEST_F(a_multi_read_of_large_directories_takes_several_turns)
+TEST_F(a_multi_read_of_large_directories_takes_several_iterations)
 {
     struct client_conn *conn = asker_new();
     struct client_conn *other = asker_new();
@@ -64,7 +64,7 @@ TEST_F(a_multi_read_of_large_directories_takes_several_turns)
     replica_fixture_step(fixture, 1);
     assert_int_equal(conn->bytes.len, 0);
     ASK(other, ZK_DELETE, "/many/8"); /* The first part has begun and does not see this. */
-    replica_fixture_turn(fixture);
+    replica_fixture_iteration(fixture);
     replica_fixture_step(fixture, 10);
 
     struct asker_answer answer = asker_take(conn);
@@ -133,33 +133,33 @@ TEST_F(a_client_that_reads_a_large_file_slowly_blocks_no_other_reader)
     struct client_conn *slow = asker_new();
     struct client_conn *other = asker_new();
 
-    create_large(slow, 4 * MIB); /* Reading it takes several turns. */
+    create_large(slow, 4 * MIB); /* Reading it takes several iterations. */
     ASK(slow, ZK_GET_DATA, "/large");
     while (slow->bytes.len == 0) {
         replica_fixture_step(fixture, 1);
     }
     slow->is_slow = true;
     ASK(other, ZK_GET_DATA, "/large");
-    replica_fixture_step(fixture, ASKER_TURNS_MAX);
+    replica_fixture_step(fixture, ASKER_ITERATIONS_MAX);
     assert_true(other->bytes.len > 4 * MIB);
     assert_true(slow->bytes.len < 4 * MIB);
     slow->is_slow = false;
-    replica_fixture_step(fixture, ASKER_TURNS_MAX);
+    replica_fixture_step(fixture, ASKER_ITERATIONS_MAX);
     assert_int_equal(slow->bytes.len, other->bytes.len);
 }
 
 /* ---- many nodes ---- */
 
-/* Runs `turns` turns. Returns the number that begins the answer, which must have come by then. */
-static int32_t count_after(struct client_conn *conn, unsigned turns)
+/* Runs `iterations` turns. Returns the number that begins the answer, which must have come by then. */
+static int32_t count_after(struct client_conn *conn, unsigned iterations)
 {
-    replica_fixture_step(the_fixture, turns);
+    replica_fixture_step(the_fixture, iterations);
     struct asker_answer answer = asker_take(conn);
     assert_int_equal(answer.code, ZK_OK);
     return jute_int(&answer.body);
 }
 
-/* Returns the number of nodes below a path. The answer must come without a turn exactly if `at_once`. */
+/* Returns the number of nodes below a path. The answer must come without an iteration exactly if `at_once`. */
 static int32_t count_below(struct client_conn *conn, const char *path, bool at_once)
 {
     ASK(conn, ZK_GET_ALL_CHILDREN_NUMBER, path);
@@ -167,7 +167,7 @@ static int32_t count_below(struct client_conn *conn, const char *path, bool at_o
     return count_after(conn, 20);
 }
 
-TEST_F(a_large_tree_is_counted_in_several_turns)
+TEST_F(a_large_tree_is_counted_in_several_iterations)
 {
     struct client_conn *conn = asker_new();
 

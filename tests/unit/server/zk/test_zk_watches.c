@@ -6,9 +6,9 @@
 #include "server/clients/client.h"
 #include "tests/lib/asker.h"
 
-#define WATCHES   2500
-#define CLIENTS   2500
-#define TURNS_MAX 20u
+#define WATCHES        2500
+#define CLIENTS        2500
+#define ITERATIONS_MAX 20u
 
 REPLICA_FIXTURE(.feature_level = FEATURE_LEVEL_MAX, .zookeeper = {.words = "*"});
 
@@ -177,12 +177,12 @@ static struct client_conn *begin_report(const char *word)
     return conn;
 }
 
-/* Runs turns until the whole report has arrived. Returns its number of lines. */
+/* Runs iterations until the whole report has arrived. Returns its number of lines. */
 static int finish_report(struct client_conn *conn)
 {
     int lines = 0;
 
-    replica_fixture_step(the_fixture, TURNS_MAX);
+    replica_fixture_step(the_fixture, ITERATIONS_MAX);
     assert_true(conn->closed);
     for (size_t i = 0; i < conn->bytes.len; i++) {
         lines += conn->bytes.data[i] == '\n';
@@ -208,11 +208,11 @@ TEST_F(watches_may_be_removed_while_they_are_reported)
     }
 }
 
-TEST_F(many_watches_of_a_client_are_removed_in_several_turns)
+TEST_F(many_watches_of_a_client_are_removed_in_several_iterations)
 {
     client_closed(fixture->replica, watch_many(asker_new(), 0, 4 * WATCHES)->client);
     assert_in_range(count_watches(), 1, 4 * WATCHES - 1);
-    replica_fixture_step(fixture, TURNS_MAX);
+    replica_fixture_step(fixture, ITERATIONS_MAX);
     assert_int_equal(count_watches(), 0);
 }
 
@@ -235,7 +235,7 @@ TEST_F(the_totals_follow_the_watches_as_they_come_and_go)
     (void)watch_many(other, WATCHES - 1, WATCHES);
     expect_totals(2, 2 * WATCHES - 1, 2 * WATCHES);
     asker_leave(one);
-    replica_fixture_step(fixture, TURNS_MAX);
+    replica_fixture_step(fixture, ITERATIONS_MAX);
     expect_totals(1, WATCHES, WATCHES);
 }
 
