@@ -21,17 +21,17 @@
 /* Maximum size of the file data in one log entry. This is also the minimum of the setting file_bytes_max. */
 #define FILE_BYTES_MAX (1u * MIB)
 /* Maximum size of one node's data. This is also the default of the setting file_bytes_max. */
-#define FILE_BYTES_LIMIT (64u * MIB)
-#define DATA_CHUNK_BYTES (1u * MIB)   /* large data is stored in rows of this size */
-#define STAGE_PARTS_MAX  1024u        /* parts of one staged write */
-#define STAGED_BYTES_MAX (128u * MIB) /* all staged writes of a session */
-/* Each staged part counts as this many extra bytes toward STAGED_BYTES_MAX. Otherwise tiny parts could create an
+#define FILE_BYTES_LIMIT   (64u * MIB)
+#define DATA_CHUNK_BYTES   (1u * MIB)   /* large data is stored in rows of this size */
+#define UPLOAD_PARTS_MAX   1024u        /* parts of one uploaded write */
+#define UPLOADED_BYTES_MAX (128u * MIB) /* all uploaded writes of a session */
+/* Each uploaded part counts as this many extra bytes toward UPLOADED_BYTES_MAX. Otherwise tiny parts could create an
  * unlimited number of rows. */
-#define STAGE_PART_BYTES 1024u
-/* A staged chunk (ChunkOp) counts with its size divided by this number, because a transaction takes it over without
- * loading it. So a session can stage almost 4 GiB of chunks. */
-#define STAGED_CHUNK_DIVISOR 32u
-/* The data of one put or restore. The rest of a session's stages is for the parts of the transaction. */
+#define UPLOAD_PART_BYTES 1024u
+/* An uploaded chunk (ChunkOp) counts with its size divided by this number, because a transaction takes it over without
+ * loading it. So a session can upload almost 4 GiB of chunks. */
+#define UPLOADED_CHUNK_DIVISOR 32u
+/* The data of one put or restore. The rest of a session's uploads is for the parts of the transaction. */
 #define COPY_BYTES_MAX   (UINT64_C(3072) * MIB)
 #define FILE_NAMES_MAX   1000u       /* hard links of a file; a change is reported for each */
 #define XATTRS_BYTES_MAX (64u * KIB) /* names and values of the stored attributes of a node */
@@ -183,7 +183,7 @@
  * EPHEMERALS_PER_SESSION_MAX nodes. Only a ZooKeeper session can have more. Each later entry removes this many. */
 #define ENDING_NODES_OLD           1000u
 #define ENDING_LOCKS_MAX           1000u /* locks released per log entry when a session ends */
-#define ENDING_STAGE_PARTS_MAX     1000u /* staged parts dropped per log entry when a session ends */
+#define ENDING_UPLOAD_PARTS_MAX    1000u /* uploaded parts dropped per log entry when a session ends */
 #define SESSION_TIMEOUT_MS_MIN     1000u
 #define SESSION_TIMEOUT_MS_MAX     600000u
 #define SESSION_TIMEOUT_MS_DEFAULT 10000u

@@ -49,7 +49,7 @@ void version_print(const char *program);
 #define FEATURE_AS_LOCAL 13u
 /* The tree knows the newest change of each watched path, and when a host left. A pin guards history settings. */
 #define FEATURE_ROLLOUTS 13u
-/* Native clients stage chunks and transactions, a node can succeed a past node, and its data can have its own id. */
+/* Native clients upload chunks and transactions, a node can succeed a past node, and its data can have its own id. */
 #define FEATURE_RESTORES  13u
 #define FEATURE_RECONFIGS 14u /* a reconfig that changes no member makes a new version too */
 /* Data that replaces several chunks gets a new id, so that replicas can keep the old chunks for their readers. */
@@ -68,7 +68,7 @@ void version_print(const char *program);
 #define FEATURE_WAIT_REASONS 15u /* a host can report why it is waiting */
 #define FEATURE_REBUILDS     15u /* a replica asks for a snapshot; backups are streamed */
 #define FEATURE_FLEETS       15u /* higher limits for sessions, keys and reports */
-#define FEATURE_PIECES       15u /* a chunk can be staged in pieces */
+#define FEATURE_PIECES       15u /* a chunk can be uploaded in pieces */
 /* A host reports the health of its service. */
 #define FEATURE_HEALTH      16u
 #define FEATURE_STAGES      16u /* a pin releases a share of the hosts */

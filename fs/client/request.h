@@ -58,7 +58,8 @@
 
 #define REQUEST_CREATE(...) REQUEST_OP(CREATE, create, WIRE(CreateOp, create_op, .at = __VA_ARGS__))
 #define REQUEST_WRITE(...)  REQUEST_OP(WRITE, write, WIRE(WriteOp, write_op, .at = __VA_ARGS__))
-#define REQUEST_STAGE(...)  REQUEST_OP(STAGE, stage, WIRE(StageOp, stage_op, .stage = __VA_ARGS__))
+#define REQUEST_UPLOAD(...) \
+    REQUEST_OP(STAGE, stage, WIRE(UploadOp, upload_op, .upload = __VA_ARGS__))
 #define REQUEST_SETATTR(...) \
     REQUEST_OP(SETATTR, setattr, WIRE(SetattrOp, setattr_op, .at = __VA_ARGS__))
 #define REQUEST_XATTR(...) REQUEST_OP(XATTR, xattr, WIRE(XattrOp, xattr_op, .at = __VA_ARGS__))

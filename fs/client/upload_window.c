@@ -14,8 +14,8 @@
 #define QUEUE_MS 100u
 #define SLOW_COUNT_MAX \
     8u /* four round trips, in which other uploads can shrink their windows too */
-#define FORGET_MS       10000u
-#define STAGE_BYTES_MAX (512u * KIB) /* leaves room in a log entry for the ranges of a part */
+#define FORGET_MS      10000u
+#define STEP_BYTES_MAX (512u * KIB) /* leaves room in a log entry for the ranges of a part */
 
 static uint64_t full_bytes(const struct upload_window *window)
 {
@@ -48,10 +48,10 @@ size_t upload_window_part_bytes(const struct upload_window *window)
     return MIN(full_bytes(window) / 2, DATA_CHUNK_BYTES);
 }
 
-size_t upload_window_stage_bytes(const struct upload_window *window, uint64_t all_bytes)
+size_t upload_window_step_bytes(const struct upload_window *window, uint64_t all_bytes)
 {
-    return MAX(MIN(upload_window_part_bytes(window), STAGE_BYTES_MAX),
-               howmany(all_bytes, STAGE_PARTS_MAX));
+    return MAX(MIN(upload_window_part_bytes(window), STEP_BYTES_MAX),
+               howmany(all_bytes, UPLOAD_PARTS_MAX));
 }
 
 bool upload_window_fits(const struct upload_window *window, uint64_t bytes)

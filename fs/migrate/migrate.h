@@ -115,9 +115,9 @@ struct migrate_task {
     void (*then)(struct migrate_task *task); /* the next step, which handles the result */
     struct {
         uint32_t version; /* version of the data that was read so far */
-        uint64_t stage;   /* id of the stage that collects long data, or 0 */
-        uint32_t stage_parts;
-        size_t staged_bytes;
+        uint64_t upload;  /* id of the upload that collects long data, or 0 */
+        uint32_t upload_parts;
+        size_t uploaded_bytes;
         size_t part_bytes; /* of the part in flight */
         uint64_t sent_ms;
     } transfer; /* for migrate_ensemble.c, which moves long data in several requests */

@@ -153,7 +153,7 @@ static void on_data(void *arg, enum err err, const Wire__Answer *answer)
 
 /* ---- changes ---- */
 
-/* Ends the operation with the replica's result. on_written also uses this callback when it drops the stage after a
+/* Ends the operation with the replica's result. on_written also uses this callback when it drops the upload after a
  * failed write. If the drop succeeds, the operation fails with the write's error, which is saved in task->err. */
 static void on_changed(void *arg, enum err err, const Wire__Answer *answer)
 {
@@ -168,60 +168,60 @@ static void on_written(void *arg, enum err err, const Wire__Answer *answer)
     struct migrate_task *task = arg;
 
     (void)answer;
-    if (err == ERR_OK || task->transfer.stage == 0) {
+    if (err == ERR_OK || task->transfer.upload == 0) {
         migrate_done(task, err);
         return;
     }
     task->err = err;
-    ask(task, REQUEST_STAGE(task->transfer.stage, .drop = true), on_changed);
+    ask(task, REQUEST_UPLOAD(task->transfer.upload, .drop = true), on_changed);
 }
 
-static client_answer_fn on_staged;
+static client_answer_fn on_uploaded;
 
 /* Continues an OP_MAKE or OP_SET_DATA. Uploads the next piece of long data. If no piece is left, sends the create or
  * write itself. */
 static void send_data(struct migrate_task *task)
 {
     const struct migrate_node *node = task->subject;
-    uint64_t stage = task->transfer.stage;
-    uint32_t parts = task->transfer.stage_parts;
-    size_t sent = task->transfer.staged_bytes;
+    uint64_t upload = task->transfer.upload;
+    uint32_t parts = task->transfer.upload_parts;
+    size_t sent = task->transfer.uploaded_bytes;
     struct upload_window *window = &task->migration->ctl->window;
-    ProtobufCBinaryData data = wire_bytes(node->data.data, stage == 0 ? node->data.len : 0);
+    ProtobufCBinaryData data = wire_bytes(node->data.data, upload == 0 ? node->data.len : 0);
 
-    if (stage != 0 && sent < node->data.len) {
-        size_t len = MIN(node->data.len - sent, upload_window_stage_bytes(window, node->data.len));
+    if (upload != 0 && sent < node->data.len) {
+        size_t len = MIN(node->data.len - sent, upload_window_step_bytes(window, node->data.len));
         data = wire_bytes(node->data.data + sent, len);
         task->transfer.part_bytes = len;
         task->transfer.sent_ms = clock_monotonic_ms();
-        if (ask(task, REQUEST_STAGE(stage, .part = parts, .append = data), on_staged)) {
+        if (ask(task, REQUEST_UPLOAD(upload, .part = parts, .append = data), on_uploaded)) {
             upload_window_sent(window, len);
         }
     } else if (task->op == OP_MAKE) {
         ask(task,
             REQUEST_CREATE(AT(task), .kind = WIRE__KIND__KIND_PLAIN, .mode = PLAIN_MODE,
-                           .data = data, .stage = stage, .stage_parts = parts,
+                           .data = data, .upload = upload, .upload_parts = parts,
                            .null_data = node->null_data, .container = node->container,
                            .ttl_ms = node->ttl_ms,
                            .acl = wire_bytes(node->acl.data, node->acl.len)),
             on_written);
     } else {
         ask(task,
-            REQUEST_WRITE(AT(task), .truncate = true, .append = data, .stage = stage,
-                          .stage_parts = parts, .null_data = node->null_data),
+            REQUEST_WRITE(AT(task), .truncate = true, .append = data, .upload = upload,
+                          .upload_parts = parts, .null_data = node->null_data),
             on_written);
     }
 }
 
-static void on_staged(void *arg, enum err err, const Wire__Answer *answer)
+static void on_uploaded(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct migrate_task *task = arg;
 
     (void)answer;
     upload_window_answered(&task->migration->ctl->window, task->transfer.part_bytes,
                            task->transfer.sent_ms, clock_monotonic_ms());
-    task->transfer.staged_bytes += task->transfer.part_bytes;
-    task->transfer.stage_parts++;
+    task->transfer.uploaded_bytes += task->transfer.part_bytes;
+    task->transfer.upload_parts++;
     if (err == ERR_OK) {
         send_data(task);
     } else {
@@ -249,9 +249,9 @@ static void start(struct migrate_task *task)
         break;
     case OP_MAKE:
     case OP_SET_DATA:
-        task->transfer.stage = ctl_needs_stage(ctl, node->data.len) ? ++ctl->last_stage : 0;
-        task->transfer.staged_bytes = 0;
-        task->transfer.stage_parts = 0;
+        task->transfer.upload = ctl_needs_upload(ctl, node->data.len) ? ++ctl->last_upload : 0;
+        task->transfer.uploaded_bytes = 0;
+        task->transfer.upload_parts = 0;
         send_data(task);
         break;
     case OP_SET_ACL:

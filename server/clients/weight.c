@@ -74,11 +74,11 @@ static void add_write(struct replica *replica, const Wire__WriteOp *op, struct w
     uint64_t cut = op->truncate && old > op->truncate_bytes ? old - op->truncate_bytes : 0;
     weight->written_bytes += effect.written + (may_keep ? cut : 0);
 
-    /* Staged parts were counted when they arrived. Other new data needs some room, even if it replaces old data. */
-    uint64_t staged = (uint64_t)op->stage_parts * FILE_BYTES_MAX;
+    /* Uploaded parts were counted when they arrived. Other new data needs some room, even if it replaces old data. */
+    uint64_t uploaded = (uint64_t)op->upload_parts * FILE_BYTES_MAX;
     bool has_data = op->n_ranges != 0 || op->append.len != 0 || op->from != NULL;
-    weight->written_bytes += staged != 0 ? 1 : 0;
-    weight->growth_bytes += effect.size > old + staged ? effect.size - old - staged : has_data;
+    weight->written_bytes += uploaded != 0 ? 1 : 0;
+    weight->growth_bytes += effect.size > old + uploaded ? effect.size - old - uploaded : has_data;
 }
 
 static void add_bytes(uint64_t bytes, struct weight *weight)
@@ -89,7 +89,7 @@ static void add_bytes(uint64_t bytes, struct weight *weight)
 
 static void add_create(struct replica *replica, const Wire__CreateOp *op, struct weight *weight)
 {
-    add_bytes(SPACE_NODE_BYTES + op->data.len + (op->stage == 0 ? size_at(replica, op->from) : 0),
+    add_bytes(SPACE_NODE_BYTES + op->data.len + (op->upload == 0 ? size_at(replica, op->from) : 0),
               weight);
     if (op->content != NULL) {
         Wire__WriteOp content = *op->content;

@@ -78,7 +78,7 @@ uint64_t space_tree_bytes(const struct replica *replica)
     const struct tree *tree = replica->tree;
 
     return tree_data_bytes(tree) + tree_node_count(tree) * SPACE_NODE_BYTES +
-           tree_staged(tree).part_bytes + tree_staged(tree).chunk_bytes +
+           tree_uploaded(tree).part_bytes + tree_uploaded(tree).chunk_bytes +
            tree_histories_bytes(tree);
 }
 
@@ -93,12 +93,12 @@ static uint64_t overhead(const struct disk_use *use, uint64_t expected)
                : (uint64_t)((double)bytes * (double)expected / (double)use->expected_live);
 }
 
-/* Returns the room that a capacity leaves. Staged data is written once more when its file is finished. The headroom
+/* Returns the room that a capacity leaves. Uploaded data is written once more when its file is finished. The headroom
  * covers that, except for a large file on a small disk. */
 static uint64_t room_in(const struct replica *replica, uint64_t capacity)
 {
     uint64_t copy =
-        less(tree_staged(replica->tree).part_bytes, headroom(&replica->space) / SPARE_PART);
+        less(tree_uploaded(replica->tree).part_bytes, headroom(&replica->space) / SPARE_PART);
     uint64_t room = less(capacity, space_tree_bytes(replica) + copy);
 
     return room < ROOM_BYTES_MIN ? 0 : room;
@@ -277,7 +277,8 @@ static void measure(struct replica *replica, uint64_t expected)
 {
     struct space *space = &replica->space;
     const struct disk_use *use = &space->use;
-    uint64_t promised = use->unflushed + tables_copy(space) + tree_staged(replica->tree).part_bytes;
+    uint64_t promised =
+        use->unflushed + tables_copy(space) + tree_uploaded(replica->tree).part_bytes;
 
     /* The holes of sparse files take no space, so the rows can also be smaller than expected. */
     space->live =

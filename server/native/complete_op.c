@@ -154,8 +154,8 @@ static enum err complete_parts(const struct op_context *context, Wire__Part *con
 static enum err complete_multi(const struct op_context *context, const Wire__MultiOp *asked,
                                struct complete_op *complete_op)
 {
-    if (asked->stage != 0 && context->level < FEATURE_RESTORES) {
-        /* At these levels the tree would accept raw staged bytes, whose fields no replica has filled in. */
+    if (asked->upload != 0 && context->level < FEATURE_RESTORES) {
+        /* At these levels the tree would accept raw uploaded bytes, whose fields no replica has filled in. */
         return ERR_UNSUPPORTED;
     }
     enum err err = complete_parts(context, asked->parts, asked->n_parts, complete_op);
@@ -165,14 +165,14 @@ static enum err complete_multi(const struct op_context *context, const Wire__Mul
     return err;
 }
 
-static enum err complete_stage(const struct op_context *context, const Wire__StageOp *asked,
-                               struct complete_op *complete_op)
+static enum err complete_upload(const struct op_context *context, const Wire__UploadOp *asked,
+                                struct complete_op *complete_op)
 {
     enum err err = complete_parts(context, asked->changes, asked->n_changes, complete_op);
 
-    complete_op->stage = *asked;
-    complete_op->stage.changes = complete_op->pointers;
-    complete_op->op.stage = &complete_op->stage;
+    complete_op->upload = *asked;
+    complete_op->upload.changes = complete_op->pointers;
+    complete_op->op.stage = &complete_op->upload;
     return err;
 }
 
@@ -184,7 +184,7 @@ enum err complete_op_init(struct complete_op *complete_op, const Wire__Op *op,
         return complete_multi(context, op->multi, complete_op);
     }
     if (op->body_case == WIRE__OP__BODY_STAGE) {
-        return complete_stage(context, op->stage, complete_op);
+        return complete_upload(context, op->stage, complete_op);
     }
     complete_op->changes = calloc(1, sizeof(*complete_op->changes));
     if (complete_op->changes == NULL) {

@@ -30,12 +30,12 @@ struct complete_op {
     Wire__Op op;
     struct complete_change *changes; /* one element, or one per part of a transaction; owned */
     Wire__MultiOp multi;
-    Wire__StageOp stage;
+    Wire__UploadOp upload;
     Wire__Part **pointers; /* owned */
 };
 
 /* Always call complete_op_done afterwards, even after an error. Fails with ERR_MEMORY, or with ERR_UNSUPPORTED for a
- * transaction that has staged parts below FEATURE_RESTORES. */
+ * transaction that has uploaded parts below FEATURE_RESTORES. */
 enum err complete_op_init(struct complete_op *complete, const Wire__Op *op,
                           const struct op_context *context);
 void complete_op_done(struct complete_op *complete);

@@ -8,7 +8,7 @@
  * Invariants:
  *   1. Entries are applied in order, without gaps.
  *   2. A refused operation has written nothing; only its answer is kept. There are three exceptions. A failed
- *      conversion of an flock to the other type releases the lock, as on Linux. A failed transaction drops its staged
+ *      conversion of an flock to the other type releases the lock, as on Linux. A failed transaction drops its uploaded
  *      parts. A cancel that takes effect returns ERR_CANCELED.
  *   3. The state row is written once per entry, last, so that rows and applied index stay consistent.
  */

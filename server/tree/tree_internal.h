@@ -87,7 +87,7 @@ struct tree {
 
     struct omap *draft;   /* rows of the transaction that is being applied, or NULL */
     uint64_t draft_bytes; /* size of the rows in `draft` that exceed DATA_INLINE_BYTES_MAX */
-    struct tree_staged staged;
+    struct tree_uploaded uploaded;
     uint64_t put_bytes; /* bytes of the rows that this entry wrote, as a measure of work */
     uint64_t scans;     /* number of scans so far, likewise */
     /* The state of an entry that continues in the next iteration. All three are NULL if there is no such entry. */

@@ -18,7 +18,7 @@ struct tree_scratch {
     struct buffer value;             /* value of a small row that was just read */
     struct buffer large;             /* value of a 'D' or 'X' row that was just read */
     struct buffer data;              /* the current window of a patch, or a node's new xattrs */
-    struct buffer part;              /* one part of a staged write */
+    struct buffer part;              /* one part of an uploaded write */
     struct buffer acl;               /* ACL of the node just checked */
     struct buffer list;              /* the inos, children or keys that a scan has collected */
     struct place at;                 /* the node that a request addresses */

@@ -11,10 +11,10 @@ bool tree_op_grows(const Wire__Op *op);
 bool tree_part_grows(const Wire__Part *part);
 
 /* The data of unfinished large writes. */
-struct tree_staged {
+struct tree_uploaded {
     uint64_t part_bytes;  /* are written once more at the end */
     uint64_t chunk_bytes; /* stay where they are */
 };
 
-/* Data that was staged before this process started is missing. */
-struct tree_staged tree_staged(const struct tree *tree);
+/* Data that was uploaded before this process started is missing. */
+struct tree_uploaded tree_uploaded(const struct tree *tree);

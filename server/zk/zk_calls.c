@@ -409,7 +409,7 @@ void zk_applied_call(struct replica *replica, struct client *client, uint64_t nu
     struct zk_call *call = TAILQ_FIRST(&zk_of(client)->calls);
 
     (void)tell_me;
-    /* The applied command normally belongs to the first call. There are two exceptions. A command that stages long data
+    /* The applied command normally belongs to the first call. There are two exceptions. A command that uploads long data
      * has no call at all. And after the end of a session, its commands can be refused in any order. */
     if (call != NULL && call->state == CALL_PROPOSED && call->number == number) {
         if (result->err == ERR_ACCESS) {
@@ -465,7 +465,7 @@ static enum err take_write(struct replica *replica, struct client *client, struc
         TAILQ_EMPTY(&zk->calls) || bytes > zk->written_bytes ? bytes : zk->written_bytes;
     /* Count the long data of a deferred write as pending, in order to throttle the client. This is needed because the
      * data stays in the tree's staging area, which holds little more than one request of the maximum size
-     * (STAGED_BYTES_MAX). */
+     * (UPLOADED_BYTES_MAX). */
     header->pending_bytes = is_deferred ? zk->pieces.bytes : 0;
     zk_pieces_assign(zk, header);
     header->state = is_deferred ? CALL_DEFERRED : CALL_PROPOSED;

@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stages the long data of large requests. The network layer cuts the data out and delivers it before the rest of the
- * request (server/net/large_request.h). Each piece is proposed at once and stored in a "stage", a temporary area of the
- * session in the tree. The request's command later refers to that stage. Staged data is invisible to clients, so
+ * Uploads the long data of large requests. The network layer cuts the data out and delivers it before the rest of the
+ * request (server/net/large_request.h). Each piece is proposed at once and stored in a "upload", a temporary area of the
+ * session in the tree. The request's command later refers to that upload. Uploaded data is invisible to clients, so
  * proposing it early does not affect the order of requests. A request takes its place in that order only when its
  * remaining fields arrive.
  *
- * Invariant: a connection numbers its long data fields from 1 without gaps, and each field's stage has the same number.
- * Stages up to zk->pieces.assigned belong to requests that have arrived; higher ones belong to the request that is
+ * Invariant: a connection numbers its long data fields from 1 without gaps, and each field's upload has the same number.
+ * Uploads up to zk->pieces.assigned belong to requests that have arrived; higher ones belong to the request that is
  * arriving.
  *
- * A long transaction works the same way. Its packets become the parts of one stage, and the last packet refers to that
- * stage. The number of such a stage is at least PARTS_STAGE, so it cannot collide with the stage of a data field. The
- * tree consumes the stage even if the transaction fails.
+ * A long transaction works the same way. Its packets become the parts of one upload, and the last packet refers to that
+ * upload. The number of such an upload is at least PARTS_UPLOAD, so it cannot collide with the upload of a data field. The
+ * tree consumes the upload even if the transaction fails.
  */
 #include <string.h>
 
@@ -21,14 +21,14 @@
 #include "server/clients/command.h"
 #include "server/zk/zk_internal.h"
 
-/* A split transaction uses the stage number PARTS_STAGE plus the client's current sequence number. */
-#define PARTS_STAGE ((uint64_t)1 << 32)
+/* A split transaction uses the upload number PARTS_UPLOAD plus the client's current sequence number. */
+#define PARTS_UPLOAD ((uint64_t)1 << 32)
 
-static enum err propose_stage(struct replica *replica, struct client *client, Wire__StageOp *stage,
-                              bool is_checked)
+static enum err propose_upload(struct replica *replica, struct client *client,
+                               Wire__UploadOp *upload, bool is_checked)
 {
     client->sequence++;
-    return zk_propose(replica, client, WIRE_OP(STAGE, .stage = stage), is_checked);
+    return zk_propose(replica, client, WIRE_OP(STAGE, .stage = upload), is_checked);
 }
 
 enum err zk_piece(struct replica *replica, struct client *client, const struct zk_piece *piece)
@@ -46,9 +46,9 @@ enum err zk_piece(struct replica *replica, struct client *client, const struct z
     CHECK_OP(piece->data, >, zk->pieces.assigned);
     zk->pieces.arrived = piece->data;
     zk->pieces.bytes += piece->len;
-    Wire__StageOp *stage = WIRE(StageOp, stage_op, .stage = piece->data, .part = piece->number,
-                                .append = wire_bytes(piece->bytes, piece->len));
-    return propose_stage(replica, client, stage, /* is_checked */ false);
+    Wire__UploadOp *upload = WIRE(UploadOp, upload_op, .upload = piece->data, .part = piece->number,
+                                  .append = wire_bytes(piece->bytes, piece->len));
+    return propose_upload(replica, client, upload, /* is_checked */ false);
 }
 
 void zk_pieces_assign(struct zk_client *zk, struct zk_call *call)
@@ -59,13 +59,13 @@ void zk_pieces_assign(struct zk_client *zk, struct zk_call *call)
     zk->pieces.bytes = 0;
 }
 
-/* Drops the staged data of a refused call. A command normally consumes its staged data, but a refused command does
+/* Drops the uploaded data of a refused call. A command normally consumes its uploaded data, but a refused command does
  * not. */
 void zk_pieces_drop(struct replica *replica, struct client *client, const struct zk_call *call)
 {
     for (uint32_t data = call->data_from + 1; data <= call->data_to; data++) {
-        Wire__StageOp *drop = WIRE(StageOp, stage_op, .stage = data, .drop = true);
-        if (propose_stage(replica, client, drop, /* is_checked */ false) != ERR_OK) {
+        Wire__UploadOp *drop = WIRE(UploadOp, upload_op, .upload = data, .drop = true);
+        if (propose_upload(replica, client, drop, /* is_checked */ false) != ERR_OK) {
             zk_client_end(replica, client, "out of memory");
             return;
         }
@@ -82,8 +82,8 @@ struct zk_data zk_data_take(const struct zk_client *zk, struct jute_in *in)
         return data;
     }
     (void)jute_long(in);
-    data.stage = number;
-    data.stage_parts = ((uint32_t)jute_int(in) + ZK_PIECE_BYTES - 1) / ZK_PIECE_BYTES;
+    data.upload = number;
+    data.upload_parts = ((uint32_t)jute_int(in) + ZK_PIECE_BYTES - 1) / ZK_PIECE_BYTES;
     return data;
 }
 
@@ -113,14 +113,14 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
                        enum err err)
 {
     struct zk_parts *parts = &zk_of(client)->pieces.parts;
-    Wire__StageOp stage = WIRE__STAGE_OP__INIT;
+    Wire__UploadOp upload = WIRE__UPLOAD_OP__INIT;
     struct buffer packed = {.max = COMMAND_BYTES_MAX};
 
     if (!zk_takes_parts(replica)) {
         return ERR_MALFORMED;
     }
     if (parts->packets == 0) {
-        parts->stage = PARTS_STAGE + client->sequence;
+        parts->upload = PARTS_UPLOAD + client->sequence;
     }
     parts->count += (uint32_t)op->multi->n_parts;
     err = parts->count > MULTI_PARTS_LIMIT ? ERR_MALFORMED : err;
@@ -128,15 +128,15 @@ enum err zk_parts_take(struct replica *replica, struct client *client, const Wir
         err = command_check_op(replica, op);
     }
     zk_note(&parts->err, err);
-    stage.stage = parts->stage;
-    stage.part = parts->packets++;
+    upload.upload = parts->upload;
+    upload.part = parts->packets++;
     if (parts->err != ERR_OK) {
         return ERR_OK; /* The transaction is refused when its last packet arrives. */
     }
     err = wire_pack(&op->multi->base, &packed);
     if (err == ERR_OK) {
-        stage.append = wire_bytes(packed.data, packed.len);
-        err = propose_stage(replica, client, &stage, /* is_checked */ true);
+        upload.append = wire_bytes(packed.data, packed.len);
+        err = propose_upload(replica, client, &upload, /* is_checked */ true);
     } else if (err == ERR_TOO_BIG) {
         parts->err = ERR_FILE_TOO_BIG;
         err = ERR_OK;
@@ -155,8 +155,8 @@ enum err zk_parts_attach(struct replica *replica, const struct client *client, c
         return err;
     }
     err = parts->err != ERR_OK ? parts->err : err;
-    multi->stage = parts->stage;
-    multi->stage_parts = parts->packets;
+    multi->upload = parts->upload;
+    multi->upload_parts = parts->packets;
     multi->part_count = parts->count + (uint32_t)multi->n_parts;
     err = err == ERR_OK && multi->part_count > MULTI_PARTS_LIMIT ? ERR_MALFORMED : err;
     if (err != ERR_OK) {
@@ -168,9 +168,9 @@ enum err zk_parts_attach(struct replica *replica, const struct client *client, c
 enum err zk_parts_done(struct replica *replica, struct client *client, bool is_refused)
 {
     struct zk_parts *parts = &zk_of(client)->pieces.parts;
-    Wire__StageOp *drop = WIRE(StageOp, stage_op, .stage = parts->stage, .drop = true);
+    Wire__UploadOp *drop = WIRE(UploadOp, upload_op, .upload = parts->upload, .drop = true);
     bool is_left = is_refused && parts->packets != 0;
 
     *parts = (struct zk_parts){.packets = 0};
-    return is_left ? propose_stage(replica, client, drop, /* is_checked */ true) : ERR_OK;
+    return is_left ? propose_upload(replica, client, drop, /* is_checked */ true) : ERR_OK;
 }

@@ -192,8 +192,8 @@ static enum err take_create(struct jute_in *in, int32_t type, const struct zk_cl
         mode == MODE_SEQUENTIAL || mode == MODE_EPHEMERAL_SEQUENTIAL || mode == MODE_SEQUENTIAL_TTL;
     part->create = *WIRE(CreateOp, create_op, .at = &part->at, .kind = WIRE__KIND__KIND_PLAIN,
                          .mode = PLAIN_MODE, .data = wire_bytes(data.bytes.data, data.bytes.len),
-                         .null_data = data.bytes.is_null && part->stores_null, .stage = data.stage,
-                         .stage_parts = data.stage_parts,
+                         .null_data = data.bytes.is_null && part->stores_null,
+                         .upload = data.upload, .upload_parts = data.upload_parts,
                          .ephemeral = is_ephemeral && type != ZK_CREATE_CONTAINER,
                          .sequential = is_sequential, .container = type == ZK_CREATE_CONTAINER,
                          .ttl_ms = type == ZK_CREATE_TTL ? (uint64_t)ttl_ms : 0,
@@ -228,8 +228,8 @@ static enum err take_update(struct jute_in *in, int32_t type, const struct zk_cl
         part->write = *WIRE(WriteOp, write_op, .at = &part->at, .truncate = true,
                             .append = wire_bytes(data.bytes.data, data.bytes.len),
                             .null_data = data.bytes.is_null && part->stores_null,
-                            .stage = data.stage, .stage_parts = data.stage_parts,
-                            .bytes_max = data.stage != 0 ? FILE_BYTES_LIMIT : 0,
+                            .upload = data.upload, .upload_parts = data.upload_parts,
+                            .bytes_max = data.upload != 0 ? FILE_BYTES_LIMIT : 0,
                             .if_version = has_version, .version = version);
         part->wire = *WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = &part->write);
     } else if (type == ZK_SET_ACL) {
@@ -376,7 +376,7 @@ static enum err end_multi(struct replica *replica, struct client *client, Wire__
                           enum err err)
 {
     err = zk_parts_attach(replica, client, op, err);
-    bool is_refused = err != ERR_OK || (op->multi->n_parts == 0 && op->multi->stage == 0);
+    bool is_refused = err != ERR_OK || (op->multi->n_parts == 0 && op->multi->upload == 0);
     enum err proposed =
         zk_propose(replica, client, is_refused ? REFUSAL(err) : op, /* is_checked */ false);
     enum err done = zk_parts_done(replica, client, is_refused);

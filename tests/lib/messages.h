@@ -33,6 +33,6 @@
 #define QUOTA_OP(...)   WIRE(QuotaOp, quota_op, __VA_ARGS__)
 #define REMOVE_OP(...)  WIRE(RemoveOp, remove_op, __VA_ARGS__)
 #define SETATTR_OP(...) WIRE(SetattrOp, setattr_op, __VA_ARGS__)
-#define STAGE_OP(...)   WIRE(StageOp, stage_op, __VA_ARGS__)
+#define UPLOAD_OP(...)  WIRE(UploadOp, upload_op, __VA_ARGS__)
 #define WRITE_OP(...)   WIRE(WriteOp, write_op, __VA_ARGS__)
 #define XATTR_OP(...)   WIRE(XattrOp, xattr_op, __VA_ARGS__)

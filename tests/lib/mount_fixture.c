@@ -289,13 +289,13 @@ static void note_ranges(struct buffer *text, Wire__Range *const *ranges, size_t 
 static void note_write(struct fixture_call *call, const Wire__WriteOp *write)
 {
     struct buffer *text = &call->text;
-    call->stage = write->stage;
+    call->upload = write->upload;
     NOTE(text, "write%s", write->truncate ? " truncate" : "");
     note_ranges(text, write->ranges, write->n_ranges);
     NOTE_IF(write->append.len > 0, text, " +%.*s", (int)write->append.len,
             (const char *)write->append.data);
     NOTE_IF(write->if_version, text, " if_version");
-    NOTE_IF(write->stage_parts > 0, text, " parts=%" PRIu32, write->stage_parts);
+    NOTE_IF(write->upload_parts > 0, text, " parts=%" PRIu32, write->upload_parts);
     note_ino(text, write->at->ino);
 }
 
@@ -303,7 +303,7 @@ static void note_chunk(struct fixture_call *call, const Wire__Part *part)
 {
     assert_int_equal(part->body_case, WIRE__PART__BODY_CHUNK);
     const Wire__ChunkOp *chunk = part->chunk;
-    call->stage = chunk->stage;
+    call->upload = chunk->upload;
     call->chunk = chunk->number;
     call->chunk_hash = XXH3_64bits(chunk->data.data, chunk->data.len);
     NOTE(&call->text, "chunk %" PRIu32 " %c:%zuK", chunk->number, chunk->data.data[0],
@@ -343,7 +343,7 @@ static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
 {
     struct buffer *text = &call->text;
     if (op->body_case == WIRE__OP__BODY_STAGE) {
-        call->stage = op->stage->stage;
+        call->upload = op->stage->upload;
         NOTE_IF(op->stage->drop, text, "drop");
         NOTE_IF(!op->stage->drop, text, "part %" PRIu32, op->stage->part);
         note_ranges(text, op->stage->ranges, op->stage->n_ranges);

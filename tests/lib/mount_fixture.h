@@ -38,7 +38,7 @@
 struct fixture_call {
     struct call_options options;
     struct buffer text;  /* its event */
-    uint64_t stage;      /* of a WriteOp, StageOp or ChunkOp */
+    uint64_t upload;     /* of a WriteOp, UploadOp or ChunkOp */
     uint32_t chunk;      /* the number of a ChunkOp */
     uint64_t chunk_hash; /* XXH3 of its data, or 0 for other calls */
     bool is_answered;

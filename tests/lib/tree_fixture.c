@@ -192,28 +192,28 @@ static void check_former_names(struct tree_fixture *fixture)
     }
 }
 
-/* Checks that each session's count of staged bytes equals both the total of its parts and the total of its stages. */
-static uint64_t check_stages(struct tree_fixture *fixture)
+/* Checks that each session's count of uploaded bytes equals both the total of its parts and the total of its uploads. */
+static uint64_t check_uploads(struct tree_fixture *fixture)
 {
     const struct omap_entry *entry = omap_seek(fixture->rows, "T", 1);
     uint64_t sum = 0;
-    uint64_t staged = 0;
+    uint64_t uploaded = 0;
     uint64_t sessions = 0;
 
     for (; entry != NULL && entry->key[0] == 'T'; entry = omap_next(fixture->rows, entry)) {
         if (entry->key_len == 9) {
-            assert_int_equal(sum, staged);
+            assert_int_equal(sum, uploaded);
             sum = get_be64(entry->value);
-            staged = 0;
+            uploaded = 0;
             sessions++;
-            assert_true(sum != 0 && sum <= STAGED_BYTES_MAX);
+            assert_true(sum != 0 && sum <= UPLOADED_BYTES_MAX);
         } else if (entry->key_len == 21) {
-            staged += entry->value_len + STAGE_PART_BYTES;
+            uploaded += entry->value_len + UPLOAD_PART_BYTES;
         } else {
             assert_int_equal(entry->key_len, 17);
         }
     }
-    assert_int_equal(sum, staged);
+    assert_int_equal(sum, uploaded);
     return sessions;
 }
 
@@ -381,7 +381,7 @@ void fixture_recount(struct tree_fixture *fixture)
     history_recount(fixture);
     assert_int_equal(rows['X'], count.with_xattrs);
     assert_int_equal(rows['A'], count.with_acl);
-    assert_true(check_stages(fixture) <= sessions);
+    assert_true(check_uploads(fixture) <= sessions);
     assert_int_equal(rows['E'], count.ephemeral);
     check_ephemerals(fixture, &count, rows['e']);
     assert_int_equal(rows['G'], count.reapable);

@@ -118,13 +118,14 @@ void make_numbered_files(const char *prefix, size_t count);
     fixture_apply_command(tested, WIRE(Command, command, .op = (request)->op))
 
 /* The first argument after the path is an enum node_kind. */
-#define create_with(path, ...)         apply(REQUEST_CREATE(AT(path), .kind = (Wire__Kind)__VA_ARGS__))
-#define create_node(path, kind, text)  fixture_create(tested, path, kind, text)
-#define write_with(path, ...)          fixture_write_with(tested, path, WRITE_OP(__VA_ARGS__))
-#define write_text(path, text)         fixture_write(tested, path, text)
-#define stage_with(stage, number, ...) apply(REQUEST_STAGE(stage, .part = (number), __VA_ARGS__))
-#define set_attr(path, ...)            fixture_setattr(tested, path, SETATTR_OP(__VA_ARGS__))
-#define set_zk_acl(path, bytes)        set_attr(path, .set_acl = true, .acl = (bytes))
+#define create_with(path, ...)        apply(REQUEST_CREATE(AT(path), .kind = (Wire__Kind)__VA_ARGS__))
+#define create_node(path, kind, text) fixture_create(tested, path, kind, text)
+#define write_with(path, ...)         fixture_write_with(tested, path, WRITE_OP(__VA_ARGS__))
+#define write_text(path, text)        fixture_write(tested, path, text)
+#define upload_with(upload, number, ...) \
+    apply(REQUEST_UPLOAD(upload, .part = (number), __VA_ARGS__))
+#define set_attr(path, ...)     fixture_setattr(tested, path, SETATTR_OP(__VA_ARGS__))
+#define set_zk_acl(path, bytes) set_attr(path, .set_acl = true, .acl = (bytes))
 #define set_lifetime(path, life) \
     set_attr(path, .set_lifetime = true, .lifetime = (Wire__Lifetime)(life))
 #define xattr_with(path, ...) apply(REQUEST_XATTR(AT(path), __VA_ARGS__))
@@ -147,7 +148,7 @@ void make_numbered_files(const char *prefix, size_t count);
         LOCK, lock,            \
         LOCK_OP(.space = (Wire__LockSpace)(space_), .type = (Wire__LockType)__VA_ARGS__)))
 
-/* The fields of a write or a stage for these ranges. */
+/* The fields of a write or an upload for these ranges. */
 #define RANGES(...) \
     .ranges = (Wire__Range *[]){__VA_ARGS__}, .n_ranges = COUNT(((Wire__Range *[]){__VA_ARGS__}))
 #define RANGE(at, bytes) WIRE(Range, range, .offset = (at), .data = (bytes))

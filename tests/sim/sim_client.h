@@ -39,9 +39,9 @@ enum sim_write_kind {
     SIM_WRITE_SETUP,  /* creates the directory, then the client's register */
     SIM_WRITE_CREATE, /* creates a sequential node */
     SIM_WRITE_SET,    /* sets the client's register */
-    SIM_WRITE_STAGE,  /* stages a part of the register's next value */
-    SIM_WRITE_COMMIT, /* sets the register from its staged parts */
-    SIM_WRITE_DROP,   /* drops the staged parts after some came too late */
+    SIM_WRITE_UPLOAD, /* uploads a part of the register's next value */
+    SIM_WRITE_COMMIT, /* sets the register from its uploaded parts */
+    SIM_WRITE_DROP,   /* drops the uploaded parts after some came too late */
     SIM_WRITE_MULTI,  /* atomically creates a sequential node and sets the register */
     SIM_WRITE_XATTR,  /* sets or removes an attribute of the register */
     SIM_WRITE_LINK,   /* gives the register a second name */

@@ -100,36 +100,36 @@ static void send_large(struct sim_client *client, const struct sim_write *write)
     sim_load_send(client, write, REQUEST_WRITE(AT("/q"), .n_ranges = 1, .ranges = &range)->op);
 }
 
-/* Returns the number of parts in which a value is staged: one for a single digit, otherwise two. */
+/* Returns the number of parts in which a value is uploaded: one for a single digit, otherwise two. */
 static uint32_t parts_of(uint64_t value)
 {
     return value < 10 ? 1 : 2;
 }
 
 /* Sends part `write->value % 2` of the value `write->value / 2`. */
-static void send_stage(struct sim_client *client, const struct sim_write *write)
+static void send_upload(struct sim_client *client, const struct sim_write *write)
 {
     char data[32];
     uint64_t value = write->value / 2;
     uint32_t part = (uint32_t)(write->value % 2);
     int len = snprintf(data, sizeof data, "%" PRIu64, value);
     sim_load_send(client, write,
-                  REQUEST_STAGE(value, .part = part,
-                                .append = part == 0 ? wire_bytes(data, 1)
-                                                    : wire_bytes(data + 1, (size_t)len - 1))
+                  REQUEST_UPLOAD(value, .part = part,
+                                 .append = part == 0 ? wire_bytes(data, 1)
+                                                     : wire_bytes(data + 1, (size_t)len - 1))
                       ->op);
 }
 
 static void send_commit(struct sim_client *client, const struct sim_write *write, const char *path)
 {
-    Wire__WriteOp *patch = WRITE_OP(.at = AT(path), .truncate = true, .stage = write->value);
-    patch->stage_parts = parts_of(write->value);
+    Wire__WriteOp *patch = WRITE_OP(.at = AT(path), .truncate = true, .upload = write->value);
+    patch->upload_parts = parts_of(write->value);
     sim_load_send(client, write, OP(WRITE, write, patch));
 }
 
 static void send_drop(struct sim_client *client, const struct sim_write *write)
 {
-    sim_load_send(client, write, REQUEST_STAGE(write->value, .drop = true)->op);
+    sim_load_send(client, write, REQUEST_UPLOAD(write->value, .drop = true)->op);
 }
 
 /* Sets the extended attribute, or removes it for every fourth value. */
@@ -241,8 +241,8 @@ static void send_write(struct sim_client *client, const struct sim_write *write)
     case SIM_WRITE_SET:
         send_set(client, write, write->value % 5 == 0 ? other : path);
         break;
-    case SIM_WRITE_STAGE:
-        send_stage(client, write);
+    case SIM_WRITE_UPLOAD:
+        send_upload(client, write);
         break;
     case SIM_WRITE_COMMIT:
         send_commit(client, write, path);
@@ -341,7 +341,7 @@ size_t sim_load_room(const struct sim_client *client)
 }
 
 /* Sends the next value in parts without waiting for answers, so some parts may arrive after the commit. */
-static void begin_staged(struct sim_client *client)
+static void begin_uploaded(struct sim_client *client)
 {
     uint64_t value = client->values + 1;
     if (sim_load_room(client) <= parts_of(value)) {
@@ -349,7 +349,7 @@ static void begin_staged(struct sim_client *client)
     }
     client->values = value;
     for (uint64_t part = 0; part < parts_of(value); part++) {
-        begin(client, SIM_WRITE_STAGE, value * 2 + part);
+        begin(client, SIM_WRITE_UPLOAD, value * 2 + part);
     }
     begin(client, SIM_WRITE_COMMIT, value);
 }
@@ -385,7 +385,7 @@ static void begin_write(struct sim_client *client)
             begin(client, SIM_WRITE_SET, ++client->values);
         }
     } else if (dice < 36) {
-        begin_staged(client);
+        begin_uploaded(client);
     } else if (dice < 40) {
         begin(client, SIM_WRITE_XATTR, ++client->values);
     } else if (dice < 45) {

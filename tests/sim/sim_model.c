@@ -70,7 +70,7 @@ struct sim_model {
     size_t session_capacity;
     struct omap *nodes;   /* path -> struct model_node, data */
     struct omap *answers; /* session, slot -> sequence, index */
-    struct omap *parts;   /* session, stage, part -> appended bytes */
+    struct omap *parts;   /* session, upload, part -> appended bytes */
     struct moments registers[SIM_CLIENTS];
     struct sim_locks *locks;
     size_t zookeeper_nodes; /* /zookeeper and its children, which no client reads */
@@ -200,13 +200,13 @@ static void check_lease(struct sim *sim, uint64_t session)
     }
 }
 
-/* Removes the parts of one stage, or of all the session's stages if `stage` is 0. */
-static void parts_drop(struct sim_model *model, uint64_t session, uint64_t stage)
+/* Removes the parts of one upload, or of all the session's uploads if `upload` is 0. */
+static void parts_drop(struct sim_model *model, uint64_t session, uint64_t upload)
 {
     uint8_t prefix[16];
-    size_t len = stage == 0 ? 8 : 16;
+    size_t len = upload == 0 ? 8 : 16;
     put_be64(prefix, session);
-    put_be64(prefix + 8, stage);
+    put_be64(prefix + 8, upload);
     const struct omap_entry *entry = omap_seek(model->parts, prefix, len);
     while (entry != NULL && memcmp(entry->key, prefix, len) == 0) {
         const struct omap_entry *next = omap_next(model->parts, entry);
@@ -318,15 +318,15 @@ static enum err create(struct sim_model *model, uint64_t session, const Wire__Cr
     return ERR_OK;
 }
 
-static enum err stage(struct sim_model *model, uint64_t session, const Wire__StageOp *op)
+static enum err upload(struct sim_model *model, uint64_t session, const Wire__UploadOp *op)
 {
     uint8_t key[20];
     if (op->drop) {
-        parts_drop(model, session, op->stage);
+        parts_drop(model, session, op->upload);
         return ERR_OK;
     }
     put_be64(key, session);
-    put_be64(key + 8, op->stage);
+    put_be64(key + 8, op->upload);
     put_be32(key + 16, op->part);
     if (omap_get(model->parts, key, sizeof key) != NULL) {
         return ERR_EXISTS;
@@ -335,14 +335,14 @@ static enum err stage(struct sim_model *model, uint64_t session, const Wire__Sta
     return ERR_OK;
 }
 
-/* Concatenates the parts of a stage. Returns false unless exactly these parts are there. */
+/* Concatenates the parts of an upload. Returns false unless exactly these parts are there. */
 static bool parts_gather(const struct sim_model *model, uint64_t session, const Wire__WriteOp *op,
                          struct buffer *out)
 {
     uint8_t prefix[16];
     uint32_t count = 0;
     put_be64(prefix, session);
-    put_be64(prefix + 8, op->stage);
+    put_be64(prefix + 8, op->upload);
     const struct omap_entry *entry = omap_seek(model->parts, prefix, sizeof prefix);
     while (entry != NULL && memcmp(entry->key, prefix, sizeof prefix) == 0) {
         if (get_be32(entry->key + 16) != count++) {
@@ -351,7 +351,7 @@ static bool parts_gather(const struct sim_model *model, uint64_t session, const 
         CHECK(buffer_append(out, entry->value, entry->value_len) == ERR_OK);
         entry = omap_next(model->parts, entry);
     }
-    return count == op->stage_parts;
+    return count == op->upload_parts;
 }
 
 static enum err set_xattr(struct sim_model *model, const Wire__XattrOp *op)
@@ -399,25 +399,25 @@ static enum err write_register(struct sim_model *model, uint64_t index, const Wi
 static enum err write_data(struct sim_model *model, uint64_t index, uint64_t session,
                            const Wire__WriteOp *op)
 {
-    struct buffer staged = {0};
+    struct buffer uploaded = {0};
     enum err err = ERR_STAGE_LOST;
     if (op->n_ranges != 0) {
         /* a write to a directory, whose data the model ignores */
         return omap_get(model->nodes, op->at->path.data, op->at->path.len) != NULL ? ERR_OK
                                                                                    : ERR_NO_NODE;
     }
-    if (op->stage == 0) {
+    if (op->upload == 0) {
         return write_register(model, index, op, &op->append);
     }
     if (omap_get(model->nodes, op->at->path.data, op->at->path.len) == NULL) {
         return ERR_NO_NODE;
     }
-    if (parts_gather(model, session, op, &staged)) {
-        ProtobufCBinaryData data = wire_bytes(staged.data, staged.len);
+    if (parts_gather(model, session, op, &uploaded)) {
+        ProtobufCBinaryData data = wire_bytes(uploaded.data, uploaded.len);
         err = write_register(model, index, op, &data);
-        parts_drop(model, session, op->stage);
+        parts_drop(model, session, op->upload);
     }
-    buffer_done(&staged);
+    buffer_done(&uploaded);
     return err;
 }
 
@@ -524,11 +524,11 @@ static enum err apply_op(struct sim *sim, uint64_t index, const Wire__Command *c
     case WIRE__OP__BODY_CREATE:
         return create(model, command->session, op->create, outcome);
     case WIRE__OP__BODY_WRITE:
-        return op->write->stage >= SIM_CHUNK_STAGE
+        return op->write->upload >= SIM_CHUNK_UPLOAD
                    ? sim_rare_use_chunk(model->parts, model->nodes, command)
                    : write_data(model, index, command->session, op->write);
     case WIRE__OP__BODY_STAGE:
-        return stage(model, command->session, op->stage);
+        return upload(model, command->session, op->stage);
     case WIRE__OP__BODY_XATTR:
         return set_xattr(model, op->xattr);
     case WIRE__OP__BODY_MULTI:

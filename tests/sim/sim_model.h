@@ -77,9 +77,9 @@ size_t sim_links_count(const struct omap *nodes);
 
 enum err sim_rare_apply(struct omap *nodes, bool has_history, const Wire__Op *op);
 
-#define SIM_CHUNK_STAGE (UINT64_C(1) << 40) /* Stages from this id on hold a chunk. */
+#define SIM_CHUNK_UPLOAD (UINT64_C(1) << 40) /* Uploads from this id on hold a chunk. */
 
-/* Apply a piece of a chunk, and the write that uses the chunk. A new stage takes an id. */
+/* Apply a piece of a chunk, and the write that uses the chunk. A new upload takes an id. */
 enum err sim_rare_add_piece(struct omap *parts, const Wire__Command *command, uint64_t *last_ino);
 enum err sim_rare_use_chunk(struct omap *parts, const struct omap *nodes,
                             const Wire__Command *command);

@@ -181,7 +181,7 @@ static void node_replica_new(struct sim_node *node)
         .lacks_store = node->space.lacks_store,
         .reap_ms = 1000,
         .zookeeper.timeout_ms_min = SESSION_TIMEOUT_MS_MIN,
-        .file_bytes_max = FILE_BYTES_LIMIT, /* large enough for writes that are staged in parts */
+        .file_bytes_max = FILE_BYTES_LIMIT, /* large enough for writes that are uploaded in parts */
         .seed = sim_random(sim, 0),
     };
     options.join = node->id > sim->founders;

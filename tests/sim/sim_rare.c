@@ -31,7 +31,7 @@ enum rare {
     RARE_CONTAINER,
     RARE_CHILD,
     RARE_ORPHAN, /* removes the child, so that the leader reaps the container */
-    RARE_PIECE,  /* of a chunk; the id of its stage is the value of the RARE_CHUNK */
+    RARE_PIECE,  /* of a chunk; the id of its upload is the value of the RARE_CHUNK */
     RARE_CHUNK,  /* makes the chunk the data of /q */
     RARE_COUNT,
 };
@@ -114,10 +114,10 @@ static void begin_cancel(struct sim_client *client)
     sim_rare_send(client, target);
 }
 
-/* Stages a chunk in two pieces, in their order or not, and writes it. */
+/* Uploads a chunk in two pieces, in their order or not, and writes it. */
 static void begin_chunk(struct sim_client *client, bool is_in_order)
 {
-    uint64_t base = (SIM_CHUNK_STAGE + ++client->values) * RARE_COUNT;
+    uint64_t base = (SIM_CHUNK_UPLOAD + ++client->values) * RARE_COUNT;
     struct sim_write *first = hold_back(client, base + RARE_PIECE);
     struct sim_write *second = hold_back(client, base + RARE_PIECE);
 
@@ -130,7 +130,7 @@ void sim_rare_begin(struct sim_client *client)
 {
     enum rare rare = (enum rare)sim_random(client->sim, RARE_COUNT);
     bool is_chunk = rare == RARE_PIECE || rare == RARE_CHUNK;
-    /* Unused stages would take the room that scenes count on. */
+    /* Unused uploads would take the room that scenes count on. */
     if (sim_load_room(client) < 3 || (is_chunk && client->sim->scene.script != NULL) ||
         (rare == RARE_ROLLOUT && !sim_history_allows_pins(client->sim))) {
         return;
@@ -150,7 +150,7 @@ void sim_rare_begin(struct sim_client *client)
 void sim_rare_send(struct sim_client *client, const struct sim_write *write)
 {
     static const uint8_t piece[PIECE_BYTES];
-    uint64_t stage = write->value / RARE_COUNT * RARE_COUNT + RARE_CHUNK;
+    uint64_t upload = write->value / RARE_COUNT * RARE_COUNT + RARE_CHUNK;
     uint32_t number = (uint32_t)(write->value / RARE_COUNT);
     struct path source = path_of('s', client->id, "");
     struct path target = path_of('t', client->id, "");
@@ -158,7 +158,7 @@ void sim_rare_send(struct sim_client *client, const struct sim_write *write)
     struct path child = path_of('c', client->id, "/x");
     Wire__Part *parts[] = {
         PART(CHUNK, chunk,
-             WIRE(ChunkOp, chunk_op, .stage = stage, .data = wire_bytes(piece, sizeof piece))),
+             WIRE(ChunkOp, chunk_op, .upload = upload, .data = wire_bytes(piece, sizeof piece))),
         PART(CHECK, check, WIRE(CheckOp, check_op, .at = AT("/"))),
     };
     Wire__Op *ops[RARE_COUNT] = {
@@ -189,7 +189,7 @@ void sim_rare_send(struct sim_client *client, const struct sim_write *write)
         [RARE_ORPHAN] = REQUEST_REMOVE(AT(child.text))->op,
         [RARE_PIECE] = REQUEST_MULTI(parts, 2)->op,
         [RARE_CHUNK] =
-            REQUEST_WRITE(AT("/q"), .truncate = true, .stage = stage, .stage_parts = 1)->op,
+            REQUEST_WRITE(AT("/q"), .truncate = true, .upload = upload, .upload_parts = 1)->op,
     };
     sim_load_send(client, write, ops[write->value % RARE_COUNT]);
 }
@@ -258,19 +258,19 @@ enum err sim_rare_apply(struct omap *nodes, bool has_history, const Wire__Op *op
     return succeeds ? ERR_OK : ERR_NO_NODE;
 }
 
-/* The model of a stage that holds a chunk. */
+/* The model of an upload that holds a chunk. */
 struct chunk {
-    uint8_t key[16]; /* session, stage */
+    uint8_t key[16]; /* session, upload */
     uint64_t pieces;
     uint64_t newest_sequence;
 };
 
-static struct chunk chunk_get(const struct omap *parts, uint64_t session, uint64_t stage)
+static struct chunk chunk_get(const struct omap *parts, uint64_t session, uint64_t upload)
 {
     struct chunk chunk = {.pieces = 0};
 
     put_be64(chunk.key, session);
-    put_be64(chunk.key + 8, stage);
+    put_be64(chunk.key + 8, upload);
     const struct omap_entry *entry = omap_get(parts, chunk.key, sizeof chunk.key);
     if (entry != NULL) {
         memcpy(&chunk, entry->value, sizeof chunk);
@@ -281,7 +281,7 @@ static struct chunk chunk_get(const struct omap *parts, uint64_t session, uint64
 enum err sim_rare_add_piece(struct omap *parts, const Wire__Command *command, uint64_t *last_ino)
 {
     struct chunk chunk =
-        chunk_get(parts, command->session, command->op->multi->parts[0]->chunk->stage);
+        chunk_get(parts, command->session, command->op->multi->parts[0]->chunk->upload);
 
     if (command->sequence < chunk.newest_sequence) {
         return ERR_STAGE_LOST;
@@ -295,7 +295,7 @@ enum err sim_rare_use_chunk(struct omap *parts, const struct omap *nodes,
                             const Wire__Command *command)
 {
     const Wire__WriteOp *op = command->op->write;
-    struct chunk chunk = chunk_get(parts, command->session, op->stage);
+    struct chunk chunk = chunk_get(parts, command->session, op->upload);
     struct model_node node;
 
     if (!node_get(nodes, op->at, &node)) {

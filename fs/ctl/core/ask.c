@@ -410,33 +410,33 @@ enum err pipeline_wait(struct pipeline *pipeline)
     return pipeline->err;
 }
 
-/* ---- stages ---- */
+/* ---- uploads ---- */
 
-bool ctl_needs_stage(const struct ctl *ctl, size_t bytes)
+bool ctl_needs_upload(const struct ctl *ctl, size_t bytes)
 {
-    /* Older ensembles may have stages only for what is too large for one command. */
+    /* Older ensembles may have uploads only for what is too large for one command. */
     return ctl->feature_level >= FEATURE_LARGE ? !upload_window_fits(&ctl->window, bytes)
                                                : bytes > FILE_BYTES_MAX;
 }
 
-enum err ctl_stage(struct ctl *ctl, ProtobufCBinaryData *data, uint64_t *out_stage,
-                   uint32_t *out_parts)
+enum err ctl_upload(struct ctl *ctl, ProtobufCBinaryData *data, uint64_t *out_upload,
+                    uint32_t *out_parts)
 {
     struct pipeline pipeline = {.ctl = ctl, .is_upload = true};
     bool needs_level = ctl->feature_level == 0 && !upload_window_fits(&ctl->window, data->len);
     enum err err = needs_level ? ctl_require_level(ctl, FEATURE_BASE) : ERR_OK;
 
-    *out_stage = 0;
+    *out_upload = 0;
     *out_parts = 0;
-    if (err != ERR_OK || !ctl_needs_stage(ctl, data->len)) {
+    if (err != ERR_OK || !ctl_needs_upload(ctl, data->len)) {
         return err;
     }
-    *out_stage = ++ctl->last_stage;
+    *out_upload = ++ctl->last_upload;
     for (size_t at = 0, len = 0; at < data->len && pipeline.err == ERR_OK; at += len) {
-        len = MIN(data->len - at, upload_window_stage_bytes(&ctl->window, data->len));
+        len = MIN(data->len - at, upload_window_step_bytes(&ctl->window, data->len));
         pipeline_add(&pipeline,
-                     REQUEST_STAGE(*out_stage, .part = *out_parts,
-                                   .append = wire_bytes(data->data + at, len)),
+                     REQUEST_UPLOAD(*out_upload, .part = *out_parts,
+                                    .append = wire_bytes(data->data + at, len)),
                      /* item */ 0, len);
         (*out_parts)++;
     }

@@ -110,7 +110,7 @@ struct ctl {
     size_t signal_count;
     struct client *client;
     struct answers answers; /* the answers that ctl_fetch has returned */
-    uint64_t last_stage;    /* the highest number that the session has given to a stage */
+    uint64_t last_upload;   /* the highest number that the session has given to an upload */
     struct upload_window window;
     uint32_t feature_level; /* of the ensemble, as ctl_require_level has last seen it; 0 before */
     /* For `status`: the health report of a replica that is not serving, or NULL. */
@@ -272,10 +272,10 @@ void pipeline_add(struct pipeline *pipeline, Wire__Request *request, size_t item
 /* Waits for all answers. Returns pipeline->err. */
 enum err pipeline_wait(struct pipeline *pipeline);
 
-/* True if so much data must go to a stage, because one command would hold up other clients or be too large. */
-bool ctl_needs_stage(const struct ctl *ctl, size_t bytes);
+/* True if so much data must go to an upload, because one command would hold up other clients or be too large. */
+bool ctl_needs_upload(const struct ctl *ctl, size_t bytes);
 
-/* Sends *data to a new stage if it needs one, and then empties *data. The write or create must name *out_stage and
- * *out_parts, which are 0 otherwise. An unused stage ends with the session. */
-enum err ctl_stage(struct ctl *ctl, ProtobufCBinaryData *data, uint64_t *out_stage,
-                   uint32_t *out_parts);
+/* Sends *data to a new upload if it needs one, and then empties *data. The write or create must name *out_upload and
+ * *out_parts, which are 0 otherwise. An unused upload ends with the session. */
+enum err ctl_upload(struct ctl *ctl, ProtobufCBinaryData *data, uint64_t *out_upload,
+                    uint32_t *out_parts);

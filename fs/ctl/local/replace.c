@@ -25,7 +25,7 @@ struct run {
     char name[24]; /* the name of the current entry in its staging directory */
 };
 
-static bool is_staged(const struct replacement *entry)
+static bool is_prepared(const struct replacement *entry)
 {
     return entry->new_type != 0 && entry->new_type != S_IFDIR;
 }
@@ -43,13 +43,13 @@ static int open_parent(const struct run *run, const struct replacement *entry)
     return files_open_dir(run->root, entry->path, files_parent_len(entry->path));
 }
 
-static bool stage(const struct run *run, struct replacement *entry)
+static bool prepare(const struct run *run, struct replacement *entry)
 {
-    if (!is_staged(entry)) {
+    if (!is_prepared(entry)) {
         return true;
     }
-    entry->staged_len = files_parent_len(entry->path);
-    int dir = files_open_deepest(run->root, entry->path, &entry->staged_len);
+    entry->staging_len = files_parent_len(entry->path);
+    int dir = files_open_deepest(run->root, entry->path, &entry->staging_len);
     if (dir >= 0 && mkdirat(dir, run->staging, S_IRWXU) != 0 && errno != EEXIST) {
         return disk_close(dir, false);
     }
@@ -86,18 +86,18 @@ static bool put_new(const struct run *run, struct replacement *entry)
     if (dir < 0) {
         return false;
     }
-    if (!is_staged(entry)) {
+    if (!is_prepared(entry)) {
         return disk_close(dir, files_clone(entry->source, entry->labels, entry->path, dir, name,
                                            /* syncs */ true));
     }
-    int from = enter(files_open_dir(run->root, entry->path, entry->staged_len), run->staging);
+    int from = enter(files_open_dir(run->root, entry->path, entry->staging_len), run->staging);
     return disk_close(dir,
                       from >= 0 && disk_close(from, renameat(from, run->name, dir, name)) == 0);
 }
 
 static bool clean(const struct run *run, struct replacement *entry)
 {
-    replace_clean(run->root, run->staging, entry->path, entry->staged_len);
+    replace_clean(run->root, run->staging, entry->path, entry->staging_len);
     return true;
 }
 
@@ -131,7 +131,7 @@ const struct replacement *replace_all(int root, const char *staging, struct repl
                                       size_t count)
 {
     struct run run = {.root = root, .staging = staging, .list = list, .count = count};
-    const struct replacement *failed = for_each(&run, stage);
+    const struct replacement *failed = for_each(&run, prepare);
 
     if (failed == NULL) {
         failed = for_each(&run, remove_old);

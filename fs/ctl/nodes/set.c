@@ -13,7 +13,7 @@ static enum err write_data(struct ctl *ctl, Wire__Request *request, const struct
     Wire__Answer *answer = NULL;
 
     write->append = wire_bytes(data->data, data->len);
-    enum err err = ctl_stage(ctl, &write->append, &write->stage, &write->stage_parts);
+    enum err err = ctl_upload(ctl, &write->append, &write->upload, &write->upload_parts);
     if (err == ERR_OK) {
         err = ctl_fetch(ctl, request, &answer);
     }

@@ -19,7 +19,7 @@
 #define CAPABILITY  "security.capability"
 
 /* A transaction holds the data that it writes in a replica's memory, and writes each file in one iteration. So it writes only
- * small files itself, and only so much in all. Other data is staged first. */
+ * small files itself, and only so much in all. Other data is uploaded first. */
 #define CARRIED_FILE_BYTES_MAX UPLOAD_BYTES_MIN
 #define CARRIED_BYTES_MAX      (4u * MIB)
 
@@ -82,26 +82,26 @@ static Wire__Address past_address(struct plan *plan, size_t index, struct buffer
 
 /* Where an operation gets the past data of a node. If neither field is set, it copies the data from the history. */
 struct source {
-    uint32_t chunks;     /* if not 0, the data is in the stage of the past node */
+    uint32_t chunks;     /* if not 0, the data is in the upload of the past node */
     struct buffer bytes; /* the data of a local file */
 };
 
-static struct source choose_source(struct plan *plan, size_t index, bool may_stage)
+static struct source choose_source(struct plan *plan, size_t index, bool may_upload)
 {
     struct plan_node *node = &plan->nodes[index];
     struct subtree_node *past = &plan->past->nodes[node->past];
     uint64_t bytes = past->attr.kind <= WIRE__KIND__KIND_DIR ? past->attr.data_bytes : 0;
     struct source source = {.chunks = 0};
 
-    node->needs_stage =
-        may_stage && !plan->is_old && bytes > DATA_INLINE_BYTES_MAX &&
+    node->needs_upload =
+        may_upload && !plan->is_old && bytes > DATA_INLINE_BYTES_MAX &&
         (bytes > CARRIED_FILE_BYTES_MAX || plan->carried_bytes + bytes > CARRIED_BYTES_MAX);
-    if (node->needs_stage) {
+    if (node->needs_upload) {
         source.chunks = (uint32_t)howmany(bytes, DATA_CHUNK_BYTES);
-        past->stage = past->stage != 0 ? past->stage : ++plan->today->ctl->last_stage;
-        plan->staged_bytes += bytes;
+        past->upload = past->upload != 0 ? past->upload : ++plan->today->ctl->last_upload;
+        plan->uploaded_bytes += bytes;
         (void)plan_check(plan, SUBTREE_NONE,
-                         plan->staged_bytes > COPY_BYTES_MAX ? ERR_TOO_BIG : ERR_OK);
+                         plan->uploaded_bytes > COPY_BYTES_MAX ? ERR_TOO_BIG : ERR_OK);
         return source;
     }
     plan->carried_bytes += bytes;
@@ -114,7 +114,7 @@ static struct source choose_source(struct plan *plan, size_t index, bool may_sta
 
 /* ---- new nodes ---- */
 
-/* True if the operation that creates the node also gives it its data. A new directory cannot take a stage. */
+/* True if the operation that creates the node also gives it its data. A new directory cannot take an upload. */
 static bool is_created_with_data(const struct plan *plan, const struct subtree_node *past)
 {
     return copies_nodes(plan) || (plan->folder != NULL && past->attr.kind != WIRE__KIND__KIND_DIR);
@@ -179,8 +179,8 @@ static void add_create_with_data(struct plan *plan, size_t index, Wire__CreateOp
     Wire__Address from = past_address(plan, index, &path);
 
     op.from = copies_nodes(plan) ? &from : NULL;
-    op.stage = source.chunks != 0 ? past->stage : 0;
-    op.stage_parts = source.chunks;
+    op.upload = source.chunks != 0 ? past->upload : 0;
+    op.upload_parts = source.chunks;
     op.data = source.bytes.len != 0 ? wire_bytes(source.bytes.data, source.bytes.len) : op.data;
     add_create(plan, index, &op);
     buffer_done(&source.bytes);
@@ -259,7 +259,7 @@ static void restore_data(struct content *content)
         return;
     }
     plan_permit(plan, content->index, S_IWUSR);
-    struct source source = choose_source(plan, content->index, /* may_stage */ true);
+    struct source source = choose_source(plan, content->index, /* may_upload */ true);
     bool is_copied = attr->data_bytes != 0 && source.chunks == 0 && plan->folder == NULL;
     Wire__Address at = address_of(content);
     Wire__Address from = past_address(plan, content->index, &path);
@@ -267,8 +267,8 @@ static void restore_data(struct content *content)
              PART(WRITE, Write, write, .at = &at, .truncate = true,
                   .from = is_copied ? &from : NULL,
                   .append = wire_bytes(source.bytes.data, source.bytes.len),
-                  .stage = source.chunks != 0 ? content->past->stage : 0,
-                  .stage_parts = source.chunks, .null_data = attr->null_data,
+                  .upload = source.chunks != 0 ? content->past->upload : 0,
+                  .upload_parts = source.chunks, .null_data = attr->null_data,
                   .same_face = plan->folder != NULL, .if_version = !is_new(content),
                   .version = is_new(content) ? 0 : content->today->attr.version));
     buffer_done(&source.bytes);

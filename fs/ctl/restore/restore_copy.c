@@ -202,7 +202,7 @@ static enum err add(struct work *work, Wire__Part *part)
 /* Sends the batch if it is full. Do not call this between two operations on the same node. */
 static enum err flush_if_full(struct work *work)
 {
-    size_t bytes_max = upload_window_stage_bytes(&work->copy->ctl->window, /* all_bytes */ 0);
+    size_t bytes_max = upload_window_step_bytes(&work->copy->ctl->window, /* all_bytes */ 0);
 
     return work->parts >= BATCH_PARTS || work->packed.len >= bytes_max ? flush(work) : ERR_OK;
 }
@@ -277,7 +277,7 @@ static enum err write_long(struct work *work, const struct node_attr *attr, Wire
     }
     if (err == ERR_OK) {
         write->append = wire_bytes(work->data.data, work->data.len);
-        err = ctl_stage(ctl, &write->append, &write->stage, &write->stage_parts);
+        err = ctl_upload(ctl, &write->append, &write->upload, &write->upload_parts);
     }
     return err == ERR_OK ? ctl_ask(ctl, request, NULL) : err;
 }

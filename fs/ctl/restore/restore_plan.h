@@ -33,7 +33,7 @@ struct plan_node {
     bool is_removed;
     bool is_switched;   /* a symlink is renamed over this node, or a file over this symlink */
     bool gets_children; /* the plan adds a name to this directory */
-    bool needs_stage;   /* the transaction takes the node's data from a stage */
+    bool needs_upload;  /* the transaction takes the node's data from an upload */
     bool is_kept;       /* this node or a descendant survives the current round of removals */
     struct buffer why;  /* text that tells the user what happens to this name; may be empty */
 };
@@ -56,14 +56,14 @@ struct plan {
     size_t *node_of;               /* for each node of `past`: the index of its node in the model */
     struct plan_node *nodes;
     size_t count;
-    struct buffer packed;   /* the MultiOp */
-    struct buffer subjects; /* for each part: be64(index of its node) */
-    struct buffer paths[2]; /* for plan_at */
-    uint64_t carried_bytes; /* data that the transaction writes itself, without a stage */
-    uint64_t staged_bytes;  /* data that it takes from stages */
-    uint64_t lost_bytes;    /* data that it removes or overwrites */
-    enum err err;           /* the first error; once it is set, no more parts are added */
-    size_t failed;          /* the node that caused `err`, or SUBTREE_NONE */
+    struct buffer packed;    /* the MultiOp */
+    struct buffer subjects;  /* for each part: be64(index of its node) */
+    struct buffer paths[2];  /* for plan_at */
+    uint64_t carried_bytes;  /* data that the transaction writes itself, without an upload */
+    uint64_t uploaded_bytes; /* data that it takes from uploads */
+    uint64_t lost_bytes;     /* data that it removes or overwrites */
+    enum err err;            /* the first error; once it is set, no more parts are added */
+    size_t failed;           /* the node that caused `err`, or SUBTREE_NONE */
 };
 
 #define PLAN_TRIES_MAX 20u /* plans that a command makes before it gives up on conflicts */
@@ -90,12 +90,12 @@ struct plan_options {
     const char *program; /* program name that the history records, or NULL */
     const char *note;    /* see MultiOp.note; may be NULL */
     bool is_forced;      /* apply the transaction even if a history has no room for it */
-    /* May be NULL. Called when the data is staged, which can take long. Returns a newer change_zxid for plan->condition. */
+    /* May be NULL. Called when the data is uploaded, which can take long. Returns a newer change_zxid for plan->condition. */
     uint64_t (*renew)(void *arg);
     void *arg;
 };
 
-/* Stages what does not fit into the transaction, and sends the transaction. Sets *out_zxid on success, and plan->failed
+/* Uploads what does not fit into the transaction, and sends the transaction. Sets *out_zxid on success, and plan->failed
  * if a node caused the error. */
 enum err plan_send(struct plan *plan, const struct plan_options *options, uint64_t *out_zxid);
 

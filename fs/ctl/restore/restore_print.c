@@ -121,7 +121,7 @@ json_t *plan_json(const struct plan *plan)
 
 static const char *cause_of(const struct plan *plan, enum err err)
 {
-    if (plan->staged_bytes > COPY_BYTES_MAX) {
+    if (plan->uploaded_bytes > COPY_BYTES_MAX) {
         return "one transaction copies at most 3 GiB: take some subdirectories first";
     }
     if (err == ERR_TOO_BIG || err == ERR_LIMIT) {

@@ -2,11 +2,11 @@
  *
  * Sends the transaction of a plan (restore_plan.h), in three steps:
  *
- *   1. The data of the files goes into stages, in batches. The replicas copy past data themselves.
- *   2. The parts that do not fit into one request go into another stage.
+ *   1. The data of the files goes into uploads, in batches. The replicas copy past data themselves.
+ *   2. The parts that do not fit into one request go into another upload.
  *   3. One request applies all parts.
  *
- * Nobody sees a stage, and other clients can write between the batches. If the command ends before step 3, the stages
+ * Nobody sees an upload, and other clients can write between the batches. If the command ends before step 3, the uploads
  * end with its session.
  */
 #include <string.h>
@@ -142,7 +142,7 @@ static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
     struct buffer *scratch = &upload->scratch;
     size_t bytes =
         MIN(past->attr.data_bytes - (uint64_t)number * DATA_CHUNK_BYTES, DATA_CHUNK_BYTES);
-    Wire__Part *part = PART(CHUNK, Chunk, chunk, .stage = past->stage, .number = number);
+    Wire__Part *part = PART(CHUNK, Chunk, chunk, .upload = past->upload, .number = number);
     enum err err = plan->folder != NULL ? folder_chunk(plan->folder, past, number, scratch)
                                         : subtree_join(plan->past->top, past->path, scratch);
 
@@ -159,7 +159,7 @@ static enum err add_chunk(struct upload *upload, size_t index, uint32_t number)
     return err;
 }
 
-static enum err stage_data(struct plan *plan)
+static enum err upload_data(struct plan *plan)
 {
     struct upload upload = {
         .plan = plan,
@@ -169,15 +169,15 @@ static enum err stage_data(struct plan *plan)
 
     for (size_t i = 0; err == ERR_OK && i < plan->count; i++) {
         struct subtree_node *past =
-            plan->nodes[i].needs_stage ? &plan->past->nodes[plan->nodes[i].past] : NULL;
-        if (past == NULL || past->is_staged) {
+            plan->nodes[i].needs_upload ? &plan->past->nodes[plan->nodes[i].past] : NULL;
+        if (past == NULL || past->is_uploaded) {
             continue;
         }
         for (uint32_t number = 0;
              err == ERR_OK && number < howmany(past->attr.data_bytes, DATA_CHUNK_BYTES); number++) {
             err = add_chunk(&upload, i, number);
         }
-        past->is_staged = true;
+        past->is_uploaded = true;
     }
     if (err == ERR_OK && upload.packed.len != 0) {
         err = send_batch(&upload);
@@ -204,26 +204,26 @@ static size_t count_piece(const Wire__MultiOp *multi, size_t bytes_max, size_t *
     return taken;
 }
 
-/* Stages the first parts of `multi` if there are too many for one request. Only the others stay in `multi`. */
-static enum err stage_parts(struct ctl *ctl, Wire__MultiOp *multi, size_t all_bytes)
+/* Uploads the first parts of `multi` if there are too many for one request. Only the others stay in `multi`. */
+static enum err upload_parts(struct ctl *ctl, Wire__MultiOp *multi, size_t all_bytes)
 {
     struct pipeline pipeline = {.ctl = ctl, .is_upload = true};
     uint32_t all = (uint32_t)multi->n_parts;
 
     while (pipeline.err == ERR_OK) {
-        /* Half of the stage is kept for pieces that end at PIECE_PARTS. */
-        size_t part_bytes = upload_window_stage_bytes(&ctl->window, 2 * all_bytes);
+        /* Half of the upload is kept for pieces that end at PIECE_PARTS. */
+        size_t part_bytes = upload_window_step_bytes(&ctl->window, 2 * all_bytes);
         size_t bytes_max = upload_window_fits(&ctl->window, all_bytes) ? all_bytes : part_bytes;
         size_t bytes = 0;
         size_t count = count_piece(multi, MIN(bytes_max, PIECE_BYTES), &bytes);
         if (count == multi->n_parts) {
             break;
         }
-        multi->stage = multi->stage != 0 ? multi->stage : ++ctl->last_stage;
+        multi->upload = multi->upload != 0 ? multi->upload : ++ctl->last_upload;
         multi->part_count = all;
         pipeline_add(&pipeline,
-                     REQUEST_STAGE(multi->stage, .part = multi->stage_parts++,
-                                   .changes = multi->parts, .n_changes = count),
+                     REQUEST_UPLOAD(multi->upload, .part = multi->upload_parts++,
+                                    .changes = multi->parts, .n_changes = count),
                      /* item */ 0, bytes);
         multi->parts += count;
         multi->n_parts -= count;
@@ -239,7 +239,7 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
     size_t count = multi.n_parts;
     uint32_t timeout_ms = ctl->timeout_ms;
     Wire__Answer *answer = NULL;
-    enum err err = plan->is_old ? ERR_OK : stage_parts(ctl, &multi, plan->packed.len);
+    enum err err = plan->is_old ? ERR_OK : upload_parts(ctl, &multi, plan->packed.len);
 
     if (err != ERR_OK) {
         return err;
@@ -261,10 +261,10 @@ static enum err send_parts(struct plan *plan, Wire__MultiOp multi,
     return err;
 }
 
-static enum err stage_and_send(struct plan *plan, const struct plan_options *options,
-                               uint64_t *out_zxid)
+static enum err upload_and_send(struct plan *plan, const struct plan_options *options,
+                                uint64_t *out_zxid)
 {
-    enum err err = stage_data(plan);
+    enum err err = upload_data(plan);
 
     if (err != ERR_OK) {
         return err;
@@ -284,11 +284,11 @@ static enum err stage_and_send(struct plan *plan, const struct plan_options *opt
 
 enum err plan_send(struct plan *plan, const struct plan_options *options, uint64_t *out_zxid)
 {
-    enum err err = stage_and_send(plan, options, out_zxid);
+    enum err err = upload_and_send(plan, options, out_zxid);
 
     if (err == ERR_QUOTA) {
         err = plan_make_smaller(plan);
-        return err == ERR_OK ? stage_and_send(plan, options, out_zxid) : err;
+        return err == ERR_OK ? upload_and_send(plan, options, out_zxid) : err;
     }
     return err;
 }

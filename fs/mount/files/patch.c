@@ -334,7 +334,7 @@ enum err patch_collapse(struct patch *patch, uint64_t base_bytes, const void *wh
 
 enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op)
 {
-    Wire__StageOp all = WIRE__STAGE_OP__INIT;
+    Wire__UploadOp all = WIRE__UPLOAD_OP__INIT;
     enum err err =
         with_bytes ? patch_part(patch, &(struct patch_cursor){0}, SIZE_MAX, &all) : ERR_OK;
     op->truncate = patch->truncate;
@@ -352,7 +352,7 @@ enum err patch_op(const struct patch *patch, bool with_bytes, Wire__WriteOp *op)
 }
 
 enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size_t bytes_max,
-                    Wire__StageOp *op)
+                    Wire__UploadOp *op)
 {
     size_t left = bytes_max;
     size_t count = patch->range_count - cursor->range;

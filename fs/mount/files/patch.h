@@ -101,4 +101,4 @@ struct patch_cursor {
  * `op` gets no bytes. As with patch_op, `op` points into the patch and the caller frees op->ranges. Fails with
  * ERR_MEMORY. */
 enum err patch_part(const struct patch *patch, struct patch_cursor *cursor, size_t bytes_max,
-                    Wire__StageOp *op);
+                    Wire__UploadOp *op);

@@ -203,7 +203,7 @@ struct publishes {
     struct publish *first;     /* inodes with unpublished changes, by pending.written_ms */
     struct publish *queued;    /* started, but still waiting to be sent (publish_run.c) */
     uint64_t sent_bytes;       /* size of the patches sent and not answered */
-    uint64_t staged_bytes;     /* size of the patches that are being sent in parts */
+    uint64_t uploaded_bytes;   /* size of the patches that are being sent in parts */
     uint64_t progress_ms;      /* loop time of the last progress of any publish */
     struct timer timer;        /* runs while a pending change awaits its publish or a warning */
     struct timer finish_timer; /* unfinished.c */

@@ -47,7 +47,7 @@ struct change {
     struct caller *caller; /* the first writer; one reference, or NULL */
     struct author author;  /* the last writer */
     struct publish_waiter *waiters;
-    struct upload *upload;    /* fills the stage of a large patch, or NULL */
+    struct upload *upload;    /* fills the upload of a large patch, or NULL */
     bool sends_nothing_ahead; /* chunks that were sent ahead of the publish had to be dropped */
     bool needs_parts;         /* the replicas have refused the change as chunks */
 };
@@ -70,10 +70,10 @@ struct publish {
     struct publish *queued_previous; /* links in the list publishes->queued */
     struct publish *queued_next;
     bool is_queued;
-    uint64_t sent_bytes;   /* this inode's share of publishes->sent_bytes */
-    uint64_t staged_bytes; /* its share of publishes->staged_bytes */
-    uint64_t progress_ms;  /* loop time at which the last part reached the log */
-    uint64_t due_ms;       /* when the delay of publish_soon ends, or 0 */
+    uint64_t sent_bytes;     /* this inode's share of publishes->sent_bytes */
+    uint64_t uploaded_bytes; /* its share of publishes->uploaded_bytes */
+    uint64_t progress_ms;    /* loop time at which the last part reached the log */
+    uint64_t due_ms;         /* when the delay of publish_soon ends, or 0 */
 };
 
 static inline bool change_is_empty(const struct change *change)

@@ -26,7 +26,8 @@
 #define SENT_BYTES_MAX (16u * MIB)
 /* Maximum size of all patches that are being sent in parts. The rest of the session's limit is for the chunks that are
  * sent ahead, and for the headers of parts and ranges. */
-#define STAGING_BYTES_MAX (STAGED_BYTES_MAX - AHEAD_BYTES_MAX / STAGED_CHUNK_DIVISOR - 6u * MIB)
+#define UPLOADING_BYTES_MAX \
+    (UPLOADED_BYTES_MAX - AHEAD_BYTES_MAX / UPLOADED_CHUNK_DIVISOR - 6u * MIB)
 
 #define TICK_MS 50u /* the period of publishes->timer */
 
@@ -237,8 +238,8 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     CHECK(publish->in_flight);
     publish->mount->publishes->sent_bytes -= publish->sent_bytes;
     publish->sent_bytes = 0;
-    publish->mount->publishes->staged_bytes -= publish->staged_bytes;
-    publish->staged_bytes = 0;
+    publish->mount->publishes->uploaded_bytes -= publish->uploaded_bytes;
+    publish->uploaded_bytes = 0;
     if (err == ERR_OK && answer == NULL) {
         err = ERR_MALFORMED;
     }
@@ -339,20 +340,21 @@ static void leave_queue(struct publish *publish)
     }
 }
 
-/* Returns the room that the patch in flight needs in the session's stages. */
-static uint64_t bytes_to_stage(const struct publish *publish)
+/* Returns the room that the patch in flight needs in the session's uploads. */
+static uint64_t bytes_to_upload(const struct publish *publish)
 {
     return publish->sent.bytes > UPLOAD_BYTES_MIN ? publish->sent.bytes : 0;
 }
 
 /* Returns the queued patch that is sent next, or NULL. Patches go in the order in which they were started, because an
  * unlock might wait only for the last patch and assume that the earlier patches were sent before it. But an unlock
- * awaits each large patch. So small patches overtake large ones that wait for room in the session's stages. */
+ * awaits each large patch. So small patches overtake large ones that wait for room in the session's uploads. */
 static struct publish *next_to_send(const struct publishes *publishes)
 {
     struct publish *publish = publishes->queued;
-    if (publish != NULL && publishes->staged_bytes + bytes_to_stage(publish) > STAGING_BYTES_MAX) {
-        while (publish != NULL && bytes_to_stage(publish) != 0) {
+    if (publish != NULL &&
+        publishes->uploaded_bytes + bytes_to_upload(publish) > UPLOADING_BYTES_MAX) {
+        while (publish != NULL && bytes_to_upload(publish) != 0) {
             publish = publish->queued_next;
         }
     }
@@ -373,8 +375,8 @@ static void send_queued(struct mount *mount)
         leave_queue(publish);
         publish->sent_bytes = bytes;
         publishes->sent_bytes += bytes;
-        publish->staged_bytes = bytes_to_stage(publish);
-        publishes->staged_bytes += publish->staged_bytes;
+        publish->uploaded_bytes = bytes_to_upload(publish);
+        publishes->uploaded_bytes += publish->uploaded_bytes;
         /* If no program is waiting for the result, use no timeout, so that the client retries as long as the session
          * lives. */
         publish->timeout_ms = is_reported(publish->sent.waiters) ? mount_call_timeout_ms(mount) : 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Sends a change to the log. A small patch becomes one log entry. The bytes of a larger patch
- * go to a stage first (upload.h), and a final log entry applies the stage to the file.
+ * go to an upload first (upload.h), and a final log entry applies the upload to the file.
  */
 #include "fs/mount/files/publish_internal.h"
 
@@ -45,20 +45,20 @@ static enum err call_with_rights(struct publish *publish, Wire__Request *request
     return call(publish, &transaction, done);
 }
 
-/* Sends the log entry that changes the data or creates the file. If the data is in a stage, the entry names it. */
+/* Sends the log entry that changes the data or creates the file. If the data is in an upload, the entry names it. */
 static enum err send_write(struct publish *publish, client_answer_fn *done)
 {
     const struct change *change = &publish->sent;
-    const struct stage stage = upload_stage(change);
+    const struct upload_target target = upload_target(change);
     Wire__Request *request = REQUEST_WRITE(
         AT_INO(publish->inode->ino), .if_version = change->precondition.is_set,
-        .version = change->precondition.version, .stage = stage.id, .stage_parts = stage.parts);
+        .version = change->precondition.version, .upload = target.id, .upload_parts = target.parts);
     Wire__WriteOp *write = request->op->write;
-    enum err err = patch_op(&change->patch, stage.id == 0 /* with_bytes */, write);
+    enum err err = patch_op(&change->patch, target.id == 0 /* with_bytes */, write);
     if (err != ERR_OK) {
         return err;
     }
-    if (stage.has_chunks) {
+    if (target.has_chunks) {
         write->truncate_bytes =
             0; /* A program may have set the length before it filled the file. */
     }
@@ -99,19 +99,19 @@ static enum err send_rights(struct publish *publish)
     return call(publish, request, publish_answered);
 }
 
-/* ---- stages ---- */
+/* ---- uploads ---- */
 
 /* Ends the upload with the result `err`. Returns true if parts may succeed where chunks have failed: another host has
  * filled the empty file, the session of the chunks sent ahead has ended, or the replica is of an older release. */
 static bool end_upload(struct change *change, enum err err)
 {
-    change->needs_parts = upload_stage(change).has_chunks &&
+    change->needs_parts = upload_target(change).has_chunks &&
                           (err == ERR_INVALID || err == ERR_STAGE_LOST || err == ERR_OLD_REPLICAS);
     upload_end(change, err == ERR_OK /* is_used */);
     return change->needs_parts;
 }
 
-static void stage_end(void *arg, enum err err, const Wire__Answer *answer)
+static void write_end(void *arg, enum err err, const Wire__Answer *answer)
 {
     struct publish *publish = arg;
     if (!end_upload(&publish->sent, err)) {
@@ -127,10 +127,10 @@ static void stage_end(void *arg, enum err err, const Wire__Answer *answer)
 static void uploaded(struct publish *publish, enum err err)
 {
     if (err == ERR_OK) {
-        err = send_write(publish, stage_end);
+        err = send_write(publish, write_end);
     }
     if (err != ERR_OK) {
-        stage_end(publish, err, NULL);
+        write_end(publish, err, NULL);
     }
 }
 

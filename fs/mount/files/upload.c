@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fills stages, in one of two forms.
+ * Sends uploads, in one of two forms.
  *
  * A file's whole new content goes as chunks, which the replicas store once and then hand to the file. Chunks are sent
  * while the program still writes. Chunk 0 goes last, because many file formats have a header that is written last. A
- * byte cannot be sent twice, so any other change of bytes already sent drops the stage, and the publish begins anew.
+ * byte cannot be sent twice, so any other change of bytes already sent drops the upload, and the publish begins anew.
  *
  * Any other patch goes as parts when it is published. The replicas then read the parts back and apply them.
  *
@@ -12,9 +12,9 @@
  *
  * Invariants:
  *   1. The chunks sent are equal to the same bytes of the change's patch.
- *   2. A stage is dropped only when none of its parts is in flight, because a late part would create it again.
+ *   2. An upload is dropped only when none of its parts is in flight, because a late part would create it again.
  *   3. A publish with unsent parts has one in flight, whatever the window says. So its timeout always runs.
- *   4. All pieces of a chunk go in one session. A stage ends with its session, and the replicas cannot tell the later
+ *   4. All pieces of a chunk go in one session. An upload ends with its session, and the replicas cannot tell the later
  *      pieces of a last chunk from a short chunk.
  */
 #include "fs/mount/files/upload.h"
@@ -48,10 +48,10 @@ struct upload {
     struct upload *next;
     struct publish *publish; /* NULL after upload_end, while parts are still in flight */
     upload_done_fn *done;    /* NULL while the upload is ahead of the publish */
-    struct stage stage;
+    struct upload_target target;
     struct patch_cursor cursor; /* the next part; not used for chunks */
     size_t chunk_sent;          /* bytes of the last chunk that are sent, or 0 if all are */
-    uint64_t session;           /* in which a part has reached the stage, or 0 */
+    uint64_t session;           /* in which a part has reached the upload, or 0 */
     enum err err;               /* the first failure; nothing is sent after it */
     struct flight flights[FLIGHTS_MAX];
 };
@@ -104,7 +104,7 @@ static enum err upload_new(struct publish *publish, struct change *change, bool 
     upload_window_refresh(&uploads->window, uv_now(publish->mount->loop));
     upload->mount = publish->mount;
     upload->publish = publish;
-    upload->stage = (struct stage){.id = ++uploads->last_stage, .has_chunks = has_chunks};
+    upload->target = (struct upload_target){.id = ++uploads->last_upload, .has_chunks = has_chunks};
     DL_APPEND2(uploads->first, upload, previous, next);
     change->upload = upload;
     return ERR_OK;
@@ -116,7 +116,7 @@ static void upload_free(struct uploads *uploads, struct upload *upload)
     free(upload);
 }
 
-static void stage_dropped(void *arg, enum err err, const Wire__Answer *answer)
+static void upload_dropped(void *arg, enum err err, const Wire__Answer *answer)
 {
     (void)arg, (void)answer;
     if (err != ERR_OK) {
@@ -124,17 +124,17 @@ static void stage_dropped(void *arg, enum err err, const Wire__Answer *answer)
     }
 }
 
-/* Drops the stage of an ended upload, because it takes the room of later ones. The call has no timeout, so that it
- * outlasts an outage. If it fails, the stage is dropped when the session ends. */
+/* Drops an ended upload on the replicas, because it takes the room of later ones. The call has no timeout, so that it
+ * outlasts an outage. If it fails, the upload is dropped when the session ends. */
 static void drop_when_answered(struct upload *upload)
 {
     enum err ignored = ERR_OK;
     if (flights_count(upload, false /* only_for_publish */) > 0) {
         return;
     }
-    if (upload->stage.parts > 0) {
-        (void)client_call(upload->mount->client, REQUEST_STAGE(upload->stage.id, .drop = true),
-                          &(struct call_options){.done = stage_dropped}, &ignored);
+    if (upload->target.parts > 0) {
+        (void)client_call(upload->mount->client, REQUEST_UPLOAD(upload->target.id, .drop = true),
+                          &(struct call_options){.done = upload_dropped}, &ignored);
     }
     upload_free(uploads_of(upload->mount), upload);
 }
@@ -172,7 +172,7 @@ static bool send_request(struct upload *upload, Wire__Request *request, size_t b
                               .sent_ms = uv_now(upload->mount->loop),
                               .bytes = bytes,
                               .is_for_publish = is_for_publish};
-    upload->stage.parts += upload->chunk_sent == 0 ? 1 : 0;
+    upload->target.parts += upload->chunk_sent == 0 ? 1 : 0;
     upload_window_sent(window_of(upload->mount), bytes);
     return true;
 }
@@ -181,7 +181,7 @@ static bool send_chunk(struct upload *upload)
 {
     const struct buffer *content = patch_new_content(&change_of(upload)->patch, 0 /* base_bytes */);
     size_t count = howmany(content->len, DATA_CHUNK_BYTES);
-    size_t number = upload->stage.parts + (upload->chunk_sent == 0 ? 1 : 0);
+    size_t number = upload->target.parts + (upload->chunk_sent == 0 ? 1 : 0);
     bool may_go_ahead = number < content->len / DATA_CHUNK_BYTES &&
                         upload->mount->publishes->patch_bytes <= AHEAD_BYTES_MAX;
     if (upload->done == NULL ? !may_go_ahead : number > count) {
@@ -197,7 +197,7 @@ static bool send_chunk(struct upload *upload)
     bool has_pieces = upload->mount->feature_level >= FEATURE_PIECES;
     size_t len = has_pieces ? MIN(left, upload_window_part_bytes(window_of(upload->mount))) : left;
     Wire__ChunkOp *chunk =
-        WIRE(ChunkOp, chunk_op, .stage = upload->stage.id, .number = (uint32_t)number,
+        WIRE(ChunkOp, chunk_op, .upload = upload->target.id, .number = (uint32_t)number,
              .data = wire_bytes(content->data + at, len));
     Wire__Part *part = WIRE(Part, part, .body_case = WIRE__PART__BODY_CHUNK, .chunk = chunk);
     if (!send_request(
@@ -212,9 +212,9 @@ static bool send_chunk(struct upload *upload)
 static bool send_part(struct upload *upload)
 {
     const struct change *change = change_of(upload);
-    Wire__Request *request = REQUEST_STAGE(upload->stage.id, .part = upload->stage.parts);
-    Wire__StageOp *part = request->op->stage;
-    size_t len = upload_window_stage_bytes(window_of(upload->mount), change->bytes);
+    Wire__Request *request = REQUEST_UPLOAD(upload->target.id, .part = upload->target.parts);
+    Wire__UploadOp *part = request->op->stage;
+    size_t len = upload_window_step_bytes(window_of(upload->mount), change->bytes);
     upload->err = patch_part(&change->patch, &upload->cursor, len, part);
     bool is_sent = upload->err == ERR_OK && (part->n_ranges > 0 || part->append.len > 0) &&
                    send_request(upload, request, len);
@@ -228,7 +228,7 @@ static bool send_next(struct upload *upload)
     if (upload->publish == NULL || upload->err != ERR_OK) {
         return false;
     }
-    return upload->stage.has_chunks ? send_chunk(upload) : send_part(upload);
+    return upload->target.has_chunks ? send_chunk(upload) : send_part(upload);
 }
 
 /* Leaves one flight free, for invariant 3. */
@@ -305,7 +305,7 @@ void upload_ahead(struct publish *publish, uint64_t from, uint64_t to)
     /* The content of a removed or unnamed file may never be published. */
     bool is_wanted = content != NULL && !publish->inode->gone && change->refused.err == ERR_OK;
     if (change->upload != NULL) {
-        uint64_t sent_end = (change->upload->stage.parts + UINT64_C(1)) * DATA_CHUNK_BYTES;
+        uint64_t sent_end = (change->upload->target.parts + UINT64_C(1)) * DATA_CHUNK_BYTES;
         if (!is_wanted || MAX(from, DATA_CHUNK_BYTES) < MIN(to, sent_end)) {
             stop_ahead(change);
         }
@@ -351,9 +351,9 @@ enum err upload_rest(struct publish *publish, upload_done_fn *done)
     return ERR_OK;
 }
 
-struct stage upload_stage(const struct change *change)
+struct upload_target upload_target(const struct change *change)
 {
-    return change->upload != NULL ? change->upload->stage : (struct stage){0};
+    return change->upload != NULL ? change->upload->target : (struct upload_target){0};
 }
 
 void upload_end(struct change *change, bool is_used)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends the bytes of a change that is too large for one log entry to a stage, where no reader sees them. Private to
+ * Sends the bytes of a change that is too large for one log entry ahead of that entry, so that no reader sees them. Private to
  * publish*.c and send.c.
  */
 #pragma once
@@ -19,15 +19,15 @@ struct upload;
 /* The uploads of a mount. */
 struct uploads {
     struct upload *first;
-    uint64_t last_stage; /* id of the newest stage */
+    uint64_t last_upload; /* id of the newest upload */
     struct upload_window window;
 };
 
-/* The stage that the final log entry names. */
-struct stage {
+/* The upload that the final log entry names. */
+struct upload_target {
     uint64_t id;
     uint32_t parts;  /* number of parts or chunks sent */
-    bool has_chunks; /* it holds the file's whole data (ChunkOp), not a patch (StageOp) */
+    bool has_chunks; /* it holds the file's whole data (ChunkOp), not a patch (UploadOp) */
 };
 
 /* Call after each change of the pending patch, even a failed one. The change has touched no earlier bytes outside
@@ -39,14 +39,14 @@ void upload_ahead(struct publish *publish, uint64_t from, uint64_t to);
 bool upload_is_needed(const struct publish *publish);
 
 /* Sends the rest of the change in flight. If the result is ERR_OK, the event loop or client_close calls `done` exactly
- * once, when the stage is complete or has failed. The errors are those of publish_call. */
+ * once, when the upload is complete or has failed. The errors are those of publish_call. */
 typedef void upload_done_fn(struct publish *publish, enum err err);
 enum err upload_rest(struct publish *publish, upload_done_fn *done);
 
-/* Returns the stage of a change, or a zeroed one if the change has none. */
-struct stage upload_stage(const struct change *change);
+/* Returns the upload of a change, or a zeroed one if the change has none. */
+struct upload_target upload_target(const struct change *change);
 
-/* Ends the upload of a change, if there is one. Unless a write has used the stage, the replicas drop it. */
+/* Ends the upload of a change, if there is one. Unless a write has used it, the replicas drop it. */
 void upload_end(struct change *change, bool is_used);
 
 /* Frees all uploads without a call. The client must be closed. */

@@ -172,7 +172,7 @@ static void wait_for(struct unlock_flush *flush, struct inode *inode)
 }
 
 /* True if the publish is so large that it may be sent in several parts. */
-static bool is_staged(const struct publish *publish)
+static bool is_uploaded(const struct publish *publish)
 {
     return patch_bytes(&publish->pending.patch) > UPLOAD_BYTES_MIN ||
            (publish->in_flight && patch_bytes(&publish->sent.patch) > UPLOAD_BYTES_MIN);
@@ -185,7 +185,7 @@ static void publish_writes(struct unlock_flush *flush)
     DL_FOREACH_SAFE2(flush->mount->publishes->first, publish, next, next)
     {
         bool is_behind_another = publish->in_flight && publish_is_pending(publish->inode);
-        if (is_behind_another || is_staged(publish)) {
+        if (is_behind_another || is_uploaded(publish)) {
             wait_for(flush, publish->inode);
         } else if (!publish->in_flight && !stays_unpublished(flush, publish)) {
             (void)publish_now(publish->inode, NULL);

@@ -291,7 +291,7 @@ static bool has_plain_data(const Wire__CreateOp *op)
 
 static bool content_is_valid(const Wire__CreateOp *op)
 {
-    bool is_empty_file = op->kind == WIRE__KIND__KIND_FILE && op->data.len == 0 && op->stage == 0;
+    bool is_empty_file = op->kind == WIRE__KIND__KIND_FILE && op->data.len == 0 && op->upload == 0;
 
     if (op->content == NULL) {
         return op->n_xattrs == 0 && op->posix_acl.len == 0 && (is_empty_file || !op->unfinished);
@@ -311,11 +311,11 @@ bool create_is_valid(const void *message)
            op->holder.len <= HOLDER_BYTES_MAX && acl_is_valid(op->acl.data, op->acl.len) &&
            op->ephemeral + op->container + (op->ttl_ms != 0) <= 1 && op->ttl_ms <= TTL_MS_MAX &&
            (!op->staging || (op->ephemeral && op->kind == WIRE__KIND__KIND_DIR)) &&
-           !(op->null_data && (op->data.len != 0 || op->stage != 0)) &&
-           (op->stage == 0) == (op->stage_parts == 0) &&
+           !(op->null_data && (op->data.len != 0 || op->upload != 0)) &&
+           (op->upload == 0) == (op->upload_parts == 0) &&
            (op->from == NULL ||
             (past_address_is_valid(op->from) && op->content == NULL && !op->staging)) &&
-           (op->stage == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
+           (op->upload == 0 || (op->data.len == 0 && has_plain_data(op))) && content_is_valid(op);
 }
 
 /* Removes the node at tree->scratch.at to free its name for the create. The node is left over from an ended session.
@@ -349,7 +349,7 @@ static enum err plan_data(struct apply *apply, const Wire__CreateOp *op, Wire__W
         if (err != ERR_OK) {
             return err;
         }
-        bool has_own_data = op->data.len != 0 || op->stage != 0;
+        bool has_own_data = op->data.len != 0 || op->upload != 0;
         plain->from = out_from->data_bytes != 0 && !has_own_data ? op->from : NULL;
     }
     return write_plan_make(apply, op->content != NULL ? op->content : plain, 0, out);
@@ -360,8 +360,8 @@ enum err tree_create(struct apply *apply, const void *message)
     const Wire__CreateOp *op = message;
     struct tree *tree = apply->tree;
     struct place *at = &tree->scratch.at;
-    Wire__WriteOp *plain = WIRE(WriteOp, write_op, .append = op->data, .stage = op->stage,
-                                .stage_parts = op->stage_parts, .bytes_max = FILE_BYTES_LIMIT);
+    Wire__WriteOp *plain = WIRE(WriteOp, write_op, .append = op->data, .upload = op->upload,
+                                .upload_parts = op->upload_parts, .bytes_max = FILE_BYTES_LIMIT);
     struct write_plan plan;
     struct node_attr from;
     struct node_name name;
@@ -372,11 +372,11 @@ enum err tree_create(struct apply *apply, const void *message)
     if (err != ERR_OK) {
         return err;
     }
-    const struct stage stage = plan.stage;
+    const struct upload upload = plan.upload;
     err = find_free(apply, op, at, &name);
-    /* Replace a node that is left over from an ended session, unless the new data comes from a stage, an O_TMPFILE file
+    /* Replace a node that is left over from an ended session, unless the new data comes from an upload, an O_TMPFILE file
      * or another node. Writing such data can take several iterations, and the tree must not change before the last iteration. */
-    if (err == ERR_EXISTS && op->stage == 0 && op->content == NULL && op->from == NULL &&
+    if (err == ERR_EXISTS && op->upload == 0 && op->content == NULL && op->from == NULL &&
         at->has_node && is_left_over(tree, &at->node->attr)) {
         err = remove_left_over(apply, op, &name, (int64_t)plan.bytes);
     }
@@ -408,9 +408,9 @@ enum err tree_create(struct apply *apply, const void *message)
     if (patch_do(tree, at->node, &plan)) {
         insert(apply, &at->parent->attr, at->node, op, &from);
         if (counts) {
-            stage_drop(tree, &stage);
+            upload_drop(tree, &upload);
         } else {
-            stage_drop_used(tree, &stage);
+            upload_drop_used(tree, &upload);
         }
         dir_add_child(apply, at->parent, at->node, name);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The write operation, which applies a patch to a node's data in one log entry. A patch may truncate, overwrite ranges
- * and append. It may include parts that were staged earlier, or the data of another node.
+ * and append. It may include parts that were uploaded earlier, or the data of another node.
  *
  * Invariant: no node ever has more than FILE_BYTES_LIMIT bytes. A patch that would exceed the allowed length is refused
  * as a whole.
@@ -26,7 +26,7 @@
 static enum err measure(struct write_plan *plan, uint64_t old_bytes)
 {
     const Wire__WriteOp *op = plan->op;
-    const struct stage *stage = &plan->stage;
+    const struct upload *upload = &plan->upload;
     uint64_t bytes = op->truncate ? op->truncate_bytes : old_bytes;
     uint64_t bytes_max = op->bytes_max != 0 ? op->bytes_max : FILE_BYTES_MAX;
 
@@ -45,18 +45,18 @@ static enum err measure(struct write_plan *plan, uint64_t old_bytes)
         }
         bytes = MAX(bytes, range->offset + range->data.len);
     }
-    bytes = MAX(bytes, stage->end);
-    if (bytes > bytes_max || stage->append_bytes > bytes_max - bytes ||
-        op->append.len > bytes_max - bytes - stage->append_bytes) {
+    bytes = MAX(bytes, upload->end);
+    if (bytes > bytes_max || upload->append_bytes > bytes_max - bytes ||
+        op->append.len > bytes_max - bytes - upload->append_bytes) {
         return ERR_FILE_TOO_BIG;
     }
     plan->append_at = bytes;
-    plan->bytes = bytes + stage->append_bytes + op->append.len;
+    plan->bytes = bytes + upload->append_bytes + op->append.len;
     return ERR_OK;
 }
 
-/* True if the staged data becomes the whole data of the node. */
-static bool is_only_stage(const struct write_plan *plan)
+/* True if the uploaded data becomes the whole data of the node. */
+static bool is_only_upload(const struct write_plan *plan)
 {
     return plan->append_at == 0 && plan->from == NULL && plan->op->append.len == 0;
 }
@@ -65,15 +65,15 @@ enum err write_plan_make(struct apply *apply, const Wire__WriteOp *op, uint64_t 
                          struct write_plan *out)
 {
     *out = (struct write_plan){.op = op};
-    enum err err = stage_find(apply, op->stage, op->stage_parts, &out->stage);
+    enum err err = upload_find(apply, op->upload, op->upload_parts, &out->upload);
     if (err == ERR_OK && op->from != NULL) {
         err = write_find_source(apply, op->from, &out->from);
     }
     if (err == ERR_OK) {
         err = measure(out, old_bytes);
     }
-    return err == ERR_OK && out->stage.kind == STAGE_CHUNKS && !is_only_stage(out) ? ERR_INVALID
-                                                                                   : err;
+    return err == ERR_OK && out->upload.kind == UPLOAD_CHUNKS && !is_only_upload(out) ? ERR_INVALID
+                                                                                      : err;
 }
 
 /* True if a time that the writer's host has shown may be stored. One wrong clock must not date files in the future. */
@@ -166,8 +166,8 @@ static struct data_change change_in_place(const struct write_plan *plan,
     if (plan->kept == 0 || plan->from != NULL) {
         return (struct data_change){0};
     }
-    add_range(&change, plan->staged.from, plan->staged.to);
-    change.chunks = plan->staged.chunks; /* The staged ranges may have gaps. */
+    add_range(&change, plan->uploaded.from, plan->uploaded.to);
+    change.chunks = plan->uploaded.chunks; /* The uploaded ranges may have gaps. */
     add_range(&change, plan->kept, plan->bytes);
     for (size_t i = 0; i < op->n_ranges; i++) {
         add_range(&change, op->ranges[i]->offset, op->ranges[i]->offset + op->ranges[i]->data.len);
@@ -209,7 +209,7 @@ static void do_patch(struct apply *apply, struct node *node, struct write_plan *
     if (!patch_do(apply->tree, node, plan)) {
         return;
     }
-    stage_drop_used(apply->tree, &plan->stage);
+    upload_drop_used(apply->tree, &plan->upload);
     change_attr(apply, attr, plan->op);
     attr->in_place = apply->tree->feature_level >= FEATURE_IN_PLACE && !replaces;
     /* A write from a mount does not change whether a PLAIN node appears as a directory or a file. */
@@ -236,7 +236,7 @@ void tree_file_replace(struct apply *apply, struct node *node, const struct buff
 static bool null_is_valid(const Wire__WriteOp *op)
 {
     return !op->null_data || (op->truncate && op->truncate_bytes == 0 && op->n_ranges == 0 &&
-                              op->append.len == 0 && op->stage == 0 && op->from == NULL);
+                              op->append.len == 0 && op->upload == 0 && op->from == NULL);
 }
 
 bool write_is_valid(const void *message)
@@ -245,7 +245,7 @@ bool write_is_valid(const void *message)
 
     return address_is_valid(op->at) && (op->from == NULL || past_address_is_valid(op->from)) &&
            op->n_ranges <= PATCH_RANGES_MAX && null_is_valid(op) &&
-           (op->stage == 0) == (op->stage_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
+           (op->upload == 0) == (op->upload_parts == 0) && op->bytes_max <= FILE_BYTES_LIMIT;
 }
 
 /* True if the file's owner is writing through a mount (only mounts set keeps_face). The owner's write is allowed

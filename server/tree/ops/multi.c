@@ -3,7 +3,7 @@
  * Transactions (multi): applies all parts, or rolls all back if one fails.
  *
  * Invariant: a transaction that failed, or that waits for its next iteration, has left the rows, the counters and the digest
- * as they were, and has reported no change. The only exception is that a failed transaction drops its stage.
+ * as they were, and has reported no change. The only exception is that a failed transaction drops its upload.
  */
 #include "server/tree/ops/multi.h"
 #include "server/tree/ops/history.h"
@@ -98,12 +98,12 @@ enum err multi_as_one(struct apply *apply,
 
 /* The progress of a transaction. */
 struct progress {
-    size_t tried;       /* number of parts tried */
-    struct stage stage; /* holds the first parts, if they did not all fit into one entry */
-    uint32_t unpacked;  /* number of pieces of the stage that are unpacked */
-    /* The most recently unpacked piece of the stage (owned), or NULL when the operation's own parts are next. */
-    Wire__MultiOp *staged;
-    size_t next; /* index of the next part in `staged` or in the operation */
+    size_t tried;         /* number of parts tried */
+    struct upload upload; /* holds the first parts, if they did not all fit into one entry */
+    uint32_t unpacked;    /* number of pieces of the upload that are unpacked */
+    /* The most recently unpacked piece of the upload (owned), or NULL when the operation's own parts are next. */
+    Wire__MultiOp *uploaded;
+    size_t next; /* index of the next part in `uploaded` or in the operation */
 };
 
 /* A transaction that waits for its next iteration. Its changes are reported when it ends. */
@@ -124,15 +124,15 @@ static void suspend(struct tree *tree, const struct counters *before,
     counters_restore(tree, before);
 }
 
-/* True if the transaction is that of a native client and has a stage. The replica that admitted the staged parts must
+/* True if the transaction is that of a native client and has an upload. The replica that admitted the uploaded parts must
  * have seen them as parts, not as raw bytes. */
-static bool has_staged_changes(const struct apply *apply, const Wire__MultiOp *op)
+static bool has_uploaded_changes(const struct apply *apply, const Wire__MultiOp *op)
 {
-    return op->stage != 0 && apply->tree->feature_level >= FEATURE_RESTORES &&
+    return op->upload != 0 && apply->tree->feature_level >= FEATURE_RESTORES &&
            apply->who.zookeeper_len == 0;
 }
 
-/* Begins the transaction, or resumes it from the previous iteration. Fails with ERR_STAGE_LOST if its stage is missing or
+/* Begins the transaction, or resumes it from the previous iteration. Fails with ERR_STAGE_LOST if its upload is missing or
  * incomplete. */
 static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struct progress *out)
 {
@@ -142,13 +142,13 @@ static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struc
 
     if (multi == NULL) {
         *out = (struct progress){.tried = 0};
-        err = stage_find(apply, op->stage, op->stage_parts, &out->stage);
-        if (out->stage.kind != (has_staged_changes(apply, op) ? STAGE_CHANGES : STAGE_PATCH)) {
+        err = upload_find(apply, op->upload, op->upload_parts, &out->upload);
+        if (out->upload.kind != (has_uploaded_changes(apply, op) ? UPLOAD_CHANGES : UPLOAD_PATCH)) {
             err = ERR_STAGE_LOST;
         }
         if (err == ERR_OK) {
             tree_event_reserve(tree, tree->output.change_count +
-                                         (op->stage != 0 ? op->part_count : op->n_parts));
+                                         (op->upload != 0 ? op->part_count : op->n_parts));
             draft_begin(tree);
         }
         return err;
@@ -161,18 +161,18 @@ static enum err resume(const struct apply *apply, const Wire__MultiOp *op, struc
     return ERR_OK;
 }
 
-static void forget_staged(struct progress *progress)
+static void forget_uploaded(struct progress *progress)
 {
-    if (progress->staged != NULL) {
-        wire_free(&progress->staged->base);
-        progress->staged = NULL;
+    if (progress->uploaded != NULL) {
+        wire_free(&progress->uploaded->base);
+        progress->uploaded = NULL;
     }
 }
 
 void multi_drop(struct tree *tree)
 {
     if (tree->multi != NULL) {
-        forget_staged(&tree->multi->progress);
+        forget_uploaded(&tree->multi->progress);
         omap_free(tree->multi->draft);
         free(tree->multi);
         tree->multi = NULL;
@@ -181,22 +181,22 @@ void multi_drop(struct tree *tree)
 
 /* ---- parts ---- */
 
-/* Unpacks the next piece of the stage, which holds some of the transaction's parts. May fail with ERR_MALFORMED. */
-static enum err unpack_staged(struct tree *tree, struct progress *progress)
+/* Unpacks the next piece of the upload, which holds some of the transaction's parts. May fail with ERR_MALFORMED. */
+static enum err unpack_uploaded(struct tree *tree, struct progress *progress)
 {
     const ProtobufCMessageDescriptor *type = &wire__multi_op__descriptor;
-    struct node_name bytes = stage_bytes(tree, &progress->stage, progress->unpacked++);
+    struct node_name bytes = upload_bytes(tree, &progress->upload, progress->unpacked++);
     ProtobufCMessage *message = NULL;
     enum err err = wire_unpack_strict(type, bytes.bytes, bytes.len, &message);
 
     CHECK(err != ERR_MEMORY);
-    forget_staged(progress);
-    progress->staged = (Wire__MultiOp *)message;
+    forget_uploaded(progress);
+    progress->uploaded = (Wire__MultiOp *)message;
     progress->next = 0;
-    const Wire__MultiOp *op = progress->staged;
+    const Wire__MultiOp *op = progress->uploaded;
     bool is_valid =
         err == ERR_OK && message_is_known(type, bytes.bytes, bytes.len, tree->feature_level) &&
-        op->stage == 0 && multi_is_valid(op) && multi_is_of_level(op, tree->feature_level);
+        op->upload == 0 && multi_is_valid(op) && multi_is_of_level(op, tree->feature_level);
     return is_valid ? ERR_OK : ERR_MALFORMED;
 }
 
@@ -204,16 +204,16 @@ static enum err unpack_staged(struct tree *tree, struct progress *progress)
 static enum err next_part(struct tree *tree, const Wire__MultiOp *op, struct progress *progress,
                           const Wire__Part **out, size_t *work)
 {
-    const Wire__MultiOp *from = progress->staged;
+    const Wire__MultiOp *from = progress->uploaded;
     enum err err = ERR_OK;
 
     if ((from == NULL || progress->next == from->n_parts) &&
-        progress->unpacked < progress->stage.part_count) {
-        err = unpack_staged(tree, progress);
-        from = progress->staged;
+        progress->unpacked < progress->upload.part_count) {
+        err = unpack_uploaded(tree, progress);
+        from = progress->uploaded;
         *work += err == ERR_OK ? from->n_parts / UNPACKED_PARTS : 0;
     } else if (from != NULL && progress->next == from->n_parts) {
-        forget_staged(progress);
+        forget_uploaded(progress);
         progress->next = 0;
         from = NULL;
     }
@@ -301,7 +301,7 @@ bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level)
     for (size_t i = 0; i < op->n_parts; i++) {
         const Wire__Part *part = op->parts[i];
         if (part->body_case == WIRE__PART__BODY_WRITE &&
-            (part->write->stage != 0 || part->write->bytes_max != 0)) {
+            (part->write->upload != 0 || part->write->bytes_max != 0)) {
             return false;
         }
     }
@@ -310,13 +310,13 @@ bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level)
 
 static bool has_parts(const Wire__MultiOp *op)
 {
-    size_t least = op->n_parts + op->stage_parts;
+    size_t least = op->n_parts + op->upload_parts;
 
-    if (op->stage == 0) {
-        return op->stage_parts == 0 && op->part_count == 0 && op->n_parts > 0 &&
+    if (op->upload == 0) {
+        return op->upload_parts == 0 && op->part_count == 0 && op->n_parts > 0 &&
                op->n_parts <= MULTI_PARTS_LIMIT;
     }
-    return op->stage_parts > 0 && least <= op->part_count && op->part_count <= MULTI_PARTS_LIMIT;
+    return op->upload_parts > 0 && least <= op->part_count && op->part_count <= MULTI_PARTS_LIMIT;
 }
 
 bool multi_is_valid(const void *message)
@@ -366,13 +366,13 @@ static enum err do_part(const struct apply *apply, const Wire__MultiOp *op,
     return result.err;
 }
 
-/* True if every part in the stage and in `op` has been applied. Parts are left over if the transaction declared fewer
+/* True if every part in the upload and in `op` has been applied. Parts are left over if the transaction declared fewer
  * parts than it has. Such a transaction must fail as a whole. */
 static bool is_complete(const Wire__MultiOp *op, const struct progress *progress)
 {
-    const Wire__MultiOp *last = progress->staged != NULL ? progress->staged : op;
+    const Wire__MultiOp *last = progress->uploaded != NULL ? progress->uploaded : op;
 
-    return progress->unpacked == progress->stage.part_count && progress->next == last->n_parts &&
+    return progress->unpacked == progress->upload.part_count && progress->next == last->n_parts &&
            (last == op || op->n_parts == 0);
 }
 
@@ -391,7 +391,7 @@ enum err tree_multi(struct apply *apply, const void *message)
 {
     const Wire__MultiOp *op = message;
     struct tree *tree = apply->tree;
-    size_t count = op->stage != 0 ? op->part_count : op->n_parts;
+    size_t count = op->upload != 0 ? op->part_count : op->n_parts;
     struct tree_part *parts = tree_parts_reserve(tree, count);
     struct counters before = counters_of(tree);
     struct progress progress;
@@ -399,8 +399,8 @@ enum err tree_multi(struct apply *apply, const void *message)
     size_t work = 0;
 
     if (err != ERR_OK) {
-        /* If the stage is incomplete, drop the parts that did arrive. */
-        stage_drop(tree, &progress.stage);
+        /* If the upload is incomplete, drop the parts that did arrive. */
+        upload_drop(tree, &progress.upload);
         return err;
     }
     while (progress.tried < count && err == ERR_OK) {
@@ -418,13 +418,13 @@ enum err tree_multi(struct apply *apply, const void *message)
     if (err == ERR_OK && op->must_fit_history) {
         err = histories_check_room(apply);
     }
-    forget_staged(&progress);
+    forget_uploaded(&progress);
     finish(tree, &before, err);
     if (err != ERR_OK) {
         /* No single part is to blame for ERR_HISTORY_SMALL. */
         mark_rolled_back(parts, count, err == ERR_HISTORY_SMALL ? count + 1 : progress.tried);
     }
-    stage_drop(tree, &progress.stage);
+    upload_drop(tree, &progress.upload);
     if (count == 1) {
         apply->out->ino = parts[0].ino;
         apply->out->has_attr = parts[0].has_attr;
@@ -434,7 +434,7 @@ enum err tree_multi(struct apply *apply, const void *message)
         apply->out->removed = parts[0].removed;
     }
     /* The results of so many successful parts would not fit into an answer. */
-    apply->out->part_count = err == ERR_OK && has_staged_changes(apply, op) ? 0 : count;
+    apply->out->part_count = err == ERR_OK && has_uploaded_changes(apply, op) ? 0 : count;
     apply->out->parts = parts;
     return err;
 }

@@ -18,13 +18,13 @@ static bool write_grows(const void *message)
 {
     const Wire__WriteOp *op = message;
 
-    return op->n_ranges != 0 || op->append.len != 0 || op->stage != 0 || op->from != NULL ||
+    return op->n_ranges != 0 || op->append.len != 0 || op->upload != 0 || op->from != NULL ||
            op->truncate_bytes != 0;
 }
 
-static bool stage_grows(const void *message)
+static bool upload_grows(const void *message)
 {
-    const Wire__StageOp *op = message;
+    const Wire__UploadOp *op = message;
 
     return !op->drop;
 }
@@ -105,10 +105,10 @@ static const struct operation operations[] = {
      .apply = tree_answer_cancel},
     {"feature_level", &wire__feature_level_op__descriptor, NO_SESSION, ADDRESSES_NOTHING,
      .is_valid = level_is_valid, .apply = tree_level_raise},
-    {"stage", &wire__stage_op__descriptor, IN_SESSION, CHANGES, .is_valid = stage_is_valid,
-     .apply = tree_stage, .grows = stage_grows},
+    {"stage", &wire__upload_op__descriptor, IN_SESSION, CHANGES, .is_valid = upload_is_valid,
+     .apply = tree_upload, .grows = upload_grows},
     {"chunk", &wire__chunk_op__descriptor, IN_SESSION, CHANGES, .is_valid = chunk_is_valid,
-     .apply = tree_stage_chunk, .grows = always},
+     .apply = tree_upload_chunk, .grows = always},
     {"xattr", &wire__xattr_op__descriptor, IN_SESSION, CHANGES, .is_valid = xattr_is_valid,
      .apply = tree_xattr_set, .grows = xattr_grows, .is_in_history = true},
     {"multi", &wire__multi_op__descriptor, IN_SESSION, ADDRESSES_NOTHING,
@@ -207,7 +207,7 @@ bool tree_op_keeps_writer(const struct tree *tree, const Wire__Op *op)
            (row->is_in_history && tree_has_histories(tree));
 }
 
-/* Returns part `i` of a transaction. Any other operation counts as its own part 0, and the changes of a StageOp follow
+/* Returns part `i` of a transaction. Any other operation counts as its own part 0, and the changes of a UploadOp follow
  * it. Returns NULL after the last part. */
 static const ProtobufCMessage *step_at(const Wire__Op *op, size_t i)
 {

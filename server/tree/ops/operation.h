@@ -57,22 +57,22 @@ bool operation_is_valid(const ProtobufCMessage *message);
 bool message_is_known(const ProtobufCMessageDescriptor *type, const uint8_t *bytes, size_t len,
                       uint32_t level);
 
-/* ---- nodes: ops/create.c, update/dir.c, ops/file.c, update/stage.c, update/attr.c, nodes/xattr.c, ... ---- */
+/* ---- nodes: ops/create.c, update/dir.c, ops/file.c, update/upload.c, update/attr.c, nodes/xattr.c, ... ---- */
 
-operation_check create_is_valid, remove_is_valid, write_is_valid, stage_is_valid, setattr_is_valid,
+operation_check create_is_valid, remove_is_valid, write_is_valid, upload_is_valid, setattr_is_valid,
     stamp_is_valid, xattr_is_valid, rename_is_valid, link_is_valid;
-operation_apply tree_create, tree_remove, tree_file_write, tree_stage, tree_attr_set, tree_stamp,
+operation_apply tree_create, tree_remove, tree_file_write, tree_upload, tree_attr_set, tree_stamp,
     tree_xattr_set, tree_rename, tree_link;
 
 operation_check chunk_is_valid;
-operation_apply tree_stage_chunk;
+operation_apply tree_upload_chunk;
 
 /* ---- ops/multi.c ---- */
 
 operation_check multi_is_valid, condition_is_valid;
 operation_apply tree_multi, tree_multi_check;
 /* True if the feature level allows this transaction. Below FEATURE_POSIX a transaction has at most MULTI_PARTS_MAX
- * parts, and its writes cannot use staged data. */
+ * parts, and its writes cannot use uploaded data. */
 bool multi_is_of_level(const Wire__MultiOp *op, uint32_t level);
 
 /* ---- locks/lock.c, update/quota.c, update/reap.c ---- */

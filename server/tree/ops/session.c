@@ -163,9 +163,9 @@ enum err tree_session_attach(struct apply *apply, const void *message)
             tree_answer_restart(tree, session.info.id);
         }
         if (session.info.in_order && tree->feature_level >= FEATURE_POSIX) {
-            /* A ZooKeeper connection numbers its stages from 1, so the stages of the previous connection must be
+            /* A ZooKeeper connection numbers its uploads from 1, so the uploads of the previous connection must be
              * dropped. */
-            while (tree_stages_drop(tree, session.info.id)) {
+            while (tree_uploads_drop(tree, session.info.id)) {
             }
         }
         memcpy(session.nonce, op->nonce.data, NONCE_BYTES);
@@ -229,11 +229,11 @@ enum err tree_session_close(struct apply *apply, const void *message)
      * were released earlier, the next holder could see the remaining nodes. */
     bool keeps_locks = is_more && tree->feature_level >= FEATURE_PARTS;
     if (session.is_ending) {
-        is_more = tree_stages_drop(tree, op->session) || is_more;
+        is_more = tree_uploads_drop(tree, op->session) || is_more;
         is_more = tree_locks_drop(apply, op->session, keeps_locks) || is_more;
     } else { /* The first close makes the session unusable. */
         tree_answers_drop(tree, op->session);
-        is_more = tree_stages_drop(tree, op->session) || is_more;
+        is_more = tree_uploads_drop(tree, op->session) || is_more;
         is_more =
             PLANT(LOCKS_STAY, false, tree_locks_drop(apply, op->session, keeps_locks)) || is_more;
         row_remove(tree, key_of_nonce(session.opened_by));

@@ -12,7 +12,7 @@
  *     'P' be64(ino) be64(parent) name      empty: one name of a hard-linked file (nodes/link.c)
  *     'F' be64(ino)                        a hard-linked file
  *     'D' be64(id)                         the first DATA_CHUNK_BYTES of data that is too large for
- *                                          the node's row; id is node_data_id, or that of a stage
+ *                                          the node's row; id is node_data_id, or that of an upload
  *     'D' be64(id) be32(chunk)             a further chunk, from 1; missing bytes are zeros
  *     'X' be64(ino)                        extended attributes of a node
  *     'A' be64(ino)                        ZooKeeper ACL of a node
@@ -23,9 +23,9 @@
  *     'S' be64(session)                    a session
  *     'O' nonce                            be64(session) that was opened with the nonce
  *     'W' be64(session) be16(slot)         a saved answer
- *     'T' be64(session)                    be64: total size of the session's stages
- *     'T' be64(session) be64(stage)        summary of a staged write
- *     'T' be64(session) be64(stage) be32(part)
+ *     'T' be64(session)                    be64: total size of the session's uploads
+ *     'T' be64(session) be64(upload)        summary of an uploaded write
+ *     'T' be64(session) be64(upload) be32(part)
  *     'L' be64(ino) space 'h' be64(session) be64(owner) be64(start)   a held lock
  *     'L' be64(ino) space 'w' be64(ticket)                            a waiting request
  *     'K' be64(session)                    be64: number of the session's locks
@@ -89,7 +89,7 @@ enum row_kind {
     PATH_ROW = 'P',
     QUOTA_ROW = 'Q',
     SESSION_ROW = 'S',
-    STAGE_ROW = 'T',
+    UPLOAD_ROW = 'T',
     CLIENT_KEY_ROW = 'U',
     ANSWER_ROW = 'W',
     XATTRS_ROW = 'X',

@@ -13,7 +13,7 @@
 #include "server/tree/nodes/data.h"
 #include "server/tree/tree_internal.h"
 
-/* Limits on the work of one iteration: the bytes of staged parts to examine, and the chunks to write. Each amounts to about
+/* Limits on the work of one iteration: the bytes of uploaded parts to examine, and the chunks to write. Each amounts to about
  * 10 ms. */
 #define ITERATION_PART_BYTES (4u * MIB)
 #define ITERATION_CHUNKS     PATCH_CHUNKS
@@ -21,7 +21,7 @@
 struct patch {
     uint64_t index; /* index of the entry */
     struct data_patch data;
-    struct stage_part *parts; /* owned; the parts of the stage */
+    struct upload_part *parts; /* owned; the parts of the upload */
     uint32_t parts_known;
     struct omap *rows; /* owned; holds the draft between iterations */
     uint64_t digest;   /* the tree's digest with the draft applied */
@@ -42,7 +42,7 @@ static void copy(struct data_patch *data, const struct node *from)
 
 /* Writes the new data one window at a time, combining all sources of the write. Returns false if this iteration's budget is
  * used up. */
-static bool write_windows(struct data_patch *data, const struct stage_part *parts,
+static bool write_windows(struct data_patch *data, const struct upload_part *parts,
                           const struct write_plan *plan, size_t touched_max)
 {
     if (!data_patch_save(data, touched_max)) {
@@ -52,12 +52,12 @@ static bool write_windows(struct data_patch *data, const struct stage_part *part
         if (plan->from != NULL) {
             copy(data, plan->from);
         }
-        stage_patch(&plan->stage, data, parts);
+        upload_patch(&plan->upload, data, parts);
         for (size_t i = 0; i < plan->op->n_ranges; i++) {
             const Wire__Range *range = plan->op->ranges[i];
             data_patch_write(data, range->offset, range->data.data, range->data.len);
         }
-        data_patch_write(data, plan->append_at + plan->stage.append_bytes, plan->op->append.data,
+        data_patch_write(data, plan->append_at + plan->upload.append_bytes, plan->op->append.data,
                          plan->op->append.len);
         if (data->touched >= touched_max) {
             data_patch_flush(data);
@@ -67,13 +67,13 @@ static bool write_windows(struct data_patch *data, const struct stage_part *part
     return true;
 }
 
-static void sum_up_parts(const struct stage_part *parts, struct write_plan *plan)
+static void sum_up_parts(const struct upload_part *parts, struct write_plan *plan)
 {
-    plan->staged = (struct stage_part){.from = UINT64_MAX};
-    for (uint32_t i = 0; i < plan->stage.part_count; i++) {
-        plan->staged.from = MIN(plan->staged.from, parts[i].from);
-        plan->staged.to = MAX(plan->staged.to, parts[i].to);
-        plan->staged.chunks |= parts[i].chunks;
+    plan->uploaded = (struct upload_part){.from = UINT64_MAX};
+    for (uint32_t i = 0; i < plan->upload.part_count; i++) {
+        plan->uploaded.from = MIN(plan->uploaded.from, parts[i].from);
+        plan->uploaded.to = MAX(plan->uploaded.to, parts[i].to);
+        plan->uploaded.chunks |= parts[i].chunks;
     }
 }
 
@@ -84,7 +84,7 @@ static struct patch *patch_new(struct tree *tree, struct node *node, const struc
 
     CHECK(patch != NULL);
     *patch = (struct patch){.index = tree->index,
-                            .parts = calloc(plan->stage.part_count + 1u, sizeof(*patch->parts)),
+                            .parts = calloc(plan->upload.part_count + 1u, sizeof(*patch->parts)),
                             .rows = omap_new(),
                             .digest = tree->digest};
     CHECK(patch->parts != NULL && patch->rows != NULL);
@@ -107,9 +107,9 @@ static bool write_iteration(struct tree *tree, const struct write_plan *plan)
 {
     struct patch *patch = tree->patch;
 
-    if (patch->parts_known < plan->stage.part_count) {
-        patch->parts_known = stage_scan(tree, &plan->stage, patch->parts, patch->parts_known,
-                                        plan->append_at, ITERATION_PART_BYTES);
+    if (patch->parts_known < plan->upload.part_count) {
+        patch->parts_known = upload_scan(tree, &plan->upload, patch->parts, patch->parts_known,
+                                         plan->append_at, ITERATION_PART_BYTES);
         return false;
     }
     tree->digest = patch->digest;
@@ -137,9 +137,9 @@ static void do_at_once(struct tree *tree, struct node *node, struct write_plan *
         data_patch_whole(&data, plan->op->append.data);
         return;
     }
-    struct stage_part *parts = calloc(plan->stage.part_count + 1u, sizeof(*parts));
+    struct upload_part *parts = calloc(plan->upload.part_count + 1u, sizeof(*parts));
     CHECK(parts != NULL);
-    (void)stage_scan(tree, &plan->stage, parts, /* known */ 0, plan->append_at, SIZE_MAX);
+    (void)upload_scan(tree, &plan->upload, parts, /* known */ 0, plan->append_at, SIZE_MAX);
     CHECK(write_windows(&data, parts, plan, SIZE_MAX));
     sum_up_parts(parts, plan);
     free(parts);
@@ -147,11 +147,11 @@ static void do_at_once(struct tree *tree, struct node *node, struct write_plan *
 
 bool patch_do(struct tree *tree, struct node *node, struct write_plan *plan)
 {
-    bool is_little = plan->stage.part_count == 0 &&
+    bool is_little = plan->upload.part_count == 0 &&
                      plan->bytes + plan->saved <= ITERATION_CHUNKS * (uint64_t)DATA_CHUNK_BYTES;
 
-    if (plan->stage.kind == STAGE_CHUNKS) {
-        data_replace(tree, node, plan->stage.data_id, plan->bytes);
+    if (plan->upload.kind == UPLOAD_CHUNKS) {
+        data_replace(tree, node, plan->upload.data_id, plan->bytes);
         return true;
     }
     /* A transaction holds its rows in memory, so it leaves the old data to the history instead of copying it there. */

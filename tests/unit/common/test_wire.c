@@ -276,7 +276,7 @@ TEST_F(a_message_with_much_data_has_the_same_bytes_as_protobuf_c_gives_it)
     static uint8_t wanted[COMMAND_BYTES_MAX];
     Wire__Range *ranges[] = {WIRE(Range, range, .offset = 3, .data = wire_bytes(data, sizeof data)),
                              WIRE(Range, range, .offset = 5)};
-    const Wire__WriteOp *write = WRITE_OP(.ranges = ranges, .n_ranges = 2, .stage = 7);
+    const Wire__WriteOp *write = WRITE_OP(.ranges = ranges, .n_ranges = 2, .upload = 7);
 
     assert_ok(wire_pack(&write->base, &packed));
     assert_int_equal(packed.len, wire__write_op__pack(write, wanted));

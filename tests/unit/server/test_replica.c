@@ -30,9 +30,9 @@ TEST_REPLICA(a_replica_that_was_leaving_serves_as_an_ensemble_of_one, .feature_l
 
 /* ---- large files ---- */
 
-static enum err stage(struct client_conn *conn)
+static enum err upload(struct client_conn *conn)
 {
-    return conn_ask(conn, REQUEST_STAGE(1, .append = wire_text("x")));
+    return conn_ask(conn, REQUEST_UPLOAD(1, .append = wire_text("x")));
 }
 
 static enum err resize(struct client_conn *conn, uint64_t bytes, uint64_t claimed_max)
@@ -48,7 +48,7 @@ TEST_REPLICA(an_operation_that_some_replicas_do_not_know_stays_out_of_the_log,
     uint64_t last = fixture->last;
 
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
-    assert_int_equal(stage(conn), ERR_UNSUPPORTED);
+    assert_int_equal(upload(conn), ERR_UNSUPPORTED);
     assert_int_equal(fixture->last, last);
     assert_int_equal(resize(conn, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT), ERR_FILE_TOO_BIG);
 }
@@ -58,7 +58,7 @@ TEST_REPLICA(a_replica_for_small_files_refuses_large_ones, .feature_level = FEAT
     struct client_conn *conn = conn_with_session(&admin_origin);
 
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_MAX);
-    assert_int_equal(stage(conn), ERR_FILE_TOO_BIG);
+    assert_int_equal(upload(conn), ERR_FILE_TOO_BIG);
     /* The replica's limit applies whatever limit the client names. */
     assert_int_equal(resize(conn, FILE_BYTES_MAX + 1ull, FILE_BYTES_LIMIT), ERR_FILE_TOO_BIG);
     assert_ok(resize(conn, FILE_BYTES_MAX, 0));
@@ -70,7 +70,7 @@ TEST_REPLICA(a_replica_for_large_files_lets_them_grow, .feature_level = FEATURE_
     struct client_conn *conn = conn_with_session(&admin_origin);
 
     assert_int_equal(conn->file_bytes_max, FILE_BYTES_LIMIT);
-    assert_ok(stage(conn));
+    assert_ok(upload(conn));
     assert_ok(resize(conn, FILE_BYTES_LIMIT, 0));
     assert_int_equal(resize(conn, FILE_BYTES_LIMIT + 1ull, 0), ERR_FILE_TOO_BIG);
 }

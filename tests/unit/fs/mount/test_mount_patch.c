@@ -193,8 +193,8 @@ static void check_part(void)
     assert_memory_equal(part, model + offset, len);
 }
 
-/* Checks that the parts of a stage add up to the patch. */
-static void check_stage(void)
+/* Checks that the parts of an upload add up to the patch. */
+static void check_upload(void)
 {
     struct patch again = {.truncate = patch.truncate, .truncate_bytes = patch.truncate_bytes};
     struct patch_cursor cursor = {0};
@@ -202,7 +202,7 @@ static void check_stage(void)
     size_t bytes_max = 1 + random_below(200);
     size_t bytes = 1;
     while (bytes > 0) {
-        Wire__StageOp part = WIRE__STAGE_OP__INIT;
+        Wire__UploadOp part = WIRE__UPLOAD_OP__INIT;
         assert_int_equal(patch_part(&patch, &cursor, bytes_max, &part), ERR_OK);
         bytes = part.append.len;
         assert_int_equal(buffer_append(&append, part.append.data, part.append.len), ERR_OK);
@@ -241,6 +241,6 @@ TEST_F(random_calls_give_the_same_content_as_a_plain_file)
         }
         expect_bytes(&patch, base, (size_t)at.base_bytes, model, model_len);
         check_part();
-        check_stage();
+        check_upload();
     }
 }

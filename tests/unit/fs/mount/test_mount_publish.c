@@ -333,13 +333,13 @@ TEST_F(a_large_patch_goes_as_parts_and_then_as_one_entry)
     expect_events("part 4 2097152:512K; part 5 2621440:512K");
     answer_many(5, "part", ERR_OK);
     expect_events("write truncate parts=6");
-    assert_int_equal(fixture_call("write")->stage, env.call[0].stage);
+    assert_int_equal(fixture_call("write")->upload, env.call[0].upload);
     commit(30, 1, sizeof zeros);
     expect_events("close -> OK");
     assert_int_equal(file->content->len, sizeof zeros);
 }
 
-TEST_F(a_part_that_fails_ends_the_publish_and_drops_the_stage)
+TEST_F(a_part_that_fails_ends_the_publish_and_drops_the_upload)
 {
     publish_large();
     answer_error("part", ERR_LIMIT);
@@ -349,10 +349,10 @@ TEST_F(a_part_that_fails_ends_the_publish_and_drops_the_stage)
     expect_events("drop; close -> LIMIT");
 }
 
-TEST_F(a_large_patch_waits_for_room_in_the_stages_and_small_ones_overtake_it)
+TEST_F(a_large_patch_waits_for_room_in_the_uploads_and_small_ones_overtake_it)
 {
-    mount->publishes->staged_bytes =
-        STAGED_BYTES_MAX - 19 * MIB; /* as if other files were being sent */
+    mount->publishes->uploaded_bytes =
+        UPLOADED_BYTES_MAX - 19 * MIB; /* as if other files were being sent */
     publish_large();
     for (uint64_t ino = 20; ino < 22; ino++) {
         struct inode *inode = fixture_file(ino, 3);
@@ -368,7 +368,7 @@ TEST_F(a_large_patch_waits_for_room_in_the_stages_and_small_ones_overtake_it)
     expect_events("close -> OK; part 0 0:512K; part 1 524288:512K; part 2 1048576:512K; "
                   "part 3 1572864:512K; part 4 2097152:512K; part 5 2621440:512K");
     answer_many(6, "part", ERR_QUOTA);
-    assert_int_equal(mount->publishes->staged_bytes, STAGED_BYTES_MAX - 19 * MIB);
+    assert_int_equal(mount->publishes->uploaded_bytes, UPLOADED_BYTES_MAX - 19 * MIB);
 }
 
 TEST_F(a_publish_that_finds_the_client_full_waits_its_turn)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/upload.c: a large new content goes as chunks while it is written, and the stage that the final
+ * Tests of fs/mount/files/upload.c: a large new content goes as chunks while it is written, and the upload that the final
  * write names always holds exactly the file's bytes.
  */
 #include <stdlib.h>
@@ -40,7 +40,7 @@ static void answer_many(size_t count, const char *prefix)
     }
 }
 
-/* Writes 3 MiB, of which chunks 1 and 2 reach the stage. */
+/* Writes 3 MiB, of which chunks 1 and 2 reach the upload. */
 static void write_ahead(void)
 {
     write_mibs(file, 0, "abc");
@@ -67,12 +67,12 @@ TEST_F(the_close_sends_only_the_last_chunk_and_the_first)
     close_file();
     expect_events("chunk 3 t:0K; chunk 0 h:1024K");
     answer_many(2, "chunk");
-    assert_int_equal(fixture_call("write")->stage, env.call[0].stage);
+    assert_int_equal(fixture_call("write")->upload, env.call[0].upload);
     commit(3 * MIB + 4);
     expect_events("write parts=4; close -> OK");
 }
 
-TEST_F(a_change_of_sent_bytes_drops_the_stage_once_its_chunks_are_answered)
+TEST_F(a_change_of_sent_bytes_drops_the_upload_once_its_chunks_are_answered)
 {
     write_mibs(file, 0, "ab");
     file_write(MIB, "X");
@@ -83,7 +83,7 @@ TEST_F(a_change_of_sent_bytes_drops_the_stage_once_its_chunks_are_answered)
     close_file();
     answer_many(3, "chunk");
     expect_events("chunk 1 X:1024K; chunk 2 c:1024K; chunk 0 a:1024K; write parts=3");
-    assert_int_not_equal(fixture_call("write")->stage, env.call[0].stage);
+    assert_int_not_equal(fixture_call("write")->upload, env.call[0].upload);
 }
 
 TEST_F(a_change_in_place_is_sent_only_by_the_close)
@@ -115,7 +115,7 @@ TEST_F(a_removed_file_stays_on_its_host)
     expect_events("drop");
 }
 
-TEST_F(dropped_changes_drop_their_stage)
+TEST_F(dropped_changes_drop_their_upload)
 {
     write_ahead();
     publish_drop_pending(file);
@@ -167,7 +167,7 @@ TEST_F(parts_follow_once_if_another_host_has_filled_the_file)
     expect_parts_after(ERR_INVALID);
 }
 
-TEST_F(parts_follow_once_if_the_stage_has_ended_with_its_session)
+TEST_F(parts_follow_once_if_the_upload_has_ended_with_its_session)
 {
     expect_parts_after(ERR_STAGE_LOST);
 }
@@ -192,7 +192,7 @@ TEST_F(no_chunk_is_continued_in_another_session)
     }
     expect_events("drop"); /* of the other file */
     close_file();
-    assert_int_not_equal(fixture_call("chunk 1 b")->stage, env.call[0].stage);
+    assert_int_not_equal(fixture_call("chunk 1 b")->upload, env.call[0].upload);
 }
 
 static size_t unanswered_count(void)
@@ -307,13 +307,13 @@ static bool answer_one(enum err err)
     return false;
 }
 
-/* Returns how many chunks the stage has. Each must be equal to the model. */
-static size_t check_chunks(uint64_t stage)
+/* Returns how many chunks the upload has. Each must be equal to the model. */
+static size_t check_chunks(uint64_t upload)
 {
     uint64_t seen = 0;
     for (const struct fixture_call *call = env.call; call < env.call + env.call_count; call++) {
         size_t at = (size_t)call->chunk * MIB;
-        if (call->stage == stage && call->chunk_hash != 0) {
+        if (call->upload == upload && call->chunk_hash != 0) {
             assert_true(at < model_len && (seen >> call->chunk & 1) == 0);
             assert_int_equal(call->chunk_hash, XXH3_64bits(model + at, MIN(model_len - at, MIB)));
             seen |= UINT64_C(1) << call->chunk;
@@ -322,7 +322,7 @@ static size_t check_chunks(uint64_t stage)
     return (size_t)__builtin_popcountll(seen);
 }
 
-TEST_F(the_final_write_names_a_stage_with_exactly_the_files_bytes)
+TEST_F(the_final_write_names_an_upload_with_exactly_the_files_bytes)
 {
     size_t chunked = 0;
     seed = test_seed(20261226);
@@ -337,7 +337,7 @@ TEST_F(the_final_write_names_a_stage_with_exactly_the_files_bytes)
         assert_true(publish_now(file, NULL));
         while (answer_one(ERR_OK)) {
         }
-        size_t count = check_chunks(fixture_call("write")->stage);
+        size_t count = check_chunks(fixture_call("write")->upload);
         assert_true(count == 0 || count == howmany(model_len, MIB));
         chunked += count > 0 ? 1 : 0;
         commit(model_len);

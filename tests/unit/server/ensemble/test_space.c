@@ -88,7 +88,7 @@ TEST_F(without_room_a_client_can_only_shrink_empty_remove_and_open_sessions)
     assert_int_equal(writable(conn), 0);
     assert_int_equal(create(conn, "/c", 0), ERR_DISK_LOW);
     assert_int_equal(resize(conn, "/a", MIB + 1), ERR_DISK_LOW);
-    assert_int_equal(conn_ask(conn, REQUEST_STAGE(1, .append = wire_text("x"))), ERR_DISK_LOW);
+    assert_int_equal(conn_ask(conn, REQUEST_UPLOAD(1, .append = wire_text("x"))), ERR_DISK_LOW);
     assert_ok(resize(conn, "/a", MIB - 1));
     assert_ok(resize(conn, "/a", 0));
     assert_ok(conn_ask(conn_with_session(&admin_origin), REQUEST_REMOVE(AT("/b"))));

@@ -68,11 +68,11 @@ TEST_F(parts_of_a_transaction_are_completed_too)
     assert_text(create->acl, "");
 }
 
-TEST_F(staged_parts_of_a_transaction_are_completed_too)
+TEST_F(uploaded_parts_of_a_transaction_are_completed_too)
 {
     Wire__Part *part = PART(CREATE, create, CREATE_OP());
     const Wire__Op *op =
-        complete(REQUEST_STAGE(1, .changes = &part, .n_changes = 1)->op, &with_acl);
+        complete(REQUEST_UPLOAD(1, .changes = &part, .n_changes = 1)->op, &with_acl);
 
     assert_text(op->stage->changes[0]->create->acl, "default");
 }
@@ -118,11 +118,11 @@ TEST_F(only_an_admin_may_name_the_key_that_made_a_node)
     }
 }
 
-/* From FEATURE_RESTORES on, the tree refuses such a stage. */
-TEST_F(a_transaction_cannot_hide_its_parts_in_a_stage)
+/* From FEATURE_RESTORES on, the tree refuses such an upload. */
+TEST_F(a_transaction_cannot_hide_its_parts_in_an_upload)
 {
     const struct op_context context = {.level = FEATURE_HISTORY, .acl = &none};
-    Wire__MultiOp *multi = WIRE(MultiOp, multi_op, .stage = 1, .stage_parts = 1, .part_count = 1);
+    Wire__MultiOp *multi = WIRE(MultiOp, multi_op, .upload = 1, .upload_parts = 1, .part_count = 1);
 
     assert_int_equal(complete_op_init(&completed, OP(MULTI, multi, multi), &context),
                      ERR_UNSUPPORTED);

@@ -156,19 +156,19 @@ TEST_F(any_two_replicas_share_a_key_while_it_is_replaced)
 {
     const struct handshake_key old = KEY("the old key, 16b");
     const struct handshake_key new = KEY("the new key, 16b");
-    const struct handshake_self stages[] = {
+    const struct handshake_self uploads[] = {
         {{old}, 1}, {{new, old}, 2}, {{new}, 1}, {{KEY("another key, 16b"), new}, 2}};
     struct tls_psk keys[2];
 
     for (size_t i = 0; i < 4; i++) {
         for (size_t j = 0; j < 4; j++) {
-            enum err err = exchange_proofs(exchange_hellos(begin(stages[i], stages[j])));
-            /* A replica with only the old key (stage 0) can connect only to stages 0 and 1, which still have that
+            enum err err = exchange_proofs(exchange_hellos(begin(uploads[i], uploads[j])));
+            /* A replica with only the old key (upload 0) can connect only to uploads 0 and 1, which still have that
              * key. */
             assert_int_equal(err == ERR_OK, i == 0 ? j <= 1 : j != 0 || i == 1);
         }
     }
-    struct pair *pair = exchange_hellos(begin(stages[1], stages[2]));
+    struct pair *pair = exchange_hellos(begin(uploads[1], uploads[2]));
     assert_true(pair->dialer.handshake.is_encrypting && pair->acceptor.handshake.is_encrypting);
     assert_ok(handshake_tls_key(&pair->dialer.handshake, &pair->dialer.self, &keys[0]));
     assert_ok(handshake_tls_key(&pair->acceptor.handshake, &pair->acceptor.self, &keys[1]));

@@ -347,7 +347,7 @@ TEST_F(no_old_row_is_seen_while_many_written_rows_leave_memory)
     }
 }
 
-/* A staged write puts a whole large file within one entry. */
+/* An uploaded write puts a whole large file within one entry. */
 TEST_F(an_entry_larger_than_the_overlay_is_written_at_once)
 {
     for (int first = 'a'; first <= 'h'; first++) {

@@ -215,6 +215,6 @@ TEST(an_operation_that_frees_space_does_not_count_as_growing)
     assert_false(tree_op_grows(OP(WRITE, write, WRITE_OP(.truncate = true))));
     assert_true(tree_op_grows(OP(XATTR, xattr, XATTR_OP())));
     assert_false(tree_op_grows(OP(XATTR, xattr, XATTR_OP(.remove = true))));
-    assert_true(tree_op_grows(OP(STAGE, stage, STAGE_OP())));
-    assert_false(tree_op_grows(OP(STAGE, stage, STAGE_OP(.drop = true))));
+    assert_true(tree_op_grows(OP(STAGE, stage, UPLOAD_OP())));
+    assert_false(tree_op_grows(OP(STAGE, stage, UPLOAD_OP(.drop = true))));
 }

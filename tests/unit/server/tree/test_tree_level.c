@@ -105,7 +105,7 @@ static void expect_only_from(uint32_t level, const char *feature, const Wire__Re
 
 TEST_F(each_new_operation_and_field_needs_its_level)
 {
-    expect_only_from(FEATURE_FILES, "stage", REQUEST_STAGE(1, .append = wire_text("x")));
+    expect_only_from(FEATURE_FILES, "stage", REQUEST_UPLOAD(1, .append = wire_text("x")));
     expect_only_from(FEATURE_FILES, "xattr", REQUEST_XATTR(AT_ROOT, .name = wire_text("user.a")));
     expect_only_from(FEATURE_FILES, "time of data",
                      REQUEST_SETATTR(AT_ROOT, .set_mtime = true, .of_data = true));
@@ -144,7 +144,7 @@ TEST_F(enforcing_limits_needs_its_level)
 TEST_F(a_new_field_with_the_value_zero_needs_the_level_too)
 {
     /* Session, epoch and sequence number of this command are 1, and its identity is trusted. It writes 0 bytes to the
-     * root, and its field `stage` is present with the value 0. */
+     * root, and its field `upload` is present with the value 0. */
     const uint8_t command[] = {0x08, 1,    0x10, 1,    0x18, 1,    0x2a, 2,    0x08,
                                1,    0x32, 6,    0x12, 4,    0x0a, 0,    0x68, 0};
 

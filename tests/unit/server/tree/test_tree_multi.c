@@ -147,15 +147,15 @@ TEST_F(a_cancel_undoes_a_single_create_and_no_other_transaction)
 
 TEST_F(an_invalid_transaction_is_malformed)
 {
-    Wire__Request *staged = TRANSACTION(PART_WRITE_WITH("/f", .stage = 1, .stage_parts = 1));
+    Wire__Request *uploaded = TRANSACTION(PART_WRITE_WITH("/f", .upload = 1, .upload_parts = 1));
     Wire__Request *longer = TRANSACTION(PART_WRITE_WITH("/f", .bytes_max = FILE_BYTES_LIMIT));
 
     assert_err(apply(REQUEST_MULTI(NULL, 0)), ERR_MALFORMED);
     assert_err(apply(TRANSACTION(WIRE(Part, part, ))), ERR_MALFORMED);
-    assert_err(apply(staged), ERR_MALFORMED);
+    assert_err(apply(uploaded), ERR_MALFORMED);
     assert_err(apply(longer), ERR_MALFORMED);
     raise_level(FEATURE_POSIX);
-    assert_err(apply(staged), ERR_STAGE_LOST);
+    assert_err(apply(uploaded), ERR_STAGE_LOST);
     assert_ok(apply(longer));
 }
 
@@ -210,9 +210,9 @@ TEST_F(the_data_that_one_transaction_writes_is_limited)
     expect_attr("/d/0", .data_bytes == FILE_BYTES_LIMIT);
 }
 
-#define MANY        1200u
-#define STAGE       7u
-#define STAGE_PARTS 3u
+#define MANY         1200u
+#define STAGE        7u
+#define UPLOAD_PARTS 3u
 
 static void expect_nothing_yet(struct tree_fixture *fixture)
 {
@@ -220,18 +220,18 @@ static void expect_nothing_yet(struct tree_fixture *fixture)
     assert_int_equal(tree_node_count(fixture->tree), 3);
 }
 
-/* Packs these parts of a transaction, and stores them as part `number` of the stage. */
-static void stage_parts(uint32_t number, Wire__Part **parts, size_t count)
+/* Packs these parts of a transaction, and stores them as part `number` of the upload. */
+static void upload_parts(uint32_t number, Wire__Part **parts, size_t count)
 {
     struct buffer packed = {0};
 
     assert_ok(wire_pack(&REQUEST_MULTI(parts, count)->op->multi->base, &packed));
-    assert_ok(stage_with(STAGE, number, .append = wire_bytes(packed.data, packed.len)));
+    assert_ok(upload_with(STAGE, number, .append = wire_bytes(packed.data, packed.len)));
     buffer_done(&packed);
 }
 
-/* Makes /d/0, /d/1 and so on, and removes `last`. A stage may hold all parts except the last one. */
-static enum err create_many(const char *last, bool is_staged)
+/* Makes /d/0, /d/1 and so on, and removes `last`. An upload may hold all parts except the last one. */
+static enum err create_many(const char *last, bool is_uploaded)
 {
     for (size_t i = 0; i < MANY; i++) {
         add_part(PART_CREATE(formatted("/d/%zu", i), NODE_FILE));
@@ -239,32 +239,32 @@ static enum err create_many(const char *last, bool is_staged)
     add_part(PART_REMOVE(last));
     Wire__Op *op = added_parts()->op;
     Wire__Part **parts = op->multi->parts;
-    if (is_staged) {
-        for (uint32_t i = 0; i < STAGE_PARTS; i++) {
-            stage_parts(i, parts + i * (MANY / STAGE_PARTS), MANY / STAGE_PARTS);
+    if (is_uploaded) {
+        for (uint32_t i = 0; i < UPLOAD_PARTS; i++) {
+            upload_parts(i, parts + i * (MANY / UPLOAD_PARTS), MANY / UPLOAD_PARTS);
         }
     }
 
     tested->between_iterations = expect_nothing_yet;
     enum err err = fixture_apply(
-        tested, is_staged
-                    ? OP(MULTI, multi,
-                         WIRE(MultiOp, multi_op, .parts = parts + MANY, .n_parts = 1,
-                              .stage = STAGE, .stage_parts = STAGE_PARTS, .part_count = MANY + 1))
-                    : op);
+        tested, is_uploaded ? OP(MULTI, multi,
+                                 WIRE(MultiOp, multi_op, .parts = parts + MANY, .n_parts = 1,
+                                      .upload = STAGE, .upload_parts = UPLOAD_PARTS,
+                                      .part_count = MANY + 1))
+                            : op);
     assert_in_range(tested->pauses, 2, 3);
     return err;
 }
 
-static void expect_all_or_nothing(bool is_staged)
+static void expect_all_or_nothing(bool is_uploaded)
 {
-    assert_err(create_many("/none", is_staged), ERR_NO_NODE);
+    assert_err(create_many("/none", is_uploaded), ERR_NO_NODE);
     expect_result(.part_count == MANY + 1, .parts[0].err == ERR_ROLLED_BACK,
                   .parts[MANY].err == ERR_NO_NODE);
     expect_nothing_yet(tested);
     recount();
 
-    assert_ok(create_many("/f", is_staged));
+    assert_ok(create_many("/f", is_uploaded));
     assert_int_equal(RESULT.change_count, MANY + 1);
     expect_node_count(2 + MANY);
     for (size_t i = 0; i < MANY; i++) {
@@ -274,46 +274,46 @@ static void expect_all_or_nothing(bool is_staged)
 
 TEST_F(a_large_transaction_takes_several_iterations_and_is_seen_when_it_is_done)
 {
-    expect_all_or_nothing(/* is_staged */ false);
+    expect_all_or_nothing(/* is_uploaded */ false);
 }
 
-TEST_F(a_transaction_larger_than_an_entry_has_its_first_parts_in_a_stage)
+TEST_F(a_transaction_larger_than_an_entry_has_its_first_parts_in_an_upload)
 {
     raise_level(FEATURE_LARGE);
-    expect_all_or_nothing(/* is_staged */ true);
-    assert_ok(stage_with(STAGE, 0, .append = wire_text("x"))); /* The stage is free again. */
+    expect_all_or_nothing(/* is_uploaded */ true);
+    assert_ok(upload_with(STAGE, 0, .append = wire_text("x"))); /* The upload is free again. */
 }
 
-#define apply_staged(...) \
-    apply(REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .stage = STAGE, __VA_ARGS__)))
+#define apply_uploaded(...) \
+    apply(REQUEST_OP(MULTI, multi, WIRE(MultiOp, multi_op, .upload = STAGE, __VA_ARGS__)))
 
-TEST_F(a_stage_that_holds_no_parts_of_a_transaction_is_malformed)
+TEST_F(an_upload_that_holds_no_parts_of_a_transaction_is_malformed)
 {
-    const ProtobufCBinaryData stages[] = {BYTES("x"), BYTES("\x10\x07\x18\x01") /* names a stage */,
-                                          BYTES("\x0a\x00")};
+    const ProtobufCBinaryData uploads[] = {
+        BYTES("x"), BYTES("\x10\x07\x18\x01") /* names an upload */, BYTES("\x0a\x00")};
     Wire__Part *part = PART_REMOVE("/f");
 
     raise_level(FEATURE_LARGE);
-    assert_err(apply_staged(.parts = &part, .n_parts = 1, .stage_parts = 1, .part_count = 2),
+    assert_err(apply_uploaded(.parts = &part, .n_parts = 1, .upload_parts = 1, .part_count = 2),
                ERR_STAGE_LOST);
-    for (size_t i = 0; i < COUNT(stages); i++) {
-        assert_ok(stage_with(STAGE, 0, .append = stages[i]));
-        assert_err(apply_staged(.parts = &part, .n_parts = 1, .stage_parts = 1, .part_count = 2),
+    for (size_t i = 0; i < COUNT(uploads); i++) {
+        assert_ok(upload_with(STAGE, 0, .append = uploads[i]));
+        assert_err(apply_uploaded(.parts = &part, .n_parts = 1, .upload_parts = 1, .part_count = 2),
                    ERR_MALFORMED);
         expect_data("/f", "old");
     }
 }
 
-TEST_F(a_refused_transaction_drops_its_stage)
+TEST_F(a_refused_transaction_drops_its_upload)
 {
     Wire__Part *parts[] = {PART_REMOVE("/f"), PART_REMOVE("/f")};
 
     raise_level(FEATURE_LARGE);
-    stage_parts(0, parts, 2);
-    assert_err(apply_staged(.stage_parts = 2, .part_count = 2), ERR_STAGE_LOST);
-    stage_parts(0, parts, 2);
-    assert_err(apply_staged(.stage_parts = 1, .part_count = 1), ERR_MALFORMED);
-    stage_parts(0, parts, 2);
+    upload_parts(0, parts, 2);
+    assert_err(apply_uploaded(.upload_parts = 2, .part_count = 2), ERR_STAGE_LOST);
+    upload_parts(0, parts, 2);
+    assert_err(apply_uploaded(.upload_parts = 1, .part_count = 1), ERR_MALFORMED);
+    upload_parts(0, parts, 2);
     expect_data("/f", "old");
 }
 

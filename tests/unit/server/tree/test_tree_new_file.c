@@ -28,12 +28,12 @@ TEST_F(a_file_gets_its_first_name_together_with_content_and_attributes)
     expect_attr("/whole", .mode == 0444, .gid == 1000, .mtime_ns == 77, .has_xattrs);
 }
 
-TEST_F(staged_parts_can_be_the_first_content)
+TEST_F(uploaded_parts_can_be_the_first_content)
 {
-    Wire__WriteOp *content = WRITE_OP(.at = NOWHERE, .stage = 7, .stage_parts = 2);
+    Wire__WriteOp *content = WRITE_OP(.at = NOWHERE, .upload = 7, .upload_parts = 2);
 
-    assert_ok(stage_with(7, 0, .append = wire_text("first ")));
-    assert_ok(stage_with(7, 1, .append = wire_text("second")));
+    assert_ok(upload_with(7, 0, .append = wire_text("first ")));
+    assert_ok(upload_with(7, 1, .append = wire_text("second")));
     make_with("/staged", NODE_FILE, .content = content);
     expect_data("/staged", "first second");
     assert_err(create_with("/again", NODE_FILE, .content = content), ERR_STAGE_LOST);

@@ -221,7 +221,7 @@ static void add_random_setattr(const char *path)
     add_part(PART(SETATTR, setattr, op));
 }
 
-/* Adds one of the steps that a restore takes. Staged chunks are used in the same transaction. */
+/* Adds one of the steps that a restore takes. Uploaded chunks are used in the same transaction. */
 static void add_random_restore(const char *path, const char *source)
 {
     Wire__Address *from = AT_PAST(source, strlen(source), random_past_zxid());
@@ -232,9 +232,10 @@ static void add_random_restore(const char *path, const char *source)
     } else if (one_in(2)) {
         add_part(PART(SETATTR, setattr, SETATTR_OP(.at = AT(path), .from = from)));
     } else {
-        add_part(PART(CHUNK, chunk,
-                      WIRE(ChunkOp, chunk_op, .stage = 1, .data = wire_text(repeated('s', 2000)))));
-        add_part(PART_WRITE_WITH(path, .stage = 1, .stage_parts = 1));
+        add_part(
+            PART(CHUNK, chunk,
+                 WIRE(ChunkOp, chunk_op, .upload = 1, .data = wire_text(repeated('s', 2000)))));
+        add_part(PART_WRITE_WITH(path, .upload = 1, .upload_parts = 1));
     }
 }
 

@@ -107,23 +107,23 @@ TEST_F(a_node_counts_in_the_quotas_of_all_its_ancestors)
     expect_usage("/", 4, 2);
 }
 
-#define write_stage(...) \
-    write_with("/q/f", .stage_parts = 2, .bytes_max = FILE_BYTES_LIMIT, .stage = __VA_ARGS__)
+#define write_upload(...) \
+    write_with("/q/f", .upload_parts = 2, .bytes_max = FILE_BYTES_LIMIT, .upload = __VA_ARGS__)
 
-TEST_F(large_and_staged_data_count_with_their_final_size)
+TEST_F(large_and_uploaded_data_count_with_their_final_size)
 {
     make_quota_dir("/q", 0, 3 * MIB);
     make_file("/q/f", "x");
     for (uint32_t part = 0; part < 2; part++) {
-        assert_ok(stage_with(1, part, .append = wire_text(repeated('x', MIB))));
-        assert_ok(stage_with(2, part, .append = wire_text(repeated('x', MIB))));
+        assert_ok(upload_with(1, part, .append = wire_text(repeated('x', MIB))));
+        assert_ok(upload_with(2, part, .append = wire_text(repeated('x', MIB))));
     }
     expect_usage("/q", 1, 1);
 
-    assert_ok(write_stage(1));
+    assert_ok(write_upload(1));
     expect_usage("/q", 1, 2 * MIB + 1);
-    assert_err(write_stage(2), ERR_QUOTA);
-    assert_ok(write_stage(2, .truncate = true));
+    assert_err(write_upload(2), ERR_QUOTA);
+    assert_ok(write_upload(2, .truncate = true));
     expect_usage("/q", 1, 2 * MIB);
     assert_ok(remove_node("/q/f"));
     expect_usage("/q", 0, 0);

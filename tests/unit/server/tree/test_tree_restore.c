@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The operations of restore and put: staged chunks and changes, successors of past nodes, and the check for room in a
+ * The operations of restore and put: uploaded chunks and changes, successors of past nodes, and the check for room in a
  * history. test_tree_past.c mixes them with random changes.
  */
 #include "server/tree/nodes/history.h"
@@ -17,11 +17,13 @@ static void prepare(void)
 TREE_FIXTURE(FEATURE_RESTORES, prepare);
 
 #define PAST(path, zxid) AT_PAST(path, strlen(path), zxid)
-#define PART_CHUNK(stage_, number_, ...) \
-    PART(CHUNK, chunk, WIRE(ChunkOp, chunk_op, .stage = (stage_), .number = (number_), __VA_ARGS__))
-#define stage_chunk(...) apply(TRANSACTION(PART_CHUNK(__VA_ARGS__)))
-#define PART_TAKE(path, stage_, parts) \
-    PART_WRITE_WITH(path, .stage = (stage_), .stage_parts = (parts), .bytes_max = FILE_BYTES_LIMIT)
+#define PART_CHUNK(upload_, number_, ...) \
+    PART(CHUNK, chunk,                    \
+         WIRE(ChunkOp, chunk_op, .upload = (upload_), .number = (number_), __VA_ARGS__))
+#define upload_chunk(...) apply(TRANSACTION(PART_CHUNK(__VA_ARGS__)))
+#define PART_TAKE(path, upload_, parts)                                 \
+    PART_WRITE_WITH(path, .upload = (upload_), .upload_parts = (parts), \
+                    .bytes_max = FILE_BYTES_LIMIT)
 #define FILLED(letter, count) .data = wire_text(repeated(letter, count))
 
 static uint64_t history_bytes(void)
@@ -34,8 +36,8 @@ static uint64_t history_bytes(void)
 
 static void write_large(char letter)
 {
-    assert_ok(stage_chunk(1, 1, FILLED(letter, 5)));
-    assert_ok(stage_chunk(1, 0, FILLED(letter, DATA_CHUNK_BYTES)));
+    assert_ok(upload_chunk(1, 1, FILLED(letter, 5)));
+    assert_ok(upload_chunk(1, 0, FILLED(letter, DATA_CHUNK_BYTES)));
     assert_ok(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))));
 }
 
@@ -51,9 +53,9 @@ TEST_F(a_transaction_replaces_large_data_without_writing_any)
     expect_result(.written_bytes < 4 * KIB);
     assert_ok(write_text("/h/f", repeated('c', 2000)));
 
-    assert_ok(stage_chunk(2, 0, .from = PAST("/h/f", first)));
-    assert_ok(stage_chunk(2, 1, .from = PAST("/h/f", first)));
-    assert_err(stage_chunk(2, 2, .from = PAST("/h/f", first)), ERR_INVALID);
+    assert_ok(upload_chunk(2, 0, .from = PAST("/h/f", first)));
+    assert_ok(upload_chunk(2, 1, .from = PAST("/h/f", first)));
+    assert_err(upload_chunk(2, 2, .from = PAST("/h/f", first)), ERR_INVALID);
     reopen();
     assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 2, 2), PART_REMOVE("/none"))), ERR_NO_NODE);
     expect_attr("/h/f", .data_bytes == 2000);
@@ -65,19 +67,19 @@ TEST_F(a_transaction_replaces_large_data_without_writing_any)
 
 TEST_F(chunks_are_taken_only_complete_and_as_the_whole_data)
 {
-    assert_ok(stage_chunk(1, 0, FILLED('a', DATA_INLINE_BYTES_MAX)));
+    assert_ok(upload_chunk(1, 0, FILLED('a', DATA_INLINE_BYTES_MAX)));
     assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 1, 1))), ERR_STAGE_LOST);
-    assert_ok(stage_chunk(1, 1, FILLED('a', 2000)));
+    assert_ok(upload_chunk(1, 1, FILLED('a', 2000)));
     assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))), ERR_STAGE_LOST);
-    assert_err(stage_chunk(1, 1, FILLED('a', 1)), ERR_EXISTS);
-    assert_err(stage_with(1, 2, .append = wire_text("x")), ERR_INVALID);
+    assert_err(upload_chunk(1, 1, FILLED('a', 1)), ERR_EXISTS);
+    assert_err(upload_with(1, 2, .append = wire_text("x")), ERR_INVALID);
 
-    assert_ok(stage_chunk(2, 0, FILLED('a', 2000)));
-    assert_err(write_with("/h/f", .stage = 2, .stage_parts = 1), ERR_INVALID);
+    assert_ok(upload_chunk(2, 0, FILLED('a', 2000)));
+    assert_err(write_with("/h/f", .upload = 2, .upload_parts = 1), ERR_INVALID);
     expect_data("/h/f", "old");
     change_mode("/h/f", 0600);
     become_user(1000);
-    assert_err(stage_chunk(3, 0, .from = AT("/h/f")), ERR_ACCESS);
+    assert_err(upload_chunk(3, 0, .from = AT("/h/f")), ERR_ACCESS);
     assert_ok(close_session(tested->session));
     assert_int_equal(count_tree_rows("D"), 0);
 }
@@ -85,25 +87,25 @@ TEST_F(chunks_are_taken_only_complete_and_as_the_whole_data)
 TEST_F(a_chunk_can_come_in_pieces_up_to_its_size)
 {
     raise_level(FEATURE_PIECES);
-    assert_ok(stage_chunk(1, 1, FILLED('c', 1)));
-    assert_ok(stage_chunk(1, 0, FILLED('a', DATA_CHUNK_BYTES - 2)));
+    assert_ok(upload_chunk(1, 1, FILLED('c', 1)));
+    assert_ok(upload_chunk(1, 0, FILLED('a', DATA_CHUNK_BYTES - 2)));
     assert_err(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))), ERR_STAGE_LOST);
-    assert_err(stage_chunk(1, 0, FILLED('b', 3)), ERR_EXISTS);
-    assert_err(stage_chunk(1, 0, .from = AT("/h/f")), ERR_EXISTS);
+    assert_err(upload_chunk(1, 0, FILLED('b', 3)), ERR_EXISTS);
+    assert_err(upload_chunk(1, 0, .from = AT("/h/f")), ERR_EXISTS);
     reopen();
-    assert_ok(stage_chunk(1, 0, FILLED('b', 2)));
-    assert_ok(stage_chunk(1, 1, FILLED('d', 1)));
+    assert_ok(upload_chunk(1, 0, FILLED('b', 2)));
+    assert_ok(upload_chunk(1, 1, FILLED('d', 1)));
     assert_ok(apply(TRANSACTION(PART_TAKE("/h/f", 1, 2))));
     expect_data_at("/h/f", DATA_CHUNK_BYTES - 3, "abbcd", 5);
-    assert_int_equal(tree_staged(TREE).chunk_bytes, 0);
+    assert_int_equal(tree_uploaded(TREE).chunk_bytes, 0);
 }
 
-TEST_F(a_piece_that_was_overtaken_is_refused_and_its_stage_cannot_be_taken)
+TEST_F(a_piece_that_was_overtaken_is_refused_and_its_upload_cannot_be_taken)
 {
     raise_level(FEATURE_PIECES);
     uint64_t first = ++tested->sequence;
-    assert_ok(stage_chunk(1, 0, FILLED('b', DATA_CHUNK_BYTES / 2)));
-    assert_ok(stage_chunk(1, 1, FILLED('c', 1)));
+    assert_ok(upload_chunk(1, 0, FILLED('b', DATA_CHUNK_BYTES / 2)));
+    assert_ok(upload_chunk(1, 1, FILLED('c', 1)));
     reopen();
     assert_err(apply_as(first, TRANSACTION(PART_CHUNK(1, 0, FILLED('a', DATA_CHUNK_BYTES / 2)))),
                ERR_STAGE_LOST);
@@ -113,10 +115,10 @@ TEST_F(a_piece_that_was_overtaken_is_refused_and_its_stage_cannot_be_taken)
     assert_int_equal(count_tree_rows("D") + count_tree_rows("T"), 0);
 }
 
-TEST_F(many_stages_end_with_their_session_in_several_entries)
+TEST_F(many_uploads_end_with_their_session_in_several_entries)
 {
-    for (uint64_t stage = 1; stage <= ENDING_STAGE_PARTS_MAX + 1; stage++) {
-        add_part(PART_CHUNK(stage, 0, FILLED('a', 1)));
+    for (uint64_t upload = 1; upload <= ENDING_UPLOAD_PARTS_MAX + 1; upload++) {
+        add_part(PART_CHUNK(upload, 0, FILLED('a', 1)));
     }
     assert_ok(apply(added_parts()));
     assert_ok(close_session(tested->session));
@@ -127,17 +129,17 @@ TEST_F(many_stages_end_with_their_session_in_several_entries)
 
 /* ---- transactions ---- */
 
-TEST_F(a_native_client_stages_changes_as_parts_and_not_as_bytes)
+TEST_F(a_native_client_uploads_changes_as_parts_and_not_as_bytes)
 {
     Wire__Part *part = PART_REMOVE("/h/f");
     Wire__Request *request = REQUEST_OP(
-        MULTI, multi, WIRE(MultiOp, multi_op, .stage = 1, .stage_parts = 1, .part_count = 1));
+        MULTI, multi, WIRE(MultiOp, multi_op, .upload = 1, .upload_parts = 1, .part_count = 1));
     struct buffer packed = {0};
 
     assert_ok(wire_pack(&REQUEST_MULTI(&part, 1)->op->multi->base, &packed));
-    assert_ok(stage_with(1, 0, .append = wire_bytes(packed.data, packed.len)));
+    assert_ok(upload_with(1, 0, .append = wire_bytes(packed.data, packed.len)));
     assert_err(apply(request), ERR_STAGE_LOST);
-    assert_ok(stage_with(1, 0, .changes = &part, .n_changes = 1));
+    assert_ok(upload_with(1, 0, .changes = &part, .n_changes = 1));
     assert_ok(apply(request));
     expect_missing("/h/f");
     buffer_done(&packed);

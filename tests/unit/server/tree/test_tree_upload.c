@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A large write is sent in parts, which stay invisible in a stage until its last entry.
+ * A large write is sent in parts, which stay invisible in an upload until its last entry.
  */
 #include "tests/lib/tree_steps.h"
 
-#define stage_text(stage, part, text) stage_with(stage, part, .append = wire_text(text))
-#define stage_range(stage, part, offset, text) \
-    stage_with(stage, part, RANGES(RANGE(offset, wire_text(text))))
-#define drop(stage) stage_with(stage, 0, .drop = true)
-/* Writes a stage to /f. The arguments are the stage, its number of parts and further fields. */
-#define commit(number, ...)       write_with("/f", .stage = (number), .stage_parts = __VA_ARGS__)
-#define expect_staged_rows(count) assert_int_equal(count_tree_rows("T"), count)
+#define upload_text(upload, part, text) upload_with(upload, part, .append = wire_text(text))
+#define upload_range(upload, part, offset, text) \
+    upload_with(upload, part, RANGES(RANGE(offset, wire_text(text))))
+#define drop(upload) upload_with(upload, 0, .drop = true)
+/* Writes an upload to /f. The arguments are the upload, its number of parts and further fields. */
+#define commit(number, ...)         write_with("/f", .upload = (number), .upload_parts = __VA_ARGS__)
+#define expect_uploaded_rows(count) assert_int_equal(count_tree_rows("T"), count)
 
 static void prepare(void)
 {
@@ -21,25 +21,25 @@ TREE_FIXTURE(FEATURE_ZOOKEEPER, prepare);
 
 TEST_F(the_parts_are_applied_between_the_truncate_and_the_ranges)
 {
-    assert_ok(stage_text(7, 1, "-one"));
-    assert_ok(stage_range(7, 2, 3, "cde"));
-    assert_ok(stage_range(7, 0, 2, "BCD"));
-    assert_ok(stage_text(7, 3, "-three"));
+    assert_ok(upload_text(7, 1, "-one"));
+    assert_ok(upload_range(7, 2, 3, "cde"));
+    assert_ok(upload_range(7, 0, 2, "BCD"));
+    assert_ok(upload_text(7, 3, "-three"));
     expect_data("/f", "0123456789");
 
     assert_ok(commit(7, 4, .truncate = true, .truncate_bytes = 4, RANGES(RANGE(5, wire_text("!"))),
                      .append = wire_text("-end")));
     expect_data("/f", "01Bcd!-one-three-end");
-    expect_staged_rows(0);
+    expect_uploaded_rows(0);
     expect_result(.attr.version == 1, .change_count == 1);
 }
 
-TEST_F(a_change_names_the_chunks_that_staged_ranges_have_touched)
+TEST_F(a_change_names_the_chunks_that_uploaded_ranges_have_touched)
 {
     assert_ok(write_with("/f", .truncate = true, .truncate_bytes = 6 * MIB, .bytes_max = 6 * MIB));
     assert_ok(
-        stage_with(7, 0, RANGES(RANGE(MIB + 5, wire_text("a")), RANGE(3 * MIB, wire_text("b")))));
-    assert_ok(stage_range(7, 1, 5 * MIB - 1, "cd"));
+        upload_with(7, 0, RANGES(RANGE(MIB + 5, wire_text("a")), RANGE(3 * MIB, wire_text("b")))));
+    assert_ok(upload_range(7, 1, 5 * MIB - 1, "cd"));
     assert_ok(commit(7, 2));
     expect_fields(RESULT.changes[0].in_place, .chunks == 0x3a, .from == MIB + 5,
                   .to == 5 * MIB + 1);
@@ -55,31 +55,31 @@ TEST_F(a_long_write_takes_several_iterations_and_is_seen_when_it_is_done)
     const uint32_t parts = 8;
 
     for (uint32_t i = 0; i < parts; i++) {
-        assert_ok(stage_text(1, i, repeated('x', FILE_BYTES_MAX)));
+        assert_ok(upload_text(1, i, repeated('x', FILE_BYTES_MAX)));
     }
     tested->between_iterations = expect_old_data;
     assert_ok(commit(1, parts, .bytes_max = FILE_BYTES_LIMIT));
     /* Reading the parts takes one iteration. Each further iteration writes two chunks. */
     assert_in_range(tested->pauses, parts / 2 + 1, parts);
     expect_attr("/f", .data_bytes == 10 + parts * FILE_BYTES_MAX);
-    expect_staged_rows(0);
+    expect_uploaded_rows(0);
 }
 
-TEST_F(a_stage_is_written_once_and_its_number_can_be_used_again)
+TEST_F(an_upload_is_written_once_and_its_number_can_be_used_again)
 {
-    assert_ok(stage_text(1, 0, "x"));
+    assert_ok(upload_text(1, 0, "x"));
     assert_ok(commit(1, 1));
     assert_err(commit(1, 1), ERR_STAGE_LOST);
     expect_data("/f", "0123456789x");
-    assert_ok(stage_text(1, 0, "y"));
+    assert_ok(upload_text(1, 0, "y"));
     assert_ok(commit(1, 1));
     expect_data("/f", "0123456789xy");
 }
 
 TEST_F(a_write_with_missing_parts_changes_nothing)
 {
-    assert_ok(stage_text(1, 0, "x"));
-    assert_ok(stage_text(1, 2, "z"));
+    assert_ok(upload_text(1, 0, "x"));
+    assert_ok(upload_text(1, 2, "z"));
     assert_err(commit(1, 3), ERR_STAGE_LOST);
     assert_err(commit(1, 2), ERR_STAGE_LOST);
     assert_err(commit(1, 1), ERR_STAGE_LOST);
@@ -88,110 +88,110 @@ TEST_F(a_write_with_missing_parts_changes_nothing)
     assert_err(commit(0, 1), ERR_MALFORMED);
     expect_data("/f", "0123456789");
 
-    assert_ok(stage_text(1, 1, "y"));
+    assert_ok(upload_text(1, 1, "y"));
     assert_ok(commit(1, 3));
     expect_data("/f", "0123456789xyz");
 }
 
-TEST_F(a_refused_write_keeps_the_stage)
+TEST_F(a_refused_write_keeps_the_upload)
 {
-    assert_ok(stage_range(1, 0, 2 * MIB, "x"));
+    assert_ok(upload_range(1, 0, 2 * MIB, "x"));
     assert_err(commit(1, 1, .if_version = true, .version = 9, .bytes_max = FILE_BYTES_LIMIT),
                ERR_BAD_VERSION);
     assert_err(commit(1, 1, .bytes_max = 2 * MIB), ERR_FILE_TOO_BIG);
-    expect_staged_rows(3);
+    expect_uploaded_rows(3);
     assert_ok(commit(1, 1, .bytes_max = FILE_BYTES_LIMIT));
     expect_attr("/f", .data_bytes == 2 * MIB + 1);
-    expect_staged_rows(0);
+    expect_uploaded_rows(0);
 }
 
 TEST_F(bad_parts_are_refused)
 {
-    assert_err(stage_text(0, 0, "x"), ERR_INVALID);
-    assert_err(stage_text(1, 0, ""), ERR_INVALID);
-    assert_err(stage_range(1, 0, 5, ""), ERR_INVALID);
-    assert_err(stage_text(1, STAGE_PARTS_MAX, "x"), ERR_LIMIT);
-    assert_err(stage_range(1, 0, FILE_BYTES_LIMIT, "x"), ERR_FILE_TOO_BIG);
-    assert_err(stage_range(1, 0, UINT64_MAX, "xx"), ERR_FILE_TOO_BIG);
-    assert_err(stage_with(1, 0, .drop = true, .append = wire_text("x")), ERR_MALFORMED);
-    expect_staged_rows(0);
+    assert_err(upload_text(0, 0, "x"), ERR_INVALID);
+    assert_err(upload_text(1, 0, ""), ERR_INVALID);
+    assert_err(upload_range(1, 0, 5, ""), ERR_INVALID);
+    assert_err(upload_text(1, UPLOAD_PARTS_MAX, "x"), ERR_LIMIT);
+    assert_err(upload_range(1, 0, FILE_BYTES_LIMIT, "x"), ERR_FILE_TOO_BIG);
+    assert_err(upload_range(1, 0, UINT64_MAX, "xx"), ERR_FILE_TOO_BIG);
+    assert_err(upload_with(1, 0, .drop = true, .append = wire_text("x")), ERR_MALFORMED);
+    expect_uploaded_rows(0);
 
-    assert_ok(stage_text(1, STAGE_PARTS_MAX - 1, "x"));
-    assert_err(stage_text(1, STAGE_PARTS_MAX - 1, "x"), ERR_EXISTS);
-    expect_staged_rows(3);
+    assert_ok(upload_text(1, UPLOAD_PARTS_MAX - 1, "x"));
+    assert_err(upload_text(1, UPLOAD_PARTS_MAX - 1, "x"), ERR_EXISTS);
+    expect_uploaded_rows(3);
 }
 
-TEST_F(a_dropped_stage_leaves_nothing)
+TEST_F(a_dropped_upload_leaves_nothing)
 {
     assert_ok(drop(1));
-    assert_ok(stage_text(1, 0, "x"));
-    assert_ok(stage_text(1, 1, "x"));
-    assert_ok(stage_text(2, 5, "x"));
+    assert_ok(upload_text(1, 0, "x"));
+    assert_ok(upload_text(1, 1, "x"));
+    assert_ok(upload_text(2, 5, "x"));
     assert_ok(drop(1));
-    expect_staged_rows(3);
+    expect_uploaded_rows(3);
     assert_ok(drop(2));
-    expect_staged_rows(0);
+    expect_uploaded_rows(0);
 }
 
-TEST_F(stages_belong_to_their_session_and_end_with_it)
+TEST_F(uploads_belong_to_their_session_and_end_with_it)
 {
     uint64_t first = tested->session;
 
-    assert_ok(stage_text(1, 0, "first"));
-    assert_ok(stage_text(9, 3, "first"));
+    assert_ok(upload_text(1, 0, "first"));
+    assert_ok(upload_text(9, 3, "first"));
     open_session(2);
     assert_err(commit(1, 1), ERR_STAGE_LOST);
-    assert_ok(stage_text(1, 0, "second"));
+    assert_ok(upload_text(1, 0, "second"));
     assert_ok(close_session(first));
-    expect_staged_rows(3);
+    expect_uploaded_rows(3);
     assert_ok(commit(1, 1));
     expect_data("/f", "0123456789second");
 }
 
-TEST_F(a_new_node_may_take_its_data_from_a_stage)
+TEST_F(a_new_node_may_take_its_data_from_an_upload)
 {
-    assert_err(create_with("/new", NODE_PLAIN, .stage = 7, .stage_parts = 2), ERR_MALFORMED);
+    assert_err(create_with("/new", NODE_PLAIN, .upload = 7, .upload_parts = 2), ERR_MALFORMED);
     raise_level(FEATURE_POSIX);
-    assert_ok(stage_text(7, 0, "first "));
-    assert_err(create_with("/new", NODE_PLAIN, .stage = 7, .stage_parts = 2), ERR_STAGE_LOST);
-    assert_ok(stage_text(7, 1, "second"));
-    assert_err(create_with("/f", NODE_PLAIN, .stage = 7, .stage_parts = 2), ERR_EXISTS);
+    assert_ok(upload_text(7, 0, "first "));
+    assert_err(create_with("/new", NODE_PLAIN, .upload = 7, .upload_parts = 2), ERR_STAGE_LOST);
+    assert_ok(upload_text(7, 1, "second"));
+    assert_err(create_with("/f", NODE_PLAIN, .upload = 7, .upload_parts = 2), ERR_EXISTS);
 
-    make_with("/new", NODE_PLAIN, .stage = 7, .stage_parts = 2);
+    make_with("/new", NODE_PLAIN, .upload = 7, .upload_parts = 2);
     expect_data("/new", "first second");
     expect_attr("/new", .version == 0);
-    expect_staged_rows(0);
+    expect_uploaded_rows(0);
 }
 
-TEST_F(a_zookeeper_client_loses_its_stages_when_it_attaches)
+TEST_F(a_zookeeper_client_loses_its_uploads_when_it_attaches)
 {
     raise_level(FEATURE_POSIX);
     fixture_open_in_order(tested, 9);
-    assert_ok(stage_text(1, 0, "x"));
-    expect_staged_rows(3);
+    assert_ok(upload_text(1, 0, "x"));
+    expect_uploaded_rows(3);
     assert_ok(fixture_attach(tested, tested->session, 9, 10));
-    expect_staged_rows(0);
+    expect_uploaded_rows(0);
 }
 
-TEST_F(the_staged_bytes_of_a_session_are_limited)
+TEST_F(the_uploaded_bytes_of_a_session_are_limited)
 {
-    const uint32_t fit = STAGED_BYTES_MAX / (FILE_BYTES_MAX + STAGE_PART_BYTES + 5);
+    const uint32_t fit = UPLOADED_BYTES_MAX / (FILE_BYTES_MAX + UPLOAD_PART_BYTES + 5);
     const char *large = repeated('x', FILE_BYTES_MAX);
 
     for (uint32_t i = 0; i < fit; i++) {
-        assert_ok(stage_text(1 + i % 2, i, large));
+        assert_ok(upload_text(1 + i % 2, i, large));
     }
-    assert_err(stage_text(3, 0, large), ERR_LIMIT);
-    assert_ok(stage_text(3, 0, "x"));
+    assert_err(upload_text(3, 0, large), ERR_LIMIT);
+    assert_ok(upload_text(3, 0, "x"));
     assert_ok(drop(1));
-    assert_ok(stage_text(3, 1, large));
+    assert_ok(upload_text(3, 1, large));
 }
 
-TEST_F(a_repeated_command_stages_once)
+TEST_F(a_repeated_command_uploads_once)
 {
-    assert_ok(stage_text(1, 0, "x"));
+    assert_ok(upload_text(1, 0, "x"));
     tested->sequence--;
-    assert_ok(stage_text(1, 0, "x"));
+    assert_ok(upload_text(1, 0, "x"));
     assert_true(RESULT.replayed);
     assert_ok(commit(1, 1));
     tested->sequence--;
@@ -205,7 +205,7 @@ TEST_F(the_largest_file_is_written_by_one_small_entry)
     const uint32_t parts = FILE_BYTES_LIMIT / FILE_BYTES_MAX;
 
     for (uint32_t i = 0; i < parts; i++) {
-        assert_ok(stage_text(1, i, repeated((char)(i + 1), FILE_BYTES_MAX)));
+        assert_ok(upload_text(1, i, repeated((char)(i + 1), FILE_BYTES_MAX)));
     }
     assert_ok(commit(1, parts, .truncate = true, .bytes_max = FILE_BYTES_LIMIT));
     expect_attr("/f", .data_bytes == FILE_BYTES_LIMIT);
@@ -234,8 +234,8 @@ static ProtobufCBinaryData random_bytes(uint8_t *out, size_t len)
     return wire_bytes(out, len);
 }
 
-/* Puts two random ranges and an append into the stage and into the model. */
-static void stage_random_part(uint32_t part)
+/* Puts two random ranges and an append into the upload and into the model. */
+static void upload_random_part(uint32_t part)
 {
     static uint8_t bytes[3][RANGE_BYTES];
     Wire__Range ranges[2];
@@ -249,7 +249,7 @@ static void stage_random_part(uint32_t part)
     }
     ProtobufCBinaryData append = random_bytes(bytes[2], 1 + random_below(200000));
     assert_ok(buffer_append(&appended, append.data, append.len));
-    assert_ok(stage_with(1, part, RANGES(&ranges[0], &ranges[1]), .append = append));
+    assert_ok(upload_with(1, part, RANGES(&ranges[0], &ranges[1]), .append = append));
 }
 
 TEST_F(random_parts_make_the_same_file_as_a_flat_model)
@@ -267,7 +267,7 @@ TEST_F(random_parts_make_the_same_file_as_a_flat_model)
         memcpy(model, "0123456789", model_len);
 
         for (uint32_t part = 0; part < PARTS; part++) {
-            stage_random_part(part);
+            upload_random_part(part);
         }
         assert_ok(commit(1, PARTS, .truncate = truncates, .bytes_max = FILE_BYTES_LIMIT));
         expect_attr("/f", .data_bytes == model_len + appended.len);
