@@ -28,9 +28,9 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/base/timer.h"
+#include "fs/mount/inject/injector.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/locks/stopper.h"
-#include "fs/mount/replay/replayer.h"
 
 /* This environment variable holds the failure count, the descriptors of the shared memory and the device, and
  * lacks_resend. */
@@ -203,7 +203,7 @@ void holder_serving(int device, bool can_resend)
     if (!can_resend) {
         send_message(MESSAGE_LACKS_RESEND);
     }
-    if (!replayer_send(holder.ends[1], device)) {
+    if (!injector_send(holder.ends[1], device)) {
         send_message(MESSAGE_NEXT);
     }
 }
@@ -335,7 +335,7 @@ static bool on_message(struct watch *watch)
     if (recv(holder.ends[0], &byte, 1, MSG_PEEK) != 1) {
         return false;
     }
-    int device = replayer_receive(holder.ends[0]);
+    int device = injector_receive(holder.ends[0]);
     if (byte == MESSAGE_LACKS_RESEND) {
         holder.lacks_resend = true;
     } else if (watch->served_ms == 0) {

@@ -25,6 +25,7 @@
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
 #include "fs/mount/kernel/order.h"
@@ -40,7 +41,6 @@
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/reload.h"
-#include "fs/mount/replay/replay.h"
 
 /* A start that has not reached the ensemble within this time fails, unless it is meant to go on. */
 #define START_DEADLINE_MS 10000u
@@ -92,7 +92,7 @@ static void on_client_closed(void *arg)
     struct mount *mount = &life->mount;
     mount->client = NULL;
     modules_end(mount);
-    replay_close(mount);
+    inject_close(mount);
     inval_close(mount->inval);
     mount->inval = NULL;
     device_close(mount->device);
@@ -105,7 +105,7 @@ static void begin_close(struct life *life)
     if (life->phase != LIFE_CLOSING) {
         life->phase = LIFE_CLOSING;
         mirroring_stop(&life->mount);
-        replay_interrupt(&life->mount);
+        inject_interrupt(&life->mount);
         client_close(life->mount.client, on_client_closed, life);
         stream_end_all(&life->mount);
         relay_end_all(&life->mount);
@@ -262,7 +262,7 @@ static void on_invalidated(void *arg)
 {
     name_cache_progress(arg);
     order_progress(arg);
-    replay_progress(arg);
+    inject_progress(arg);
 }
 
 static enum err mount_now(struct life *life)
@@ -278,7 +278,7 @@ static enum err mount_now(struct life *life)
                                        .descriptor = holder_device()};
     enum err err = device_open(mount, &users, &life->error);
     if (err == ERR_OK) {
-        replay_begin(mount, device_number(mount->device), holder_device() >= 0 /* is_takeover */);
+        inject_begin(mount, device_number(mount->device), holder_device() >= 0 /* is_takeover */);
         err = inval_new(&life->loop, device_session(mount->device), on_invalidated, mount,
                         &mount->inval);
     }
@@ -333,7 +333,7 @@ static void on_adopted(void *arg, enum err err)
     } else if (mount->events_missing) {
         follow_session(life); /* The session may have been attached during the takeover. */
     } else {
-        replay_resume(mount);
+        inject_resume(mount);
     }
 }
 
@@ -665,8 +665,8 @@ static enum err start(struct life *life)
                                      .arg = life};
     err = modules_new(mount);
     mount->locks->claims.table = holder_jobs();
-    if (err == ERR_OK && life->given.replay_fd >= 0) {
-        err = replay_open(mount, life->given.replay_fd);
+    if (err == ERR_OK && life->given.inject_fd >= 0) {
+        err = inject_open(mount, life->given.inject_fd);
     }
     if (err == ERR_OK) {
         const struct mirroring_start mirror = {.key = options.key != NULL ? options.key->name : "",

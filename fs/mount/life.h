@@ -7,7 +7,7 @@
 #include "fs/mount/base/mount.h"
 
 struct life_start {
-    int replay_fd; /* the result of replayer_start, or -1 */
+    int inject_fd; /* the result of injector_start, or -1 */
     /* The key from the key file. Its name is "" if the file cannot be read; the previous process's key is used then. */
     const struct tls_psk *key;
     /* Reports the result of the start, once. An empty text means that the mount is being served; otherwise the text is

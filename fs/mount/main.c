@@ -25,11 +25,11 @@
 #include "fs/mount/base/mount_options.h"
 #include "fs/mount/base/probe.h"
 #include "fs/mount/holder.h"
+#include "fs/mount/inject/injector.h"
 #include "fs/mount/kernel/aside.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/life.h"
 #include "fs/mount/remount.h"
-#include "fs/mount/replay/replayer.h"
 #include "fs/mount/trial.h"
 
 #define REPORT_BYTES 1024u /* for a report to the parent */
@@ -196,7 +196,7 @@ static int serve(void)
 {
     bool map_root = geteuid() != 0 && options.default_permissions;
     const struct life_start given = {
-        .replay_fd = options.inotify_off ? -1 : replayer_start(options.mountpoint, map_root),
+        .inject_fd = options.inotify_off ? -1 : injector_start(options.mountpoint, map_root),
         .key = &key,
         .started = notify_parent,
         .delayed = release_parent};

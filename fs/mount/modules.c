@@ -11,6 +11,7 @@
 #include "fs/mount/control/relay_sessions.h"
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
@@ -23,7 +24,6 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/past/view_node.h"
-#include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 #include "fs/mount/tasks/task.h"
 
@@ -49,9 +49,9 @@ static struct modules {
 enum err modules_new(struct mount *mount)
 {
     modules =
-        (struct modules){.publishes = {.refused = lease_refused, .published = replay_published},
+        (struct modules){.publishes = {.refused = lease_refused, .published = inject_published},
                          .tasks = {.is_dead = lease_is_dead, .free_walk = retry_free_walk},
-                         .name_cache.recalled = replay_progress,
+                         .name_cache.recalled = inject_progress,
                          .view_nodes.generation = (uint32_t)clock_realtime_ns()};
     mount->order = &modules.order;
     mount->name_cache = &modules.name_cache;

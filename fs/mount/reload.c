@@ -11,12 +11,12 @@
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
 #include "fs/mount/holder.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/past/view.h"
-#include "fs/mount/replay/replay.h"
 
 #define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */
 #define PAUSE_MS_MAX 60000u
@@ -62,7 +62,7 @@ static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
          "remove this mount's nodes that have a lifetime, or stop their owners"},
         {mount->old_versions.count > 0, "old_versions",
          "close the files that were replaced since they were opened"},
-        {replay_is_busy(mount), "event_injection", "wait for the events of other hosts' changes"},
+        {inject_is_busy(mount), "event_injection", "wait for the events of other hosts' changes"},
     };
     unsigned reasons = 0;
     for (unsigned i = 0; i < sizeof waits / sizeof waits[0]; i++) {

@@ -2,8 +2,8 @@
  *
  * Read-only mode is enforced in two places. The mount process refuses changes (ops_may_change), including changes made
  * through bind mounts. The kernel marks this mount point read-only, so that programs can see the mode. The kernel's
- * superblock stays writable, because the replay workers generate inotify events by repeating other hosts' changes as
- * system calls (replayer.c). On a read-only superblock those calls would fail.
+ * superblock stays writable, because the injection workers generate inotify events by repeating other hosts' changes as
+ * system calls (injector.c). On a read-only superblock those calls would fail.
  */
 #include "fs/mount/remount.h"
 

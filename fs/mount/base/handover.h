@@ -23,7 +23,7 @@
 /* Room for the negotiated INIT with its header; the kernel sends it only once. */
 #define HANDOVER_INIT_BYTES 128u
 
-/* Maximum number of replay workers that are recorded (replayer.h). */
+/* Maximum number of injection workers that are recorded (injector.h). */
 #define HANDOVER_WORKERS_MAX 8u
 
 /* Maximum number of second tries that are recorded. */
@@ -74,9 +74,9 @@ struct handover_file {
 /* A position between two changes, as in a Watch. The watchers on this host have heard of all changes before it. */
 struct handover_position {
     uint64_t zxid;    /* 0 if the position is unknown */
-    uint64_t session; /* the mount's session at that time; its changes need no replay */
+    uint64_t session; /* the mount's session at that time; its changes need no injection */
     uint32_t skip;
-    uint32_t is_current; /* every event received since has been replayed */
+    uint32_t is_current; /* every event received since has been injected */
 };
 
 /* A system call that the kernel is retrying (retry.h). */
@@ -105,13 +105,13 @@ struct handover_head {
     /* newest zxid that programs on this host may have seen */
     uint64_t zxid_seen;
     uint64_t nodeids;                      /* temporary nodeids issued so far (kinode.c) */
-    int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the replay workers; 0 in unused slots */
+    int32_t workers[HANDOVER_WORKERS_MAX]; /* pids of the injection workers; 0 in unused slots */
     enum remounted remounted;
     uint32_t has_layers;  /* at least one directory is an overlay layer (recognized.h) */
     uint64_t root_ino;    /* the mounted directory; 0 if that is the tree's root, or unknown */
     uint64_t mirror_zxid; /* the state that the mirror shows; 0 if the mount works without one */
     /* An older program does not keep this field current. So it is valid only if its session is `session`. */
-    struct handover_position replayed;
+    struct handover_position injected;
     struct handover_retry retries[HANDOVER_RETRIES_MAX];
     uint64_t aliases; /* aliases of directories issued so far (ops_moved.c) */
     /* The kernel may have lent names until this time (CLOCK_MONOTONIC), and until a second after these threads have run

@@ -80,8 +80,8 @@ struct mount {
     struct own *own;
     struct view_nodes *view_nodes;
     struct ops *ops;
-    struct replay *replay; /* NULL with the option inotify=off */
-    struct mirror *mirror; /* NULL without the option mirror= */
+    struct injection *injection; /* NULL with the option inotify=off */
+    struct mirror *mirror;       /* NULL without the option mirror= */
 
     /* Tables and lists. Each belongs to the source file with the same name. */
     struct inode *inodes;          /* by ino */

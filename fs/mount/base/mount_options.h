@@ -32,7 +32,7 @@ struct mount_options {
     bool hard;          /* wait forever for the ensemble; a signal can interrupt the wait */
     bool sync;          /* publish each write */
     bool linearizable;  /* each open and lookup is a read barrier */
-    bool inotify_off;   /* changes made elsewhere are not replayed for watchers */
+    bool inotify_off;   /* changes made elsewhere are not injected for watchers */
     bool versions_off;  /* readers keep no old content when a file is replaced */
     bool name_cache;    /* the kernel may cache quiet names, also where that is not the default */
     bool no_name_cache; /* it may not; this overrides name_cache */

@@ -19,6 +19,7 @@
 #include "fs/mount/files/handle.h"
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/publish.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/opened_path.h"
@@ -33,7 +34,6 @@
 #include "fs/mount/nodes/removed.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
-#include "fs/mount/replay/replay.h"
 
 /* Keeps the cached extended attributes of a node across a change of its data or its names. The kernel needs the ACL for
  * each access, also in an outage. */
@@ -277,7 +277,7 @@ static void note_rights(struct mount *mount, const Wire__Attr *attr)
 
 void changes_event(struct mount *mount, const Wire__Event *event)
 {
-    const struct replay_before before = replay_before(mount, event);
+    const struct inject_before before = inject_before(mount, event);
     opened_paths_note_event(mount, event);
     mount->change_count++;
     name_cache_note_event(mount, event);
@@ -316,7 +316,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     case _WIRE__EVENT_KIND_IS_INT_SIZE:
         break;
     }
-    replay_event(mount, event, &before);
+    inject_event(mount, event, &before);
     forget_gone(mount, event->ino);
     forget_gone(mount, event->replaced_ino);
 }
@@ -326,7 +326,7 @@ void changes_event(struct mount *mount, const Wire__Event *event)
 void changes_detached(struct mount *mount)
 {
     mount->events_missing = true;
-    replay_interrupt(mount);
+    inject_interrupt(mount);
     prefetches_drop(mount);
 }
 
@@ -342,7 +342,7 @@ static void on_reclaimed(void *arg, enum err err)
     if (err == ERR_OK && mount_status(mount).is_attached) {
         mount->events_missing = false;
         mount->unreported_zxid = 0;
-        replay_resume(mount);
+        inject_resume(mount);
     }
     /* An error means that the connection has broken again. The reclaim is repeated after the next reconnect. */
     mount->reclaim = RECLAIM_NONE;
@@ -388,14 +388,14 @@ void changes_new_root(struct mount *mount, const Wire__Attr *attr, uint64_t gran
     mount->handover->head->root_ino = root->ino;
     inode_add_lookup(root, inode_nodeid(mount, root->ino, FACE_DIR));
     inode_unref(mount, old);
-    replay_lose_position(mount);
+    inject_lose_position(mount);
     changes_resync(mount, root, attr);
 }
 
 void changes_restored(struct mount *mount)
 {
     struct inode *next = NULL;
-    replay_lose_position(mount);
+    inject_lose_position(mount);
     for (struct inode *inode = mount->inodes; inode != NULL; inode = next) {
         inode_ref(inode);
         forget_zxids(mount, inode);
@@ -430,7 +430,7 @@ void changes_reclaim(struct mount *mount)
     size_t count = 0;
     struct client_promise *promises = calloc(HASH_COUNT(mount->inodes) + 1, sizeof *promises);
     CHECK(promises != NULL);
-    replay_interrupt(mount);
+    inject_interrupt(mount);
     for (struct inode *inode = mount->inodes; inode != NULL; inode = inode->hh.next) {
         listing_drop(mount, inode);
         if (inode->promised && !inode->gone && !mirror_covers(mount, inode->ino)) {

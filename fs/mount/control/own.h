@@ -26,7 +26,7 @@ extern const struct fuse_lowlevel_ops own_files;
  * directories it only tells inodes apart. */
 uint64_t own_number(fuse_ino_t nodeid);
 
-/* Returns the nodeid of an empty stand-in directory that `number` identifies (replay.h). `number` must not be 0. */
+/* Returns the nodeid of an empty stand-in directory that `number` identifies (inject.h). `number` must not be 0. */
 fuse_ino_t own_folder(uint64_t number);
 
 /* Replies to the LOOKUP of RELAY_NAME in a directory of the tree. */

@@ -8,11 +8,11 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/locks/watched.h"
 #include "fs/mount/nodes/name_cache.h"
-#include "fs/mount/replay/replay.h"
 
 /* ---- status ---- */
 
@@ -63,7 +63,7 @@ void status_text(struct task *task)
 {
     struct mount *mount = task->mount;
     struct client_status status = mount_status(mount);
-    struct replay_stats replay = replay_stats(mount);
+    struct inject_stats injection = inject_stats(mount);
     uint64_t stale_ms =
         status.stale_since_ms == 0 ? 0 : clock_boottime_ms() - status.stale_since_ms;
     uint64_t lag =
@@ -92,9 +92,9 @@ void status_text(struct task *task)
         {"old_versions", mount->old_versions.count},
         {"old_version_bytes", mount->old_versions.bytes},
         {"file_bytes_max", mount_file_bytes_max(mount)},
-        {"replayed", replay.done},
-        {"replay_waiting", replay.waiting},
-        {"replay_dropped", replay.dropped},
+        {"replayed", injection.done},
+        {"replay_waiting", injection.waiting},
+        {"replay_dropped", injection.dropped},
         {"requests", mount->requests},
         {"calls", status.calls},
         {"read_only", mount->options->read_only},

@@ -151,7 +151,7 @@ static bool asks_to_kill_privilege(const struct device *device, size_t len)
     return false;
 }
 
-/* True if `pid` is a replay worker of the previous mount process (replayer.h). A replay worker repeats the changes of
+/* True if `pid` is an injection worker of the previous mount process (injector.h). An injection worker repeats the changes of
  * other hosts, only to generate inotify events. This process would execute the worker's requests as real changes, so it
  * must refuse them. The worker has already been killed and exits after any reply. */
 static bool is_old_worker(const struct device *device, pid_t pid)
@@ -294,7 +294,7 @@ static ssize_t on_write(void *arg, const struct iovec *iov, int count)
     if (unique == 0) {
         return intercept_bypass(device->fd, iov, count);
     }
-    /* The INIT that a new process repeats shows programs nothing. The replay still needs the earlier value. */
+    /* The INIT that a new process repeats shows programs nothing. The injection still needs the earlier value. */
     if (device->mount->client != NULL && device->init != INIT_AWAITED) {
         device->mount->handover->head->zxid_seen = client_zxid_seen(device->mount->client);
     }
@@ -381,8 +381,8 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* ---- open, close ---- */
 
-/* Builds the arguments for libfuse. A read-only mount gets `ro` only if replay is disabled, because the replay workers
- * must be able to write. With replay, the mount process itself refuses changes (ops_may_change). Flags that match
+/* Builds the arguments for libfuse. A read-only mount gets `ro` only if injection is disabled, because the injection workers
+ * must be able to write. With injection, the mount process itself refuses changes (ops_may_change). Flags that match
  * libfuse's defaults are omitted, because libfuse 3.15 and later refuse `atime`. */
 static enum err make_arguments(const struct mount *mount, struct fuse_args *args)
 {
@@ -397,7 +397,7 @@ static enum err make_arguments(const struct mount *mount, struct fuse_args *args
                                  (options->kernel_flags & MS_NODEV) == 0 ? ",dev" : "",
                                  (options->kernel_flags & MS_NOEXEC) != 0 ? ",noexec" : "",
                                  (options->kernel_flags & MS_NOATIME) != 0 ? ",noatime" : "",
-                                 options->read_only && mount->replay == NULL ? ",ro" : "",
+                                 options->read_only && mount->injection == NULL ? ",ro" : "",
                                  options->allow_other ? ",allow_other" : "",
                                  options->default_permissions ? ",default_permissions" : "",
                                  options->kernel.len > 0 ? (const char *)options->kernel.data

@@ -31,9 +31,9 @@
 #include "fs/mount/base/handover.h"
 #include "fs/mount/changes/changes.h"
 #include "fs/mount/changes/copy_switch.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/mirror/copy_follow.h"
 #include "fs/mount/nodes/name_cache.h"
-#include "fs/mount/replay/replay.h"
 
 #define OFF_MS  10000u /* between attempts of a mirror that is off */
 #define GONE_MS 500u   /* the same while its directory does not exist */
@@ -114,13 +114,13 @@ static void show_clone(struct mirror *mirror)
     mirror->restores = restores;
     mirror->refusal = ERR_OK;
     if (mount->is_offline) {
-        replay_lose_position(mount); /* A restore since the last save would go unnoticed. */
+        inject_lose_position(mount); /* A restore since the last save would go unnoticed. */
     }
     mount->is_offline = false;
     if (old != NULL) {
         backlog_drop_changes(&mirror->backlog);
         copy_switch_by_comparing(mount, clone, &mirror->backlog, is_restored);
-        replay_keep_former(mount, old);
+        inject_keep_former(mount, old);
         return;
     }
     mount->copy = clone;

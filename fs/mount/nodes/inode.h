@@ -99,9 +99,9 @@ struct inode {
     struct publish *publish;   /* unpublished changes, or NULL (publish.c) */
     uint32_t mappable_handles; /* number of open files that allow a writable mapping (mapped.c) */
     struct mapped *mapped;     /* the pages of those files, or NULL (mapped.c) */
-    struct replay_op *replays; /* the queued replays of this node, oldest first (replay.c) */
-    uint32_t waiting_reads;    /* reads that wait for the publish of appends (ops_read.c) */
-    struct owned *owned;       /* set if the node's lifetime is tied to an owner (lifetime.c) */
+    struct inject_op *injections; /* the queued injections of this node, oldest first (inject.c) */
+    uint32_t waiting_reads;       /* reads that wait for the publish of appends (ops_read.c) */
+    struct owned *owned;          /* set if the node's lifetime is tied to an owner (lifetime.c) */
     /* quota.c: the file may grow to this length without exceeding the quota of its directories */
     uint64_t quota_length;
     /* The stored extended attributes (ops_xattr.c). */

@@ -3,7 +3,7 @@
  * The table of operations for libfuse. Chooses the handler of each kernel request, in one place:
  *
  *   view_operations  requests in the view of the past (past/view.c)
- *   ops_replayer     requests of a replay worker (ops_replay.c)
+ *   ops_injector     requests of an injection worker (ops_inject.c)
  *   own_files        requests about the mount's own files (control/own.c)
  *   ops_unnamed      requests about a file that has no name yet (ops_unnamed.c)
  *   ops_OPERATION    all other requests (ops.h)
@@ -20,10 +20,10 @@
 #include "common/base/logging.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/unnamed.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/past/view.h"
-#include "fs/mount/replay/replay.h"
 
 /* Background requests (RELEASE, read-ahead) that the kernel keeps in flight. */
 #define BACKGROUND_MAX 64u
@@ -54,7 +54,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
 
 static bool is_worker(fuse_req_t req)
 {
-    return replay_is_worker(task_mount(req), fuse_req_ctx(req)->pid);
+    return inject_is_worker(task_mount(req), fuse_req_ctx(req)->pid);
 }
 
 static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
@@ -64,7 +64,7 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
     return inode != NULL && unnamed_is(inode);
 }
 
-#define IS_FOR_WORKER(op) (ops_replayer.op != NULL && is_worker(req))
+#define IS_FOR_WORKER(op) (ops_injector.op != NULL && is_worker(req))
 
 #define OF_OWN(op) (own_operations(nodeid)->op != NULL ? own_operations(nodeid)->op : own_files.op)
 
@@ -72,15 +72,15 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define BY_NODE(op)                                                           \
     (view_has(nodeid)                                    ? view_operations.op \
      : inode_is_own(nodeid)                              ? OF_OWN(op)         \
-     : IS_FOR_WORKER(op)                                 ? ops_replayer.op    \
+     : IS_FOR_WORKER(op)                                 ? ops_injector.op    \
      : ops_unnamed.op != NULL && is_unnamed(req, nodeid) ? ops_unnamed.op     \
                                                          : ops_##op)
 
-/* Dispatches an operation on a name in `parent`. Replay workers also use names in OWN_NAME. So the test for workers
+/* Dispatches an operation on a name in `parent`. Injection workers also use names in OWN_NAME. So the test for workers
  * comes before the test for the mount's own files. */
 #define BY_NAME(op)                              \
     (view_has(parent)       ? view_operations.op \
-     : IS_FOR_WORKER(op)    ? ops_replayer.op    \
+     : IS_FOR_WORKER(op)    ? ops_injector.op    \
      : inode_is_own(parent) ? own_files.op       \
                             : ops_##op)
 
@@ -92,7 +92,7 @@ static bool is_unnamed(fuse_req_t req, fuse_ino_t nodeid)
 #define BY_NODE_REFUSAL  (view_has(nodeid) ? EROFS : EPERM)
 #define BY_NAME_REFUSAL  (view_has(parent) ? EROFS : EPERM)
 
-/* A read-only mount refuses the operations marked CHANGES. Replay workers are exempt, because their operations change
+/* A read-only mount refuses the operations marked CHANGES. Injection workers are exempt, because their operations change
  * nothing. WRITE and FALLOCATE are marked READS because ops_open has already refused to open the file for writing. */
 #define READS   true
 #define CHANGES (is_worker(req) || ops_may_change(req))
@@ -168,7 +168,7 @@ static void on_create_or_tmpfile(fuse_req_t req, fuse_ino_t parent, const char *
 }
 
 /* OWN_NAME is not part of the tree. In the root, this name refers to the directory of the mount's own files. A new
- * replay worker identifies itself by looking up a name in that directory. In any other directory of the tree, OWN_NAME
+ * injection worker identifies itself by looking up a name in that directory. In any other directory of the tree, OWN_NAME
  * contains only the view of the past. */
 static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
@@ -177,17 +177,17 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         view_operations.lookup(req, parent, name);
         return;
     }
-    if (strcmp(name, REPLAY_PARKING_NAME) == 0) {
-        ops_replay_lookup_parked(req, parent);
+    if (strcmp(name, INJECT_PARKING_NAME) == 0) {
+        ops_inject_lookup_parked(req, parent);
         return;
     }
-    if (is_worker(req) && ops_replay_lookup(req, parent, name)) {
+    if (is_worker(req) && ops_inject_lookup(req, parent, name)) {
         return;
     }
     if (parent == OWN_NODEID && strcmp(name, VIEW_MOMENTS_NAME) == 0) {
         view_enter(req, FUSE_ROOT_ID);
     } else if (inode_is_own(parent) || (is_folder && parent == FUSE_ROOT_ID)) {
-        replay_greeted(task_mount(req), name, fuse_req_ctx(req)->pid);
+        inject_greeted(task_mount(req), name, fuse_req_ctx(req)->pid);
         own_files.lookup(req, parent, name);
     } else if (is_folder) {
         view_enter(req, parent);

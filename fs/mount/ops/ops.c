@@ -10,6 +10,7 @@
 #include "common/base/limits.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/stat.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
@@ -17,7 +18,6 @@
 #include "fs/mount/nodes/names.h"
 #include "fs/mount/nodes/refill.h"
 #include "fs/mount/past/view_node.h"
-#include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/retry.h"
 
 struct inode *ops_inode(fuse_req_t req, fuse_ino_t nodeid, enum face *out_face)
@@ -50,7 +50,7 @@ bool ops_name_fits(fuse_req_t req, const char *name)
 
 bool ops_name_is_private(const char *name)
 {
-    return strcmp(name, RELAY_NAME) == 0 || strcmp(name, REPLAY_PARKING_NAME) == 0;
+    return strcmp(name, RELAY_NAME) == 0 || strcmp(name, INJECT_PARKING_NAME) == 0;
 }
 
 bool ops_name_is_free(fuse_req_t req, const char *name)
@@ -115,9 +115,9 @@ void ops_name_changed(struct mount *mount, struct inode *parent, const char *nam
     listing_drop(mount, parent);
     names_forget(mount, parent, name, len);
     refill_forget(mount, parent->ino, name, len);
-    replay_touch(mount, parent->ino, name, len);
+    inject_touch(mount, parent->ino, name, len);
     if (*parent->dentry.aliases > 0) {
-        replay_rescan_dir(mount, parent); /* The kernel may report the change only to the alias. */
+        inject_rescan_dir(mount, parent); /* The kernel may report the change only to the alias. */
     }
 }
 
@@ -174,12 +174,12 @@ void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
     }
 }
 
-void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
+void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum inject_kind kind,
                               uint64_t nodeid)
 {
     if (inode->kinode.next != NULL) {
         kinodes_invalidate_attr(mount, inode);
-        replay_on_other_kinodes(mount, inode, kind, nodeid);
+        inject_on_other_kinodes(mount, inode, kind, nodeid);
     }
 }
 
@@ -231,9 +231,9 @@ static double lend_name(const struct named_task *named, const struct fuse_entry_
         .nodeid = entry->ino,
         .tid = ops_tid(task),
         .may_lend = entry->attr_timeout > 0.0 && !inode_is_alias(named->parent_nodeid) &&
-                    !named->may_be_renamed && task->inode->replays == NULL &&
-                    !replay_is_pending(mount, named->parent->ino, named->name) &&
-                    !replay_is_worker(mount, ops_tid(task))};
+                    !named->may_be_renamed && task->inode->injections == NULL &&
+                    !inject_is_pending(mount, named->parent->ino, named->name) &&
+                    !inject_is_worker(mount, ops_tid(task))};
     return name_cache_lend(mount, &offer);
 }
 

@@ -15,12 +15,12 @@
 #include <fuse_lowlevel.h>
 
 #include "fs/mount/files/rights.h"
-#include "fs/mount/replay/replayer.h"
+#include "fs/mount/inject/injector.h"
 #include "fs/mount/tasks/task.h"
 
-/* The handlers that replace the normal ones for a file without a name, and for a replay worker. */
+/* The handlers that replace the normal ones for a file without a name, and for an injection worker. */
 extern const struct fuse_lowlevel_ops ops_unnamed;
-extern const struct fuse_lowlevel_ops ops_replayer;
+extern const struct fuse_lowlevel_ops ops_injector;
 
 /* mount->ops. */
 struct ops {
@@ -38,7 +38,7 @@ struct named_task {
     bool no_node; /* the name is known not to exist */
     /* Another change of the directory may have followed the task's own, so the name must not be cached. */
     bool may_have_changed;
-    bool may_be_renamed; /* the program may have asked for another name (replay_note_lookup) */
+    bool may_be_renamed; /* the program may have asked for another name (inject_note_lookup) */
     bool is_lookup;      /* the request is the LOOKUP of an ordinary name */
     bool has_waited;     /* retry_confirm has run */
     bool is_learned;     /* ops_learn_name has run */
@@ -110,7 +110,7 @@ void ops_reference_entry(struct mount *mount, struct inode *inode, uint64_t node
 
 /* Call after a local operation has changed the file through one of its kernel inodes. The file's other kernel inodes
  * then show the change too, and their watchers get an event. */
-void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind,
+void ops_notify_other_kinodes(struct mount *mount, struct inode *inode, enum inject_kind kind,
                               uint64_t nodeid);
 
 /* Call after a local operation has changed which node a name refers to. */
@@ -252,11 +252,11 @@ void ops_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const cha
                   size_t size, int flags);
 void ops_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name);
 
-/* ops_replay.c: handles a LOOKUP by a replay worker. Returns false if it has not replied, in which case the normal
+/* ops_inject.c: handles a LOOKUP by an injection worker. Returns false if it has not replied, in which case the normal
  * lookup must run. */
-bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
-/* Handles every LOOKUP of REPLAY_PARKING_NAME. */
-void ops_replay_lookup_parked(fuse_req_t req, fuse_ino_t parent);
+bool ops_inject_lookup(fuse_req_t req, fuse_ino_t parent, const char *name);
+/* Handles every LOOKUP of INJECT_PARKING_NAME. */
+void ops_inject_lookup_parked(fuse_req_t req, fuse_ino_t parent);
 
 /* ops_attr.c */
 void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);

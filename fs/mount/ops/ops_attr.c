@@ -451,7 +451,7 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
         return;
     }
     stale_other_face(task->mount, task->inode, set->face, task->inode->attr.data_bytes > 0);
-    ops_notify_other_kinodes(task->mount, task->inode, set->is_touch ? REPLAY_TOUCH : REPLAY_ATTR,
+    ops_notify_other_kinodes(task->mount, task->inode, set->is_touch ? INJECT_TOUCH : INJECT_ATTR,
                              set->nodeid);
     if (sets(set, FUSE_SET_ATTR_MODE)) {
         publish_keep_suid_sgid(task->inode);

@@ -14,6 +14,7 @@
 #include "fs/mount/files/recognized.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/listing.h"
 #include "fs/mount/nodes/name_cache.h"
@@ -21,7 +22,6 @@
 #include "fs/mount/nodes/prefetch.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/past/view_node.h"
-#include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/path_check.h"
 #include "fs/mount/tasks/reply.h"
 #include "fs/mount/tasks/retry.h"
@@ -141,8 +141,8 @@ static void lookup_start(struct task *task)
     } else if (lookup_known(named)) {
         lookup_found(named);
     } else {
-        /* A replay looks up only the name that has changed. Another listing would not show that a name is missing. */
-        if (!replay_is_worker(mount, ops_tid(&named->task)) &&
+        /* An injection looks up only the name that has changed. Another listing would not show that a name is missing. */
+        if (!inject_is_worker(mount, ops_tid(&named->task)) &&
             !names_is_unlisted(mount, named->parent, named->name, named->name_len)) {
             prefetch_note_miss(
                 mount, named->parent, task_caller(&named->task),
@@ -229,7 +229,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent_nodeid, const char *name)
         return;
     }
     named->is_lookup = true;
-    named->may_be_renamed = replay_note_lookup(named->task.mount, named->parent->ino, named->name,
+    named->may_be_renamed = inject_note_lookup(named->task.mount, named->parent->ino, named->name,
                                                ops_tid(&named->task));
     name_cache_note_request(named->task.mount, ops_tid(&named->task));
     retry_begin_lookup(&named->task, named->parent, lookup_start);
@@ -244,7 +244,7 @@ void ops_forget_nodeid(struct mount *mount, uint64_t nodeid, uint64_t count)
     enum face face = FACE_FILE;
     struct inode *dir = inode_is_alias(nodeid) ? inode_of_nodeid(mount, nodeid, &face) : NULL;
     if (dir != NULL) {
-        replay_rescan_dir(mount, dir); /* Its watchers got no events through the alias. */
+        inject_rescan_dir(mount, dir); /* Its watchers got no events through the alias. */
     }
     inode_forget(mount, nodeid, count);
     unnamed_forgotten(mount, nodeid);

@@ -17,15 +17,15 @@
 
 #include <sys/param.h>
 
-#include "fs/mount/replay/replay.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/tasks/retry.h"
 
 #define ALIAS_SLOTS (NODEID_SLOT_BITS / NODEID_SLOT_ONE)
 
 bool ops_moved_is_elsewhere(const struct mount *mount, const struct inode *dir, uint64_t parent)
 {
-    /* A replay worker takes the dentry back to the old name before it moves it. */
-    return replay_will_move(mount, dir) ||
+    /* An injection worker takes the dentry back to the old name before it moves it. */
+    return inject_will_move(mount, dir) ||
            (dir->nlookup[FACE_DIR] > 0 && (dir->dentry.is_moving || dir->dentry.parent != parent));
 }
 
@@ -56,7 +56,7 @@ void ops_moved_note_request(fuse_req_t req, struct inode *dir, uint64_t nodeid)
         return;
     }
     (void)retry_step(mount, walk, (struct attempt_event){.kind = ATTEMPT_ENTER, .nodeid = nodeid});
-    if (walk->offer.parent == dir->dentry.parent && !replay_will_move(mount, dir)) {
+    if (walk->offer.parent == dir->dentry.parent && !inject_will_move(mount, dir)) {
         dir->dentry.is_moving = false;
     }
 }
@@ -139,7 +139,7 @@ void ops_moved_reply(struct named_task *named)
     const struct walk *walk = retry_find_walk(mount, ops_tid(task));
     if (inode_is_alias(named->parent_nodeid)) {
         reply_alias(named);
-    } else if (replay_is_worker(mount, ops_tid(task))) {
+    } else if (inject_is_worker(mount, ops_tid(task))) {
         ops_reply_nodeid(named, nodeid); /* A worker retries by itself. */
     } else if (walk != NULL && walk->state.offered == nodeid) {
         task_pause(task, reply_moved); /* The FORGET of a returned offer can follow this LOOKUP. */

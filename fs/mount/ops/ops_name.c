@@ -98,7 +98,7 @@ struct remove_task {
 
 /* Updates the other kinodes of the file. The kernel itself updates the kinode that the name resolved to. `inode` may be
  * NULL. */
-static void notify_other_kinodes(struct mount *mount, struct inode *inode, enum replay_kind kind)
+static void notify_other_kinodes(struct mount *mount, struct inode *inode, enum inject_kind kind)
 {
     if (inode != NULL) {
         ops_notify_other_kinodes(mount, inode, kind, inode->named);
@@ -118,7 +118,7 @@ static void removed(struct task *task, enum err err, const Wire__Answer *answer)
     name_cache_note_removal(task->mount, named->parent, named->name);
     lifetime_removed(task->mount, removed_ino);
     notify_other_kinodes(task->mount, left != NULL ? left : inode_find(task->mount, removed_ino),
-                         REPLAY_UNLINK);
+                         INJECT_UNLINK);
     if (left != NULL) {
         inode_lose_name(left, named->parent->ino, named->name, named->name_len);
     }
@@ -199,7 +199,7 @@ static void exchanged(struct task *task, enum err err, const Wire__Answer *answe
     struct inode *other = err == ERR_OK ? ops_take_answer(task, answer) : NULL;
     if (other != NULL) {
         inode_set_name(other, from->parent->ino, from->name, from->name_len);
-        notify_other_kinodes(task->mount, other, REPLAY_RENAME);
+        notify_other_kinodes(task->mount, other, INJECT_RENAME);
     }
     task_reply(task, task_reply_ok);
 }
@@ -226,7 +226,7 @@ static bool note_replaced(const struct rename_task *rename, const Wire__Answer *
         struct inode *left = inode_take(mount, answer->replaced_attr, 0, false /* make */);
         if (left != NULL) {
             inode_lose_name(left, dir->ino, rename->to_name, rename->to_name_len);
-            notify_other_kinodes(mount, left, REPLAY_UNLINK);
+            notify_other_kinodes(mount, left, INJECT_UNLINK);
         }
         return true;
     }
@@ -243,7 +243,7 @@ static bool note_replaced(const struct rename_task *rename, const Wire__Answer *
         } else {
             lifetime_removed(mount, ino);
         }
-        notify_other_kinodes(mount, inode_find(mount, ino), REPLAY_UNLINK);
+        notify_other_kinodes(mount, inode_find(mount, ino), INJECT_UNLINK);
     }
     return true;
 }
@@ -287,7 +287,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
         return;
     }
     if (inode != NULL) {
-        /* If another host has just made the node, only the replay that ops_name_changed drops may reference it. */
+        /* If another host has just made the node, only the injection that ops_name_changed drops may reference it. */
         inode_ref(inode);
     }
     bool exchange = (rename->flags & RENAME_EXCHANGE) != 0;
@@ -312,7 +312,7 @@ static void renamed(struct task *task, enum err err, const Wire__Answer *answer)
     if (inode != NULL) {
         inode_set_name(inode, rename->to_parent->ino, rename->to_name, rename->to_name_len);
         inode->gone = false;
-        notify_other_kinodes(mount, inode, REPLAY_RENAME);
+        notify_other_kinodes(mount, inode, INJECT_RENAME);
         inode_unref(mount, inode);
     }
     /* The answer describes neither the second of two exchanged nodes nor a removed one, so look them up. The rename is
@@ -498,7 +498,7 @@ static void linked(struct task *task, enum err err, const Wire__Answer *answer)
         task_fail_in_order(task, link_error(err));
         return;
     }
-    ops_notify_other_kinodes(task->mount, task->inode, REPLAY_ATTR, task->inode->named);
+    ops_notify_other_kinodes(task->mount, task->inode, INJECT_ATTR, task->inode->named);
     ops_name_made((void *)task, answer);
     task_reply(task, ops_reply_entry);
 }

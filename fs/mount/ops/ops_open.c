@@ -26,11 +26,11 @@
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unfinished.h"
 #include "fs/mount/files/writer.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/opened_path.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/prefetch.h"
-#include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/path_check.h"
 
 /* A read-only open of an empty file uses the cached state if the leader does not answer within this time. */
@@ -301,9 +301,9 @@ static bool must_wait(const struct open_task *open)
     if (handle_may_change(task->fi.flags)) {
         return false;
     }
-    /* A replay might open the file for writing, which would make execve(2) fail with ETXTBSY. So execve(2) waits for
-     * that replay. */
-    bool is_busy = handle_executes(task->fi.flags) && replay_will_open(task->mount, task->inode);
+    /* An injection might open the file for writing, which would make execve(2) fail with ETXTBSY. So execve(2) waits for
+     * that injection. */
+    bool is_busy = handle_executes(task->fi.flags) && inject_will_open(task->mount, task->inode);
     return (is_busy || unfinished_is_awaited(task->mount, task->inode)) && may_wait(open);
 }
 

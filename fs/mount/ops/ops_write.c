@@ -15,11 +15,11 @@
 #include "fs/mount/files/mapped.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/files/writer.h"
+#include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/owner.h"
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/past/view_node.h"
-#include "fs/mount/replay/replay.h"
 #include "fs/mount/tasks/quota.h"
 
 struct write_task {
@@ -453,7 +453,7 @@ static void copied(struct task *task, enum err err, const Wire__Answer *answer)
     (void)ops_take_answer(task, answer);
     stale_other_face(task->mount, task->inode, FACE_FILE, false /* had_data */);
     kinodes_invalidate_pages(task->mount, task->inode, NULL);
-    replay_published(task->mount, task->inode);
+    inject_published(task->mount, task->inode);
     (void)fuse_reply_write(task->req, ((struct copy_task *)(void *)task)->bytes);
     task_end(task);
 }

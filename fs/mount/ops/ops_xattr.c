@@ -224,7 +224,7 @@ static void changed(struct task *task, enum err err, const Wire__Answer *answer)
     }
     stale_other_face(task->mount, task->inode, xattr_of(task)->face,
                      task->inode->attr.data_bytes > 0);
-    ops_notify_other_kinodes(task->mount, task->inode, REPLAY_ATTR, xattr_of(task)->nodeid);
+    ops_notify_other_kinodes(task->mount, task->inode, INJECT_ATTR, xattr_of(task)->nodeid);
     task_reply(task, task_reply_ok);
 }
 

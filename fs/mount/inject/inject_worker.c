@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Manages the worker processes: requests them from the zygote, gives them queued operations and abandons those that
- * hang. The code of the zygote and the workers is in replayer.c.
+ * hang. The code of the zygote and the workers is in injector.c.
  */
-#include "fs/mount/replay/replay_internal.h"
+#include "fs/mount/inject/inject_internal.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -30,11 +30,11 @@ static void free_owner(uv_handle_t *handle)
 /* Disconnects the worker; the timer starts a replacement. */
 static void worker_end(struct worker *worker)
 {
-    struct replay *replay = worker->replay;
-    struct replay_op *op = worker->op;
-    for (size_t i = 0; i < REPLAY_WORKERS; i++) {
-        if (replay->worker[i] == worker) {
-            replay->worker[i] = NULL;
+    struct injection *injection = worker->injection;
+    struct inject_op *op = worker->op;
+    for (size_t i = 0; i < INJECT_WORKERS; i++) {
+        if (injection->worker[i] == worker) {
+            injection->worker[i] = NULL;
         }
     }
     worker->op = NULL;
@@ -42,26 +42,26 @@ static void worker_end(struct worker *worker)
     (void)close(worker->fd);
     process_close(&worker->process);
     if (op != NULL) {
-        replay_answered(replay, op, (struct replay_result){.error = EIO});
+        inject_answered(injection, op, (struct inject_result){.error = EIO});
     }
 }
 
 /* Receives a worker's first message, its pidfd. */
 static void take_process(struct worker *worker)
 {
-    worker->process.pidfd = replayer_receive(worker->fd);
+    worker->process.pidfd = injector_receive(worker->fd);
     if (worker->process.pidfd < 0) {
         worker_end(worker);
     } else {
-        replay_workers_start(worker->replay);
+        inject_workers_start(worker->injection);
     }
 }
 
 static void on_result(uv_poll_t *poll, int status, int events)
 {
     struct worker *worker = poll->data;
-    struct replay *replay = worker->replay;
-    struct replay_result result = {.error = EIO};
+    struct injection *injection = worker->injection;
+    struct inject_result result = {.error = EIO};
     (void)status, (void)events;
     if (worker->process.pidfd < 0) {
         take_process(worker);
@@ -71,7 +71,7 @@ static void on_result(uv_poll_t *poll, int status, int events)
     if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
         return;
     }
-    struct replay_op *op = worker->op;
+    struct inject_op *op = worker->op;
     if (got != (ssize_t)sizeof result || (op == NULL && !worker->greets)) {
         worker_end(worker);
         return;
@@ -79,13 +79,13 @@ static void on_result(uv_poll_t *poll, int status, int events)
     worker->op = NULL;
     worker->greets = false;
     if (op != NULL) {
-        replay_answered(replay, op, result);
+        inject_answered(injection, op, result);
     }
-    replay_workers_start(replay);
+    inject_workers_start(injection);
 }
 
 /* Asks the zygote to fork a worker process. */
-static void worker_request(struct replay *replay, size_t slot)
+static void worker_request(struct injection *injection, size_t slot)
 {
     int ends[2];
     struct worker *worker = calloc(1, sizeof *worker);
@@ -93,55 +93,55 @@ static void worker_request(struct replay *replay, size_t slot)
         free(worker);
         return;
     }
-    bool is_sent = replayer_send(replay->control, ends[1]);
+    bool is_sent = injector_send(injection->control, ends[1]);
     if (!is_sent && errno == EPIPE) {
         log_error("replay", "zygote_gone", "%s", "no more events are replayed");
-        replay->has_zygote = false;
+        injection->has_zygote = false;
     }
     (void)close(ends[1]);
-    if (!is_sent || uv_poll_init(replay->mount->loop, &worker->poll, ends[0]) != 0) {
+    if (!is_sent || uv_poll_init(injection->mount->loop, &worker->poll, ends[0]) != 0) {
         (void)close(ends[0]);
         free(worker);
         return;
     }
-    worker->replay = replay;
+    worker->injection = injection;
     worker->fd = ends[0];
     worker->process.pidfd = -1;
     worker->poll.data = worker;
-    replay->worker[slot] = worker;
+    injection->worker[slot] = worker;
     CHECK(uv_poll_start(&worker->poll, UV_READABLE, on_result) == 0);
 }
 
 /* Records an abandoned worker, and forgets earlier ones that have exited. */
-static void note_abandoned(struct replay *replay, const struct process *process)
+static void note_abandoned(struct injection *injection, const struct process *process)
 {
     size_t count = 0;
-    for (size_t i = 0; i < replay->abandoned_count; i++) {
-        if (process_is_gone(&replay->abandoned[i])) {
-            process_close(&replay->abandoned[i]);
+    for (size_t i = 0; i < injection->abandoned_count; i++) {
+        if (process_is_gone(&injection->abandoned[i])) {
+            process_close(&injection->abandoned[i]);
         } else {
-            replay->abandoned[count++] = replay->abandoned[i];
+            injection->abandoned[count++] = injection->abandoned[i];
         }
     }
-    replay->abandoned_count = count;
-    int pidfd = count < REPLAY_ABANDONED_MAX ? dup(process->pidfd) : -1;
+    injection->abandoned_count = count;
+    int pidfd = count < INJECT_ABANDONED_MAX ? dup(process->pidfd) : -1;
     if (pidfd >= 0) {
-        replay->abandoned[replay->abandoned_count++] =
+        injection->abandoned[injection->abandoned_count++] =
             (struct process){.tgid = process->tgid, .pidfd = pidfd};
     }
 }
 
 /* Kills a stuck worker. The worker is blocked in the kernel, waiting for a lock that another process holds. The
- * worker's requests fail with EIO until it has exited (replay_op_of). */
+ * worker's requests fail with EIO until it has exited (inject_op_of). */
 static void worker_abandon(struct worker *worker)
 {
-    struct replay *replay = worker->replay;
+    struct injection *injection = worker->injection;
     log_warn("replay", "worker_stuck", "pid=%d kind=%d", (int)worker->process.tgid,
-             worker->op != NULL ? (int)worker->op->what.kind : (int)REPLAY_GREETING);
-    note_abandoned(replay, &worker->process);
-    if (worker->op != NULL && worker->op->failures < REPLAY_TRIES - 2) {
+             worker->op != NULL ? (int)worker->op->what.kind : (int)INJECT_GREETING);
+    note_abandoned(injection, &worker->process);
+    if (worker->op != NULL && worker->op->failures < INJECT_TRIES - 2) {
         /* After this failure the operation gets only one more try. */
-        worker->op->failures = REPLAY_TRIES - 2;
+        worker->op->failures = INJECT_TRIES - 2;
     }
     process_kill(&worker->process);
     worker_end(worker);
@@ -149,12 +149,12 @@ static void worker_abandon(struct worker *worker)
 
 static void on_timer(uv_timer_t *timer)
 {
-    struct replay *replay = timer->data;
-    uint64_t now_ms = uv_now(replay->mount->loop);
-    replay_advance(replay);
-    replay_rescan(replay);
-    for (size_t i = 0; i < REPLAY_WORKERS; i++) {
-        struct worker *worker = replay->worker[i];
+    struct injection *injection = timer->data;
+    uint64_t now_ms = uv_now(injection->mount->loop);
+    inject_advance(injection);
+    inject_rescan(injection);
+    for (size_t i = 0; i < INJECT_WORKERS; i++) {
+        struct worker *worker = injection->worker[i];
         bool is_busy = worker != NULL && (worker->op != NULL || worker->greets);
         if (is_busy && now_ms - worker->since_ms > STUCK_MS) {
             worker_abandon(worker);
@@ -162,16 +162,16 @@ static void on_timer(uv_timer_t *timer)
             /* The worker's first lookup did not reach the mount, so request it again. */
             worker->greeting = 0;
         }
-        if (replay->worker[i] == NULL && replay->has_zygote) {
-            worker_request(replay, i);
+        if (injection->worker[i] == NULL && injection->has_zygote) {
+            worker_request(injection, i);
         }
     }
-    replay_workers_start(replay);
+    inject_workers_start(injection);
 }
 
 static void send_order(struct worker *worker)
 {
-    worker->since_ms = uv_now(worker->replay->mount->loop);
+    worker->since_ms = uv_now(worker->injection->mount->loop);
     if (send(worker->fd, &worker->order, sizeof worker->order, MSG_NOSIGNAL | MSG_DONTWAIT) < 0) {
         worker_end(worker);
     }
@@ -179,13 +179,13 @@ static void send_order(struct worker *worker)
 
 static void greet(struct worker *worker)
 {
-    struct replay_order *greeting = &worker->order;
+    struct inject_order *greeting = &worker->order;
     if (getrandom(&worker->greeting, sizeof worker->greeting, 0) < 0 || worker->greeting == 0) {
         return; /* The timer retries. */
     }
     memset(greeting, 0, sizeof *greeting);
-    greeting->what.kind = REPLAY_GREETING;
-    greeting->device = worker->replay->device;
+    greeting->what.kind = INJECT_GREETING;
+    greeting->device = worker->injection->device;
     greeting->at.nodeid = OWN_NODEID;
     memcpy(greeting->at.path, OWN_NAME, sizeof OWN_NAME);
     (void)snprintf(greeting->at.name, sizeof greeting->at.name, GREETING_NAME, worker->greeting);
@@ -195,39 +195,39 @@ static void greet(struct worker *worker)
 
 /* Drops the operations that are ready to start. Called if the worker's greeting revealed no pid. Without the pid, the
  * mount could not distinguish the worker's requests from those of other programs. */
-static void drop_startable(struct replay *replay)
+static void drop_startable(struct injection *injection)
 {
-    struct replay_op *op = NULL;
-    while ((op = replay_next(replay)) != NULL) {
-        replay_op_drop(replay, op, "no_worker");
+    struct inject_op *op = NULL;
+    while ((op = inject_next(injection)) != NULL) {
+        inject_op_drop(injection, op, "no_worker");
     }
 }
 
-void replay_workers_start(struct replay *replay)
+void inject_workers_start(struct injection *injection)
 {
-    if (replay->device == 0 || replay->is_closing || replay->source == REPLAY_RESUMING) {
+    if (injection->device == 0 || injection->is_closing || injection->source == INJECT_RESUMING) {
         return;
     }
-    for (size_t i = 0; i < REPLAY_WORKERS; i++) {
-        struct worker *worker = replay->worker[i];
+    for (size_t i = 0; i < INJECT_WORKERS; i++) {
+        struct worker *worker = injection->worker[i];
         if (worker == NULL || worker->process.pidfd < 0 || worker->op != NULL || worker->greets) {
             continue;
         }
         if (worker->greeting == 0) {
             /* Delay the worker's first lookup (the greeting) until there is work, because an unmount during that lookup
              * would find the mount busy. */
-            if (replay_next(replay) != NULL) {
+            if (inject_next(injection) != NULL) {
                 greet(worker);
             }
             continue;
         }
         if (worker->process.tgid == 0) {
-            drop_startable(replay);
+            drop_startable(injection);
             return;
         }
-        struct replay_op *op = replay_next(replay);
+        struct inject_op *op = inject_next(injection);
         if (op != NULL) {
-            replay_order_fill(replay, op, &worker->order);
+            inject_order_fill(injection, op, &worker->order);
             op->order = &worker->order;
             worker->op = op;
             send_order(worker);
@@ -235,77 +235,77 @@ void replay_workers_start(struct replay *replay)
     }
 }
 
-bool replay_is_busy(const struct mount *mount)
+bool inject_is_busy(const struct mount *mount)
 {
-    for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
-        const struct worker *worker = mount->replay->worker[i];
+    for (size_t i = 0; mount->injection != NULL && i < INJECT_WORKERS; i++) {
+        const struct worker *worker = mount->injection->worker[i];
         if (worker != NULL && worker->op != NULL) {
             return true;
         }
     }
-    return mount->replay != NULL && mount->replay->source == REPLAY_RESUMING;
+    return mount->injection != NULL && mount->injection->source == INJECT_RESUMING;
 }
 
-void replay_progress(struct mount *mount)
+void inject_progress(struct mount *mount)
 {
-    if (mount->replay != NULL) {
-        replay_workers_start(mount->replay);
+    if (mount->injection != NULL) {
+        inject_workers_start(mount->injection);
     }
 }
 
 /* ---- open, close ---- */
 
-enum err replay_open(struct mount *mount, int control)
+enum err inject_open(struct mount *mount, int control)
 {
-    struct replay *replay = malloc(sizeof *replay);
-    if (replay == NULL) {
+    struct injection *injection = malloc(sizeof *injection);
+    if (injection == NULL) {
         (void)close(control);
         return ERR_MEMORY;
     }
-    *replay = (struct replay){
-        .mount = mount, .control = control, .has_zygote = true, .timer.data = replay};
+    *injection = (struct injection){
+        .mount = mount, .control = control, .has_zygote = true, .timer.data = injection};
     const struct handover_head *head = mount->handover->head;
-    if (head->replayed.session == head->session) {
-        replay->position = head->replayed;
+    if (head->injected.session == head->session) {
+        injection->position = head->injected;
     }
-    mount->replay = replay;
-    CHECK(uv_timer_init(mount->loop, &replay->timer) == 0);
-    CHECK(uv_timer_start(&replay->timer, on_timer, 0, WATCH_TICK_MS) == 0);
+    mount->injection = injection;
+    CHECK(uv_timer_init(mount->loop, &injection->timer) == 0);
+    CHECK(uv_timer_start(&injection->timer, on_timer, 0, WATCH_TICK_MS) == 0);
     return ERR_OK;
 }
 
-void replay_close(struct mount *mount)
+void inject_close(struct mount *mount)
 {
-    struct replay *replay = mount->replay;
-    if (replay == NULL) {
+    struct injection *injection = mount->injection;
+    if (injection == NULL) {
         return;
     }
-    replay->is_closing = true;
-    for (size_t i = 0; i < REPLAY_WORKERS; i++) {
-        if (replay->worker[i] != NULL) {
-            worker_end(replay->worker[i]);
+    injection->is_closing = true;
+    for (size_t i = 0; i < INJECT_WORKERS; i++) {
+        if (injection->worker[i] != NULL) {
+            worker_end(injection->worker[i]);
         }
     }
-    for (size_t i = 0; i < replay->abandoned_count; i++) {
-        process_close(&replay->abandoned[i]);
+    for (size_t i = 0; i < injection->abandoned_count; i++) {
+        process_close(&injection->abandoned[i]);
     }
-    (void)close(replay->control);
-    uv_close((uv_handle_t *)&replay->timer, free_owner);
-    while (replay->queue != NULL) {
-        replay_op_drop(replay, replay->queue, "closing");
+    (void)close(injection->control);
+    uv_close((uv_handle_t *)&injection->timer, free_owner);
+    while (injection->queue != NULL) {
+        inject_op_drop(injection, injection->queue, "closing");
     }
-    replay_rescan(replay);
-    copy_free(replay->former);
-    mount->replay = NULL;
+    inject_rescan(injection);
+    copy_free(injection->former);
+    mount->injection = NULL;
 }
 
 /* ---- identifying workers ---- */
 
-void replay_greeted(const struct mount *mount, const char *name, pid_t pid)
+void inject_greeted(const struct mount *mount, const char *name, pid_t pid)
 {
     char expected[NAME_BYTES_SHOWN + 1];
-    for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
-        struct worker *worker = mount->replay->worker[i];
+    for (size_t i = 0; mount->injection != NULL && i < INJECT_WORKERS; i++) {
+        struct worker *worker = mount->injection->worker[i];
         if (worker != NULL && worker->greets) {
             (void)snprintf(expected, sizeof expected, GREETING_NAME, worker->greeting);
             worker->process.tgid = strcmp(name, expected) == 0 ? pid : worker->process.tgid;
@@ -321,10 +321,10 @@ static bool is_caller(const struct process *process, pid_t pid)
     return pid != 0 && process->tgid == pid && !process_is_gone(process);
 }
 
-static const struct worker *worker_of(const struct replay *replay, pid_t pid)
+static const struct worker *worker_of(const struct injection *injection, pid_t pid)
 {
-    for (size_t i = 0; replay != NULL && i < REPLAY_WORKERS; i++) {
-        const struct worker *worker = replay->worker[i];
+    for (size_t i = 0; injection != NULL && i < INJECT_WORKERS; i++) {
+        const struct worker *worker = injection->worker[i];
         if (worker != NULL && is_caller(&worker->process, pid)) {
             return worker;
         }
@@ -332,26 +332,26 @@ static const struct worker *worker_of(const struct replay *replay, pid_t pid)
     return NULL;
 }
 
-bool replay_is_worker(const struct mount *mount, pid_t pid)
+bool inject_is_worker(const struct mount *mount, pid_t pid)
 {
-    const struct replay *replay = mount->replay;
-    bool found = worker_of(replay, pid) != NULL;
-    for (size_t i = 0; replay != NULL && !found && i < replay->abandoned_count; i++) {
-        found = is_caller(&replay->abandoned[i], pid);
+    const struct injection *injection = mount->injection;
+    bool found = worker_of(injection, pid) != NULL;
+    for (size_t i = 0; injection != NULL && !found && i < injection->abandoned_count; i++) {
+        found = is_caller(&injection->abandoned[i], pid);
     }
     return found;
 }
 
-struct replay_op *replay_op_of(const struct mount *mount, pid_t pid)
+struct inject_op *inject_op_of(const struct mount *mount, pid_t pid)
 {
-    const struct worker *worker = worker_of(mount->replay, pid);
+    const struct worker *worker = worker_of(mount->injection, pid);
     return worker != NULL && worker->op != NULL && !worker->op->changed_here ? worker->op : NULL;
 }
 
-struct inode *replay_parked_in(const struct mount *mount, uint64_t parent_nodeid)
+struct inode *inject_parked_in(const struct mount *mount, uint64_t parent_nodeid)
 {
-    for (size_t i = 0; mount->replay != NULL && i < REPLAY_WORKERS; i++) {
-        const struct worker *worker = mount->replay->worker[i];
+    for (size_t i = 0; mount->injection != NULL && i < INJECT_WORKERS; i++) {
+        const struct worker *worker = mount->injection->worker[i];
         if (worker != NULL && worker->op != NULL && worker->order.parks &&
             worker->order.at.nodeid == parent_nodeid) {
             return worker->op->node;

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Replays the difference between two states of a mirror, if the feed of changes does not lead from one to the other. First
+ * Injects the difference between two states of a mirror, if the feed of changes does not lead from one to the other. First
  * the names that are gone leave, from the bottom up. Then the new names arrive, from the top down.
  */
-#include "fs/mount/replay/replay_internal.h"
+#include "fs/mount/inject/inject_internal.h"
 
 #include "fs/mount/mirror/copy.h"
 
 struct difference {
-    struct replay *replay;
+    struct injection *injection;
     const struct copy *old;
     const struct copy *next;
 };
@@ -60,7 +60,7 @@ static const struct copy_name *target_of(const struct difference *difference,
 
 static uint64_t parent_of(const struct difference *difference, const struct copy_name *name)
 {
-    return name == NULL               ? REPLAY_NOWHERE
+    return name == NULL               ? INJECT_NOWHERE
            : name->dir->names == NULL ? difference->next->root->ino
                                       : name->dir->ino;
 }
@@ -73,7 +73,7 @@ static Wire__Attr former_attr(const struct copy_node *node)
     return attr;
 }
 
-/* Replays a change of the node at the name `at`. A rename leads to `to`. One of the two may be NULL for a rename. */
+/* Injects a change of the node at the name `at`. A rename leads to `to`. One of the two may be NULL for a rename. */
 static void queue(const struct difference *difference, Wire__EventKind kind,
                   const struct copy_name *at, const struct copy_name *to)
 {
@@ -92,16 +92,16 @@ static void queue(const struct difference *difference, Wire__EventKind kind,
         event->replaced_ino = replaced->ino;
         event->replaced_attr = &replaced_attr;
     }
-    struct replay_before before = replay_before(difference->replay->mount, event);
+    struct inject_before before = inject_before(difference->injection->mount, event);
     before.node = inode_face(&attr);
     before.had_data = old != NULL && old->attr.data_bytes > 0;
-    replay_queue_event(difference->replay, event, &before);
+    inject_queue_event(difference->injection, event, &before);
 }
 
-static void replay_leaving(const struct difference *difference, const struct copy_name *name)
+static void inject_leaving(const struct difference *difference, const struct copy_name *name)
 {
     const struct copy_node *holder = holder_in(difference->next, name);
-    const struct inode *inode = inode_find(difference->replay->mount, name->node->ino);
+    const struct inode *inode = inode_find(difference->injection->mount, name->node->ino);
     if ((holder != NULL && holder == node_in(difference->next, name->node)) ||
         replaces(difference, holder, name->node)) {
         return;
@@ -113,13 +113,13 @@ static void replay_leaving(const struct difference *difference, const struct cop
           name, target_of(difference, name->node));
 }
 
-static void replay_arriving(const struct difference *difference, const struct copy_name *name)
+static void inject_arriving(const struct difference *difference, const struct copy_name *name)
 {
     const struct copy_node *holder = holder_in(difference->old, name);
     const struct copy_node *old = node_in(difference->old, name->node);
     const Wire__Attr *attr = &name->node->attr;
     if ((old == NULL || old != holder) && target_of(difference, old) == NULL) {
-        const struct inode *inode = inode_find(difference->replay->mount, attr->ino);
+        const struct inode *inode = inode_find(difference->injection->mount, attr->ino);
         bool is_moved = old != NULL || (inode != NULL && inode->nlookup[FACE_DIR] > 0) ||
                         replaces(difference, name->node, holder);
         queue(difference,
@@ -151,19 +151,20 @@ static struct buffer list_names(const struct copy *copy)
     return names;
 }
 
-void replay_queue_difference(struct replay *replay, const struct copy *old, const struct copy *next)
+void inject_queue_difference(struct injection *injection, const struct copy *old,
+                             const struct copy *next)
 {
-    const struct difference difference = {.replay = replay, .old = old, .next = next};
+    const struct difference difference = {.injection = injection, .old = old, .next = next};
     struct buffer list = list_names(old);
     const struct copy_name *const *names = (const void *)list.data;
     for (size_t i = list.len / sizeof *names; i > 0; i--) {
-        replay_leaving(&difference, names[i - 1]);
+        inject_leaving(&difference, names[i - 1]);
     }
     buffer_done(&list);
     list = list_names(next);
     names = (const void *)list.data;
     for (size_t i = 0; i < list.len / sizeof *names; i++) {
-        replay_arriving(&difference, names[i]);
+        inject_arriving(&difference, names[i]);
     }
     buffer_done(&list);
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Handles the requests of replay workers. A worker is allowed to perform only the operation in its order (replay.h).
+ * Handles the requests of injection workers. A worker is allowed to perform only the operation in its order (inject.h).
  * Any other request fails with EIO. The operation changes nothing, and its replies are built from committed state. A
- * worker's lookups see the names as they were before the oldest pending replay.
+ * worker's lookups see the names as they were before the oldest pending injection.
  */
 #include "fs/mount/ops/ops.h"
 
@@ -12,9 +12,9 @@
 
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/stat.h"
-#include "fs/mount/replay/replay.h"
+#include "fs/mount/inject/inject.h"
 
-static bool is_place(const struct replay_place *place, fuse_ino_t nodeid, const char *name)
+static bool is_place(const struct inject_place *place, fuse_ino_t nodeid, const char *name)
 {
     return place->nodeid == nodeid && strcmp(place->name, name) == 0;
 }
@@ -42,9 +42,9 @@ static void fill_entry(fuse_req_t req, struct inode *inode, uint64_t nodeid,
     *out = (struct fuse_entry_param){.ino = nodeid};
     inode_add_lookup(inode, nodeid);
     fill_stat(mount, inode, nodeid, &out->attr);
-    struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
-    if (op != NULL && op->what.kind == REPLAY_UNLINK && !inode->gone) {
-        /* The file has other names left, so report one link more. The kernel subtracts one for the replayed unlink, and
+    struct inject_op *op = inject_op_of(mount, fuse_req_ctx(req)->pid);
+    if (op != NULL && op->what.kind == INJECT_UNLINK && !inode->gone) {
+        /* The file has other names left, so report one link more. The kernel subtracts one for the injected unlink, and
          * would remove the file's watches if the count reached zero. */
         out->attr.st_nlink++;
     } else {
@@ -72,7 +72,7 @@ static void reply_entry(fuse_req_t req, fuse_ino_t parent, struct inode *inode, 
     reply_nodeid(req, inode, ops_nodeid_of_name(task_mount(req), inode, face, FOR_ANYTHING));
 }
 
-static void reply_stand_in(fuse_req_t req, const struct replay_op *op)
+static void reply_stand_in(fuse_req_t req, const struct inject_op *op)
 {
     struct fuse_entry_param entry = {.ino = own_folder(op->stand_in),
                                      .attr_timeout = CACHE_SECONDS};
@@ -81,11 +81,11 @@ static void reply_stand_in(fuse_req_t req, const struct replay_op *op)
     (void)fuse_reply_entry(req, &entry);
 }
 
-void ops_replay_lookup_parked(fuse_req_t req, fuse_ino_t parent)
+void ops_inject_lookup_parked(fuse_req_t req, fuse_ino_t parent)
 {
     struct mount *mount = task_mount(req);
-    struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
-    struct inode *dir = replay_parked_in(mount, parent);
+    struct inject_op *op = inject_op_of(mount, fuse_req_ctx(req)->pid);
+    struct inode *dir = inject_parked_in(mount, parent);
     if (dir == NULL) {
         (void)fuse_reply_err(req, ENOENT);
         return;
@@ -97,11 +97,11 @@ void ops_replay_lookup_parked(fuse_req_t req, fuse_ino_t parent)
     }
 }
 
-bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+bool ops_inject_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct mount *mount = task_mount(req);
-    const struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
-    if (op != NULL && is_place(&op->order->at, parent, name) && replay_needs_parking(op) &&
+    const struct inject_op *op = inject_op_of(mount, fuse_req_ctx(req)->pid);
+    if (op != NULL && is_place(&op->order->at, parent, name) && inject_needs_parking(op) &&
         op->parked_nlookup != op->node->nlookup[FACE_DIR]) {
         /* A program's lookup may have put the dentry here. The worker gets EEXIST, and tries again. */
         reply_entry(req, parent, op->node, FACE_DIR);
@@ -122,11 +122,11 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     const struct inode *dir = inode_of_nodeid(mount, parent, &face);
     uint64_t nodeid = 0;
     if (inode_is_own(parent)) {
-        if (!replay_parse_node_name(name, &nodeid)) {
+        if (!inject_parse_node_name(name, &nodeid)) {
             return false;
         }
         node = inode_of_nodeid(mount, nodeid, &face);
-    } else if (!replay_old_name(mount, dir != NULL ? dir->ino : REPLAY_NOWHERE, name, &node,
+    } else if (!inject_old_name(mount, dir != NULL ? dir->ino : INJECT_NOWHERE, name, &node,
                                 &face)) {
         return false;
     }
@@ -142,42 +142,42 @@ bool ops_replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 }
 
 /* Returns the operation of the calling worker if that operation is on this name. Otherwise returns NULL. */
-static struct replay_op *ordered_at(fuse_req_t req, fuse_ino_t parent, const char *name)
+static struct inject_op *ordered_at(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    struct replay_op *op = replay_op_of(task_mount(req), fuse_req_ctx(req)->pid);
+    struct inject_op *op = inject_op_of(task_mount(req), fuse_req_ctx(req)->pid);
     return op != NULL && is_place(&op->order->at, parent, name) ? op : NULL;
 }
 
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    const struct replay_op *op = ordered_at(req, parent, name);
-    if (op != NULL && replay_makes_node(op->what.kind)) {
-        reply_entry(req, parent, op->node, replay_face(op));
+    const struct inject_op *op = ordered_at(req, parent, name);
+    if (op != NULL && inject_makes_node(op->what.kind)) {
+        reply_entry(req, parent, op->node, inject_face(op));
     } else {
         (void)fuse_reply_err(req, EIO);
     }
 }
 
-static void replay_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+static void inject_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                          dev_t rdev)
 {
     (void)mode, (void)rdev;
     make(req, parent, name);
 }
 
-static void replay_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+static void inject_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
 {
     (void)mode;
     make(req, parent, name);
 }
 
-static void replay_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
+static void inject_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name)
 {
     (void)target;
     make(req, parent, name);
 }
 
-/* Opens a handle for a replay worker. Nothing is ever published through this handle. */
+/* Opens a handle for an injection worker. Nothing is ever published through this handle. */
 static struct handle *open_for_worker(fuse_req_t req, struct inode *inode,
                                       struct fuse_file_info *fi)
 {
@@ -191,15 +191,15 @@ static struct handle *open_for_worker(fuse_req_t req, struct inode *inode,
     return handle;
 }
 
-static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
+static void inject_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                           struct fuse_file_info *fi)
 {
     (void)mode;
     struct mount *mount = task_mount(req);
     struct fuse_entry_param entry;
-    struct replay_op *op = ordered_at(req, parent, name);
+    struct inject_op *op = ordered_at(req, parent, name);
     struct handle *handle =
-        op != NULL && op->what.kind == REPLAY_CREATE ? open_for_worker(req, op->node, fi) : NULL;
+        op != NULL && op->what.kind == INJECT_CREATE ? open_for_worker(req, op->node, fi) : NULL;
     if (handle == NULL) {
         (void)fuse_reply_err(req, EIO);
         return;
@@ -211,22 +211,22 @@ static void replay_create(fuse_req_t req, fuse_ino_t parent, const char *name, m
     }
 }
 
-static void replay_remove(fuse_req_t req, fuse_ino_t parent, const char *name)
+static void inject_remove(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-    const struct replay_op *op = ordered_at(req, parent, name);
+    const struct inject_op *op = ordered_at(req, parent, name);
     (void)fuse_reply_err(
         req,
-        op != NULL && (op->what.kind == REPLAY_UNLINK || op->what.kind == REPLAY_RMDIR) ? 0 : EIO);
+        op != NULL && (op->what.kind == INJECT_UNLINK || op->what.kind == INJECT_RMDIR) ? 0 : EIO);
 }
 
-static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,
+static void inject_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to_parent,
                           const char *to_name, unsigned int flags)
 {
     (void)flags;
-    struct replay_op *op = ordered_at(req, parent, name);
+    struct inject_op *op = ordered_at(req, parent, name);
     if (op != NULL) {
         op->is_moved =
-            replay_has_two_places(op->what.kind) && is_place(&op->order->to, to_parent, to_name);
+            inject_has_two_places(op->what.kind) && is_place(&op->order->to, to_parent, to_name);
     }
     if (op != NULL && op->is_moved && op->stand_in == 0) {
         op->mover = fuse_req_ctx(req)->pid;
@@ -242,12 +242,12 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
 }
 
 /* Returns the operation of the calling worker if that operation is on this node. Otherwise returns NULL. */
-static struct replay_op *ordered_on(fuse_req_t req, fuse_ino_t nodeid)
+static struct inject_op *ordered_on(fuse_req_t req, fuse_ino_t nodeid)
 {
     struct mount *mount = task_mount(req);
     enum face face = FACE_FILE;
     const struct inode *inode = inode_of_nodeid(mount, nodeid, &face);
-    struct replay_op *op = replay_op_of(mount, fuse_req_ctx(req)->pid);
+    struct inject_op *op = inject_op_of(mount, fuse_req_ctx(req)->pid);
     if (op == NULL || inode == NULL || op->what.nodeid != inode_nodeid(mount, inode->ino, face)) {
         return NULL;
     }
@@ -255,11 +255,11 @@ static struct replay_op *ordered_on(fuse_req_t req, fuse_ino_t nodeid)
     return op;
 }
 
-static void replay_open_node(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+static void inject_open_node(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
-    struct replay_op *op = ordered_on(req, nodeid);
+    struct inject_op *op = ordered_on(req, nodeid);
     struct handle *handle =
-        op != NULL && replay_opens(op->what.kind) ? open_for_worker(req, op->node, fi) : NULL;
+        op != NULL && inject_opens(op->what.kind) ? open_for_worker(req, op->node, fi) : NULL;
     if (handle == NULL) {
         (void)fuse_reply_err(req, EIO);
     } else if (fuse_reply_open(req, fi) != 0) {
@@ -267,12 +267,12 @@ static void replay_open_node(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file
     }
 }
 
-static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
+static void inject_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     (void)fi;
-    struct replay_op *op = replay_op_of(task_mount(req), fuse_req_ctx(req)->pid);
+    struct inject_op *op = inject_op_of(task_mount(req), fuse_req_ctx(req)->pid);
     if (op != NULL && op->is_moved) {
-        op->mover = 0; /* The worker has renamed the dentry (replayer.c). */
+        op->mover = 0; /* The worker has renamed the dentry (injector.c). */
     }
     struct inode *inode = ops_inode(req, nodeid, NULL);
     if (inode != NULL) {
@@ -281,20 +281,20 @@ static void replay_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_i
     }
 }
 
-static void replay_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
+static void inject_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                            struct fuse_file_info *fi)
 {
     (void)attr, (void)valid, (void)fi;
-    const struct replay_op *op = ordered_on(req, nodeid);
-    if (op != NULL && (op->what.kind == REPLAY_ATTR || replay_opens(op->what.kind))) {
+    const struct inject_op *op = ordered_on(req, nodeid);
+    if (op != NULL && (op->what.kind == INJECT_ATTR || inject_opens(op->what.kind))) {
         reply_attr(req, op->node, nodeid);
     } else {
         (void)fuse_reply_err(req, EIO);
     }
 }
 
-/* A worker calls fallocate to generate a MODIFY event (replayer.c). */
-static void replay_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset,
+/* A worker calls fallocate to generate a MODIFY event (injector.c). */
+static void inject_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t offset,
                              off_t length, struct fuse_file_info *fi)
 {
     (void)nodeid, (void)mode, (void)offset, (void)length, (void)fi;
@@ -303,23 +303,23 @@ static void replay_fallocate(fuse_req_t req, fuse_ino_t nodeid, int mode, off_t 
 
 /* The kernel removes file capabilities before a change of data. Ignore this request. The original writer has already
  * removed the capabilities, and might have set new ones since. */
-static void replay_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
+static void inject_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
 {
     (void)nodeid, (void)name;
     (void)fuse_reply_err(req, 0);
 }
 
-const struct fuse_lowlevel_ops ops_replayer = {
-    .getattr = replay_getattr,
-    .setattr = replay_setattr,
-    .mknod = replay_mknod,
-    .mkdir = replay_mkdir,
-    .symlink = replay_symlink,
-    .create = replay_create,
-    .unlink = replay_remove,
-    .rmdir = replay_remove,
-    .rename = replay_rename,
-    .open = replay_open_node,
-    .fallocate = replay_fallocate,
-    .removexattr = replay_removexattr,
+const struct fuse_lowlevel_ops ops_injector = {
+    .getattr = inject_getattr,
+    .setattr = inject_setattr,
+    .mknod = inject_mknod,
+    .mkdir = inject_mkdir,
+    .symlink = inject_symlink,
+    .create = inject_create,
+    .unlink = inject_remove,
+    .rmdir = inject_remove,
+    .rename = inject_rename,
+    .open = inject_open_node,
+    .fallocate = inject_fallocate,
+    .removexattr = inject_removexattr,
 };

@@ -3,7 +3,7 @@
  * Uses openat2(2). Without it, this module walks the path itself. Each step uses O_PATH, which has no effect on the
  * file, so the last name is really opened only after its mount has been checked.
  */
-#include "fs/mount/replay/beneath.h"
+#include "fs/mount/inject/beneath.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,7 +18,7 @@
 
 #include "common/base/disk.h"
 #include "fs/mount/base/probe.h"
-#include "fs/mount/replay/replayer.h"
+#include "fs/mount/inject/injector.h"
 
 struct proc_path {
     char text[48];

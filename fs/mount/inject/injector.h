@@ -19,53 +19,53 @@
  * mounted something on it. If its lookup failed, the kernel would drop the dentry and detach those mounts. So the worker
  * first looks the directory up under this reserved name. The kernel then moves ("parks") the dentry with its mounts, and
  * the reply to MKDIR moves it back. */
-#define REPLAY_PARKING_NAME ".quorumfs?parked"
+#define INJECT_PARKING_NAME ".quorumfs?parked"
 
-enum replay_kind {
-    REPLAY_GREETING, /* a lookup in the mount's own folder that reveals the worker's pid */
-    REPLAY_WRITE,    /* MODIFY, between an open and a close if possible */
-    REPLAY_ATTR,     /* ATTRIB */
-    REPLAY_TOUCH,    /* ATTRIB, between an open for writing and its close */
-    REPLAY_CLOSE,    /* only an open for writing and its close */
-    REPLAY_CREATE,   /* a regular file */
-    REPLAY_NODE,     /* creates a fifo, a socket, a device or a hard link */
-    REPLAY_DIR,
-    REPLAY_SYMLINK,
-    REPLAY_UNLINK,
-    REPLAY_RMDIR,
-    REPLAY_RENAME,
-    REPLAY_EXCHANGE,
+enum inject_kind {
+    INJECT_GREETING, /* a lookup in the mount's own folder that reveals the worker's pid */
+    INJECT_WRITE,    /* MODIFY, between an open and a close if possible */
+    INJECT_ATTR,     /* ATTRIB */
+    INJECT_TOUCH,    /* ATTRIB, between an open for writing and its close */
+    INJECT_CLOSE,    /* only an open for writing and its close */
+    INJECT_CREATE,   /* a regular file */
+    INJECT_NODE,     /* creates a fifo, a socket, a device or a hard link */
+    INJECT_DIR,
+    INJECT_SYMLINK,
+    INJECT_UNLINK,
+    INJECT_RMDIR,
+    INJECT_RENAME,
+    INJECT_EXCHANGE,
 };
 
-static inline bool replay_has_two_places(enum replay_kind kind)
+static inline bool inject_has_two_places(enum inject_kind kind)
 {
-    return kind == REPLAY_RENAME || kind == REPLAY_EXCHANGE;
+    return kind == INJECT_RENAME || kind == INJECT_EXCHANGE;
 }
 
-static inline bool replay_makes_node(enum replay_kind kind)
+static inline bool inject_makes_node(enum inject_kind kind)
 {
-    return kind == REPLAY_CREATE || kind == REPLAY_NODE || kind == REPLAY_DIR ||
-           kind == REPLAY_SYMLINK;
+    return kind == INJECT_CREATE || kind == INJECT_NODE || kind == INJECT_DIR ||
+           kind == INJECT_SYMLINK;
 }
 
 /* True if a worker opens the file for writing in an operation of this kind. */
-static inline bool replay_opens(enum replay_kind kind)
+static inline bool inject_opens(enum inject_kind kind)
 {
-    return kind == REPLAY_WRITE || kind == REPLAY_TOUCH || kind == REPLAY_CLOSE ||
-           kind == REPLAY_CREATE;
+    return kind == INJECT_WRITE || kind == INJECT_TOUCH || kind == INJECT_CLOSE ||
+           kind == INJECT_CREATE;
 }
 
 /* A location in the mount, given as a directory and a name in that directory. The directory's path is relative to the
  * mount point and has no slash at either end. */
-struct replay_place {
+struct inject_place {
     uint64_t nodeid; /* the directory found at `path` must have this nodeid */
     char path[PATH_MAX];
     char name[NAME_BYTES_SHOWN + 1];
 };
 
-/* A job for a worker: the operation to replay, and the attributes of the affected node. */
-struct replay_what {
-    enum replay_kind kind;
+/* A job for a worker: the operation to inject, and the attributes of the affected node. */
+struct inject_what {
+    enum inject_kind kind;
     uint64_t nodeid;
     bool has_data; /* CREATE: the file is created with content */
     int64_t mtime_ns;
@@ -75,18 +75,18 @@ struct replay_what {
 };
 
 /* One operation, in the form in which it is sent to a worker. */
-struct replay_order {
-    struct replay_what what;
+struct inject_order {
+    struct inject_what what;
     dev_t device; /* the mount's device; every file found must be on it */
     /* The file is being executed. The worker must not open it for writing, which would make execve(2) fail. */
     bool is_running;
-    bool parks; /* DIR: the kernel has a dentry for the directory (REPLAY_PARKING_NAME) */
-    struct replay_place at;
-    struct replay_place to; /* RENAME, EXCHANGE */
+    bool parks; /* DIR: the kernel has a dentry for the directory (INJECT_PARKING_NAME) */
+    struct inject_place at;
+    struct inject_place to; /* RENAME, EXCHANGE */
 };
 
 /* A worker's reply. */
-struct replay_result {
+struct inject_result {
     int error;         /* an errno, or 0 */
     bool has_bad_path; /* the error is from the path of a place, not from the operation */
 };
@@ -94,12 +94,12 @@ struct replay_result {
 /* Forks the zygote for this absolute mount point. Call before starting threads and before mounting. Returns the
  * control descriptor, or -1. Set `map_root` if the daemon is not root and the kernel checks modes: workers then
  * act as root in a user namespace that maps only the daemon's user. */
-int replayer_start(const char *mountpoint, bool map_root);
+int injector_start(const char *mountpoint, bool map_root);
 
 /* Sends a descriptor over a Unix socket. Returns false if the peer is gone. When the zygote receives one end of a
  * SOCK_SEQPACKET pair, it forks a worker that reads its orders from that socket. The worker first sends its own pidfd,
- * and then a replay_result for each replay_order. */
-bool replayer_send(int socket, int descriptor);
+ * and then a inject_result for each inject_order. */
+bool injector_send(int socket, int descriptor);
 
 /* Waits for the next descriptor and returns it. Returns -1 if the peer is gone or the message carried no descriptor. */
-int replayer_receive(int socket);
+int injector_receive(int socket);

@@ -7,7 +7,7 @@
  * appeared on the path since the change. So a worker resolves paths only below the mount point, on its device and
  * without symlinks. The directory that it reaches must be the one named in the order.
  */
-#include "fs/mount/replay/replayer.h"
+#include "fs/mount/inject/injector.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,13 +25,13 @@
 #include "common/base/disk.h"
 #include "fs/mount/base/process.h"
 #include "fs/mount/base/timer.h"
-#include "fs/mount/replay/beneath.h"
+#include "fs/mount/inject/beneath.h"
 
 #define CONTROL_FD 3 /* the socket to the daemon, in the zygote and in each worker */
 
 /* ---- descriptors over sockets ---- */
 
-bool replayer_send(int socket, int descriptor)
+bool injector_send(int socket, int descriptor)
 {
     char byte = 0;
     union {
@@ -51,7 +51,7 @@ bool replayer_send(int socket, int descriptor)
     return sendmsg(socket, &message, MSG_NOSIGNAL) == 1;
 }
 
-int replayer_receive(int socket)
+int injector_receive(int socket)
 {
     char byte = 0;
     union {
@@ -91,7 +91,7 @@ static int checked(int fd, dev_t device, uint64_t nodeid)
 }
 
 /* Opens the root of the mount. With `as_clone`, opens a detached, writable clone of the mount instead. */
-static int open_root(const char *mountpoint, const struct replay_order *order, bool as_clone)
+static int open_root(const char *mountpoint, const struct inject_order *order, bool as_clone)
 {
     struct mount_attr writable = {.attr_clr = MOUNT_ATTR_RDONLY};
     int root = as_clone ? open_tree(AT_FDCWD, mountpoint, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
@@ -103,7 +103,7 @@ static int open_root(const char *mountpoint, const struct replay_order *order, b
 }
 
 /* Opens the directory of `place`. Returns the descriptor, or -1. */
-static int open_place(int root, const struct replay_order *order, const struct replay_place *place)
+static int open_place(int root, const struct inject_order *order, const struct inject_place *place)
 {
     const char *path = place->path[0] == '\0' ? "." : place->path;
     return checked(beneath_open(root, path, O_PATH | O_DIRECTORY), order->device, place->nodeid);
@@ -111,7 +111,7 @@ static int open_place(int root, const struct replay_order *order, const struct r
 
 /* Sets the times of the node itself, whatever its type. Setting both times raises ATTRIB. Setting only mtime raises
  * MODIFY. */
-static int touch(int dir, const struct replay_order *order, bool both)
+static int touch(int dir, const struct inject_order *order, bool both)
 {
     struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, timespec_of(order->what.mtime_ns)};
     if (both) {
@@ -131,27 +131,27 @@ static int modify(int fd)
 
 /* Raises the inotify events that a program causes when it writes the file. A running executable cannot be opened for
  * writing, so for it only the events that need no open are raised. */
-static int do_write(int dir, const struct replay_order *order)
+static int do_write(int dir, const struct inject_order *order)
 {
-    enum replay_kind kind = order->what.kind;
+    enum inject_kind kind = order->what.kind;
     int fd = order->is_running
                  ? -1
                  : checked(beneath_open(dir, order->at.name, O_WRONLY | O_NOFOLLOW | O_NONBLOCK),
                            order->device, order->what.nodeid);
     if (fd < 0) {
-        return touch(dir, order, kind != REPLAY_WRITE /* both */);
+        return touch(dir, order, kind != INJECT_WRITE /* both */);
     }
     const struct timespec times[2] = {timespec_of(order->what.atime_ns),
                                       timespec_of(order->what.mtime_ns)};
-    if (kind == REPLAY_TOUCH) {
+    if (kind == INJECT_TOUCH) {
         return disk_close(fd, futimens(fd, times));
     }
-    return disk_close(fd, kind == REPLAY_WRITE ? modify(fd) : 0);
+    return disk_close(fd, kind == INJECT_WRITE ? modify(fd) : 0);
 }
 
 /* Creates the file, but opens and closes it only if it has content. An empty new file may still be unfinished, and
  * CLOSE_WRITE would announce it as complete. */
-static int do_create(int dir, const struct replay_order *order)
+static int do_create(int dir, const struct inject_order *order)
 {
     if (!order->what.has_data) {
         return mknodat(dir, order->at.name, order->what.mode, 0);
@@ -166,19 +166,19 @@ static int do_create(int dir, const struct replay_order *order)
     return close(fd);
 }
 
-static int do_rename(int dir, int to, const struct replay_order *order)
+static int do_rename(int dir, int to, const struct inject_order *order)
 {
     struct stat found;
     /* Look up the node first, so that the kernel knows it. */
     (void)fstatat(dir, order->at.name, &found, AT_SYMLINK_NOFOLLOW);
     int result = renameat2(dir, order->at.name, to, order->to.name,
-                           order->what.kind == REPLAY_EXCHANGE ? RENAME_EXCHANGE : 0);
+                           order->what.kind == INJECT_EXCHANGE ? RENAME_EXCHANGE : 0);
     if (result == 0) {
-        /* This request queues behind all lookups that the rename has overtaken (replay_note_lookup). */
+        /* This request queues behind all lookups that the rename has overtaken (inject_note_lookup). */
         (void)statx(dir, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_MODE, &(struct statx){0});
     }
     if (result == 0 && S_ISDIR(order->what.mode)) {
-        /* The directory that was moved may have been an empty stand-in (replay.h). Look up the real directory, so that
+        /* The directory that was moved may have been an empty stand-in (inject.h). Look up the real directory, so that
          * programs inside it get a valid path again. */
         (void)fstatat(to, order->to.name, &found, AT_SYMLINK_NOFOLLOW);
     }
@@ -186,36 +186,36 @@ static int do_rename(int dir, int to, const struct replay_order *order)
 }
 
 /* `to` is the directory of the second place, if the order has one. */
-static int do_in(int dir, int to, const struct replay_order *order)
+static int do_in(int dir, int to, const struct inject_order *order)
 {
     const char *name = order->at.name;
     switch (order->what.kind) {
-    case REPLAY_WRITE:
-    case REPLAY_TOUCH:
-    case REPLAY_CLOSE:
+    case INJECT_WRITE:
+    case INJECT_TOUCH:
+    case INJECT_CLOSE:
         return do_write(dir, order);
-    case REPLAY_ATTR:
+    case INJECT_ATTR:
         return touch(dir, order, true /* both */);
-    case REPLAY_CREATE:
+    case INJECT_CREATE:
         return do_create(dir, order);
-    case REPLAY_NODE:
+    case INJECT_NODE:
         return mknodat(dir, name, order->what.mode, order->what.rdev);
-    case REPLAY_DIR:
+    case INJECT_DIR:
         if (order->parks) {
             /* This fails with EEXIST. Unlike stat(2), it waits until no other lookup can move the dentry back. */
-            (void)mkdirat(dir, REPLAY_PARKING_NAME, 0);
+            (void)mkdirat(dir, INJECT_PARKING_NAME, 0);
         }
         return mkdirat(dir, name, order->what.mode & 07777u);
-    case REPLAY_SYMLINK:
+    case INJECT_SYMLINK:
         return symlinkat("-", dir, name); /* The daemon knows the real target. */
-    case REPLAY_UNLINK:
+    case INJECT_UNLINK:
         return unlinkat(dir, name, 0);
-    case REPLAY_RMDIR:
+    case INJECT_RMDIR:
         return unlinkat(dir, name, AT_REMOVEDIR);
-    case REPLAY_RENAME:
-    case REPLAY_EXCHANGE:
+    case INJECT_RENAME:
+    case INJECT_EXCHANGE:
         return do_rename(dir, to, order);
-    case REPLAY_GREETING:
+    case INJECT_GREETING:
         (void)fstatat(dir, name, &(struct stat){0}, AT_SYMLINK_NOFOLLOW);
         return 0; /* The name never exists; only the lookup matters. */
     }
@@ -223,15 +223,15 @@ static int do_in(int dir, int to, const struct replay_order *order)
     return -1;
 }
 
-static struct replay_result try_order(const char *mountpoint, const struct replay_order *order,
+static struct inject_result try_order(const char *mountpoint, const struct inject_order *order,
                                       bool as_clone)
 {
     int root = open_root(mountpoint, order, as_clone);
     if (root < 0) {
-        return (struct replay_result){.error = errno};
+        return (struct inject_result){.error = errno};
     }
     int dir = open_place(root, order, &order->at);
-    int to = dir >= 0 && replay_has_two_places(order->what.kind)
+    int to = dir >= 0 && inject_has_two_places(order->what.kind)
                  ? open_place(root, order, &order->to)
                  : dir;
     int error = to >= 0 && do_in(dir, to, order) == 0 ? 0 : errno;
@@ -242,21 +242,21 @@ static struct replay_result try_order(const char *mountpoint, const struct repla
         (void)close(dir);
     }
     (void)close(root);
-    return (struct replay_result){.error = error, .has_bad_path = to < 0};
+    return (struct inject_result){.error = error, .has_bad_path = to < 0};
 }
 
 /* Carries out an order. If the mount point has been made read-only (remount.c), the worker switches permanently to a
  * writable clone of the mount. A clone also shows the nodes that other mounts cover; EXDEV means that it has not helped. */
-static struct replay_result work_on(const char *mountpoint, const struct replay_order *order)
+static struct inject_result work_on(const char *mountpoint, const struct inject_order *order)
 {
     static bool uses_clone;
-    const struct replay_result result = try_order(mountpoint, order, uses_clone);
+    const struct inject_result result = try_order(mountpoint, order, uses_clone);
     if (result.error == EROFS && !uses_clone) {
         uses_clone = true;
         return try_order(mountpoint, order, true /* as_clone */);
     }
     if (result.error == EXDEV && try_order(mountpoint, order, true /* as_clone */).error == 0) {
-        return (struct replay_result){.error = 0};
+        return (struct inject_result){.error = 0};
     }
     return result;
 }
@@ -264,17 +264,17 @@ static struct replay_result work_on(const char *mountpoint, const struct replay_
 /* Runs until the daemon closes its end of the socket. Between orders the worker has no file of the mount open. */
 static _Noreturn void worker_run(const char *mountpoint)
 {
-    static struct replay_order order;
+    static struct inject_order order;
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     (void)prctl(PR_SET_NAME, "quorumfs-replay");
     (void)umask(0);
     int self = process_open(getpid()).pidfd;
-    if (self < 0 || !replayer_send(CONTROL_FD, self)) {
+    if (self < 0 || !injector_send(CONTROL_FD, self)) {
         _exit(1);
     }
     (void)close(self);
     while (recv(CONTROL_FD, &order, sizeof order, 0) == (ssize_t)sizeof order) {
-        const struct replay_result result = work_on(mountpoint, &order);
+        const struct inject_result result = work_on(mountpoint, &order);
         if (send(CONTROL_FD, &result, sizeof result, MSG_NOSIGNAL) < 0) {
             break;
         }
@@ -289,7 +289,7 @@ static _Noreturn void zygote_run(const char *mountpoint)
 {
     int end = -1;
     (void)signal(SIGCHLD, SIG_IGN); /* The kernel reaps the workers. */
-    while ((end = replayer_receive(CONTROL_FD)) >= 0) {
+    while ((end = injector_receive(CONTROL_FD)) >= 0) {
         if (fork() == 0) {
             (void)dup2(end, CONTROL_FD);
             (void)close(end);
@@ -318,7 +318,7 @@ static bool become_mapped_root(void)
            write_file("/proc/self/uid_map", uids) && write_file("/proc/self/gid_map", gids);
 }
 
-int replayer_start(const char *mountpoint, bool map_root)
+int injector_start(const char *mountpoint, bool map_root)
 {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reaches files below a directory, so that no symlink and no other mount can lead elsewhere. For replay workers.
+ * Reaches files below a directory, so that no symlink and no other mount can lead elsewhere. For injection workers.
  */
 #pragma once
 

@@ -1,22 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * State shared by the replay files: replay.c has the queue, replay_worker.c the processes and replay_place.c the paths
- * that they use. replay_event.c turns events into operations, and replay_resume.c fetches the events that the
- * mount has missed. Private to fs/mount/replay.
+ * State shared by the injection files: inject.c has the queue, inject_worker.c the processes and inject_place.c the paths
+ * that they use. inject_event.c turns events into operations, and inject_resume.c fetches the events that the
+ * mount has missed. Private to fs/mount/inject.
  */
 #pragma once
 
 #include "common/base/table.h"
 #include "fs/mount/base/process.h"
-#include "fs/mount/replay/replay.h"
+#include "fs/mount/inject/inject.h"
 
-#define REPLAY_WORKERS       2u
-#define REPLAY_QUEUE_MAX     4096u /* limit on queued operations; further events are lost */
-#define REPLAY_ABANDONED_MAX 64u   /* limit on workers that were killed but have not exited */
-#define REPLAY_TRIES         3u    /* maximum number of tries of one operation */
+#define INJECT_WORKERS       2u
+#define INJECT_QUEUE_MAX     4096u /* limit on queued operations; further events are lost */
+#define INJECT_ABANDONED_MAX 64u   /* limit on workers that were killed but have not exited */
+#define INJECT_TRIES         3u    /* maximum number of tries of one operation */
 /* Maximum number of extra tries to move a directory. The kernel cannot move the dentry while a program is looking up
  * the directory. */
-#define REPLAY_COLLISIONS_MAX 100u
+#define INJECT_COLLISIONS_MAX 100u
 
 struct client_watch;
 struct lost;
@@ -30,13 +30,13 @@ struct pending;
  * The pid in a FUSE request depends on the pid namespaces of the mount, this daemon and the worker. So the daemon
  * learns the worker's pid from a first request (the "greeting"). The pid is valid as long as the process lives. */
 struct worker {
-    struct replay *replay;
+    struct injection *injection;
     /* `pidfd` is -1 until the worker has sent it. `tgid` is 0 until the worker's greeting has arrived. */
     struct process process;
     int fd;
     uv_poll_t poll;
-    struct replay_op *op;
-    struct replay_order order; /* the order sent for `op` */
+    struct inject_op *op;
+    struct inject_order order; /* the order sent for `op` */
     /* The worker identifies itself by looking up a name that contains this random number. 0 until the daemon orders
      * that lookup. */
     uint64_t greeting;
@@ -49,28 +49,28 @@ struct worker {
  *     LIVE --break--> INTERRUPTED --caches are current--> RESUMING --the feed has reached the present--> LIVE
  *                          ^-----------------break------------'
  */
-enum replay_source {
-    REPLAY_INTERRUPTED, /* nowhere; replay->position stands still */
-    REPLAY_RESUMING,    /* from the replica's feed of changes; workers start nothing */
-    REPLAY_LIVE,        /* the replica pushes them */
+enum inject_source {
+    INJECT_INTERRUPTED, /* nowhere; injection->position stands still */
+    INJECT_RESUMING,    /* from the replica's feed of changes; workers start nothing */
+    INJECT_LIVE,        /* the replica pushes them */
 };
 
-struct replay {
+struct injection {
     struct mount *mount;
     int control; /* the socket to the zygote */
     bool has_zygote;
     dev_t device; /* 0 until the filesystem is mounted */
     uv_timer_t timer;
-    struct worker *worker[REPLAY_WORKERS]; /* NULL in an empty slot */
-    struct process abandoned[REPLAY_ABANDONED_MAX];
+    struct worker *worker[INJECT_WORKERS]; /* NULL in an empty slot */
+    struct process abandoned[INJECT_ABANDONED_MAX];
     size_t abandoned_count;
-    struct replay_op *queue;
+    struct inject_op *queue;
     struct pending *pending; /* names that queued operations change */
     struct lost *lost;       /* inodes whose watchers have missed events */
     uint64_t last_moved;     /* last number given to a stand-in name or directory */
     size_t moves;            /* number of queued directory renames */
     size_t rescans;          /* number of queued operations with is_rescan */
-    enum replay_source source;
+    enum inject_source source;
     struct handover_position position; /* all changes before it are queued or done */
     struct naming *naming;             /* RESUMING, first step; else NULL */
     struct client_watch *watch;        /* RESUMING, second step; else NULL */
@@ -78,53 +78,54 @@ struct replay {
     bool has_gap;
     uint64_t gap_zxid;
     struct copy *former; /* the state that a mirror showed at the interruption, or NULL; owned */
-    struct replay_stats stats;
+    struct inject_stats stats;
     bool is_closing;
 };
 
-/* ---- replay.c ---- */
+/* ---- inject.c ---- */
 
 /* Takes ownership of the operation and starts it when its turn comes. */
-void replay_queue(struct replay *replay, struct replay_op *op);
+void inject_queue(struct injection *injection, struct inject_op *op);
 /* Returns the first operation that can start now, or NULL. */
-struct replay_op *replay_next(const struct replay *replay);
-void replay_answered(struct replay *replay, struct replay_op *op, struct replay_result result);
-void replay_op_free(struct replay *replay, struct replay_op *op);
+struct inject_op *inject_next(const struct injection *injection);
+void inject_answered(struct injection *injection, struct inject_op *op,
+                     struct inject_result result);
+void inject_op_free(struct injection *injection, struct inject_op *op);
 /* Drops a queued operation that has not started. Records the operation's event as lost. */
-void replay_op_drop(struct replay *replay, struct replay_op *op, const char *reason);
+void inject_op_drop(struct injection *injection, struct inject_op *op, const char *reason);
 /* Records that the watchers of a referenced node may have missed events after the entry `zxid`. Returns false if that
  * was already known. */
-bool replay_note_lost(struct replay *replay, struct inode *inode, uint64_t zxid);
-/* Queues the events for a rescan, as far as there is room. If replay is shutting down, only forgets the losses. */
-void replay_rescan(struct replay *replay);
+bool inject_note_lost(struct injection *injection, struct inode *inode, uint64_t zxid);
+/* Queues the events for a rescan, as far as there is room. If injection is shutting down, only forgets the losses. */
+void inject_rescan(struct injection *injection);
 /* Saves the position for the next process. */
-void replay_save_position(const struct replay *replay);
+void inject_save_position(const struct injection *injection);
 
 /* True if the operation changes a directory entry, and false if it changes a node. */
-static inline bool replay_changes_names(enum replay_kind kind)
+static inline bool inject_changes_names(enum inject_kind kind)
 {
-    return kind != REPLAY_WRITE && kind != REPLAY_ATTR && kind != REPLAY_TOUCH &&
-           kind != REPLAY_CLOSE;
+    return kind != INJECT_WRITE && kind != INJECT_ATTR && kind != INJECT_TOUCH &&
+           kind != INJECT_CLOSE;
 }
 
 /* True if the operation moves a directory. Such a move changes all paths through the directory. */
-static inline bool replay_moves_dir(const struct replay_op *op)
+static inline bool inject_moves_dir(const struct inject_op *op)
 {
-    return replay_has_two_places(op->what.kind) && S_ISDIR(op->what.mode);
+    return inject_has_two_places(op->what.kind) && S_ISDIR(op->what.mode);
 }
 
-/* ---- replay_place.c ---- */
+/* ---- inject_place.c ---- */
 
 /* Fills in the worker's order for an operation that starts now. */
-void replay_order_fill(struct replay *replay, const struct replay_op *op,
-                       struct replay_order *order);
+void inject_order_fill(struct injection *injection, const struct inject_op *op,
+                       struct inject_order *order);
 /* Invalidates the names in OWN_NAME that the worker used for this order. */
-void replay_order_ended(struct replay *replay, const struct replay_order *order);
+void inject_order_ended(struct injection *injection, const struct inject_order *order);
 
-/* ---- replay_event.c ---- */
+/* ---- inject_event.c ---- */
 
-/* The name and node that a replay is about. */
-struct replay_subject {
+/* The name and node that an injection is about. */
+struct inject_subject {
     uint64_t parent;
     const void *name;
     size_t name_len;
@@ -134,29 +135,29 @@ struct replay_subject {
 };
 
 /* Builds a subject from a NUL-terminated name. A NULL name is treated as empty. */
-struct replay_subject replay_subject(uint64_t parent, const char *name, struct inode *node,
+struct inject_subject inject_subject(uint64_t parent, const char *name, struct inode *node,
                                      enum face face);
 
 /* True if the kernel references the node as a directory. Only such a directory can have watchers. */
-bool replay_is_referenced_dir(struct mount *mount, uint64_t ino);
+bool inject_is_referenced_dir(struct mount *mount, uint64_t ino);
 /* Queues the operations for a live or a missed event. */
-void replay_queue_event(struct replay *replay, const Wire__Event *event,
-                        const struct replay_before *before);
-/* Queues the operations that lead from one state of a mirror to another (replay_difference.c). */
-void replay_queue_difference(struct replay *replay, const struct copy *old,
+void inject_queue_event(struct injection *injection, const Wire__Event *event,
+                        const struct inject_before *before);
+/* Queues the operations that lead from one state of a mirror to another (inject_difference.c). */
+void inject_queue_difference(struct injection *injection, const struct copy *old,
                              const struct copy *next);
 /* Queues WRITE, ATTR, TOUCH or CLOSE, unless nobody can be watching or a queued operation can stand for it. */
-void replay_queue_change(struct replay *replay, enum replay_kind kind,
-                         const struct replay_subject *subject);
+void inject_queue_change(struct injection *injection, enum inject_kind kind,
+                         const struct inject_subject *subject);
 /* Queues the events that tell the watchers of the node itself to look again. They are current up to `zxid`. */
-void replay_queue_rescan(struct replay *replay, struct inode *node, uint64_t zxid);
+void inject_queue_rescan(struct injection *injection, struct inode *node, uint64_t zxid);
 
-/* ---- replay_resume.c ---- */
+/* ---- inject_resume.c ---- */
 
 /* Advances the position to the newest entry of which the replica has sent all events. Only while LIVE. */
-void replay_advance(struct replay *replay);
+void inject_advance(struct injection *injection);
 
-/* ---- replay_worker.c ---- */
+/* ---- inject_worker.c ---- */
 
 /* Assigns to each idle worker an operation that can start now. */
-void replay_workers_start(struct replay *replay);
+void inject_workers_start(struct injection *injection);

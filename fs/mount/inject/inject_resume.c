@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Keeps the mount's position in the feed of changes, and resumes from it after a break or a takeover (enum
- * replay_source). The reclaim has already brought the caches up to date, so the missed events serve only the watchers.
+ * inject_source). The reclaim has already brought the caches up to date, so the missed events serve only the watchers.
  * If the replica no longer has those events, the watchers are told to rescan. On a mirror they first get the difference.
  *
- * Invariant: each change is replayed from one source. Pushed events count only while LIVE. They arrive in one stream
+ * Invariant: each change is injected from one source. Pushed events count only while LIVE. They arrive in one stream
  * with the feed, so once the feed has reached the newest zxid seen, it has delivered all that were ignored.
  */
-#include "fs/mount/replay/replay_internal.h"
+#include "fs/mount/inject/inject_internal.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -22,123 +22,124 @@
 
 /* ---- the position ---- */
 
-static void move_to(struct replay *replay, uint64_t zxid, uint32_t skip)
+static void move_to(struct injection *injection, uint64_t zxid, uint32_t skip)
 {
-    struct handover_position *position = &replay->position;
+    struct handover_position *position = &injection->position;
     if (zxid > position->zxid || (zxid == position->zxid && skip > position->skip)) {
         position->zxid = zxid;
         position->skip = skip;
     }
-    replay_save_position(replay);
+    inject_save_position(injection);
 }
 
-void replay_advance(struct replay *replay)
+void inject_advance(struct injection *injection)
 {
-    const struct mount *mount = replay->mount;
+    const struct mount *mount = injection->mount;
     /* A mirror holds events back until its next state is whole. */
-    if (replay->source == REPLAY_LIVE && !mount->awaits_switch && !mount->is_switching) {
-        move_to(replay, mount_status(mount).replica_zxid, 0);
+    if (injection->source == INJECT_LIVE && !mount->awaits_switch && !mount->is_switching) {
+        move_to(injection, mount_status(mount).replica_zxid, 0);
     }
 }
 
-static void go_live(struct replay *replay, uint64_t zxid)
+static void go_live(struct injection *injection, uint64_t zxid)
 {
-    replay->source = REPLAY_LIVE;
-    replay->position =
-        (struct handover_position){.zxid = zxid, .session = mount_status(replay->mount).session};
-    replay_save_position(replay);
+    injection->source = INJECT_LIVE;
+    injection->position =
+        (struct handover_position){.zxid = zxid, .session = mount_status(injection->mount).session};
+    inject_save_position(injection);
 }
 
-void replay_begin(struct mount *mount, dev_t device, bool is_takeover)
+void inject_begin(struct mount *mount, dev_t device, bool is_takeover)
 {
-    struct replay *replay = mount->replay;
-    if (replay == NULL) {
+    struct injection *injection = mount->injection;
+    if (injection == NULL) {
         return;
     }
-    replay->device = device;
+    injection->device = device;
     if (is_takeover) {
-        struct handover_position *position = &replay->position;
+        struct handover_position *position = &injection->position;
         uint64_t zxid_seen = mount->handover->head->zxid_seen;
-        replay->has_gap = position->zxid == 0;
-        replay->gap_zxid = zxid_seen;
+        injection->has_gap = position->zxid == 0;
+        injection->gap_zxid = zxid_seen;
         /* Older changes were made before the mount had a promise on their nodes, so before any watch began. */
         if (position->is_current != 0 &&
             zxid_seen > position->zxid + (position->skip > 0 ? 1 : 0)) {
             *position = (struct handover_position){.zxid = zxid_seen, .session = position->session};
         }
     } else if (mount->events_missing) {
-        replay->position = (struct handover_position){
+        injection->position = (struct handover_position){
             .zxid = mount->copy != NULL ? mount->copy->zxid : mount_status(mount).zxid_seen};
     } else {
-        go_live(replay, mount_status(mount).zxid_seen);
+        go_live(injection, mount_status(mount).zxid_seen);
     }
 }
 
-void replay_event(struct mount *mount, const Wire__Event *event, const struct replay_before *before)
+void inject_event(struct mount *mount, const Wire__Event *event, const struct inject_before *before)
 {
-    struct replay *replay = mount->replay;
-    if (replay == NULL || replay->source != REPLAY_LIVE) {
+    struct injection *injection = mount->injection;
+    if (injection == NULL || injection->source != INJECT_LIVE) {
         return;
     }
     if (event->number > 0) {
-        move_to(replay, event->zxid - 1, event->number - 1);
+        move_to(injection, event->zxid - 1, event->number - 1);
     }
-    replay_queue_event(replay, event, before);
-    move_to(replay, event->zxid > 0 ? event->zxid - 1 : 0, event->number);
+    inject_queue_event(injection, event, before);
+    move_to(injection, event->zxid > 0 ? event->zxid - 1 : 0, event->number);
 }
 
-static void note_gap(struct replay *replay, const char *reason)
+static void note_gap(struct injection *injection, const char *reason)
 {
-    if (!replay->has_gap) {
+    if (!injection->has_gap) {
         log_warn("replay", "events_missed",
                  "zxid=%" PRIu64 " reason=\"%s\" action=\"watchers are told to rescan\"",
-                 replay->position.zxid, reason);
-        replay->has_gap = true;
-        replay->gap_zxid = replay->position.zxid;
+                 injection->position.zxid, reason);
+        injection->has_gap = true;
+        injection->gap_zxid = injection->position.zxid;
     }
 }
 
 /* ---- missed events ---- */
 
-static void end_watch(struct replay *replay)
+static void end_watch(struct injection *injection)
 {
-    if (replay->watch != NULL) {
-        client_watch_end(replay->watch);
-        replay->watch = NULL;
+    if (injection->watch != NULL) {
+        client_watch_end(injection->watch);
+        injection->watch = NULL;
     }
 }
 
-static void finish(struct replay *replay)
+static void finish(struct injection *injection)
 {
-    struct mount *mount = replay->mount;
-    end_watch(replay);
-    if (replay->has_gap && replay->former != NULL && mount->copy != NULL) {
-        replay_queue_difference(replay, replay->former, mount->copy);
+    struct mount *mount = injection->mount;
+    end_watch(injection);
+    if (injection->has_gap && injection->former != NULL && mount->copy != NULL) {
+        inject_queue_difference(injection, injection->former, mount->copy);
     }
-    copy_free(replay->former);
-    replay->former = NULL;
-    for (struct inode *inode = mount->inodes; inode != NULL && replay->has_gap;
+    copy_free(injection->former);
+    injection->former = NULL;
+    for (struct inode *inode = mount->inodes; inode != NULL && injection->has_gap;
          inode = inode->hh.next) {
         /* A write does not change the file's directory, so every directory might have lost events. */
         if (inode->nlookup[FACE_DIR] > 0 ||
-            (inode_has_lookups(inode) && (inode->gone || inode->attr.azxid > replay->gap_zxid))) {
-            (void)replay_note_lost(replay, inode, replay->gap_zxid);
+            (inode_has_lookups(inode) &&
+             (inode->gone || inode->attr.azxid > injection->gap_zxid))) {
+            (void)inject_note_lost(injection, inode, injection->gap_zxid);
         }
     }
-    replay->has_gap = false;
-    go_live(replay, mount_status(mount).zxid_seen);
-    replay_rescan(replay);
-    replay_workers_start(replay);
+    injection->has_gap = false;
+    go_live(injection, mount_status(mount).zxid_seen);
+    inject_rescan(injection);
+    inject_workers_start(injection);
 }
 
-static void fetch_names(struct replay *replay);
+static void fetch_names(struct injection *injection);
 
 /* Starts over without the feed. The lost events might have renamed directories, so their names are fetched. */
-static void give_up(struct replay *replay, const char *reason)
+static void give_up(struct injection *injection, const char *reason)
 {
-    end_watch(replay);
-    note_gap(replay, reason);
-    fetch_names(replay);
+    end_watch(injection);
+    note_gap(injection, reason);
+    fetch_names(injection);
 }
 
 static ProtobufCBinaryData last_name(ProtobufCBinaryData path)
@@ -152,7 +153,7 @@ static void touch(struct mount *mount, uint64_t parent, ProtobufCBinaryData name
     char text[NAME_BYTES_SHOWN + 1] = "";
     if (name.len > 0 && name.len < sizeof text) {
         memcpy(text, name.data, name.len);
-        replay_touch(mount, parent, text, name.len);
+        inject_touch(mount, parent, text, name.len);
     }
 }
 
@@ -171,9 +172,9 @@ static void take_own(struct mount *mount, const Wire__Event *event)
     }
 }
 
-static void take_missed(struct replay *replay, const Wire__Event *event)
+static void take_missed(struct injection *injection, const Wire__Event *event)
 {
-    struct replay_before before = replay_before(replay->mount, event);
+    struct inject_before before = inject_before(injection->mount, event);
     if (event->attr != NULL) {
         Wire__Attr old = *event->attr;
         old.data_bytes = event->had_data ? 1 : 0;
@@ -183,7 +184,7 @@ static void take_missed(struct replay *replay, const Wire__Event *event)
     if (event->became_dir != 0) {
         *(event->became_dir == event->parent ? &before.parent : &before.to_parent) = FACE_FILE;
     }
-    replay_queue_event(replay, event, &before);
+    inject_queue_event(injection, event, &before);
 }
 
 /* True if the change moves a mirror's directory. The replica selects the changes for a mirror by the present path. */
@@ -200,30 +201,30 @@ static bool moves_mirror(const struct mount *mount, const Wire__Change *change)
 
 static void on_changes(void *arg, Wire__Change *const *changes, size_t count)
 {
-    struct replay *replay = arg;
+    struct injection *injection = arg;
     for (size_t i = 0; i < count; i++) {
         Wire__Event event = *changes[i]->event;
-        if (changes[i]->truncated || moves_mirror(replay->mount, changes[i])) {
-            give_up(replay, "a path is too long, or the mirrored directory has moved");
+        if (changes[i]->truncated || moves_mirror(injection->mount, changes[i])) {
+            give_up(injection, "a path is too long, or the mirrored directory has moved");
             return;
         }
         event.name = last_name(changes[i]->path);
         event.to_name = last_name(changes[i]->to_path);
         if (event.own) {
-            take_own(replay->mount, &event);
+            take_own(injection->mount, &event);
         } else {
-            take_missed(replay, &event);
+            take_missed(injection, &event);
         }
-        move_to(replay, changes[i]->zxid - 1, changes[i]->number);
+        move_to(injection, changes[i]->zxid - 1, changes[i]->number);
     }
-    client_watch_more(replay->watch);
+    client_watch_more(injection->watch);
 }
 
 static void on_progress(void *arg, uint64_t zxid)
 {
-    struct replay *replay = arg;
-    if (zxid >= mount_status(replay->mount).zxid_seen) {
-        finish(replay);
+    struct injection *injection = arg;
+    if (zxid >= mount_status(injection->mount).zxid_seen) {
+        finish(injection);
     }
 }
 
@@ -238,26 +239,26 @@ static void on_failed(void *arg, enum err err)
     give_up(arg, err_text(err));
 }
 
-static void fetch_events(struct replay *replay)
+static void fetch_events(struct injection *injection)
 {
-    const char *root = mount_status(replay->mount).root;
+    const char *root = mount_status(injection->mount).root;
     const struct client_watch_options options = {.path = root,
                                                  .path_len = strlen(root),
                                                  .missed = true,
-                                                 .former_session = replay->position.session,
+                                                 .former_session = injection->position.session,
                                                  .has_since = true,
-                                                 .since_zxid = replay->position.zxid,
-                                                 .since_skip = replay->position.skip,
+                                                 .since_zxid = injection->position.zxid,
+                                                 .since_skip = injection->position.skip,
                                                  .changes = on_changes,
                                                  .gap = on_gap,
                                                  .progress = on_progress,
                                                  .failed = on_failed,
-                                                 .arg = replay};
-    enum err err = client_watch(replay->mount->client, &options, &replay->watch);
+                                                 .arg = injection};
+    enum err err = client_watch(injection->mount->client, &options, &injection->watch);
     if (err != ERR_OK) {
-        give_up(replay, err_text(err));
+        give_up(injection, err_text(err));
     } else {
-        client_watch_more(replay->watch);
+        client_watch_more(injection->watch);
     }
 }
 
@@ -265,7 +266,7 @@ static void fetch_events(struct replay *replay)
 
 /* Freed with the last answer. */
 struct naming {
-    struct replay *replay; /* NULL after an interruption */
+    struct injection *injection; /* NULL after an interruption */
     size_t count;
     size_t asked;
     size_t answered;
@@ -282,7 +283,7 @@ static void on_name(void *arg, enum err err, const Wire__Answer *answer)
     const struct name_call *call = arg;
     struct naming *naming = call->naming;
     struct inode *dir =
-        naming->replay != NULL ? inode_find(naming->replay->mount, call->ino) : NULL;
+        naming->injection != NULL ? inode_find(naming->injection->mount, call->ino) : NULL;
     if (dir != NULL && err == ERR_OK && answer->name.len > 1) {
         const ProtobufCBinaryData name = last_name(answer->name);
         inode_set_name(dir, dir->attr.parent, name.data, name.len);
@@ -291,48 +292,48 @@ static void on_name(void *arg, enum err err, const Wire__Answer *answer)
     ask_names(naming);
 }
 
-static void names_known(struct replay *replay)
+static void names_known(struct injection *injection)
 {
-    replay->naming = NULL;
-    if (replay->has_gap) {
-        finish(replay);
+    injection->naming = NULL;
+    if (injection->has_gap) {
+        finish(injection);
     } else {
-        fetch_events(replay);
+        fetch_events(injection);
     }
 }
 
 static void ask_names(struct naming *naming)
 {
-    struct replay *replay = naming->replay;
-    while (replay != NULL && naming->asked < naming->count &&
+    struct injection *injection = naming->injection;
+    while (injection != NULL && naming->asked < naming->count &&
            naming->asked - naming->answered < NAMES_IN_FLIGHT) {
         struct name_call *call = &naming->calls[naming->asked++];
         naming->answered +=
-            mount_ask(replay->mount, REQUEST_STATFS(AT_INO(call->ino)), on_name, call) != ERR_OK;
+            mount_ask(injection->mount, REQUEST_STATFS(AT_INO(call->ino)), on_name, call) != ERR_OK;
     }
     if (naming->answered == naming->asked) {
         free(naming);
-        if (replay != NULL) {
-            names_known(replay);
+        if (injection != NULL) {
+            names_known(injection);
         }
     }
 }
 
 /* Fetches the names that a takeover or a gap has left unknown, and then goes on. */
-static void fetch_names(struct replay *replay)
+static void fetch_names(struct injection *injection)
 {
-    struct mount *mount = replay->mount;
+    struct mount *mount = injection->mount;
     struct naming *naming =
         calloc(1, sizeof *naming + HASH_COUNT(mount->inodes) * sizeof *naming->calls);
     if (naming == NULL) {
-        names_known(replay); /* Workers reach such directories by their nodeids. */
+        names_known(injection); /* Workers reach such directories by their nodeids. */
         return;
     }
-    naming->replay = replay;
-    replay->naming = naming;
+    naming->injection = injection;
+    injection->naming = naming;
     for (const struct inode *dir = mount->inodes; dir != NULL; dir = dir->hh.next) {
         if (dir->nlookup[FACE_DIR] > 0 && !dir->gone && dir->ino != mount->root_ino &&
-            (dir->name == NULL || (replay->has_gap && dir->attr.azxid > replay->gap_zxid))) {
+            (dir->name == NULL || (injection->has_gap && dir->attr.azxid > injection->gap_zxid))) {
             naming->calls[naming->count++] = (struct name_call){.naming = naming, .ino = dir->ino};
         }
     }
@@ -341,52 +342,52 @@ static void fetch_names(struct replay *replay)
 
 /* ---- breaks ---- */
 
-void replay_interrupt(struct mount *mount)
+void inject_interrupt(struct mount *mount)
 {
-    struct replay *replay = mount->replay;
-    if (replay == NULL) {
+    struct injection *injection = mount->injection;
+    if (injection == NULL) {
         return;
     }
-    replay_advance(replay);
-    replay->source = REPLAY_INTERRUPTED;
-    if (replay->device != 0) {
+    inject_advance(injection);
+    injection->source = INJECT_INTERRUPTED;
+    if (injection->device != 0) {
         /* The kernel knows nothing of such a change, but another replica's feed calls it this host's own. */
         if (mount->client != NULL && client_awaits_own_events(mount->client)) {
-            note_gap(replay, "a write to ctl or the end of a lifetime was in flight");
+            note_gap(injection, "a write to ctl or the end of a lifetime was in flight");
         }
-        replay_save_position(replay);
+        inject_save_position(injection);
     }
-    end_watch(replay);
-    if (replay->naming != NULL) {
-        replay->naming->replay = NULL;
-        replay->naming = NULL;
+    end_watch(injection);
+    if (injection->naming != NULL) {
+        injection->naming->injection = NULL;
+        injection->naming = NULL;
     }
 }
 
-void replay_keep_former(struct mount *mount, struct copy *former)
+void inject_keep_former(struct mount *mount, struct copy *former)
 {
-    struct replay *replay = mount->replay;
-    if (replay != NULL && replay->device != 0 && replay->former == NULL) {
-        replay->former = former;
+    struct injection *injection = mount->injection;
+    if (injection != NULL && injection->device != 0 && injection->former == NULL) {
+        injection->former = former;
     } else {
         copy_free(former);
     }
 }
 
-void replay_lose_position(struct mount *mount)
+void inject_lose_position(struct mount *mount)
 {
-    replay_interrupt(mount);
-    if (mount->replay != NULL && mount->replay->device != 0) {
-        note_gap(mount->replay, "the tree or the mounted directory was replaced");
-        mount->replay->gap_zxid = 0;
+    inject_interrupt(mount);
+    if (mount->injection != NULL && mount->injection->device != 0) {
+        note_gap(mount->injection, "the tree or the mounted directory was replaced");
+        mount->injection->gap_zxid = 0;
     }
 }
 
-void replay_resume(struct mount *mount)
+void inject_resume(struct mount *mount)
 {
-    struct replay *replay = mount->replay;
-    if (replay != NULL && replay->device != 0 && replay->source == REPLAY_INTERRUPTED) {
-        replay->source = REPLAY_RESUMING;
-        fetch_names(replay);
+    struct injection *injection = mount->injection;
+    if (injection != NULL && injection->device != 0 && injection->source == INJECT_INTERRUPTED) {
+        injection->source = INJECT_RESUMING;
+        fetch_names(injection);
     }
 }
