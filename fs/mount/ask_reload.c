@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Sends SIGHUP to holders. A holder can switch only if it has the FUSE device open. Those of version 0.3.0 and earlier
+ * Sends SIGHUP to supervisors. A supervisor can switch only if it has the FUSE device open. Those of version 0.3.0 and earlier
  * have it only from Linux 6.9 on, and otherwise ignore the signal without a word.
  */
 #include "fs/mount/ask_reload.h"
@@ -18,7 +18,7 @@
 
 #include "common/base/disk.h"
 #include "fs/mount/base/process.h"
-#include "fs/mount/holder.h"
+#include "fs/mount/supervisor.h"
 
 static bool links_to(int folder_fd, const char *name, const char *target)
 {
@@ -69,7 +69,7 @@ static bool shares_paths(pid_t pid)
     return readlink("/proc/self/ns/mnt", own, sizeof own - 1) > 0 && links_to(AT_FDCWD, path, own);
 }
 
-/* A holder loads a new program only from the path that started it. Returns true, and prints the remedy, if no file is
+/* A supervisor loads a new program only from the path that started it. Returns true, and prints the remedy, if no file is
  * there. */
 static bool reports_removed(pid_t pid)
 {
@@ -78,7 +78,7 @@ static bool reports_removed(pid_t pid)
     char command[1024];
     (void)snprintf(exe, sizeof exe, "/proc/%d/exe", (int)pid);
     char *deleted =
-        readlink(exe, program, sizeof program - 1) > 0 ? strstr(program, HOLDER_DELETED) : NULL;
+        readlink(exe, program, sizeof program - 1) > 0 ? strstr(program, SUPERVISOR_DELETED) : NULL;
     if (deleted == NULL || !shares_paths(pid)) {
         return false;
     }
@@ -114,7 +114,7 @@ static bool reload(pid_t pid)
 }
 
 struct search {
-    char replaced[PATH_MAX + sizeof HOLDER_DELETED]; /* how /proc shows the former program */
+    char replaced[PATH_MAX + sizeof SUPERVISOR_DELETED]; /* how /proc shows the former program */
     bool has_failed;
 };
 
@@ -128,11 +128,11 @@ static int reload_if_replaced(void *arg, int folder_fd, const char *name)
         return 0;
     }
     if (links_to(folder_fd, exe, search->replaced)) {
-        search->has_failed |= has_name(pid, HOLDER_NAME) && !reload(pid);
-    } else if (links_to(folder_fd, exe, "/usr/local/bin/quorumfs" HOLDER_DELETED) ||
-               links_to(folder_fd, exe, "/usr/bin/quorumfs" HOLDER_DELETED)) {
+        search->has_failed |= has_name(pid, SUPERVISOR_NAME) && !reload(pid);
+    } else if (links_to(folder_fd, exe, "/usr/local/bin/quorumfs" SUPERVISOR_DELETED) ||
+               links_to(folder_fd, exe, "/usr/bin/quorumfs" SUPERVISOR_DELETED)) {
         /* The host may have moved between the archive and a package. Other paths are private installations. */
-        search->has_failed |= has_name(pid, HOLDER_NAME) && reports_removed(pid);
+        search->has_failed |= has_name(pid, SUPERVISOR_NAME) && reports_removed(pid);
     }
     return 0;
 }
@@ -142,7 +142,7 @@ static bool reload_all(void)
     char program[PATH_MAX] = "";
     struct search search = {.has_failed = false};
     ssize_t len = readlink("/proc/self/exe", program, sizeof program - 1);
-    (void)snprintf(search.replaced, sizeof search.replaced, "%s" HOLDER_DELETED, program);
+    (void)snprintf(search.replaced, sizeof search.replaced, "%s" SUPERVISOR_DELETED, program);
     if (len < 0 || disk_for_each("/proc", reload_if_replaced, &search) != 0) {
         (void)fprintf(stderr, "quorumfs: cannot look for mounts in /proc: %s\n", strerror(errno));
         return false;
@@ -155,9 +155,10 @@ int ask_reload(const char *pid)
     if (pid == NULL) {
         return reload_all() ? 0 : 1;
     }
-    /* A holder that is just restarting has the plain name of the program. */
+    /* A supervisor that is just restarting has the plain name of the program. */
     if (pid_of(pid) == 0 || !has_name(pid_of(pid), "quorumfs")) {
-        (void)fprintf(stderr, "quorumfs: '%s' is not the pid of a process " HOLDER_NAME "\n", pid);
+        (void)fprintf(stderr, "quorumfs: '%s' is not the pid of a process " SUPERVISOR_NAME "\n",
+                      pid);
         return 1;
     }
     return !reports_removed(pid_of(pid)) && reload(pid_of(pid)) ? 0 : 1;

@@ -4,6 +4,6 @@
  */
 #pragma once
 
-/* `pid` names the holder of one mount. NULL selects every mount whose program has been replaced by this one. Returns the
+/* `pid` names the supervisor of one mount. NULL selects every mount whose program has been replaced by this one. Returns the
  * exit code, which is 1 if a mount cannot switch. Standard error then has the remedy. */
 int ask_reload(const char *pid);

@@ -24,7 +24,6 @@
 #include "fs/mount/changes/copy_switch.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/holder.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/kernel/inval.h"
@@ -41,6 +40,7 @@
 #include "fs/mount/ops/dispatch.h"
 #include "fs/mount/ops/ops.h"
 #include "fs/mount/reload.h"
+#include "fs/mount/supervisor.h"
 
 /* A start that has not reached the ensemble within this time fails, unless it is meant to go on. */
 #define START_DEADLINE_MS 10000u
@@ -150,14 +150,14 @@ static void on_reload_tick(uv_timer_t *timer)
     }
 }
 
-/* Schedules a restart after a short delay. If the holder process has just been killed, the delay lets this process
+/* Schedules a restart after a short delay. If the supervisor has just been killed, the delay lets this process
  * notice the loss before it exits. */
 static void reload(struct life *life)
 {
     reload_hurry(&life->reload);
-    if (life->phase == LIFE_CONNECT && holder_device() >= 0 &&
+    if (life->phase == LIFE_CONNECT && supervisor_device() >= 0 &&
         mount_status(&life->mount).is_key_refused) {
-        holder_restart(); /* The next process reads the key file again. */
+        supervisor_restart(); /* The next process reads the key file again. */
     }
     if (life->phase == LIFE_SERVING && !uv_is_active((uv_handle_t *)&life->timer)) {
         CHECK(uv_timer_start(&life->timer, on_reload_tick, RELOAD_TICK_MS, RELOAD_TICK_MS) == 0);
@@ -245,7 +245,8 @@ static void on_serving(void *arg)
     CHECK(uv_timer_stop(&life->timer) == 0);
     log_info("life", "mounted", "mountpoint=%s servers=%s", life->options->mountpoint,
              life->options->servers);
-    holder_serving(device_descriptor(life->mount.device), device_can_resend(life->mount.device));
+    supervisor_serving(device_descriptor(life->mount.device),
+                       device_can_resend(life->mount.device));
     report_start(life, "");
     /* End the previous process's session, so that other clients need not wait for its orphaned locks. Only an
      * administrator may do this. If the request is refused, the session ends at its timeout. */
@@ -275,10 +276,11 @@ static enum err mount_now(struct life *life)
                                        .failed = fail_start,
                                        .ended = on_ended,
                                        .arg = life,
-                                       .descriptor = holder_device()};
+                                       .descriptor = supervisor_device()};
     enum err err = device_open(mount, &users, &life->error);
     if (err == ERR_OK) {
-        inject_begin(mount, device_number(mount->device), holder_device() >= 0 /* is_takeover */);
+        inject_begin(mount, device_number(mount->device),
+                     supervisor_device() >= 0 /* is_takeover */);
         err = inval_new(&life->loop, device_session(mount->device), on_invalidated, mount,
                         &mount->inval);
     }
@@ -316,7 +318,7 @@ static void on_adopted(void *arg, enum err err)
     }
     life->is_adopting = false;
     if (err == ERR_CLOSED) {
-        holder_restart(); /* The replica is gone. Start over, and keep the FUSE connection. */
+        supervisor_restart(); /* The replica is gone. Start over, and keep the FUSE connection. */
     }
     if (err == ERR_OK) {
         err = mount_now(life);
@@ -359,7 +361,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
         err = ERR_NOT_DIR;
     }
     if (!mount_status(mount).is_attached && !mount->is_offline &&
-        (err != ERR_OK || (holder_device() >= 0 && !client_may_reclaim(mount->client)))) {
+        (err != ERR_OK || (supervisor_device() >= 0 && !client_may_reclaim(mount->client)))) {
         /* The replica's state may be out of date, or the replica is too old. Ask again after the attach. */
         life->phase = LIFE_CONNECT;
         return;
@@ -388,7 +390,7 @@ static void on_root(void *arg, enum err err, const Wire__Answer *answer)
     ops_refresh_statfs(mount);
     (void)mount_has_level(mount, FEATURE_LEVEL_MAX);
     CHECK(uv_timer_stop(&life->root_timer) == 0);
-    life->is_adopting = holder_device() >= 0;
+    life->is_adopting = supervisor_device() >= 0;
     if ((life->is_adopting ? adopt_nodes(mount, on_adopted, life) : mount_now(life)) != ERR_OK) {
         fail_start(life);
     }
@@ -434,7 +436,7 @@ static void on_connected(struct life *life)
 {
     struct mount *mount = &life->mount;
     const struct client_status status = mount_status(mount);
-    if (life->options->mirror != NULL && holder_device() < 0 &&
+    if (life->options->mirror != NULL && supervisor_device() < 0 &&
         (!status.trusted || status.no_root)) {
         (void)buffer_printf(&life->error, "%s", MIRRORING_NEEDS_TRUST);
         fail_start(life);
@@ -472,7 +474,7 @@ static void on_state(void *arg, enum client_state state)
     mount->handover->head->session = status.session;
     if (life->phase <= LIFE_ROOT && status.is_attached &&
         mount->handover->head->zxid_seen > status.replica_zxid) {
-        /* The kernel's state cannot be taken over, so let the holder mount again. */
+        /* The kernel's state cannot be taken over, so let the supervisor mount again. */
         mount->handover->head->zxid_seen = 0;
         (void)buffer_printf(&life->error, "%s", "the ensemble was restored from an older copy");
         fail_start(life);
@@ -524,7 +526,7 @@ static bool on_message(void *arg, Wire__ToClient *message)
 static void on_start_deadline(uv_timer_t *timer)
 {
     struct life *life = timer->data;
-    uint64_t retry_ms = holder_device() >= 0 ? UINT64_MAX : life->options->retry_ms;
+    uint64_t retry_ms = supervisor_device() >= 0 ? UINT64_MAX : life->options->retry_ms;
     uint64_t waited_ms = life->is_delayed ? retry_ms : START_DEADLINE_MS;
     (void)buffer_printf(&life->error, "the ensemble cannot be reached within %llu s: ",
                         (unsigned long long)(waited_ms / 1000u));
@@ -547,7 +549,7 @@ static void on_start_deadline(uv_timer_t *timer)
 static void on_turn_away(uv_timer_t *timer)
 {
     struct life *life = timer->data;
-    if (!turn_away(holder_device(), life->mount.handover)) {
+    if (!turn_away(supervisor_device(), life->mount.handover)) {
         log_info("life", "unmounted", "mountpoint=%s", life->options->mountpoint);
         CHECK(uv_timer_stop(timer) == 0);
         CHECK(uv_timer_stop(&life->timer) == 0);
@@ -607,13 +609,13 @@ static void start_signals(struct life *life)
 /* Takes what the previous process has left. */
 static enum err inherit(struct life *life)
 {
-    struct handover *handover = life->mount.handover = handover_open(holder_memory());
+    struct handover *handover = life->mount.handover = handover_open(supervisor_memory());
     if (handover == NULL) {
         return ERR_MEMORY;
     }
     const struct handover_head old = *handover->head;
     life->previous_session = old.session;
-    if (holder_device() < 0) {
+    if (supervisor_device() < 0) {
         handover_clear(handover);
         handover->head->remounted = old.remounted;
         handover->head->zxid_seen = old.zxid_seen;
@@ -664,13 +666,13 @@ static enum err start(struct life *life)
                                      .holds = life->options->mirror != NULL ? on_message : NULL,
                                      .arg = life};
     err = modules_new(mount);
-    mount->locks->claims.table = holder_jobs();
+    mount->locks->claims.table = supervisor_jobs();
     if (err == ERR_OK && life->given.inject_fd >= 0) {
         err = inject_open(mount, life->given.inject_fd);
     }
     if (err == ERR_OK) {
         const struct mirroring_start mirror = {.key = options.key != NULL ? options.key->name : "",
-                                               .takes_over = holder_device() >= 0,
+                                               .takes_over = supervisor_device() >= 0,
                                                .may_mount = on_may_mount,
                                                .arg = life};
         err = mirroring_open(mount, &mirror, &life->error);
@@ -687,7 +689,7 @@ static enum err start(struct life *life)
     CHECK(uv_timer_init(&life->loop, &life->root_timer) == 0);
     life->root_timer.data = life;
     CHECK(uv_timer_start(&life->timer, on_start_deadline, START_DEADLINE_MS, 0) == 0);
-    if (holder_device() >= 0 && !life->options->hard) {
+    if (supervisor_device() >= 0 && !life->options->hard) {
         CHECK(uv_timer_start(&life->root_timer, on_turn_away, life->options->timeo_ms,
                              TURN_AWAY_TICK_MS) == 0);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The quorumfs program, which mounts the tree. It parses the command line, goes into the background and splits into two
- * processes: the serving process (life.c), and the holder, which restarts the serving process (holder.c).
+ * processes: the serving process (life.c), and the supervisor, which restarts the serving process (supervisor.c).
  *
  * The parent process exits with 0 once the mount is being served. On failure it prints a message and exits with 1.
  */
@@ -24,12 +24,12 @@
 #include "fs/mount/base/mount_file.h"
 #include "fs/mount/base/mount_options.h"
 #include "fs/mount/base/probe.h"
-#include "fs/mount/holder.h"
 #include "fs/mount/inject/injector.h"
 #include "fs/mount/kernel/aside.h"
 #include "fs/mount/kernel/mountpoint.h"
 #include "fs/mount/life.h"
 #include "fs/mount/remount.h"
+#include "fs/mount/supervisor.h"
 #include "fs/mount/trial.h"
 
 #define REPORT_BYTES 1024u /* for a report to the parent */
@@ -95,7 +95,7 @@ static bool leave_terminal(void)
     return true;
 }
 
-/* Opens every file that the holder or the event loop would need, also through libc and OpenSSL. Later they might wait
+/* Opens every file that the supervisor or the event loop would need, also through libc and OpenSSL. Later they might wait
  * for their own mount. A failure leaves a message in `error`. */
 static void open_files(void)
 {
@@ -114,12 +114,12 @@ static void open_files(void)
 /* Returns false if the start must end. A restart goes on with the key and the log of the previous process. */
 static bool prepare_files(void)
 {
-    if (holder_device() >= 0) {
+    if (supervisor_device() >= 0) {
         aside_run(options.mountpoint, open_files);
     } else {
         open_files();
     }
-    if (error.len > 0 && !holder_has_restarted()) {
+    if (error.len > 0 && !supervisor_has_restarted()) {
         notify_parent((const char *)error.data);
         return false;
     }
@@ -207,7 +207,7 @@ static int serve(void)
 static char *find_mountpoint(void)
 {
     char *absolute = NULL;
-    if (holder_has_restarted()) {
+    if (supervisor_has_restarted()) {
         absolute = mountpoint_find(options.mountpoint);
         if (absolute == NULL) {
             log_info("main", "unmounted", "mountpoint=%s", options.mountpoint);
@@ -221,9 +221,9 @@ static char *find_mountpoint(void)
 
 static int start_and_run(void)
 {
-    if (holder_is_trial()) {
+    if (supervisor_is_trial()) {
         (void)prctl(PR_SET_NAME, "quorumfs-trial");
-        return trial_run(&options) == 0 ? holder_trial_code() : 1;
+        return trial_run(&options) == 0 ? supervisor_trial_code() : 1;
     }
     if (!enter_namespace(options.mount_namespace)) {
         return 1;
@@ -235,11 +235,11 @@ static int start_and_run(void)
     }
     char *absolute = find_mountpoint();
     if (absolute == NULL) {
-        return holder_has_restarted() ? 0 : 1;
+        return supervisor_has_restarted() ? 0 : 1;
     }
     free(options.mountpoint);
     options.mountpoint = absolute;
-    if (!options.foreground && !holder_has_restarted()) {
+    if (!options.foreground && !supervisor_has_restarted()) {
         int code = go_to_background(absolute);
         if (code >= 0) {
             return code;
@@ -248,20 +248,20 @@ static int start_and_run(void)
     if (!prepare_files() || chdir("/") != 0) {
         return 1;
     }
-    pid_t pid = holder_fork();
+    pid_t pid = supervisor_fork();
     if (pid == 0) {
         return serve();
     }
     if (ready_fd >= 0) {
         (void)close(ready_fd); /* The serving process has its own copy. */
     }
-    return pid < 0 ? 1 : holder_wait(pid, absolute);
+    return pid < 0 ? 1 : supervisor_wait(pid, absolute);
 }
 
 static int run(int argc, char **argv)
 {
     int code = 0;
-    argc = holder_prepare(argc, argv);
+    argc = supervisor_prepare(argc, argv);
     if (mount_options_parse(argc, argv, geteuid() == 0, &options, &error) != ERR_OK) {
         (void)fprintf(stderr, "quorumfs: %s. Try 'quorumfs --help'\n",
                       error.len > 0 ? (const char *)error.data : "out of memory");
@@ -280,7 +280,7 @@ static int run(int argc, char **argv)
     return code;
 }
 
-/* Replaces `--file FILE` by the file's settings. The holder restarts the program with these, so an edit of the file
+/* Replaces `--file FILE` by the file's settings. The supervisor restarts the program with these, so an edit of the file
  * cannot change a running mount. */
 static int run_with_settings(int argc, char **argv, const struct mount_file *file)
 {

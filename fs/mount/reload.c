@@ -10,13 +10,13 @@
 #include "fs/mount/adopt.h"
 #include "fs/mount/control/own.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/holder.h"
 #include "fs/mount/inject/inject.h"
 #include "fs/mount/kernel/device.h"
 #include "fs/mount/locks/lease.h"
 #include "fs/mount/locks/lifetime.h"
 #include "fs/mount/nodes/name_cache.h"
 #include "fs/mount/past/view.h"
+#include "fs/mount/supervisor.h"
 
 #define PAUSE_MS_MIN 1000u /* between failed trials; doubles each time */
 #define PAUSE_MS_MAX 60000u
@@ -81,11 +81,11 @@ static bool would_lose_nothing(struct reload *reload, const struct mount *mount)
 
 static void follow_trial(struct reload *reload, uint64_t now_ms)
 {
-    enum holder_trial result = holder_trial_result();
-    reload->is_on_trial = result == HOLDER_TRIAL_RUNS;
-    if (result == HOLDER_TRIAL_PASSED) {
+    enum supervisor_trial result = supervisor_trial_result();
+    reload->is_on_trial = result == SUPERVISOR_TRIAL_RUNS;
+    if (result == SUPERVISOR_TRIAL_PASSED) {
         reload->passed_until_ms = now_ms + PASSED_MS;
-    } else if (result == HOLDER_TRIAL_FAILED) {
+    } else if (result == SUPERVISOR_TRIAL_FAILED) {
         reload->pause_ms = MIN(MAX(2 * reload->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
         reload->due_ms = now_ms + reload->pause_ms;
         log_warn("life", "reload_postponed", "retry_ms=%llu action=\"the old program goes on\"",
@@ -115,10 +115,10 @@ bool reload_tick(struct reload *reload, struct mount *mount)
     }
     if (now_ms < reload->passed_until_ms) {
         adopt_prepare(mount);
-        holder_restart();
+        supervisor_restart();
         handover_drop_saved(mount->handover);
         return false;
     }
-    reload->is_on_trial = holder_trial_begin();
+    reload->is_on_trial = supervisor_trial_begin();
     return reload->is_on_trial;
 }

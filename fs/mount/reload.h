@@ -9,7 +9,7 @@
 
 /* Starts zeroed. */
 struct reload {
-    bool is_on_trial;         /* the holder is running a trial */
+    bool is_on_trial;         /* the supervisor is running a trial */
     uint64_t due_ms;          /* earliest time of the next trial */
     uint64_t pause_ms;        /* pause after the last failed trial */
     uint64_t passed_until_ms; /* a passed trial counts until then */
@@ -20,5 +20,5 @@ struct reload {
 void reload_hurry(struct reload *reload);
 
 /* Call regularly while a reload is wanted. Exits the process when the time has come. Returns false if a reload is
- * impossible, because the holder is gone. */
+ * impossible, because the supervisor is gone. */
 bool reload_tick(struct reload *reload, struct mount *mount);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The trial of a reload. The holder runs the installed program with the mount's command line, while the old program
+ * The trial of a reload. The supervisor runs the installed program with the mount's command line, while the old program
  * still serves. The old program gives up the mount only if the new one has reached the ensemble.
  */
 #pragma once

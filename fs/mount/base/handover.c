@@ -74,7 +74,7 @@ static void convert_layout_3(struct handover *handover)
 struct handover *handover_open(int fd)
 {
     struct handover *handover = calloc(1, sizeof *handover);
-    /* Set the size first. The holder process created the memory, and an older holder might have allowed for fewer
+    /* Set the size first. The supervisor created the memory, and an older supervisor might have allowed for fewer
      * tables. */
     bool is_large = lseek(fd, 0, SEEK_END) >= (off_t)ALL_BYTES || ftruncate(fd, ALL_BYTES) == 0;
     void *memory = handover != NULL && is_large

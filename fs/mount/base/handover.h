@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * If the mount process is killed, a new process takes over the FUSE connection. This header defines the state that the
- * new process needs: the nodes that the kernel references, and the open files. The memory is shared with the holder
- * process (holder.h).
+ * new process needs: the nodes that the kernel references, and the open files. The memory is shared with the supervisor
+ * (supervisor.h).
  *
  * Invariant: the state is valid at every moment, because a kill comes without warning.
  *
@@ -152,7 +152,7 @@ struct handover {
     uint64_t free_file;
 };
 
-/* Creates the shared memory for a holder. Returns a descriptor, or -1. */
+/* Creates the shared memory for a supervisor. Returns a descriptor, or -1. */
 int handover_create(void);
 
 /* Maps the shared memory. The state of the previous program is kept if its layout matches or can be converted. Returns

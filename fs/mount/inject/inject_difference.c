@@ -29,7 +29,7 @@ static ProtobufCBinaryData text_of(const struct copy_name *name)
 }
 
 /* Returns the node that has this name in the other copy, or NULL. */
-static const struct copy_node *holder_in(const struct copy *copy, const struct copy_name *name)
+static const struct copy_node *occupant_in(const struct copy *copy, const struct copy_name *name)
 {
     const struct copy_node *dir = node_in(copy, name->dir);
     const struct copy_name *found =
@@ -54,8 +54,8 @@ static const struct copy_name *target_of(const struct difference *difference,
         node_in(difference->old, next->names->dir) == NULL) {
         return NULL;
     }
-    const struct copy_node *holder = holder_in(difference->old, next->names);
-    return holder == NULL || replaces(difference, next, holder) ? next->names : NULL;
+    const struct copy_node *occupant = occupant_in(difference->old, next->names);
+    return occupant == NULL || replaces(difference, next, occupant) ? next->names : NULL;
 }
 
 static uint64_t parent_of(const struct difference *difference, const struct copy_name *name)
@@ -78,7 +78,7 @@ static void queue(const struct difference *difference, Wire__EventKind kind,
                   const struct copy_name *at, const struct copy_name *to)
 {
     const struct copy_node *node = to != NULL ? to->node : at->node;
-    const struct copy_node *replaced = to != NULL ? holder_in(difference->old, to) : NULL;
+    const struct copy_node *replaced = to != NULL ? occupant_in(difference->old, to) : NULL;
     const struct copy_node *old = node_in(difference->old, node);
     Wire__Attr attr =
         copy_find(difference->next, node->ino) == node ? node->attr : former_attr(node);
@@ -100,10 +100,10 @@ static void queue(const struct difference *difference, Wire__EventKind kind,
 
 static void inject_leaving(const struct difference *difference, const struct copy_name *name)
 {
-    const struct copy_node *holder = holder_in(difference->next, name);
+    const struct copy_node *occupant = occupant_in(difference->next, name);
     const struct inode *inode = inode_find(difference->injection->mount, name->node->ino);
-    if ((holder != NULL && holder == node_in(difference->next, name->node)) ||
-        replaces(difference, holder, name->node)) {
+    if ((occupant != NULL && occupant == node_in(difference->next, name->node)) ||
+        replaces(difference, occupant, name->node)) {
         return;
     }
     /* A removal would mark the kernel's inode as dead. */
@@ -115,13 +115,13 @@ static void inject_leaving(const struct difference *difference, const struct cop
 
 static void inject_arriving(const struct difference *difference, const struct copy_name *name)
 {
-    const struct copy_node *holder = holder_in(difference->old, name);
+    const struct copy_node *occupant = occupant_in(difference->old, name);
     const struct copy_node *old = node_in(difference->old, name->node);
     const Wire__Attr *attr = &name->node->attr;
-    if ((old == NULL || old != holder) && target_of(difference, old) == NULL) {
+    if ((old == NULL || old != occupant) && target_of(difference, old) == NULL) {
         const struct inode *inode = inode_find(difference->injection->mount, attr->ino);
         bool is_moved = old != NULL || (inode != NULL && inode->nlookup[FACE_DIR] > 0) ||
-                        replaces(difference, name->node, holder);
+                        replaces(difference, name->node, occupant);
         queue(difference,
               is_moved ? WIRE__EVENT_KIND__EVENT_RENAMED : WIRE__EVENT_KIND__EVENT_CREATED,
               is_moved ? NULL : name, is_moved ? name : NULL);

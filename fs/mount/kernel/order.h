@@ -84,7 +84,7 @@ void order_leave(struct order_waiter *waiter);
  *
  * Also detects a stuck invalidation. An invalidation is stuck if it lasts longer than the slowest possible reply of
  * this mount. The waiting replies are then sent anyway, but lock requests get EIO. If the invalidation stays stuck, the
- * FUSE connection is aborted, so that no process waits forever. The holder process then mounts again (holder.h). */
+ * FUSE connection is aborted, so that no process waits forever. The supervisor then mounts again (supervisor.h). */
 void order_progress(struct mount *mount);
 
 /* Queues the invalidation of an inode's attributes, and also of its data unless `attr_only` is set. */

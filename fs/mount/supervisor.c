@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Supervises the serving process. To restart that process, the holder execs the whole program. So both processes run
- * the new binary after an upgrade. The holder keeps its pid, so systemd sees one uninterrupted service. State that must
+ * Supervises the serving process. To restart that process, the supervisor execs the whole program. So both processes run
+ * the new binary after an upgrade. The supervisor keeps its pid, so systemd sees one uninterrupted service. State that must
  * survive the exec is in the environment.
  */
-#include "fs/mount/holder.h"
+#include "fs/mount/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -43,8 +43,8 @@
 /* A trial gets this last argument. So a release that knows no trials passes by printing its version. */
 #define TRIAL_ARGUMENT "--version"
 #define TRIAL_S_MAX    30u /* a trial that hangs is killed */
-#define FAILURES_MAX   10u /* consecutive kills after which the holder gives up */
-/* After this many kills the holder drops the FUSE connection, because a resent request might be causing the crashes. */
+#define FAILURES_MAX   10u /* consecutive kills after which the supervisor gives up */
+/* After this many kills the supervisor drops the FUSE connection, because a resent request might be causing the crashes. */
 #define ADOPTIONS_MAX 5u
 #define RESTART_CODE  33     /* exit code that asks for a restart */
 #define STEADY_MS     60000u /* the failure count is reset after serving for this long */
@@ -52,7 +52,7 @@
 #define PAUSE_MS_MAX  30000u
 #define STUCK_MS      1000 /* interval between checks for a stuck process */
 
-/* The bytes that the serving process sends to the holder. */
+/* The bytes that the serving process sends to the supervisor. */
 enum message {
     MESSAGE_NEXT, /* the first says "ready" and carries the device; each further one asks for a trial */
     MESSAGE_LACKS_RESEND,
@@ -63,14 +63,14 @@ static struct {
     char **argv;
     char program[PATH_MAX];
     int folder;         /* working directory, for relative paths on the command line */
-    bool has_restarted; /* this program was started by the exec of a holder process */
+    bool has_restarted; /* this program was started by the exec of a supervisor */
     bool is_trial;
     unsigned failures; /* consecutive failures before this start */
     int ends[2];       /* socket pair for messages, and for the results of trials */
     int memory;
     int device;
     bool lacks_resend; /* the requests that a killed process has read would never be answered */
-} holder = {.folder = -1, .memory = -1, .device = -1};
+} supervisor = {.folder = -1, .memory = -1, .device = -1};
 
 static struct stopper stopper;
 
@@ -81,62 +81,62 @@ static void keep_over_exec(int fd, bool keep)
     }
 }
 
-int holder_prepare(int argc, char **argv)
+int supervisor_prepare(int argc, char **argv)
 {
-    ssize_t len = readlink("/proc/self/exe", holder.program, sizeof holder.program - 1);
+    ssize_t len = readlink("/proc/self/exe", supervisor.program, sizeof supervisor.program - 1);
     char *state = getenv(VARIABLE);
-    holder.program[len > 0 ? len : 0] = '\0';
-    char *deleted = strstr(holder.program, HOLDER_DELETED);
+    supervisor.program[len > 0 ? len : 0] = '\0';
+    char *deleted = strstr(supervisor.program, SUPERVISOR_DELETED);
     if (deleted != NULL) {
         *deleted = '\0';
     }
     const char *trial = getenv(TRIAL_VARIABLE);
-    holder.is_trial = trial != NULL;
-    holder.lacks_resend = trial != NULL && strcmp(trial, TRIAL_WITHOUT_RESEND) == 0;
-    holder.argc = holder.is_trial ? argc - 1 : argc;
-    holder.argv = argv;
-    holder.folder = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    holder.has_restarted = state != NULL;
+    supervisor.is_trial = trial != NULL;
+    supervisor.lacks_resend = trial != NULL && strcmp(trial, TRIAL_WITHOUT_RESEND) == 0;
+    supervisor.argc = supervisor.is_trial ? argc - 1 : argc;
+    supervisor.argv = argv;
+    supervisor.folder = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    supervisor.has_restarted = state != NULL;
     if (state != NULL) {
-        holder.failures = (unsigned)strtoul(state, &state, 10);
-        holder.memory = (int)strtoul(state, &state, 10);
-        holder.device = (int)strtoul(state, &state, 10);
-        holder.lacks_resend = strtoul(state, &state, 10) != 0;
+        supervisor.failures = (unsigned)strtoul(state, &state, 10);
+        supervisor.memory = (int)strtoul(state, &state, 10);
+        supervisor.device = (int)strtoul(state, &state, 10);
+        supervisor.lacks_resend = strtoul(state, &state, 10) != 0;
     }
-    keep_over_exec(holder.memory, false);
-    keep_over_exec(holder.device, false);
+    keep_over_exec(supervisor.memory, false);
+    keep_over_exec(supervisor.device, false);
     (void)unsetenv(VARIABLE);
-    return holder.argc;
+    return supervisor.argc;
 }
 
-bool holder_is_trial(void)
+bool supervisor_is_trial(void)
 {
-    return holder.is_trial;
+    return supervisor.is_trial;
 }
 
-int holder_trial_code(void)
+int supervisor_trial_code(void)
 {
-    return holder.lacks_resend ? TRIAL_WITHOUT_RESEND_CODE : 0;
+    return supervisor.lacks_resend ? TRIAL_WITHOUT_RESEND_CODE : 0;
 }
 
-int holder_memory(void)
+int supervisor_memory(void)
 {
-    return holder.memory;
+    return supervisor.memory;
 }
 
-int holder_device(void)
+int supervisor_device(void)
 {
-    return holder.device;
+    return supervisor.device;
 }
 
-struct job_table *holder_jobs(void)
+struct job_table *supervisor_jobs(void)
 {
     return stopper.table;
 }
 
-bool holder_has_restarted(void)
+bool supervisor_has_restarted(void)
 {
-    return holder.has_restarted;
+    return supervisor.has_restarted;
 }
 
 static sigset_t ending_signals(void)
@@ -148,7 +148,7 @@ static sigset_t ending_signals(void)
     return set;
 }
 
-/* The holder blocks these signals, and they stay blocked across exec. So a signal stays pending until holder_wait
+/* The supervisor blocks these signals, and they stay blocked across exec. So a signal stays pending until supervisor_wait
  * handles it. */
 static sigset_t watched_signals(void)
 {
@@ -158,7 +158,7 @@ static sigset_t watched_signals(void)
     return set;
 }
 
-/* The serving process keeps a pidfd for each writer of each open file, and the holder a pipe for each job. */
+/* The serving process keeps a pidfd for each writer of each open file, and the supervisor a pipe for each job. */
 static void raise_descriptor_limit(void)
 {
     struct rlimit limit;
@@ -168,26 +168,26 @@ static void raise_descriptor_limit(void)
     }
 }
 
-pid_t holder_fork(void)
+pid_t supervisor_fork(void)
 {
     const sigset_t set = watched_signals();
-    holder.memory = holder.memory < 0 ? handover_create() : holder.memory;
+    supervisor.memory = supervisor.memory < 0 ? handover_create() : supervisor.memory;
     stopper.table = job_table_new();
     raise_descriptor_limit();
-    if (holder.memory < 0 || stopper.table == NULL ||
-        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, holder.ends) != 0 ||
+    if (supervisor.memory < 0 || stopper.table == NULL ||
+        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, supervisor.ends) != 0 ||
         sigprocmask(SIG_BLOCK, &set, NULL) != 0) {
         return -1;
     }
     pid_t pid = fork();
-    (void)close(holder.ends[pid == 0 ? 0 : 1]);
+    (void)close(supervisor.ends[pid == 0 ? 0 : 1]);
     if (pid == 0) {
         (void)prctl(PR_SET_NAME, "quorumfs");
         (void)signal(SIGHUP, SIG_IGN); /* Ignore SIGHUP until life.c installs its handler. */
         (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     } else {
-        /* Rename the holder, so that `killall quorumfs` hits only the serving process. */
-        (void)prctl(PR_SET_NAME, HOLDER_NAME);
+        /* Rename the supervisor, so that `killall quorumfs` hits only the serving process. */
+        (void)prctl(PR_SET_NAME, SUPERVISOR_NAME);
         (void)signal(SIGPIPE, SIG_IGN); /* The reader of the log may be gone. */
     }
     return pid;
@@ -195,43 +195,43 @@ pid_t holder_fork(void)
 
 static void send_message(enum message message)
 {
-    (void)send(holder.ends[1], &(char){(char)message}, 1, MSG_NOSIGNAL);
+    (void)send(supervisor.ends[1], &(char){(char)message}, 1, MSG_NOSIGNAL);
 }
 
-void holder_serving(int device, bool can_resend)
+void supervisor_serving(int device, bool can_resend)
 {
     if (!can_resend) {
         send_message(MESSAGE_LACKS_RESEND);
     }
-    if (!injector_send(holder.ends[1], device)) {
+    if (!injector_send(supervisor.ends[1], device)) {
         send_message(MESSAGE_NEXT);
     }
 }
 
-bool holder_trial_begin(void)
+bool supervisor_trial_begin(void)
 {
-    return send(holder.ends[1], "", 1, MSG_NOSIGNAL) == 1;
+    return send(supervisor.ends[1], "", 1, MSG_NOSIGNAL) == 1;
 }
 
-enum holder_trial holder_trial_result(void)
+enum supervisor_trial supervisor_trial_result(void)
 {
     char has_passed = 0;
-    if (recv(holder.ends[1], &has_passed, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN) {
-        return HOLDER_TRIAL_RUNS;
+    if (recv(supervisor.ends[1], &has_passed, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN) {
+        return SUPERVISOR_TRIAL_RUNS;
     }
-    return has_passed != 0 ? HOLDER_TRIAL_PASSED : HOLDER_TRIAL_FAILED;
+    return has_passed != 0 ? SUPERVISOR_TRIAL_PASSED : SUPERVISOR_TRIAL_FAILED;
 }
 
-void holder_restart(void)
+void supervisor_restart(void)
 {
-    /* The poll reports POLLHUP if no holder is left to restart this process. */
-    struct pollfd end = {.fd = holder.ends[1]};
+    /* The poll reports POLLHUP if no supervisor is left to restart this process. */
+    struct pollfd end = {.fd = supervisor.ends[1]};
     if (poll(&end, 1, 0) == 0) {
         _exit(RESTART_CODE);
     }
 }
 
-/* ---- in the holder ---- */
+/* ---- in the supervisor ---- */
 
 struct watch {
     pid_t pid;
@@ -246,19 +246,19 @@ struct watch {
 
 static _Noreturn void exec_trial(void)
 {
-    char **argv = calloc((size_t)holder.argc + 2, sizeof *argv);
+    char **argv = calloc((size_t)supervisor.argc + 2, sizeof *argv);
     const sigset_t set = ending_signals();
     (void)sigprocmask(SIG_UNBLOCK, &set, NULL);
     (void)alarm(TRIAL_S_MAX);
     if (argv != NULL &&
-        setenv(TRIAL_VARIABLE, holder.lacks_resend ? TRIAL_WITHOUT_RESEND : "1",
+        setenv(TRIAL_VARIABLE, supervisor.lacks_resend ? TRIAL_WITHOUT_RESEND : "1",
                /* overwrite */ 1) == 0 &&
-        (holder.folder < 0 || fchdir(holder.folder) == 0)) {
-        memcpy(argv, holder.argv, (size_t)holder.argc * sizeof *argv);
-        argv[holder.argc] = (char[]){TRIAL_ARGUMENT};
-        (void)execv(holder.program, argv);
+        (supervisor.folder < 0 || fchdir(supervisor.folder) == 0)) {
+        memcpy(argv, supervisor.argv, (size_t)supervisor.argc * sizeof *argv);
+        argv[supervisor.argc] = (char[]){TRIAL_ARGUMENT};
+        (void)execv(supervisor.program, argv);
     }
-    log_warn("trial", "failed", "program=%s reason=\"%s\"", holder.program, strerror(errno));
+    log_warn("trial", "failed", "program=%s reason=\"%s\"", supervisor.program, strerror(errno));
     _exit(1);
 }
 
@@ -266,7 +266,7 @@ static void end_trial(struct watch *watch, bool has_passed)
 {
     const char byte = has_passed ? 1 : 0;
     watch->trial = 0;
-    (void)send(holder.ends[0], &byte, 1, MSG_NOSIGNAL);
+    (void)send(supervisor.ends[0], &byte, 1, MSG_NOSIGNAL);
 }
 
 static void begin_trial(struct watch *watch)
@@ -295,7 +295,8 @@ static bool on_signals(struct watch *watch, int *out_status)
             has_ended = has_ended || pid == watch->pid;
             *out_status = pid == watch->pid ? status : *out_status;
             if (pid == watch->trial) {
-                end_trial(watch, WIFEXITED(status) && WEXITSTATUS(status) == holder_trial_code());
+                end_trial(watch,
+                          WIFEXITED(status) && WEXITSTATUS(status) == supervisor_trial_code());
             }
         }
         return has_ended;
@@ -307,13 +308,13 @@ static bool on_signals(struct watch *watch, int *out_status)
 
 static void take_device(int device)
 {
-    if (holder.device >= 0) {
-        (void)close(holder.device);
+    if (supervisor.device >= 0) {
+        (void)close(supervisor.device);
     }
-    holder.device = device;
+    supervisor.device = device;
 }
 
-/* True if the serving process was killed but cannot finish exiting. The holder then gets no SIGCHLD. The cause is a
+/* True if the serving process was killed but cannot finish exiting. The supervisor then gets no SIGCHLD. The cause is a
  * thread that was invalidating a name in a directory. That thread waits for the answer to a request in the same
  * directory. Only the next serving process can send this answer. */
 static bool is_stuck(struct watch *watch)
@@ -332,12 +333,12 @@ static bool is_stuck(struct watch *watch)
 static bool on_message(struct watch *watch)
 {
     char byte = 0;
-    if (recv(holder.ends[0], &byte, 1, MSG_PEEK) != 1) {
+    if (recv(supervisor.ends[0], &byte, 1, MSG_PEEK) != 1) {
         return false;
     }
-    int device = injector_receive(holder.ends[0]);
+    int device = injector_receive(supervisor.ends[0]);
     if (byte == MESSAGE_LACKS_RESEND) {
-        holder.lacks_resend = true;
+        supervisor.lacks_resend = true;
     } else if (watch->served_ms == 0) {
         take_device(device);
         watch->served_ms = clock_monotonic_ms();
@@ -352,7 +353,7 @@ static bool on_message(struct watch *watch)
 static int wait_for_end(struct watch *watch)
 {
     struct pollfd fds[] = {{.fd = watch->signals, .events = POLLIN},
-                           {.fd = holder.ends[0], .events = POLLIN},
+                           {.fd = supervisor.ends[0], .events = POLLIN},
                            {.fd = stopper.table->wake_fd, .events = POLLIN}};
     for (;;) {
         int status = 0;
@@ -386,25 +387,25 @@ static bool pause_before(unsigned failures)
 static void restart(unsigned failures)
 {
     char text[48];
-    (void)snprintf(text, sizeof text, "%u %d %d %d", failures, holder.memory, holder.device,
-                   holder.lacks_resend);
-    keep_over_exec(holder.memory, true);
-    keep_over_exec(holder.device, true);
+    (void)snprintf(text, sizeof text, "%u %d %d %d", failures, supervisor.memory, supervisor.device,
+                   supervisor.lacks_resend);
+    keep_over_exec(supervisor.memory, true);
+    keep_over_exec(supervisor.device, true);
     if (setenv(VARIABLE, text, /* overwrite */ 1) == 0 &&
-        (holder.folder < 0 || fchdir(holder.folder) == 0)) {
-        (void)execv(holder.program, holder.argv);
-        (void)execv("/proc/self/exe", holder.argv);
+        (supervisor.folder < 0 || fchdir(supervisor.folder) == 0)) {
+        (void)execv(supervisor.program, supervisor.argv);
+        (void)execv("/proc/self/exe", supervisor.argv);
     }
-    log_error("holder", "failed", "program=%s error=%s", holder.program, strerror(errno));
+    log_error("holder", "failed", "program=%s error=%s", supervisor.program, strerror(errno));
 }
 
 /* Returns true if the program has to be restarted. The FUSE device stays open if the next process will take it over.
  * Otherwise this function closes the device, which kills the mount. */
 static bool needs_restart(const struct watch *watch, bool may_take_over, const char *mountpoint)
 {
-    bool has_begun = watch->served_ms != 0 || holder.has_restarted;
-    bool is_taken_over = has_begun && may_take_over && !watch->asked_to_end && holder.device >= 0 &&
-                         holder.failures < ADOPTIONS_MAX;
+    bool has_begun = watch->served_ms != 0 || supervisor.has_restarted;
+    bool is_taken_over = has_begun && may_take_over && !watch->asked_to_end &&
+                         supervisor.device >= 0 && supervisor.failures < ADOPTIONS_MAX;
     if (is_taken_over) {
         return true;
     }
@@ -419,7 +420,7 @@ static bool needs_restart(const struct watch *watch, bool may_take_over, const c
     return has_begun && !watch->asked_to_end && mountpoint_is_dead(mountpoint);
 }
 
-int holder_wait(pid_t pid, const char *mountpoint)
+int supervisor_wait(pid_t pid, const char *mountpoint)
 {
     const sigset_t set = watched_signals();
     struct watch watch = {.pid = pid, .signals = signalfd(-1, &set, SFD_CLOEXEC)};
@@ -434,13 +435,14 @@ int holder_wait(pid_t pid, const char *mountpoint)
     bool is_stopped = watch.asked_to_end && WIFSIGNALED(status) && WTERMSIG(status) == SIGTERM;
     int code = is_killed && !is_stopped ? 1 : WEXITSTATUS(status);
     bool was_steady = watch.served_ms != 0 && clock_monotonic_ms() - watch.served_ms >= STEADY_MS;
-    holder.failures = was_steady || is_reloaded ? 0 : holder.failures;
-    if (!needs_restart(&watch, is_reloaded || (is_killed && !holder.lacks_resend), mountpoint)) {
+    supervisor.failures = was_steady || is_reloaded ? 0 : supervisor.failures;
+    if (!needs_restart(&watch, is_reloaded || (is_killed && !supervisor.lacks_resend),
+                       mountpoint)) {
         return code;
     }
-    if (is_killed && holder.failures >= FAILURES_MAX) {
+    if (is_killed && supervisor.failures >= FAILURES_MAX) {
         log_error("holder", "given_up", "mountpoint=%s failures=%u action=\"mount again\"",
-                  mountpoint, holder.failures);
+                  mountpoint, supervisor.failures);
         return code;
     }
     if (is_reloaded) {
@@ -450,8 +452,8 @@ int holder_wait(pid_t pid, const char *mountpoint)
     }
     log_warn("holder", "mount_again", "mountpoint=%s %s=%d", mountpoint,
              is_killed ? "signal" : "status", is_killed ? WTERMSIG(status) : code);
-    if (pause_before(holder.failures)) {
-        restart(holder.failures + 1);
+    if (pause_before(supervisor.failures)) {
+        restart(supervisor.failures + 1);
     } else {
         take_device(-1);
         mountpoint_detach_dead(mountpoint);

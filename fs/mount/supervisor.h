@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A mount has two processes: the serving process and the supervisor. The supervisor restarts the program if the serving process
+ * is killed, or if the FUSE connection ends without an unmount. The restart uses the binary that is on disk at that
+ * time. Without the supervisor, every program would get ENOTCONN until somebody mounts again. The supervisor keeps the FUSE
+ * connection open, so requests wait during the restart. The new process then takes the connection over (adopt.h).
+ *
+ * The supervisor also signals the jobs that are about to lose their locks (locks/stopper.h).
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#define SUPERVISOR_NAME    "quorumfs-holder" /* as ps(1) shows it */
+#define SUPERVISOR_DELETED " (deleted)" /* the kernel adds this to the path of a replaced program */
+
+/* Call first in main: records how and where the program was started. `argv` must stay valid. Returns the number of
+ * arguments that make up the mount's command line. */
+int supervisor_prepare(int argc, char **argv);
+
+/* True if a supervisor has started this program only for a trial (trial.h). */
+bool supervisor_is_trial(void);
+
+/* Returns the exit code by which a trial tells the supervisor that it has passed. */
+int supervisor_trial_code(void);
+
+/* True if a supervisor has restarted this program. In that case no parent is waiting for the result of the
+ * start. */
+bool supervisor_has_restarted(void);
+
+/* Forks the serving process. Returns like fork(2): 0 in the new process, and -1 with errno on failure. */
+pid_t supervisor_fork(void);
+
+/* These functions return the descriptors that survive if the serving process is killed (handover.h). supervisor_memory
+ * returns the shared memory. supervisor_device returns the FUSE connection of the previous process, or -1. */
+int supervisor_memory(void);
+int supervisor_device(void);
+
+/* Returns the table that the serving process shares with the supervisor. Call after supervisor_fork. */
+struct job_table *supervisor_jobs(void);
+
+/* Runs in the serving process. Tells the supervisor that the mount is ready. `device` is the FUSE connection. Unless the
+ * kernel can resend requests, the next process takes it over only after supervisor_restart. */
+void supervisor_serving(int device, bool can_resend);
+
+enum supervisor_trial {
+    SUPERVISOR_TRIAL_RUNS,
+    SUPERVISOR_TRIAL_PASSED,
+    SUPERVISOR_TRIAL_FAILED,
+};
+
+/* These run in the serving process, and do not block. supervisor_trial_begin asks the supervisor for a trial of the installed
+ * program, and returns false if the supervisor is gone. Then call supervisor_trial_result until the trial has ended. */
+bool supervisor_trial_begin(void);
+enum supervisor_trial supervisor_trial_result(void);
+
+/* Runs in the serving process. Exits the process, and a new process then takes over. Call only while the device is idle.
+ * Returns only if the supervisor is gone. */
+void supervisor_restart(void);
+
+/* Runs in the supervisor. Waits until the mount at this absolute path has ended, and returns the exit code.
+ * Forwards SIGTERM, SIGINT and SIGHUP. Does not return if the program has to be restarted. */
+int supervisor_wait(pid_t pid, const char *mountpoint);
