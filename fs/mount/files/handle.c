@@ -168,7 +168,7 @@ bool handle_has_failed_truncation(const struct inode *inode, const struct kinode
 struct handle *handle_find_reader(const struct inode *inode, uint64_t nodeid, pid_t tid)
 {
     struct handle *handle = inode->handles;
-    while (handle != NULL && !(handle->nodeid == nodeid && handle->role != ROLE_FOLLOWER &&
+    while (handle != NULL && !(handle->nodeid == nodeid && handle->role != ROLE_TAILING_READER &&
                                handle->opener_tid == tid)) {
         handle = handle->next;
     }

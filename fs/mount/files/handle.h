@@ -27,7 +27,7 @@ enum opened_path {
 
 /* The role decides which content an open file sees after a replacement (reader.h). */
 enum role {
-    ROLE_FOLLOWER,
+    ROLE_TAILING_READER,
     ROLE_READER,
     ROLE_PROGRAM, /* a reader that is executed, or from whose mapping a process runs code */
 };

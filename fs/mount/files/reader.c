@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Counts the readers and followers of each kernel inode (kinode), and applies the rules that depend on them.
+ * Counts the readers and tailing readers of each kernel inode (kinode), and applies the rules that depend on them.
  *
  * Invariant: while a kinode has only readers, the kernel is allowed to cache its attributes only after it has accepted
  * the length. Cached attributes must be invalidated when the file is replaced, and such an invalidation could overtake
@@ -39,7 +39,7 @@ bool reader_must_wait(const struct inode *inode, pid_t tid)
 /* Adds `step`, which is 1 or -1, to those counts of the kinode that include the open file. */
 static void count(struct kinode *kinode, const struct handle *handle, int step)
 {
-    bool is_reader = handle->role != ROLE_FOLLOWER;
+    bool is_reader = handle->role != ROLE_TAILING_READER;
     kinode->opens += step;
     kinode->readers += is_reader ? step : 0;
     kinode->nonblocking += is_reader && (handle->flags & O_NONBLOCK) != 0 ? step : 0;
@@ -93,7 +93,7 @@ enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *
         inode->writer_is_unnamed = inode->writer_is_unnamed && kinode->writers > 0;
     }
     join(mount, handle, kinode);
-    bool is_reader = handle->role != ROLE_FOLLOWER;
+    bool is_reader = handle->role != ROLE_TAILING_READER;
     if (kinode->opens == 1 && late != NULL) {
         version_give(mount, inode, kinode, late);
     } else if (kinode->opens == 1 && is_reader && reader_needs_old(inode, began_ns)) {
@@ -128,7 +128,7 @@ void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kin
  * reader's next request. That request proves that the kernel has processed the earlier reply. */
 static void note_length_is_known(struct kinode *kinode, const struct handle *handle)
 {
-    if (handle->role != ROLE_FOLLOWER && handle->changes_seen == kinode->changes) {
+    if (handle->role != ROLE_TAILING_READER && handle->changes_seen == kinode->changes) {
         kinode->is_outdated = false;
     }
 }
@@ -150,7 +150,7 @@ void reader_close(struct mount *mount, struct handle *handle)
 void reader_follow(struct mount *mount, struct handle *handle)
 {
     struct kinode *kinode = kinode_find(handle->inode, handle->nodeid);
-    set_role(kinode, handle, ROLE_FOLLOWER);
+    set_role(kinode, handle, ROLE_TAILING_READER);
     readers_move_on(mount, handle->inode, kinode);
 }
 

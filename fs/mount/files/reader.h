@@ -2,8 +2,8 @@
  *
  * Joins open files to their kernel inodes (kinodes), and moves readers on from old versions (nodes/version.h).
  *
- * An open file is a reader or a follower. A follower sees every change, and so do all open files that share its kinode.
- * Writers are followers. So are all open files with the option versions=off, and those of recognized.h.
+ * An open file is a reader or a tailing reader. A tailing reader sees every change, and so do all open files that share its kinode.
+ * Writers are tailing readers. So are all open files with the option versions=off, and those of recognized.h.
  */
 #pragma once
 
@@ -39,7 +39,7 @@ enum err reader_open(struct mount *mount, struct handle *handle, struct kinode *
 void reader_adopt(struct mount *mount, struct handle *handle, struct kinode *kinode);
 void reader_close(struct mount *mount, struct handle *handle);
 
-/* Turns a reader into a follower. */
+/* Turns a reader into a tailing reader. */
 void reader_follow(struct mount *mount, struct handle *handle);
 
 /* Like version_move_on. Also tells the kernel the length of the file, if the mount has the last byte. */

@@ -23,5 +23,5 @@ bool recognized_serves_nfs(struct kinode *kinode, pid_t tid);
  * would combine the new length with the old content.
  *
  * Call this function for each LOOKUP of a file. If thread `tid` has an old version of the file open in that way, returns
- * the open file, which must become a follower. Returns NULL if readers without O_NONBLOCK share the version. */
+ * the open file, which must become a tailing reader. Returns NULL if readers without O_NONBLOCK share the version. */
 struct handle *recognized_note_lookup(struct inode *inode, pid_t tid);

@@ -9,7 +9,7 @@
  * - The incomplete content. The replicas keep a replaced content of several chunks, so a read can fetch the rest.
  * - A lost version, which gives EIO.
  *
- * Invariant 1: an old kinode has readers and no followers.
+ * Invariant 1: an old kinode has readers and no tailing readers.
  * Invariant 2: the handover memory holds the length and hash of each version. So the next mount process does not serve
  * other bytes in their place.
  * Invariant 3: mount->old_versions.count and mount->old_versions.bytes count the versions that have a content.

@@ -136,7 +136,8 @@ static bool is_lookup_ignored(void)
     return env.attr_drops > before;
 }
 
-TEST_WITH(a_lookup_does_not_change_the_length_under_a_follower, mount_setup_tree, mount_teardown)
+TEST_WITH(a_lookup_does_not_change_the_length_under_a_tailing_reader, mount_setup_tree,
+          mount_teardown)
 {
     follow_file();
     assert_false(is_lookup_ignored());
