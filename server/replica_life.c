@@ -51,7 +51,7 @@ static bool make_modules(struct replica *replica)
            (replica->host_records = host_records_new()) != NULL &&
            (replica->leases = leases_new()) != NULL &&
            (replica->sessions = sessions_new()) != NULL &&
-           (replica->watches = watches_new()) != NULL &&
+           (replica->promises = promises_new()) != NULL &&
            (replica->subtrees = subtrees_new()) != NULL &&
            (replica->recent_data = recent_data_new()) != NULL &&
            (replica->proposals = proposals_new(options->seed)) != NULL &&
@@ -68,7 +68,7 @@ static bool make_modules_of_tree(struct replica *replica, const struct kv *kv)
     }
     replica->origin = tree_origin(replica->tree);
     replica->applied_index = tree_applied_index(replica->tree);
-    replica->removed_nodes = removed_nodes_new(replica->tree, replica->watches);
+    replica->removed_nodes = removed_nodes_new(replica->tree, replica->promises);
     replica->recent_changes =
         recent_changes_new(replica->applied_index, RECENT_CHANGES_MAX, RECENT_CHANGES_BYTES_MAX);
     return replica->removed_nodes != NULL && replica->recent_changes != NULL;
@@ -113,7 +113,7 @@ void replica_free(struct replica *replica)
     removed_nodes_free(replica->removed_nodes);
     subtrees_free(replica->subtrees);
     recent_data_free(replica->recent_data);
-    watches_free(replica->watches);
+    promises_free(replica->promises);
     sessions_free(replica->sessions);
     leases_free(replica->leases);
     waits_free(replica->waits);

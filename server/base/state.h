@@ -184,7 +184,7 @@ struct replica {
     struct recent_changes *recent_changes;
 
     /* server/native */
-    struct watches *watches;
+    struct promises *promises;
     struct subtrees *subtrees;
     struct recent_data *recent_data;
     struct removed_nodes *removed_nodes;

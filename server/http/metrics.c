@@ -82,7 +82,7 @@ static void put_replica(struct output *out, struct replica *replica, const struc
     gauge(out, "locks", "held locks and waiting lock requests in the ensemble",
           tree_lock_count(replica->tree));
     gauge(out, "promises", "nodes cached by mounts, whose changes this replica must report",
-          watches_count(replica->watches));
+          promises_count(replica->promises));
     gauge(out, "connections", "client connections of this replica", replica->clients->count);
     gauge(out, "pending_changes", "changes from clients of this replica that are not applied yet",
           proposals_count(replica->proposals) + replica->clients->shares.held_count);

@@ -72,9 +72,10 @@ void answer_error(struct replica *replica, struct client *client, uint64_t call,
 
 void answer_grant(struct replica *replica, struct client *client, uint64_t ino)
 {
-    struct watcher *watcher = &native_of(client)->watcher;
+    struct recipient *recipient = &native_of(client)->recipient;
     uint64_t revoked = UINT64_MAX;
-    if (watch_grant(replica->watches, watcher, ino, watcher->last_grant, &revoked) != ERR_OK) {
+    if (promise_grant(replica->promises, recipient, ino, recipient->last_grant, &revoked) !=
+        ERR_OK) {
         client_end(replica, client, "out of memory for promises");
     } else if (revoked != UINT64_MAX) {
         native_send_event(replica, client,
@@ -86,7 +87,7 @@ void answer_grant(struct replica *replica, struct client *client, uint64_t ino)
 uint64_t answer_grants(struct client *client)
 {
     return native_of(client)->promises && client->phase == CLIENT_ATTACHED
-               ? ++native_of(client)->watcher.last_grant
+               ? ++native_of(client)->recipient.last_grant
                : 0;
 }
 

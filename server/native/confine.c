@@ -47,8 +47,8 @@ static Wire__Attr *answer_attr(struct replica *replica, const struct client *cli
     Wire__Attr *own = visible_attr(replica, client, attr, room);
 
     if (attr != NULL && own == NULL) {
-        struct watcher *watcher = &native_of(client)->watcher;
-        watch_forget(replica->watches, watcher, attr->ino, watcher->last_grant);
+        struct recipient *recipient = &native_of(client)->recipient;
+        promise_forget(replica->promises, recipient, attr->ino, recipient->last_grant);
     }
     return own;
 }
@@ -157,12 +157,12 @@ static void send_answer(struct replica *replica, struct client *client, const Wi
 static void revoke_if_outside(struct replica *replica, struct client *client, uint64_t zxid,
                               uint64_t ino)
 {
-    struct watcher *watcher = &native_of(client)->watcher;
+    struct recipient *recipient = &native_of(client)->recipient;
 
-    if (!watch_has(replica->watches, watcher, ino) || is_inside(replica, client, ino)) {
+    if (!promise_is_made_to(replica->promises, recipient, ino) || is_inside(replica, client, ino)) {
         return;
     }
-    watch_forget(replica->watches, watcher, ino, watcher->last_grant);
+    promise_forget(replica->promises, recipient, ino, recipient->last_grant);
     send_event(
         replica, client,
         WIRE(Event, event, .kind = WIRE__EVENT_KIND__EVENT_REVOKED, .zxid = zxid, .ino = ino));

@@ -71,7 +71,7 @@ static bool needs_data(const struct event_target *target, const struct native_cl
 
     if (native->subtree == 0) {
         return change->kind == CHANGE_DATA &&
-               watch_has(target->replica->watches, &native->watcher, change->ino);
+               promise_is_made_to(target->replica->promises, &native->recipient, change->ino);
     }
     return brings_data(change);
 }
@@ -125,11 +125,11 @@ static void check_subtree(struct replica *replica, struct client *client, uint64
     }
 }
 
-static void send_event(void *arg, struct watcher *watcher)
+static void send_event(void *arg, struct recipient *recipient)
 {
     struct event_target *target = arg;
     const struct tree_change *change = target->change;
-    struct client *client = watcher->owner;
+    struct client *client = recipient->owner;
     const struct native_client *native = native_of(client);
     Wire__Event event = *target->event;
 
@@ -158,7 +158,7 @@ static void send_to_watchers(struct event_target *target, const uint64_t *inos, 
     const struct data_change *part = target->in_place;
     struct buffer promises = {0};
 
-    subtrees_change(replica->subtrees, replica->tree, replica->watches, target->change, &promises);
+    subtrees_change(replica->subtrees, replica->tree, replica->promises, target->change, &promises);
     if (promises.len > 0 && brings_data(target->change) &&
         (part == NULL || part->to - part->from > SMALL_DATA_BYTES_MAX)) {
         recent_data_keep(replica->recent_data, replica->tree, &target->change->attr,
@@ -169,7 +169,7 @@ static void send_to_watchers(struct event_target *target, const uint64_t *inos, 
         inos = (const void *)promises.data;
         count = promises.len / sizeof *inos;
     }
-    watch_each(replica->watches, inos, count, send_event, target);
+    promises_each_recipient(replica->promises, inos, count, send_event, target);
     buffer_done(&promises);
     buffer_done(&target->data);
     buffer_done(&target->last_byte);
@@ -252,7 +252,7 @@ void native_event(struct replica *replica, const struct tree_result *result, siz
 {
     /* A quota counter is updated by the tree and not by a client's kernel. So the session that caused the update needs
      * this event too. */
-    if (watches_count(replica->watches) > 0 || subtrees_are_used(replica->subtrees)) {
+    if (promises_count(replica->promises) > 0 || subtrees_are_used(replica->subtrees)) {
         send_change(replica, result, at, tree_change_is_count(&result->changes[at]) ? 0 : maker);
     }
 }
@@ -323,7 +323,7 @@ void promises_end_subtree(struct replica *replica, struct client *client)
     struct native_client *native = native_of(client);
 
     if (native->subtree != 0) {
-        watch_forget(replica->watches, &native->watcher, native->subtree, UINT64_MAX);
+        promise_forget(replica->promises, &native->recipient, native->subtree, UINT64_MAX);
         native->subtree = 0;
     }
 }
@@ -334,8 +334,8 @@ void promises_forget(struct replica *replica, struct client *client, const Wire_
         if (forget->nodes[i]->ino == native_of(client)->subtree) {
             promises_end_subtree(replica, client);
         }
-        watch_forget(replica->watches, &native_of(client)->watcher, forget->nodes[i]->ino,
-                     forget->nodes[i]->grant);
+        promise_forget(replica->promises, &native_of(client)->recipient, forget->nodes[i]->ino,
+                       forget->nodes[i]->grant);
     }
 }
 
@@ -410,7 +410,7 @@ enum err promises_reclaim(struct replica *replica, struct client *client,
     if (client->phase == CLIENT_CONNECTED || (grants && !native_of(client)->promises)) {
         return ERR_MALFORMED;
     }
-    native_of(client)->watcher.last_grant++;
+    native_of(client)->recipient.last_grant++;
     for (size_t i = 0; i < reclaim->n_nodes; i++) {
         if (grants && reclaim->nodes[i]->ino < SUBTREE_PROMISE &&
             tree_scope_has(replica->tree, client->origin.key, reclaim->nodes[i]->ino)) {

@@ -432,15 +432,15 @@ static bool is_promised(const struct replica *replica, const struct feed *feed,
                         const struct change_record *record)
 {
     const struct native_client *native = native_of(feed->client);
-    const struct watches *watches = replica->watches;
+    const struct promises *promises = replica->promises;
 
     return (native->subtree != 0 && matches(feed, record)) ||
-           watch_has(watches, &native->watcher, record->parent) ||
-           watch_has(watches, &native->watcher, record->node.ino) ||
+           promise_is_made_to(promises, &native->recipient, record->parent) ||
+           promise_is_made_to(promises, &native->recipient, record->node.ino) ||
            (record->kind == CHANGE_RENAMED &&
-            watch_has(watches, &native->watcher, record->to_parent)) ||
+            promise_is_made_to(promises, &native->recipient, record->to_parent)) ||
            ((record->replaced || record->exchanged) &&
-            watch_has(watches, &native->watcher, record->other.ino));
+            promise_is_made_to(promises, &native->recipient, record->other.ino));
 }
 
 /* True if the path is at or below the directory of the client's key. */

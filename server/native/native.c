@@ -319,7 +319,7 @@ static enum err begin(struct client *client)
     }
     LIST_INIT(&native->waits);
     LIST_INIT(&native->feeds);
-    native->watcher.owner = client;
+    native->recipient.owner = client;
     native->name_bytes_max = NAME_BYTES_OLD;
     client->own = native;
     client->protocol = &native_protocol;
@@ -330,7 +330,7 @@ static void closed(struct replica *replica, struct client *client)
 {
     struct native_client *native = native_of(client);
     native_waits_drop(replica, native);
-    watch_drop(replica->watches, &native->watcher);
+    promises_drop(replica->promises, &native->recipient);
     feeds_client_closed(replica, client);
     free(native);
 }

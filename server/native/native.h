@@ -26,13 +26,13 @@ struct native_client {
     bool knows_faces;   /* false for an older mount, which derives a node's type from its content */
     bool gets_data;     /* lookups and events carry small data */
     uint64_t subtree;   /* the number of the client's subtree promise, or 0 */
-    size_t name_bytes_max;   /* longer names are sent shortened (short_names.c) */
-    uint64_t confirmed_ping; /* the newest ping that the leader has confirmed */
-    uint64_t reported_ping;  /* the newest confirmed ping reported to the client */
-    uint64_t reported_ms;    /* when reported_ping was reported */
-    uint64_t marked_zxid;    /* newest log entry that the client has seen (restored.c), or 0 */
-    uint64_t mark;           /* the mark of log entry marked_zxid */
-    struct watcher watcher;  /* the client's promises */
+    size_t name_bytes_max;      /* longer names are sent shortened (short_names.c) */
+    uint64_t confirmed_ping;    /* the newest ping that the leader has confirmed */
+    uint64_t reported_ping;     /* the newest confirmed ping reported to the client */
+    uint64_t reported_ms;       /* when reported_ping was reported */
+    uint64_t marked_zxid;       /* newest log entry that the client has seen (restored.c), or 0 */
+    uint64_t mark;              /* the mark of log entry marked_zxid */
+    struct recipient recipient; /* the client's promises */
     struct known_errors errors;
     size_t feed_count;
     LIST_HEAD(, feed) feeds;

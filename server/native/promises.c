@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The table of promises. It sends nothing; it only finds the watchers of a node.
+ * The table of promises. It sends nothing; it only finds the recipients of a node.
  *
  * Invariants:
- *   1. Each promise is in its node's search tree and in its watcher's list.
+ *   1. Each promise is in its node's search tree and in its recipient's list.
  *   2. A node is in the table exactly while it has promises.
- *   3. A watcher's list is ordered by grant number, oldest first.
+ *   3. A recipient's list is ordered by grant number, oldest first.
  */
 #include "server/native/promises.h"
 
@@ -17,68 +17,68 @@
 #include "common/base/plant.h"
 #include "common/base/table.h"
 
-/* The promises on one node, in a search tree that is ordered by watcher. A tree is used because thousands of mounts can
+/* The promises on one node, in a search tree that is ordered by recipient. A tree is used because thousands of mounts can
  * cache the same node. */
 RB_HEAD(promise_tree, promise);
 
-struct watched {
+struct promised {
     uint64_t ino;
     struct promise_tree promises;
     UT_hash_handle hh;
 };
 
 struct promise {
-    struct watched *node;
-    struct watcher *watcher;
+    struct promised *node;
+    struct recipient *recipient;
     uint64_t grant;
     RB_ENTRY(promise) in_node;
     TAILQ_ENTRY(promise) by_age;
 };
 
-struct watches {
-    struct watched *nodes;
+struct promises {
+    struct promised *nodes;
     size_t count;
     uint64_t stamp;
-    uint64_t last_watcher;
+    uint64_t last_recipient;
 };
 
 static int compare(const struct promise *a, const struct promise *b)
 {
-    uint64_t left = a->watcher->number;
-    uint64_t right = b->watcher->number;
+    uint64_t left = a->recipient->number;
+    uint64_t right = b->recipient->number;
     return left < right ? -1 : left > right;
 }
 
 /* RB_GENERATE_STATIC needs the macro __unused, which libbsd does not define. */
 RB_GENERATE_INTERNAL(promise_tree, promise, in_node, compare, __attribute__((unused)) static)
 
-struct watches *watches_new(void)
+struct promises *promises_new(void)
 {
-    return calloc(1, sizeof(struct watches));
+    return calloc(1, sizeof(struct promises));
 }
 
-void watches_free(struct watches *watches)
+void promises_free(struct promises *promises)
 {
-    CHECK(watches == NULL || watches->count == 0);
-    free(watches);
+    CHECK(promises == NULL || promises->count == 0);
+    free(promises);
 }
 
-static struct watched *watched_find(const struct watches *watches, uint64_t ino)
+static struct promised *promised_find(const struct promises *promises, uint64_t ino)
 {
-    struct watched *node = NULL;
-    HASH_FIND(hh, watches->nodes, &ino, sizeof ino, node);
+    struct promised *node = NULL;
+    HASH_FIND(hh, promises->nodes, &ino, sizeof ino, node);
     return node;
 }
 
 /* Adds a node that has no promises yet to the table. Returns NULL if out of memory. */
-static struct watched *watched_add(struct watches *watches, uint64_t ino)
+static struct promised *promised_add(struct promises *promises, uint64_t ino)
 {
-    struct watched *node = calloc(1, sizeof *node);
+    struct promised *node = calloc(1, sizeof *node);
     if (node == NULL) {
         return NULL;
     }
     node->ino = ino;
-    HASH_ADD(hh, watches->nodes, ino, sizeof node->ino, node);
+    HASH_ADD(hh, promises->nodes, ino, sizeof node->ino, node);
     if (node->hh.tbl == NULL) {
         free(node);
         return NULL;
@@ -86,112 +86,114 @@ static struct watched *watched_add(struct watches *watches, uint64_t ino)
     return node;
 }
 
-/* Returns NULL if the watcher has no promise on the node, or if `node` is NULL. */
-static struct promise *promise_find(struct watched *node, const struct watcher *watcher)
+/* Returns NULL if the recipient has no promise on the node, or if `node` is NULL. */
+static struct promise *promise_find(struct promised *node, const struct recipient *recipient)
 {
-    struct watcher same = {.number = watcher->number};
-    struct promise wanted = {.watcher = &same};
+    struct recipient same = {.number = recipient->number};
+    struct promise wanted = {.recipient = &same};
     return node != NULL ? RB_FIND(promise_tree, &node->promises, &wanted) : NULL;
 }
 
-static void promise_free(struct watches *watches, struct promise *promise)
+static void promise_free(struct promises *promises, struct promise *promise)
 {
-    struct watched *node = promise->node;
-    TAILQ_REMOVE(&promise->watcher->by_age, promise, by_age);
+    struct promised *node = promise->node;
+    TAILQ_REMOVE(&promise->recipient->by_age, promise, by_age);
     RB_REMOVE(promise_tree, &node->promises, promise);
     if (RB_EMPTY(&node->promises)) {
-        HASH_DEL(watches->nodes, node); // NOLINT(clang-analyzer-core.NullDereference): uthash
+        HASH_DEL(promises->nodes, node); // NOLINT(clang-analyzer-core.NullDereference): uthash
         free(node);
     }
-    CHECK(promise->watcher->count > 0);
-    promise->watcher->count--;
-    watches->count--;
+    CHECK(promise->recipient->count > 0);
+    promise->recipient->count--;
+    promises->count--;
     free(promise);
 }
 
-enum err watch_grant(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant,
-                     uint64_t *out_revoked)
+enum err promise_grant(struct promises *promises, struct recipient *recipient, uint64_t ino,
+                       uint64_t grant, uint64_t *out_revoked)
 {
     *out_revoked = UINT64_MAX;
-    if (watcher->number == 0) {
-        watcher->number = ++watches->last_watcher;
-        TAILQ_INIT(&watcher->by_age);
+    if (recipient->number == 0) {
+        recipient->number = ++promises->last_recipient;
+        TAILQ_INIT(&recipient->by_age);
     }
-    CHECK(TAILQ_EMPTY(&watcher->by_age) ||
-          grant >= TAILQ_LAST(&watcher->by_age, promise_list)->grant);
-    struct watched *node = watched_find(watches, ino);
-    struct promise *promise = promise_find(node, watcher);
+    CHECK(TAILQ_EMPTY(&recipient->by_age) ||
+          grant >= TAILQ_LAST(&recipient->by_age, promise_list)->grant);
+    struct promised *node = promised_find(promises, ino);
+    struct promise *promise = promise_find(node, recipient);
     if (promise != NULL) {
         promise->grant = grant;
-        TAILQ_REMOVE(&watcher->by_age, promise, by_age);
-        TAILQ_INSERT_TAIL(&watcher->by_age, promise, by_age);
+        TAILQ_REMOVE(&recipient->by_age, promise, by_age);
+        TAILQ_INSERT_TAIL(&recipient->by_age, promise, by_age);
         return ERR_OK;
     }
-    if (watcher->count >= PROMISES_PER_SESSION_MAX) {
-        *out_revoked = TAILQ_FIRST(&watcher->by_age)->node->ino;
-        promise_free(watches, TAILQ_FIRST(&watcher->by_age));
-        node = watched_find(watches, ino);
+    if (recipient->count >= PROMISES_PER_SESSION_MAX) {
+        *out_revoked = TAILQ_FIRST(&recipient->by_age)->node->ino;
+        promise_free(promises, TAILQ_FIRST(&recipient->by_age));
+        node = promised_find(promises, ino);
     }
 
     promise = malloc(sizeof *promise);
-    if (promise == NULL || (node == NULL && (node = watched_add(watches, ino)) == NULL)) {
+    if (promise == NULL || (node == NULL && (node = promised_add(promises, ino)) == NULL)) {
         free(promise);
         return ERR_MEMORY;
     }
-    *promise = (struct promise){.node = node, .watcher = watcher, .grant = grant};
+    *promise = (struct promise){.node = node, .recipient = recipient, .grant = grant};
     RB_INSERT(promise_tree, &node->promises, promise);
-    TAILQ_INSERT_TAIL(&watcher->by_age, promise, by_age);
-    watcher->count++;
-    watches->count++;
+    TAILQ_INSERT_TAIL(&recipient->by_age, promise, by_age);
+    recipient->count++;
+    promises->count++;
     return ERR_OK;
 }
 
-void watch_forget(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant)
+void promise_forget(struct promises *promises, struct recipient *recipient, uint64_t ino,
+                    uint64_t grant)
 {
-    struct promise *promise = promise_find(watched_find(watches, ino), watcher);
+    struct promise *promise = promise_find(promised_find(promises, ino), recipient);
     if (promise != NULL && PLANT(FORGET_CROSSES, true, promise->grant <= grant)) {
-        promise_free(watches, promise);
+        promise_free(promises, promise);
     }
 }
 
-bool watch_is_promised(const struct watches *watches, uint64_t ino)
+bool promise_exists(const struct promises *promises, uint64_t ino)
 {
-    return watched_find(watches, ino) != NULL;
+    return promised_find(promises, ino) != NULL;
 }
 
-bool watch_has(const struct watches *watches, const struct watcher *watcher, uint64_t ino)
+bool promise_is_made_to(const struct promises *promises, const struct recipient *recipient,
+                        uint64_t ino)
 {
-    return promise_find(watched_find(watches, ino), watcher) != NULL;
+    return promise_find(promised_find(promises, ino), recipient) != NULL;
 }
 
-void watch_drop(struct watches *watches, struct watcher *watcher)
+void promises_drop(struct promises *promises, struct recipient *recipient)
 {
-    while (!TAILQ_EMPTY(&watcher->by_age)) {
-        promise_free(watches, TAILQ_FIRST(&watcher->by_age));
+    while (!TAILQ_EMPTY(&recipient->by_age)) {
+        promise_free(promises, TAILQ_FIRST(&recipient->by_age));
     }
-    CHECK(watcher->count == 0);
+    CHECK(recipient->count == 0);
 }
 
-void watch_each(struct watches *watches, const uint64_t *inos, size_t count,
-                void (*each)(void *arg, struct watcher *watcher), void *arg)
+void promises_each_recipient(struct promises *promises, const uint64_t *inos, size_t count,
+                             void (*each)(void *arg, struct recipient *recipient), void *arg)
 {
-    uint64_t stamp = ++watches->stamp;
+    uint64_t stamp = ++promises->stamp;
     for (size_t i = 0; i < count; i++) {
-        struct watched *node = watched_find(watches, inos[i]);
+        struct promised *node = promised_find(promises, inos[i]);
         struct promise *promise = node != NULL ? RB_MIN(promise_tree, &node->promises) : NULL;
         while (promise != NULL) {
             struct promise *next = RB_NEXT(promise_tree, &node->promises, promise);
-            struct watcher *watcher = promise->watcher;
-            if (watcher->stamp != stamp) {
-                watcher->stamp = stamp;
-                each(arg, watcher);
+            struct recipient *recipient = promise->recipient;
+            if (recipient->stamp != stamp) {
+                recipient->stamp = stamp;
+                each(arg, recipient);
             }
             promise = next;
         }
     }
 }
 
-size_t watches_count(const struct watches *watches)
+size_t promises_count(const struct promises *promises)
 {
-    return watches->count;
+    return promises->count;
 }

@@ -15,41 +15,43 @@
 
 #include "common/base/err.h"
 
-struct watches;
+struct promises;
 
 /* The promises of one connection. Embedded in its owner; must start zeroed. */
-struct watcher {
+struct recipient {
     TAILQ_HEAD(promise_list, promise) by_age; /* the oldest grant first */
     size_t count;
     uint64_t last_grant;
-    uint64_t number; /* identifies this watcher; 0 until its first promise */
-    uint64_t stamp;  /* stamp of the last watch_each that visited this watcher */
+    uint64_t number; /* identifies this recipient; 0 until its first promise */
+    uint64_t stamp;  /* stamp of the last promises_each_recipient that visited this recipient */
     void *owner;
 };
 
-struct watches *watches_new(void); /* Returns NULL if out of memory. */
-void watches_free(struct watches *watches);
+struct promises *promises_new(void); /* Returns NULL if out of memory. */
+void promises_free(struct promises *promises);
 
-/* Grants `watcher` a promise on `ino` with the grant number `grant`. Grant numbers must not decrease. If the watcher
+/* Grants `recipient` a promise on `ino` with the grant number `grant`. Grant numbers must not decrease. If the recipient
  * already has PROMISES_PER_SESSION_MAX promises, its oldest promise is dropped. *out_revoked is then the node of the
  * dropped promise, and the caller must notify the client. Otherwise *out_revoked is UINT64_MAX. Fails with ERR_MEMORY,
  * and then grants nothing. */
-enum err watch_grant(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant,
-                     uint64_t *out_revoked);
+enum err promise_grant(struct promises *promises, struct recipient *recipient, uint64_t ino,
+                       uint64_t grant, uint64_t *out_revoked);
 
 /* Drops a promise, unless it was granted again with a number higher than `grant`. */
-void watch_forget(struct watches *watches, struct watcher *watcher, uint64_t ino, uint64_t grant);
+void promise_forget(struct promises *promises, struct recipient *recipient, uint64_t ino,
+                    uint64_t grant);
 
-/* watch_is_promised is true if any watcher holds a promise on the node. watch_has is true if this watcher does. */
-bool watch_is_promised(const struct watches *watches, uint64_t ino);
-bool watch_has(const struct watches *watches, const struct watcher *watcher, uint64_t ino);
+/* promise_exists is true if any recipient holds a promise on the node. promise_is_made_to is true if this recipient does. */
+bool promise_exists(const struct promises *promises, uint64_t ino);
+bool promise_is_made_to(const struct promises *promises, const struct recipient *recipient,
+                        uint64_t ino);
 
-/* Drops all promises of a watcher. */
-void watch_drop(struct watches *watches, struct watcher *watcher);
+/* Drops all promises of a recipient. */
+void promises_drop(struct promises *promises, struct recipient *recipient);
 
-/* Calls each() once for every watcher that has a promise on any of the `count` nodes. each() is allowed to drop
- * promises of that watcher. */
-void watch_each(struct watches *watches, const uint64_t *inos, size_t count,
-                void (*each)(void *arg, struct watcher *watcher), void *arg);
+/* Calls each() once for every recipient that has a promise on any of the `count` nodes. each() is allowed to drop
+ * promises of that recipient. */
+void promises_each_recipient(struct promises *promises, const uint64_t *inos, size_t count,
+                             void (*each)(void *arg, struct recipient *recipient), void *arg);
 
-size_t watches_count(const struct watches *watches);
+size_t promises_count(const struct promises *promises);

@@ -140,7 +140,7 @@ static uint64_t data_bytes_max(const Wire__DataRead *data)
 
 static bool has_promise(const struct read *read, uint64_t ino)
 {
-    return watch_has(read->replica->watches, &native_of(read->client)->watcher, ino);
+    return promise_is_made_to(read->replica->promises, &native_of(read->client)->recipient, ino);
 }
 
 /* Returns the removed node or the replaced data that a DataRead asks for, or NULL. */

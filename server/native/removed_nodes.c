@@ -49,7 +49,7 @@ struct list {
 
 struct removed_nodes {
     struct tree *tree;
-    const struct watches *watches;
+    const struct promises *promises;
     uint64_t now_ms;
     uint64_t used_ms_min; /* entries that were last used before this time have expired early */
     struct removed_node *by_key;
@@ -144,7 +144,7 @@ static bool take(void *context, const struct node_attr *attr, const uint8_t *sma
 {
     struct removed_nodes *removed = context;
     forget_rolled_back(removed, attr);
-    return (is_large(attr) || watch_is_promised(removed->watches, attr->ino)) &&
+    return (is_large(attr) || promise_exists(removed->promises, attr->ino)) &&
            entry_add(removed, (struct key){.ino = attr->ino}, attr, small_data);
 }
 
@@ -155,14 +155,14 @@ static bool take_replaced(void *context, const struct node_attr *attr)
     return entry_add(removed, (struct key){.ino = attr->ino, .mzxid = attr->mzxid}, attr, NULL);
 }
 
-struct removed_nodes *removed_nodes_new(struct tree *tree, const struct watches *watches)
+struct removed_nodes *removed_nodes_new(struct tree *tree, const struct promises *promises)
 {
     struct removed_nodes *removed = calloc(1, sizeof *removed);
     if (removed != NULL) {
         const struct tree_removal_hook hook = {
             .context = removed, .take = take, .take_replaced = take_replaced};
         removed->tree = tree;
-        removed->watches = watches;
+        removed->promises = promises;
         tree_set_removal_hook(tree, &hook);
     }
     return removed;

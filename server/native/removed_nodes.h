@@ -19,7 +19,7 @@ struct removed_nodes;
 
 /* Creates the table and registers it with the tree, which then hands over removed nodes and replaced data. Both
  * arguments must outlive the result. Returns NULL if out of memory. */
-struct removed_nodes *removed_nodes_new(struct tree *tree, const struct watches *watches);
+struct removed_nodes *removed_nodes_new(struct tree *tree, const struct promises *promises);
 void removed_nodes_free(struct removed_nodes *removed);
 
 /* Returns the attributes that the node had when its data with this mzxid was replaced, or at its removal if `mzxid` is

@@ -93,7 +93,7 @@ enum err read_status(struct read *read)
         .commit_index = raft.commit_index, .applied_index = replica->applied_index,
         .durable_index = raft.durable_index, .sessions = sessions_count(replica->sessions),
         .connections = replica->clients->count, .nodes = tree_node_count(read->tree),
-        .data_bytes = tree_data_bytes(read->tree), .promises = watches_count(replica->watches),
+        .data_bytes = tree_data_bytes(read->tree), .promises = promises_count(replica->promises),
         .uptime_ms = replica->now_ms - replica->started_ms,
         .feature_level = tree_feature_level(read->tree),
         .zookeeper_zxid = tree_zookeeper_zxid(read->tree, replica->applied_index),

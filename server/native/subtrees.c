@@ -202,16 +202,16 @@ struct subtree_sum subtrees_sum(const struct subtrees *subtrees, uint64_t ino)
 
 struct route {
     struct subtrees *subtrees;
-    const struct watches *watches;
-    struct buffer *promises;
+    const struct promises *promises;
+    struct buffer *concerned;
 };
 
 static bool add_promise(const struct route *route, uint64_t promise)
 {
-    bool is_promised = watch_is_promised(route->watches, promise);
+    bool is_promised = promise_exists(route->promises, promise);
 
     if (is_promised) {
-        append_number(route->promises, promise);
+        append_number(route->concerned, promise);
     }
     return is_promised;
 }
@@ -266,10 +266,10 @@ bool subtrees_are_used(const struct subtrees *subtrees)
     return subtrees->is_used;
 }
 
-void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct watches *watches,
-                     const struct tree_change *change, struct buffer *promises)
+void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct promises *promises,
+                     const struct tree_change *change, struct buffer *concerned)
 {
-    struct route route = {.subtrees = subtrees, .watches = watches, .promises = promises};
+    struct route route = {.subtrees = subtrees, .promises = promises, .concerned = concerned};
     bool is_removal = change->kind == CHANGE_REMOVED;
     bool is_rename = change->kind == CHANGE_RENAMED;
 

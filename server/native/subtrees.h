@@ -41,9 +41,9 @@ struct subtree_sum subtrees_sum(const struct subtrees *subtrees, uint64_t ino);
 bool subtrees_are_used(const struct subtrees *subtrees);
 
 /* Call for each change of the tree, in order. Appends the numbers (uint64_t) of the promises of mirrors that the change
- * concerns to `promises`. */
-void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct watches *watches,
-                     const struct tree_change *change, struct buffer *promises);
+ * concerns to `concerned`. */
+void subtrees_change(struct subtrees *subtrees, struct tree *tree, const struct promises *promises,
+                     const struct tree_change *change, struct buffer *concerned);
 
 /* Asks for permission to read so many rows for a mirror. Returns false if that must wait for another iteration. */
 bool subtrees_may_read(struct subtrees *subtrees, uint32_t rows);

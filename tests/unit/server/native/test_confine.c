@@ -28,7 +28,8 @@ static void expect_event(size_t i, Wire__EventKind kind, uint64_t ino, uint64_t 
 
 static bool is_promised(uint64_t ino)
 {
-    return watch_has(the_fixture->replica->watches, &native_of(bound.conn->client)->watcher, ino);
+    return promise_is_made_to(the_fixture->replica->promises,
+                              &native_of(bound.conn->client)->recipient, ino);
 }
 
 static void write_to(const char *path)

@@ -166,20 +166,20 @@ TEST_F(large_reads_wait_for_memory_in_order_and_small_ones_pass)
 
 static void promise_all(UNUSED struct replica_fixture *fixture, size_t count)
 {
-    struct watches *watches = watches_new();
-    struct watcher *watchers = calloc(count, sizeof(*watchers));
+    struct promises *promises = promises_new();
+    struct recipient *watchers = calloc(count, sizeof(*watchers));
     uint64_t revoked = 0;
 
-    assert_non_null(watches);
+    assert_non_null(promises);
     assert_non_null(watchers);
     for (size_t i = 0; i < 2 * count; i++) {
-        assert_ok(watch_grant(watches, &watchers[i % count], 1, i + 1, &revoked));
+        assert_ok(promise_grant(promises, &watchers[i % count], 1, i + 1, &revoked));
     }
     for (size_t i = 0; i < count; i++) {
-        watch_forget(watches, &watchers[i], 1, UINT64_MAX);
+        promise_forget(promises, &watchers[i], 1, UINT64_MAX);
     }
-    assert_int_equal(watches_count(watches), 0);
-    watches_free(watches);
+    assert_int_equal(promises_count(promises), 0);
+    promises_free(promises);
     free(watchers);
 }
 

@@ -10,8 +10,8 @@
 #include "tests/lib/messages.h"
 #include "tests/lib/tree_fixture.h"
 
-static struct watches *watches;
-static struct watcher watcher;
+static struct promises *promises;
+static struct recipient recipient;
 static struct removed_nodes *removed;
 static char large[FILE_BYTES_MAX]; /* the text of the largest file */
 
@@ -19,10 +19,10 @@ static int setup(void **state)
 {
     (void)fixture_setup(state);
     const struct tree_fixture *fixture = *state;
-    watches = watches_new();
-    watcher = (struct watcher){0};
-    removed = removed_nodes_new(fixture->tree, watches);
-    assert_non_null(watches);
+    promises = promises_new();
+    recipient = (struct recipient){0};
+    removed = removed_nodes_new(fixture->tree, promises);
+    assert_non_null(promises);
     assert_non_null(removed);
     memset(large, 'x', sizeof large - 1);
     return 0;
@@ -31,9 +31,9 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     removed_nodes_expire(removed, UINT64_MAX - REMOVED_NODES_KEEP_MS);
-    watch_drop(watches, &watcher);
+    promises_drop(promises, &recipient);
     removed_nodes_free(removed);
-    watches_free(watches);
+    promises_free(promises);
     return fixture_teardown(state);
 }
 
@@ -45,7 +45,7 @@ static uint64_t make(struct tree_fixture *fixture, const char *path, const char 
     uint64_t revoked = 0;
     assert_ok(fixture_create(fixture, path, NODE_FILE, data));
     uint64_t ino = fixture_attr(fixture, path).ino;
-    assert_ok(watch_grant(watches, &watcher, ino, 1, &revoked));
+    assert_ok(promise_grant(promises, &recipient, ino, 1, &revoked));
     return ino;
 }
 
@@ -104,7 +104,7 @@ TEST_F(idle_files_can_expire_early_and_the_others_keep_their_time)
 TEST_F(a_file_that_no_mount_knows_is_not_kept)
 {
     uint64_t ino = make(fixture, "/a", "data");
-    watch_forget(watches, &watcher, ino, 1);
+    promise_forget(promises, &recipient, ino, 1);
     assert_ok(fixture_remove_any(fixture, "/a"));
     assert_null(removed_nodes_find(removed, ino, 0));
 }
@@ -128,7 +128,7 @@ TEST_F(a_new_tree_has_nothing_left_of_removed_nodes)
     expect_removed(fixture, make(fixture, "/a", large), "/a", large);
     removed_nodes_free(removed);
     fixture_reopen(fixture);
-    removed = removed_nodes_new(fixture->tree, watches);
+    removed = removed_nodes_new(fixture->tree, promises);
     fixture_recount(fixture);
 }
 
