@@ -31,13 +31,13 @@ void version_print(const char *program);
 #define FEATURE_CLIENTS 8u /* names of clients, times of locks */
 /* A mount defers setting the mode and owner of a new file. From this level on, the deferred values do not overwrite
  * newer values. */
-#define FEATURE_RIGHTS 9u
+#define FEATURE_PERMISSIONS 9u
 /* Canceling a create does not remove the node if its data was written in the meantime. */
 #define FEATURE_CANCELS 10u
 /* A file that replaces a ZooKeeper node inherits the ACL and the kind of that node. */
 #define FEATURE_INHERIT   11u
 #define FEATURE_ROOT_ACL  11u /* ZooKeeper clients may set the ACL of the root */
-#define FEATURE_NEW_FILES 11u /* unfinished files, CreateOp.posix_acl, Rights.none_set */
+#define FEATURE_NEW_FILES 11u /* unfinished files, CreateOp.posix_acl, Permissions.none_set */
 #define FEATURE_HISTORY   12u /* histories of directories, reports of hosts */
 #define FEATURE_SUBTREES  12u /* one entry removes many nodes */
 #define FEATURE_IN_PLACE  13u /* a file records whether its last change was in place */

@@ -183,10 +183,10 @@ static void take_attr(struct joining *joining)
 {
     const Wire__LoggedChange *change = joining->change;
     struct log_line *line = continued_line(joining, change->path);
-    enum log_line_kind kind = change->rights ? LOG_LINE_RIGHTS : LOG_LINE_ATTRIBUTE;
+    enum log_line_kind kind = change->permissions ? LOG_LINE_PERMISSIONS : LOG_LINE_ATTRIBUTE;
 
     if (is_save_of(line, change->path)) {
-        line->has_rights = line->has_rights || change->rights;
+        line->has_permissions = line->has_permissions || change->permissions;
         extend(joining, line);
     } else if (line != NULL && line->kind == kind && line->last->zxid == change->zxid) {
         extend(joining, line);

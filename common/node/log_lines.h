@@ -16,7 +16,7 @@ enum log_line_kind {
     LOG_LINE_CREATED,
     LOG_LINE_CHANGED,  /* the node's data was changed in place */
     LOG_LINE_REPLACED, /* a different node now has the name */
-    LOG_LINE_RIGHTS,
+    LOG_LINE_PERMISSIONS,
     LOG_LINE_ATTRIBUTE,
     LOG_LINE_REMOVED,
     LOG_LINE_RENAMED,
@@ -34,7 +34,7 @@ struct log_line {
     const Wire__LoggedChange *first;
     /* The line's last change. It supplies the writer, and the resulting size and permissions. */
     const Wire__LoggedChange *last;
-    bool has_rights; /* for LOG_LINE_CHANGED: the mode, the owner or an ACL was set too */
+    bool has_permissions; /* for LOG_LINE_CHANGED: the mode, the owner or an ACL was set too */
     /* Private. */
     size_t position; /* index of `last` among the changes, oldest first */
     /* Index of the line in which the same program wrote the previous version of the file, or SIZE_MAX. */

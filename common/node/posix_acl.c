@@ -172,7 +172,7 @@ bool posix_acl_grants(const uint8_t *acl, size_t len, uint32_t gid, const struct
                       unsigned wanted)
 {
     struct posix_acl_entry entry;
-    unsigned granted = 0; /* rights granted to the user or to one of the user's groups */
+    unsigned granted = 0; /* permissions granted to the user or to one of the user's groups */
     bool is_user = false;
     bool is_member = false;
 

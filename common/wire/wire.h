@@ -16,10 +16,10 @@
 #include "common/base/err.h"
 #include "common/wire/wire.pb-c.h"
 
-/* The bits of Attr.rights_set. */
-#define RIGHTS_SET_MODE 1u
-#define RIGHTS_SET_UID  2u
-#define RIGHTS_SET_GID  4u
+/* The bits of Attr.permissions_set. */
+#define PERMISSIONS_SET_MODE 1u
+#define PERMISSIONS_SET_UID  2u
+#define PERMISSIONS_SET_GID  4u
 
 /* Added to the ino of a directory, this bit names the subtree promise on that directory (MirrorRead). */
 #define SUBTREE_PROMISE (1ull << 63)

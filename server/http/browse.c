@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * One node of the tree for the status page: /tree?path=/a/b&after=COOKIE. Reads with the rights of an anonymous
+ * One node of the tree for the status page: /tree?path=/a/b&after=COOKIE. Reads with the permissions of an anonymous
  * ZooKeeper client.
  */
 #include <inttypes.h>
@@ -173,7 +173,8 @@ static void put_writer(struct tree *tree, const struct tree_address *at, json_t 
 static const struct log_line *last_save(const struct public_log *log)
 {
     for (size_t i = log->line_count; i-- > 0;) {
-        if (log->lines[i].kind != LOG_LINE_RIGHTS && log->lines[i].kind != LOG_LINE_ATTRIBUTE) {
+        if (log->lines[i].kind != LOG_LINE_PERMISSIONS &&
+            log->lines[i].kind != LOG_LINE_ATTRIBUTE) {
             return &log->lines[i];
         }
     }

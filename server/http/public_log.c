@@ -61,7 +61,7 @@ static bool add_change(void *arg, const struct tree_logged *logged)
             .path = wire_bytes(text->data, len), .to_path = wire_bytes(text->data + len, to_len),
             .writer = wire_bytes(text->data + len + to_len, writer_len),
             .data_bytes = logged->data_bytes, .replaced = logged->replaced,
-            .exchanged = logged->exchanged, .rights = logged->rights);
+            .exchanged = logged->exchanged, .permissions = logged->permissions);
         if (is_rename && (len == 0 || to_len == 0)) {
             change->kind = len != 0 && !logged->exchanged ? WIRE__EVENT_KIND__EVENT_REMOVED
                                                           : WIRE__EVENT_KIND__EVENT_CREATED;
@@ -128,7 +128,7 @@ json_t *public_log_line_json(const struct log_line *line)
         [LOG_LINE_CREATED] = "created",
         [LOG_LINE_CHANGED] = "written",
         [LOG_LINE_REPLACED] = "replaced",
-        [LOG_LINE_RIGHTS] = "permissions set",
+        [LOG_LINE_PERMISSIONS] = "permissions set",
         [LOG_LINE_ATTRIBUTE] = "attribute set",
         [LOG_LINE_REMOVED] = "removed",
         [LOG_LINE_RENAMED] = "renamed",

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Reads the rollout state (rollout/rollout.h) page by page with the rights of an anonymous client, and adds it up. Hosts
+ * Reads the rollout state (rollout/rollout.h) page by page with the permissions of an anonymous client, and adds it up. Hosts
  * can report any number of paths and any output, so every list has a limit.
  */
 #include "server/http/rollout_survey.h"

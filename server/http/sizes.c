@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A breadth-first walk. The queue holds paths, because a read by path checks the rights of all ancestors.
+ * A breadth-first walk. The queue holds paths, because a read by path checks the permissions of all ancestors.
  */
 #include "server/http/sizes.h"
 

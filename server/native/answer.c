@@ -50,7 +50,7 @@ Wire__Attr *attr_to_wire(const struct node_attr *attr, Wire__Attr *out)
     out->null_data = attr->null_data;
     out->unfinished = attr->unfinished;
     out->in_place = attr->in_place && !attr->counts;
-    out->rights_set = attr->rights_set;
+    out->permissions_set = attr->permissions_set;
     return out;
 }
 

@@ -37,7 +37,7 @@
 #define PROGRESS_MS        1000u  /* minimum interval between progress-only messages */
 #define ITERATION_WORK_MAX 50000u /* work budget per iteration; scanning one record costs 1 */
 #define WORK_BYTES         64u    /* one unit of work is charged per this many bytes sent */
-#define WORK_RIGHTS        32u    /* cost of a permission check */
+#define WORK_PERMISSIONS   32u    /* cost of a permission check */
 #define WORK_PINS          256u   /* cost of finding the pins of a host */
 
 /* The rate limit of paced streams, in credits. Sending a message costs MESSAGE_CREDIT, and visiting a stream that has
@@ -354,7 +354,7 @@ static void batch_add_seen(struct replica *replica, const struct feed *feed,
     bool sees_to = renamed && may_see(replica, feed->client, record->to_parent, &to_path);
 
     const struct client_origin *origin = &feed->client->origin;
-    spend(feeds, origin->trusted && !origin->no_root ? 0 : WORK_RIGHTS);
+    spend(feeds, origin->trusted && !origin->no_root ? 0 : WORK_PERMISSIONS);
     if (!sees_from && !sees_to) {
         return;
     }
@@ -479,7 +479,7 @@ static void batch_add_missed(struct replica *replica, const struct feed *feed,
     bool sees_from = is_in_scope(replica, client, path);
     bool sees_to = renamed && is_in_scope(replica, client, to_path);
 
-    spend(feeds, client->origin.is_bound ? WORK_RIGHTS : 0);
+    spend(feeds, client->origin.is_bound ? WORK_PERMISSIONS : 0);
     if (!sees_from && !sees_to) {
         return;
     }

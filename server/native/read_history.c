@@ -169,7 +169,7 @@ static bool page_add(void *arg, const struct tree_logged *logged)
                     .ino = logged->ino, .node_kind = (Wire__Kind)logged->node_kind,
                     .data_bytes = logged->data_bytes, .mode = logged->mode, .uid = logged->uid,
                     .gid = logged->gid, .replaced = logged->replaced,
-                    .exchanged = logged->exchanged, .rights = logged->rights);
+                    .exchanged = logged->exchanged, .permissions = logged->permissions);
     /* A note is hidden with its writer. */
     if (logged->note.len != 0 && change->writer.data == writer.data) {
         change->note =

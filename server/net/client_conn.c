@@ -407,7 +407,7 @@ static bool is_key_unchanged(const struct client_conn *conn, const char *name)
            secrets.zxid == conn->secrets_zxid;
 }
 
-/* Records the subject of the client's certificate. A certificate grants rights only through x509 ACLs. */
+/* Records the subject of the client's certificate. A certificate grants permissions only through x509 ACLs. */
 static bool take_subject(struct client_conn *conn)
 {
     struct buffer subject = {.max = sizeof(conn->origin.subject) - 1};
@@ -421,7 +421,7 @@ static bool take_subject(struct client_conn *conn)
     return err == ERR_OK;
 }
 
-/* Called when both sides have proved that they have a key, or when the client has presented a certificate. The rights
+/* Called when both sides have proved that they have a key, or when the client has presented a certificate. The permissions
  * of a key replace the credentials that the kernel reported. A certificate keeps those credentials and only adds its
  * subject. */
 static void on_secured(void *arg, const char *key_name)

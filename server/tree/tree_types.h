@@ -100,8 +100,8 @@ struct node_attr {
     bool was_file;
     bool in_place;   /* the last change of the data was no replacement (Attr.in_place) */
     bool unfinished; /* the creator is about to write the first content */
-    /* RIGHTS_SET_* bits. They record whether mode, owner and group were set before the file's first write. */
-    uint8_t rights_set;
+    /* PERMISSIONS_SET_* bits. They record whether mode, owner and group were set before the file's first write. */
+    uint8_t permissions_set;
 };
 
 /* The number under which the data of a node is stored. */

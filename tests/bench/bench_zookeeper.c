@@ -189,7 +189,7 @@ static void put_create(struct jute_out *out, const char *path, size_t bytes)
 {
     jute_put_bytes(out, path, strlen(path));
     jute_put_bytes(out, data, bytes);
-    jute_put_int(out, 1); /* The ACL has one entry, with all rights. */
+    jute_put_int(out, 1); /* The ACL has one entry, with all permissions. */
     jute_put_int(out, 31);
     jute_put_bytes(out, "world", 5);
     jute_put_bytes(out, "anyone", 6);

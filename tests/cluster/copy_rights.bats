@@ -1,7 +1,7 @@
 #!/usr/bin/env bats
 # SPDX-License-Identifier: Apache-2.0
 #
-# The rights of the copies that put, restore and watch make (fs/ctl/core/rights.h), and who is who on a replica's socket.
+# The rights of the copies that put, restore and watch make (fs/ctl/core/permissions.h), and who is who on a replica's socket.
 
 load ../lib/cluster
 

@@ -311,7 +311,7 @@ static void note_chunk(struct fixture_call *call, const Wire__Part *part)
 }
 
 /* Records a SetattrOp followed by a WriteOp. */
-static void note_rights_and_write(struct fixture_call *call, const Wire__MultiOp *multi)
+static void note_permissions_and_write(struct fixture_call *call, const Wire__MultiOp *multi)
 {
     assert_int_equal(multi->n_parts, 2);
     assert_int_equal(multi->parts[0]->body_case, WIRE__PART__BODY_SETATTR);
@@ -357,7 +357,7 @@ static void note_op(struct fixture_call *call, const Wire__Op *op, bool tell_me)
     } else if (op->body_case == WIRE__OP__BODY_MULTI && op->multi->n_parts == 1) {
         note_chunk(call, op->multi->parts[0]);
     } else if (op->body_case == WIRE__OP__BODY_MULTI) {
-        note_rights_and_write(call, op->multi);
+        note_permissions_and_write(call, op->multi);
     } else {
         NOTE(text, "%s",
              protobuf_c_message_descriptor_get_field(&wire__op__descriptor, op->body_case)->name);

@@ -5,7 +5,7 @@
  * The fixture records each call to the replica and each reply as an event. A test answers the calls and compares the
  * events as one text, such as "write truncate 0:new; close -> OK":
  *
- *     write [truncate] [OFFSET:BYTES]... [+APPENDED] [if_version] [parts=N]    rights MODE UID:GID, write ...
+ *     write [truncate] [OFFSET:BYTES]... [+APPENDED] [if_version] [parts=N]    permissions MODE UID:GID, write ...
  *     part N [OFFSET:BYTES]...    chunk N FIRST_BYTE:SIZE    drop
  *     read [from=OFFSET]    create    rename    remove [owned] [tell_me]
  *     lock|share|unlock [flock] [owner=N]    cancel TICKET    query TICKET

@@ -13,7 +13,7 @@
 
 static const char *const words[] = {
     [LOG_LINE_CREATED] = "created",     [LOG_LINE_CHANGED] = "changed",
-    [LOG_LINE_REPLACED] = "replaced",   [LOG_LINE_RIGHTS] = "rights",
+    [LOG_LINE_REPLACED] = "replaced",   [LOG_LINE_PERMISSIONS] = "rights",
     [LOG_LINE_ATTRIBUTE] = "attribute", [LOG_LINE_REMOVED] = "removed",
     [LOG_LINE_RENAMED] = "renamed",     [LOG_LINE_EXCHANGED] = "exchanged",
     [LOG_LINE_TEMPORARY] = "temporary",
@@ -78,7 +78,7 @@ static const char *path_cell(struct log *log, const struct log_line *line, Proto
     return err == ERR_OK ? (const char *)log->cell.data : "?";
 }
 
-static void print_rights(const Wire__LoggedChange *change)
+static void print_permissions(const Wire__LoggedChange *change)
 {
     (void)printf("mode %04o, owner %u:%u", change->mode, change->uid, change->gid);
 }
@@ -93,9 +93,9 @@ static void print_save(struct log *log, const struct log_line *line)
     } else if (last->node_kind != WIRE__KIND__KIND_DIR || last->data_bytes != 0) {
         (void)printf(", %" PRIu64 " byte%s", last->data_bytes, last->data_bytes == 1 ? "" : "s");
     }
-    if (line->kind == LOG_LINE_CHANGED && line->has_rights) {
+    if (line->kind == LOG_LINE_CHANGED && line->has_permissions) {
         (void)fputs(", ", stdout);
-        print_rights(last);
+        print_permissions(last);
     }
     if (line->other.len != 0) {
         (void)printf(", backup %s", path_cell(log, line, line->other));
@@ -110,9 +110,9 @@ static void print_what(struct log *log, const struct log_line *line)
     case LOG_LINE_REPLACED:
         print_save(log, line);
         break;
-    case LOG_LINE_RIGHTS:
+    case LOG_LINE_PERMISSIONS:
         (void)fputs("permissions set: ", stdout);
-        print_rights(line->last);
+        print_permissions(line->last);
         break;
     case LOG_LINE_ATTRIBUTE:
         (void)fputs("attribute changed", stdout);

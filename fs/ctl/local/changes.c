@@ -66,7 +66,7 @@ static enum walk_step add_unwanted(void *arg, const char *path, const struct sta
 /* Adds a name that is installed, or that was removed and still has an original. */
 static bool add_dropped(const struct listing *listing, const struct manifest_entry *old)
 {
-    struct permissions now = {0};
+    struct file_permissions now = {0};
 
     if (incoming_excludes(listing->incoming, old->path, old->after.type) ||
         (old->ownership == OWNED_BY_HOST && old->takeover.type == 0)) {
@@ -177,11 +177,11 @@ static bool gets_file_back(const struct listing *listing, const struct manifest_
 static bool was_private(const struct incoming *incoming, const char *path)
 {
     const struct takeover *takeover = &manifest_get(incoming->installed, path)->takeover;
-    struct permissions original;
+    struct file_permissions original;
 
     return takeover->type == S_IFDIR &&
            (!originals_recall(incoming->store, takeover->copy, path, S_IFDIR, &original) ||
-            original.type != S_IFDIR || permissions_are_closed(S_IFDIR, original.rights.mode));
+            original.type != S_IFDIR || permissions_are_closed(S_IFDIR, original.access.mode));
 }
 
 /* True if the tree's permissions would let all users into a private directory that has files of the host, or gets them
@@ -304,11 +304,11 @@ bool changes_list(const struct incoming *incoming, const struct manifest *ignore
 
 /* ---- words ---- */
 
-static void describe(const struct permissions *before, const struct permissions *after,
+static void describe(const struct file_permissions *before, const struct file_permissions *after,
                      struct difference *out)
 {
-    const struct rights *from = &before->rights;
-    const struct rights *to = &after->rights;
+    const struct permissions *from = &before->access;
+    const struct permissions *to = &after->access;
     uint32_t bits = S_ISDIR(after->type) ? ACCESSPERMS : ALLPERMS;
     char mode[32] = "";
     char owner[64] = "";
@@ -327,7 +327,7 @@ static void describe(const struct permissions *before, const struct permissions 
                        to->gid);
     }
     bool has_same_acls =
-        rights_has_same_acl(from, to) && before->default_acl_len == after->default_acl_len &&
+        permissions_has_same_acl(from, to) && before->default_acl_len == after->default_acl_len &&
         memcmp(before->default_acl, after->default_acl, after->default_acl_len) == 0;
     (void)snprintf(out->text, sizeof out->text, "%s%s%s", mode, owner,
                    has_same_acls ? "" : "; another ACL");
@@ -337,8 +337,8 @@ static void describe(const struct permissions *before, const struct permissions 
 static bool compare(const struct incoming *incoming, const struct manifest_entry *entry,
                     struct difference *out)
 {
-    struct permissions before;
-    struct permissions after;
+    struct file_permissions before;
+    struct file_permissions after;
 
     *out = (struct difference){.exposes = false};
     if (entry->after.type == 0 || files_are_same(entry->before, entry->after)) {

@@ -20,7 +20,7 @@
 #include "common/base/text.h"
 #include "common/node/path.h"
 #include "fs/ctl/core/node.h"
-#include "fs/ctl/core/rights.h"
+#include "fs/ctl/core/permissions.h"
 #include "fs/ctl/local/blocking.h"
 
 #define NS_PER_S 1000000000
@@ -78,7 +78,7 @@ static bool write_file(const char *path, const struct buffer *data)
     return fclose(file) == 0 && is_written;
 }
 
-/* Sets the mtime and the rights of a copied node. If `is_data` is set, the copy is the file with a directory's data. */
+/* Sets the mtime and the permissions of a copied node. If `is_data` is set, the copy is the file with a directory's data. */
 static bool set_metadata(const char *path, const struct subtree_node *node, bool is_data,
                          struct checkout *checkout)
 {
@@ -88,14 +88,14 @@ static bool set_metadata(const char *path, const struct subtree_node *node, bool
     const struct timespec times[2] = {
         {.tv_nsec = UTIME_OMIT},
         {.tv_sec = time_ns / NS_PER_S - (time_ns % NS_PER_S < 0), .tv_nsec = rest_ns}};
-    struct rights rights;
+    struct permissions access;
 
-    rights_init(&rights, node);
-    rights_chmod(&rights, (rights.mode & (is_data ? DEFFILEMODE : ACCESSPERMS)) |
-                              (is_dir ? S_IRWXU : S_IRUSR));
+    permissions_init(&access, node);
+    permissions_chmod(&access, (access.mode & (is_data ? DEFFILEMODE : ACCESSPERMS)) |
+                                   (is_dir ? S_IRWXU : S_IRUSR));
     return (checkout->has_new_times ||
             utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW) == 0) &&
-           rights_write_local(path, &rights, &node->default_acl, &checkout->has_lost_acl);
+           permissions_write_local(path, &access, &node->default_acl, &checkout->has_lost_acl);
 }
 
 static bool is_copied(const struct subtree_node *node)

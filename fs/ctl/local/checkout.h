@@ -3,7 +3,7 @@
  * Copies a file or a directory of the tree, as of one moment, into a private local folder.
  *
  * The copy has the data, permission bits, ACLs and modification times of the nodes, and their owners and groups as far as
- * rights.h can set them. Set-ID bits, other extended attributes, devices, FIFOs and sockets are not copied. In the copy,
+ * permissions.h can set them. Set-ID bits, other extended attributes, devices, FIFOs and sockets are not copied. In the copy,
  * the owner is always allowed to read each file and change each directory. Symbolic links are copied and never
  * followed. If a directory has data of its own, that data appears as a file in the directory, as it does in mounts.
  *

@@ -204,25 +204,25 @@ static bool read_acl(int fd, const char *name, uint8_t *out, size_t *out_len)
     return len >= 0 || means_no_acl(errno);
 }
 
-static bool read_permissions(const struct source *source, struct permissions *out)
+static bool read_permissions(const struct source *source, struct file_permissions *out)
 {
     const struct stat *status = &source->status;
 
-    *out = (struct permissions){.type = status->st_mode & S_IFMT,
-                                .rights = {.uid = status->st_uid, .gid = status->st_gid}};
-    rights_set_mode(&out->rights, status->st_mode & ALLPERMS);
+    *out = (struct file_permissions){.type = status->st_mode & S_IFMT,
+                                     .access = {.uid = status->st_uid, .gid = status->st_gid}};
+    permissions_set_mode(&out->access, status->st_mode & ALLPERMS);
     return (source->fd < 0 ||
-            read_acl(source->fd, POSIX_ACL_ACCESS, out->rights.acl, &out->rights.acl_len)) &&
+            read_acl(source->fd, POSIX_ACL_ACCESS, out->access.acl, &out->access.acl_len)) &&
            (!S_ISDIR(out->type) ||
             read_acl(source->fd, POSIX_ACL_DEFAULT, out->default_acl, &out->default_acl_len));
 }
 
-bool files_get_permissions(int root, const char *path, struct permissions *out)
+bool files_get_permissions(int root, const char *path, struct file_permissions *out)
 {
     struct source source;
 
     if (root < 0 || !source_open(root, path, &source)) {
-        *out = (struct permissions){0};
+        *out = (struct file_permissions){0};
         return root < 0 || errno == ENOENT;
     }
     return close_with(source.fd, read_permissions(&source, out));
@@ -243,15 +243,15 @@ static bool write_acl(int to, const char *name, const uint8_t *acl, size_t len)
 }
 
 /* The owner comes late, because root without CAP_FOWNER can change only its own files. */
-static bool write_permissions(int to, const struct permissions *permissions)
+static bool write_permissions(int to, const struct file_permissions *permissions)
 {
-    const struct rights *wanted = &permissions->rights;
+    const struct permissions *wanted = &permissions->access;
     mode_t mode = wanted->mode;
     struct stat now;
 
     if (!is_tolerable(fchown(to, (uid_t)-1, wanted->gid)) || fstat(to, &now) != 0 ||
         !write_acl(to, POSIX_ACL_ACCESS, wanted->acl,
-                   rights_has_acl(wanted) ? wanted->acl_len : 0)) {
+                   permissions_has_acl(wanted) ? wanted->acl_len : 0)) {
         return false;
     }
     if (S_ISDIR(now.st_mode) &&
@@ -271,7 +271,7 @@ static bool write_permissions(int to, const struct permissions *permissions)
     return mode <= ACCESSPERMS || fchmod(to, mode) == 0;
 }
 
-bool files_set_permissions(int root, const char *path, const struct permissions *permissions,
+bool files_set_permissions(int root, const char *path, const struct file_permissions *permissions,
                            bool syncs)
 {
     struct source file;
@@ -280,8 +280,8 @@ bool files_set_permissions(int root, const char *path, const struct permissions 
         return false;
     }
     if (file.fd < 0) {
-        return is_tolerable(fchownat(root, path + 1, permissions->rights.uid,
-                                     permissions->rights.gid, AT_SYMLINK_NOFOLLOW));
+        return is_tolerable(fchownat(root, path + 1, permissions->access.uid,
+                                     permissions->access.gid, AT_SYMLINK_NOFOLLOW));
     }
     return close_with(file.fd, is_tolerable(fchown(file.fd, geteuid(), (gid_t)-1)) &&
                                    write_permissions(file.fd, permissions) &&
@@ -333,7 +333,7 @@ static bool copy_data(int from, int to)
 static bool clone_source(const struct source *source, int labelled, int to, const char *name,
                          bool syncs)
 {
-    struct permissions permissions;
+    struct file_permissions permissions;
     const struct stat *status = &source->status;
     bool is_dir = S_ISDIR(status->st_mode);
 

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "common/base/buffer.h"
-#include "fs/ctl/local/permissions.h"
+#include "fs/ctl/local/file_permissions.h"
 
 /* Equal for two files with the same type, data, mode, owner, group and ACLs. All zeros for a missing file. */
 struct fingerprint {
@@ -50,12 +50,12 @@ const char *files_name(const char *path);
 
 /* These two succeed for a missing name, with the type 0. A root of -1 has no names. */
 bool files_fingerprint(int root, const char *path, struct fingerprint *out);
-bool files_get_permissions(int root, const char *path, struct permissions *out);
+bool files_get_permissions(int root, const char *path, struct file_permissions *out);
 
 bool files_are_same(struct fingerprint a, struct fingerprint b);
 
 /* For a private file. Narrows the mode if this user cannot set the group. */
-bool files_set_permissions(int root, const char *path, const struct permissions *permissions,
+bool files_set_permissions(int root, const char *path, const struct file_permissions *permissions,
                            bool syncs);
 
 /* Creates `name` in the directory `to` as a copy with a new time. A directory gets no content, and may exist already.

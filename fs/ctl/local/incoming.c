@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Gathers the facts for permissions.h and takeover.h, and carries their decisions out on private files. See incoming.h.
+ * Gathers the facts for file_permissions.h and takeover.h, and carries their decisions out on private files. See incoming.h.
  *
  * Permissions are chosen twice: before the check, so that it sees them, and after it, because the check can add and
  * replace files, and the host can change meanwhile.
@@ -40,14 +40,16 @@ bool incoming_excludes(const struct incoming *incoming, const char *path, uint64
 
 /* ---- permissions ---- */
 
-static bool get_present(const struct incoming *incoming, const char *path, struct permissions *out)
+static bool get_present(const struct incoming *incoming, const char *path,
+                        struct file_permissions *out)
 {
     return files_get_permissions(path[0] == '\0' && incoming->is_root_new ? -1 : incoming->place_fd,
                                  path, out);
 }
 
 /* Gets the permissions that the directory of a name will have. */
-static bool get_parent(const struct incoming *incoming, const char *path, struct permissions *out)
+static bool get_parent(const struct incoming *incoming, const char *path,
+                       struct file_permissions *out)
 {
     char parent[PATH_MAX];
 
@@ -59,7 +61,7 @@ static bool get_parent(const struct incoming *incoming, const char *path, struct
     (void)files_format(parent, "%.*s", (int)len, incoming->root);
     int dir = files_open_root(parent);
     if (dir < 0) {
-        *out = (struct permissions){.rights = {.uid = geteuid(), .gid = getegid()}};
+        *out = (struct file_permissions){.access = {.uid = geteuid(), .gid = getegid()}};
         return errno == ENOENT || errno == EACCES;
     }
     return disk_close(dir, files_get_permissions(dir, "", out));
@@ -75,11 +77,11 @@ static enum walk_step stop_at_host_file(void *arg, const char *path, const struc
 
 /* A file that replaces a symlink of the host becomes no wider than the link's target. Returns false if there is none. */
 static bool limit_to_target(const struct incoming *incoming, const char *path,
-                            struct permissions *copy)
+                            struct file_permissions *copy)
 {
     char link[PATH_MAX];
     char real[PATH_MAX];
-    struct permissions target;
+    struct file_permissions target;
 
     if (!files_format(link, "%s%s", incoming->root, path) || realpath(link, real) == NULL) {
         return false;
@@ -94,13 +96,13 @@ static bool limit_to_target(const struct incoming *incoming, const char *path,
 
 /* `permissions = host`. Replaces the permissions of the copy by the chosen ones. */
 static bool follow_host(const struct incoming *incoming, struct manifest_entry *entry,
-                        struct permissions *copy)
+                        struct file_permissions *copy)
 {
     const struct manifest *installed = incoming->installed;
     const char *path = entry->path;
     const struct manifest_entry *old = manifest_get(installed, path);
-    struct permissions host;
-    struct permissions parent;
+    struct file_permissions host;
+    struct file_permissions parent;
     struct permissions_case name = {.type = copy->type,
                                     .tree_mode = entry->tree_mode,
                                     .host = &host,
@@ -134,10 +136,10 @@ static bool follow_host(const struct incoming *incoming, struct manifest_entry *
 
 /* `permissions = tree`. Leaves the permissions of the copy alone, unless they would expose what the host has hidden. */
 static bool follow_tree(const struct incoming *incoming, struct manifest_entry *entry,
-                        struct permissions *copy)
+                        struct file_permissions *copy)
 {
     const struct manifest_entry *old = manifest_get(incoming->installed, entry->path);
-    struct permissions original;
+    struct file_permissions original;
 
     if (!get_present(incoming, entry->path, &original)) {
         return false;
@@ -159,10 +161,10 @@ static bool follow_tree(const struct incoming *incoming, struct manifest_entry *
 }
 
 /* Users other than root must be able to fill and remove their private directories. */
-static bool set_private(int root, const char *path, struct permissions *permissions)
+static bool set_private(int root, const char *path, struct file_permissions *permissions)
 {
     if (S_ISDIR(permissions->type) && geteuid() != 0) {
-        rights_chmod(&permissions->rights, permissions->rights.mode | S_IRWXU);
+        permissions_chmod(&permissions->access, permissions->access.mode | S_IRWXU);
     }
     return files_set_permissions(root, path, permissions, /* syncs */ false);
 }
@@ -170,38 +172,38 @@ static bool set_private(int root, const char *path, struct permissions *permissi
 /* Returns the mode that the tree, and then the check, ask for. The check can only narrow that of the tree. An ACL is left
  * out, because it names users by the numbers of another host. */
 static uint32_t find_wanted_mode(const struct manifest_entry *in_tree,
-                                 const struct permissions *copy)
+                                 const struct file_permissions *copy)
 {
-    struct rights plain = copy->rights;
+    struct permissions plain = copy->access;
 
-    rights_drop_acl(&plain);
+    permissions_drop_acl(&plain);
     if (in_tree->after.type != copy->type) {
         return plain.mode & ACCESSPERMS;
     }
-    return copy->rights.mode == in_tree->shown_mode ? in_tree->tree_mode
+    return copy->access.mode == in_tree->shown_mode ? in_tree->tree_mode
                                                     : in_tree->tree_mode & plain.mode;
 }
 
 /* entry->after must be the fingerprint of the copy, and stays so. */
 static bool choose_permissions(const struct incoming *incoming, struct manifest_entry *entry)
 {
-    struct permissions copy;
+    struct file_permissions copy;
     int source = incoming->source_fd;
 
     if (!files_get_permissions(source, entry->path, &copy)) {
         return false;
     }
     uint64_t stamp = permissions_stamp(&copy);
-    uint32_t mode = copy.rights.mode;
+    uint32_t mode = copy.access.mode;
     entry->tree_mode = find_wanted_mode(manifest_get(&incoming->names, entry->path), &copy);
     bool is_done = incoming->rules->keeps_permissions ? follow_host(incoming, entry, &copy)
                                                       : follow_tree(incoming, entry, &copy);
-    if (is_done && (permissions_stamp(&copy) != stamp || copy.rights.mode != mode)) {
+    if (is_done && (permissions_stamp(&copy) != stamp || copy.access.mode != mode)) {
         is_done = set_private(source, entry->path, &copy) &&
                   files_get_permissions(source, entry->path, &copy) &&
                   files_fingerprint(source, entry->path, &entry->after);
     }
-    entry->shown_mode = copy.rights.mode;
+    entry->shown_mode = copy.access.mode;
     entry->share.stamp = permissions_stamp(&copy);
     return is_done;
 }
@@ -275,7 +277,7 @@ static bool gets_original(const struct incoming *incoming, const struct manifest
 
 /* Chooses the permissions of a directory that returns, or has returning content. */
 static bool choose_for_dir(const struct incoming *incoming, const char *path,
-                           const struct permissions *now, struct permissions *out)
+                           const struct file_permissions *now, struct file_permissions *out)
 {
     const struct manifest_entry *old = manifest_get(incoming->installed, path);
 
@@ -290,7 +292,7 @@ static bool choose_for_dir(const struct incoming *incoming, const char *path,
         !incoming->rules->keeps_permissions && old->ownership == OWNED && S_ISDIR(out->type) &&
         old->takeover.type == S_IFDIR &&
         (old->share.stamp == 0 || old->share.stamp == permissions_stamp(now)) &&
-        (gets_original(incoming, old) || permissions_are_closed(S_IFDIR, out->rights.mode));
+        (gets_original(incoming, old) || permissions_are_closed(S_IFDIR, out->access.mode));
     if (!is_restored) {
         *out = *now;
         (void)permissions_of_host(out, old->share);
@@ -302,8 +304,8 @@ static bool choose_for_dir(const struct incoming *incoming, const char *path,
 static bool find_room(const struct incoming *incoming, int returning, const char *path, bool *out)
 {
     char name[PATH_MAX];
-    struct permissions now;
-    struct permissions other;
+    struct file_permissions now;
+    struct file_permissions other;
 
     *out = files_format(name, "%s", path);
     for (; *out && name[0] != '\0'; name[files_parent_len(name)] = '\0') {
@@ -370,8 +372,8 @@ static enum walk_step list_returning(void *list, const char *path, const struct 
 static bool settle_returning(const struct incoming *incoming, int returning,
                              struct manifest_entry *entry)
 {
-    struct permissions now;
-    struct permissions chosen;
+    struct file_permissions now;
+    struct file_permissions chosen;
 
     if (entry->after.type == S_IFDIR) {
         if (!get_present(incoming, entry->path, &now) ||
@@ -385,7 +387,7 @@ static bool settle_returning(const struct incoming *incoming, int returning,
             return false;
         }
         entry->share.is_closed =
-            S_ISDIR(chosen.type) && permissions_are_closed(S_IFDIR, chosen.rights.mode);
+            S_ISDIR(chosen.type) && permissions_are_closed(S_IFDIR, chosen.access.mode);
     }
     return files_fingerprint(returning, entry->path, &entry->after);
 }

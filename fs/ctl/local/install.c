@@ -174,7 +174,7 @@ static bool remember_permissions(struct work *work, const struct manifest_entry 
     bool goes = entry->before.type != 0 && entry->before.type != entry->after.type;
     bool is_needed_again =
         install->rules->keeps_permissions || (is_dir && old->takeover.type != S_IFDIR);
-    struct permissions now;
+    struct file_permissions now;
 
     if (!(is_dir && is_taken) && !(goes && is_needed_again)) {
         return true;
@@ -563,8 +563,8 @@ const char *install_explain(int error)
 static bool is_edited(const struct host_rules *rules, int root, const struct manifest_entry *entry)
 {
     struct fingerprint now;
-    struct permissions host;
-    struct permissions next;
+    struct file_permissions host;
+    struct file_permissions next;
 
     if (!files_fingerprint(root, entry->path, &now)) {
         return true;

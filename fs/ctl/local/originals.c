@@ -98,7 +98,7 @@ bool originals_save(const char *store, int place, const char *path, uint64_t *ou
     return disk_close(root, is_done);
 }
 
-static bool get_permissions(const char *store, const char *name, struct permissions *out)
+static bool get_permissions(const char *store, const char *name, struct file_permissions *out)
 {
     int root = files_open_root(store);
 
@@ -107,7 +107,7 @@ static bool get_permissions(const char *store, const char *name, struct permissi
 }
 
 bool originals_get_permissions(const char *store, uint64_t copy, const char *path,
-                               struct permissions *out)
+                               struct file_permissions *out)
 {
     char name[PATH_MAX];
 
@@ -115,7 +115,8 @@ bool originals_get_permissions(const char *store, uint64_t copy, const char *pat
     return copy == 0 || (name_copy(copy, path, name) && get_permissions(store, name, out));
 }
 
-bool originals_remember(const char *store, const char *path, const struct permissions *permissions)
+bool originals_remember(const char *store, const char *path,
+                        const struct file_permissions *permissions)
 {
     char name[PATH_MAX];
 
@@ -136,7 +137,7 @@ bool originals_remember(const char *store, const char *path, const struct permis
 }
 
 bool originals_recall(const char *store, uint64_t copy, const char *path, uint32_t type,
-                      struct permissions *out)
+                      struct file_permissions *out)
 {
     char name[PATH_MAX];
 
@@ -147,7 +148,7 @@ bool originals_recall(const char *store, uint64_t copy, const char *path, uint32
 
 bool originals_import(const char *store, struct manifest *manifest)
 {
-    struct permissions saved;
+    struct file_permissions saved;
 
     manifest->versions.serial = SERIAL_IMPORTED;
     for (size_t i = 0; i < manifest->count; i++) {

@@ -24,14 +24,15 @@ bool originals_save(const char *store, int place, const char *path, uint64_t *ou
 
 /* Gets the permissions of a copy. The type is 0 if `copy` is 0, or if somebody has removed it. */
 bool originals_get_permissions(const char *store, uint64_t copy, const char *path,
-                               struct permissions *out);
+                               struct file_permissions *out);
 
 /* Keeps the permissions of a regular file or a directory, in place of earlier ones. Ignores other types. */
-bool originals_remember(const char *store, const char *path, const struct permissions *permissions);
+bool originals_remember(const char *store, const char *path,
+                        const struct file_permissions *permissions);
 
 /* Gets the permissions that were remembered for this type, or else those of the copy. */
 bool originals_recall(const char *store, uint64_t copy, const char *path, uint32_t type,
-                      struct permissions *out);
+                      struct file_permissions *out);
 
 /* Adds the takeovers to a manifest of format 1, as far as the copies tell them. */
 bool originals_import(const char *store, struct manifest *manifest);

@@ -138,7 +138,7 @@ static bool borrow(const struct borrowing *from, const char *folder, const char 
     }
     bool is_made = false;
     if (folder == NULL) {
-        /* A directory is installed with these rights if the check renders a file into it. */
+        /* A directory is installed with these permissions if the check renders a file into it. */
         bool overlays = can_overlay(preview->install->place, path, type);
         is_made = manifest_add(&preview->mounted, path, overlays ? OWNED : OWNED_BY_HOST) != NULL &&
                   files_make_mount_point(from->copy, path + 1, is_dir) &&

@@ -210,12 +210,12 @@ static bool make_result(struct work *work, const char *path, const char *result,
 
 static bool change_mode(int root, const char *path, uint32_t added, uint32_t removed)
 {
-    struct permissions permissions;
+    struct file_permissions permissions;
 
     if (!files_get_permissions(root, path, &permissions)) {
         return false;
     }
-    rights_chmod(&permissions.rights, (permissions.rights.mode | added) & ~removed);
+    permissions_chmod(&permissions.access, (permissions.access.mode | added) & ~removed);
     return files_set_permissions(root, path, &permissions, /* syncs */ false);
 }
 

@@ -24,7 +24,7 @@
 #include "common/base/disk.h"
 #include "common/base/limits.h"
 #include "common/node/kind.h"
-#include "fs/ctl/core/rights.h"
+#include "fs/ctl/core/permissions.h"
 
 #define FIRST_INO      (UINT64_C(1) << 63)
 #define KEY_FILE_BYTES (64u * KIB) /* more than a key file has */
@@ -108,8 +108,8 @@ static enum err add_entry(struct folder *folder, FTSENT *entry)
     if (S_ISLNK(status->st_mode)) {
         return read_target(folder, entry->fts_accpath, node);
     }
-    return rights_read_local(entry->fts_accpath, &node->acl) ? ERR_OK
-                                                             : fail(folder, strerror(errno));
+    return permissions_read_local(entry->fts_accpath, &node->acl) ? ERR_OK
+                                                                  : fail(folder, strerror(errno));
 }
 
 /* Returns the path of an entry in the form of subtree_node.path. */

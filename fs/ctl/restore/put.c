@@ -19,7 +19,7 @@
 
 #define CHUNKS_MAX (FILE_BYTES_LIMIT / DATA_CHUNK_BYTES)
 
-/* The rights that a directory of the tree passes on to new nodes. */
+/* The permissions that a directory of the tree passes on to new nodes. */
 struct place {
     const struct buffer *default_acl;
     bool passes_group; /* it has set-group-ID */
@@ -103,7 +103,7 @@ static void compare(struct put *put, struct pipeline *pipeline, size_t index)
     }
 }
 
-/* ---- rights ---- */
+/* ---- permissions ---- */
 
 static struct place place_in(const Wire__Attr *dir, const struct buffer *default_acl)
 {
@@ -129,7 +129,7 @@ static uint32_t choose_group(const struct restore_user *user, const struct pair 
 
 /* Chooses the owner and group of a copy without regard to the local ones. Only root can give a node away. */
 static void keep_owners(const struct restore_user *user, const struct place *place,
-                        const struct rights *old, struct rights *out)
+                        const struct permissions *old, struct permissions *out)
 {
     bool may_take_group =
         user->is_root || place->passes_group || posix_user_is_member(POSIX_USER(user), place->gid);
@@ -143,9 +143,10 @@ static void keep_owners(const struct restore_user *user, const struct place *pla
     }
 }
 
-/* Gets the rights that the copy of a local node is to have. `old` are those of pair->today, or NULL. */
-static void choose_rights(const struct put *put, const struct pair *pair, const struct place *place,
-                          const struct rights *old, struct rights *out)
+/* Gets the permissions that the copy of a local node is to have. `old` are those of pair->today, or NULL. */
+static void choose_permissions(const struct put *put, const struct pair *pair,
+                               const struct place *place, const struct permissions *old,
+                               struct permissions *out)
 {
     const struct restore_user *user = &put->plan.user;
     const Wire__Attr *local = &pair->local.attr;
@@ -155,10 +156,10 @@ static void choose_rights(const struct put *put, const struct pair *pair, const 
         *out = *old;
         return;
     }
-    rights_init(out, &pair->local);
+    permissions_init(out, &pair->local);
     if (local->kind != WIRE__KIND__KIND_SYMLINK) {
         put_modes_limit(&put->modes, is_dir, old, out);
-        rights_merge(out, old, place->default_acl);
+        permissions_merge(out, old, place->default_acl);
         put_modes_hide(&put->modes, put->folder.subtree.nodes[pair - put->pairs].path, is_dir, out);
     }
     if (put->options.keeps_owners) {
@@ -167,7 +168,7 @@ static void choose_rights(const struct put *put, const struct pair *pair, const 
         out->uid = old != NULL ? old->uid : user->uid;
         out->gid = choose_group(user, pair, place);
     }
-    /* As with cp -p, a copy does not run with the rights of another user or group than the original. */
+    /* As with cp -p, a copy does not run with the permissions of another user or group than the original. */
     uint32_t uid = user->is_root ? out->uid : user->uid;
     out->mode &= is_dir || local->uid == uid ? ALLPERMS : ACCESSPERMS;
     out->mode &= is_dir || local->gid == out->gid ? ALLPERMS : ~(uint32_t)S_ISGID;
@@ -176,18 +177,19 @@ static void choose_rights(const struct put *put, const struct pair *pair, const 
 /* True if a file that differs must be replaced by a new one. A write would change its other names too, or the user
  * lacks the right to change the file itself. */
 static bool must_replace(const struct pair *pair, const struct restore_user *user,
-                         const struct rights *old, const struct rights *wanted)
+                         const struct permissions *old, const struct permissions *wanted)
 {
-    bool has_same_rights = pair->today->target != NULL ||
-                           (old->mode == wanted->mode && rights_has_same_acl(old, wanted));
+    bool has_same_permissions =
+        pair->today->target != NULL ||
+        (old->mode == wanted->mode && permissions_has_same_acl(old, wanted));
     bool has_same_owner = old->uid == wanted->uid && old->gid == wanted->gid;
 
-    if (pair->has_same_data && has_same_rights && (has_same_owner || !user->is_root)) {
+    if (pair->has_same_data && has_same_permissions && (has_same_owner || !user->is_root)) {
         return false;
     }
     return pair->today->attr.links > 1 ||
            (!user->is_root && old->uid != user->uid &&
-            !(has_same_rights && rights_grants(old, POSIX_USER(user), W_OK)));
+            !(has_same_permissions && permissions_grants(old, POSIX_USER(user), W_OK)));
 }
 
 /* Makes a local node an earlier state of its current node. */
@@ -219,14 +221,14 @@ static enum err prepare(struct put *put, size_t index)
     struct subtree_node *today = pair->today;
     const struct place place =
         index != 0 ? put->pairs[node->parent].inside : place_in(&put->plan.above, &put->above_acl);
-    struct rights old;
-    struct rights wanted;
+    struct permissions old;
+    struct permissions wanted;
 
     if (today != NULL) {
-        rights_init(&old, today);
+        permissions_init(&old, today);
     }
     pair->inside = today != NULL ? place_in(&today->attr, &today->default_acl) : place;
-    choose_rights(put, pair, &place, today != NULL ? &old : NULL, &wanted);
+    choose_permissions(put, pair, &place, today != NULL ? &old : NULL, &wanted);
     if (put->options.is_deploy) {
         put_modes_examine(&put->modes, node, &pair->local.attr, today != NULL ? &old : NULL,
                           &wanted);
@@ -241,7 +243,7 @@ static enum err prepare(struct put *put, size_t index)
         adopt(put, pair, node);
     }
     buffer_clear(&node->acl);
-    return buffer_append(&node->acl, wanted.acl, rights_has_acl(&wanted) ? wanted.acl_len : 0);
+    return buffer_append(&node->acl, wanted.acl, permissions_has_acl(&wanted) ? wanted.acl_len : 0);
 }
 
 static enum err compare_all(struct put *put)

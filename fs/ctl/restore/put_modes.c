@@ -44,22 +44,22 @@ static bool is_limited(const struct put_modes *modes)
     return modes->is_from_git && !modes->is_copied;
 }
 
-void put_modes_limit(const struct put_modes *modes, bool is_dir, const struct rights *old,
-                     struct rights *rights)
+void put_modes_limit(const struct put_modes *modes, bool is_dir, const struct permissions *old,
+                     struct permissions *permissions)
 {
     if (!is_limited(modes)) {
         return;
     }
     if (old == NULL) {
-        rights_chmod(rights, rights->mode & ~(uint32_t)(S_IWGRP | S_IWOTH));
+        permissions_chmod(permissions, permissions->mode & ~(uint32_t)(S_IWGRP | S_IWOTH));
         return;
     }
-    uint32_t allowed = rights_class_bits(old);
+    uint32_t allowed = permissions_class_bits(old);
     uint32_t special = old->mode & ~(uint32_t)ACCESSPERMS;
     allowed |= is_dir ? 0 : (allowed & READ) >> 2;
     /* A local ACL would replace the one in the tree. A directory that loses its sticky bit lets more users remove names. */
-    rights_set_mode(rights, (rights_class_bits(rights) & allowed) |
-                                (is_dir ? special : special & rights->mode));
+    permissions_set_mode(permissions, (permissions_class_bits(permissions) & allowed) |
+                                          (is_dir ? special : special & permissions->mode));
 }
 
 static bool is_private(const char *const *patterns, const char *path, bool is_dir)
@@ -68,10 +68,10 @@ static bool is_private(const char *const *patterns, const char *path, bool is_di
 }
 
 void put_modes_hide(const struct put_modes *modes, const char *path, bool is_dir,
-                    struct rights *rights)
+                    struct permissions *permissions)
 {
     if (is_private(modes->privates, path, is_dir)) {
-        rights_set_mode(rights, S_IRUSR | S_IWUSR);
+        permissions_set_mode(permissions, S_IRUSR | S_IWUSR);
     }
 }
 
@@ -94,7 +94,7 @@ warn(struct put_modes *modes, enum put_warning kind, const char *path, const cha
 }
 
 static void examine_mode(struct put_modes *modes, const char *path, bool is_dir,
-                         const struct rights *old, const struct rights *wanted)
+                         const struct permissions *old, const struct permissions *wanted)
 {
     uint32_t before = old->mode & ACCESSPERMS;
     uint32_t after = wanted->mode & ACCESSPERMS;
@@ -114,7 +114,7 @@ static void examine_mode(struct put_modes *modes, const char *path, bool is_dir,
 
 /* The owner of the whole folder says only who has made it. */
 static void examine_owners(struct put_modes *modes, const char *path, const Wire__Attr *local,
-                           const struct rights *wanted)
+                           const struct permissions *wanted)
 {
     const Wire__Attr *top = &modes->top;
     uint32_t others = wanted->mode & S_IRWXO;
@@ -161,8 +161,8 @@ static bool leaves_top(const char *path, const char *target)
 }
 
 void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
-                       const Wire__Attr *local, const struct rights *old,
-                       const struct rights *wanted)
+                       const Wire__Attr *local, const struct permissions *old,
+                       const struct permissions *wanted)
 {
     if (node->target != NULL) {
         if (leaves_top(node->path, node->target)) {
@@ -280,8 +280,8 @@ void put_modes_hide_earlier(const struct put_modes *modes, struct subtree *earli
 /* A later deploy from git keeps the modes of the tree, so it would publish the next secret too. */
 void put_modes_examine_earlier(struct put_modes *modes, const struct subtree *today)
 {
-    struct rights then;
-    struct rights now;
+    struct permissions then;
+    struct permissions now;
 
     for (size_t i = 0; i < modes->local->count; i++) {
         const struct subtree_node *node = &modes->local->nodes[i];
@@ -292,9 +292,9 @@ void put_modes_examine_earlier(struct put_modes *modes, const struct subtree *to
             node->target != NULL || subtree_is_dir(current) != is_dir) {
             continue;
         }
-        rights_init(&then, node);
-        rights_init(&now, current);
-        if (rights_withdraws(&then, &now, is_dir ? X_OK : R_OK)) {
+        permissions_init(&then, node);
+        permissions_init(&now, current);
+        if (permissions_withdraws(&then, &now, is_dir ? X_OK : R_OK)) {
             warn(modes, PUT_REOPENS, node->path,
                  "it becomes readable again (mode %03o to %03o), and later deploys from git leave "
                  "it so; if it has a secret, give --private",

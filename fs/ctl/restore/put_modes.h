@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The modes that a deploy gives to its files, and its warnings about rights and links (docs/reference/copying.md, "Modes and
+ * The modes that a deploy gives to its files, and its warnings about permissions and links (docs/reference/copying.md, "Modes and
  * owners").
  */
 #pragma once
 
-#include "fs/ctl/core/rights.h"
+#include "fs/ctl/core/permissions.h"
 
 enum put_warning {
     PUT_WIDENS,
@@ -32,17 +32,17 @@ struct put_modes {
 /* True if the local file or folder is in a work tree of git. */
 bool put_modes_is_work_tree(const char *path);
 
-/* Call these two for each node, before and after its rights are merged with the ACLs of the tree. `rights` begin as the
+/* Call these two for each node, before and after its permissions are merged with the ACLs of the tree. `permissions` begin as the
  * local ones. `old` are those of the node in the tree, or NULL. `path` is below the top. */
-void put_modes_limit(const struct put_modes *modes, bool is_dir, const struct rights *old,
-                     struct rights *rights);
+void put_modes_limit(const struct put_modes *modes, bool is_dir, const struct permissions *old,
+                     struct permissions *permissions);
 void put_modes_hide(const struct put_modes *modes, const char *path, bool is_dir,
-                    struct rights *rights);
+                    struct permissions *permissions);
 
 /* Notes the warnings for a node, whose local attributes are `local`. Call this for the top first. */
 void put_modes_examine(struct put_modes *modes, const struct subtree_node *node,
-                       const Wire__Attr *local, const struct rights *old,
-                       const struct rights *wanted);
+                       const Wire__Attr *local, const struct permissions *old,
+                       const struct permissions *wanted);
 
 /* Prints an error and returns false if a pattern is empty, or has a comma and matches no file. */
 bool put_modes_check_privates(const struct put_modes *modes);

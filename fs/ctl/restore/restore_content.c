@@ -32,8 +32,9 @@ struct content {
     const struct subtree_node *today; /* NULL if the plan creates the node */
     /* True if a planned write or chown will clear the node's set-user-ID bit and file capabilities. */
     bool loses_privileges;
-    bool changes_kind;    /* the node becomes another kind of node */
-    struct rights rights; /* those of the past, narrowed if the group cannot be restored */
+    bool changes_kind; /* the node becomes another kind of node */
+    struct permissions
+        permissions; /* those of the past, narrowed if the group cannot be restored */
 };
 
 static bool is_new(const struct content *content)
@@ -41,7 +42,7 @@ static bool is_new(const struct content *content)
     return content->today == NULL;
 }
 
-/* True if the user has the rights of the node's owner. */
+/* True if the user has the permissions of the node's owner. */
 static bool is_own(const struct content *content)
 {
     return content->plan->user.is_root || content->node->uid == content->plan->user.uid;
@@ -121,8 +122,8 @@ static bool is_created_with_data(const struct plan *plan, const struct subtree_n
 }
 
 /* Predicts the owner and mode that the replicas will assign to a new node. Stores both in the plan's model. */
-static void predict_rights(const struct plan *plan, const struct subtree_node *past,
-                           struct plan_node *node)
+static void predict_permissions(const struct plan *plan, const struct subtree_node *past,
+                                struct plan_node *node)
 {
     const struct restore_user *user = &plan->user;
     const struct plan_node *dir = node->parent != SUBTREE_NONE ? &plan->nodes[node->parent] : NULL;
@@ -194,7 +195,7 @@ void plan_create(struct plan *plan, size_t index)
     const Wire__Attr *attr = &past->attr;
     const char *target = past->target != NULL ? past->target : "";
 
-    predict_rights(plan, past, node);
+    predict_permissions(plan, past, node);
     Wire__CreateOp *op = WIRE(
         CreateOp, create_op, .at = PLAN_AT(plan, index, 0), .kind = attr->kind, .mode = node->mode,
         .uid = node->uid, .gid = node->gid, .rdev = attr->rdev, .data = wire_text(target),
@@ -376,7 +377,7 @@ static void restore_owner(struct content *content)
                       attr->uid, attr->gid);
     }
     if (attr->kind != WIRE__KIND__KIND_SYMLINK &&
-        rights_change_group(&content->rights, node->gid)) {
+        permissions_change_group(&content->permissions, node->gid)) {
         plan_describe(content->plan, content->index, "narrower mode without the group %u",
                       attr->gid);
     }
@@ -537,30 +538,30 @@ static void restore_xattrs(const struct content *content)
 /* True if the node lacks its ACL, or might have inherited another one. */
 static bool needs_acl(const struct content *content)
 {
-    struct rights today;
+    struct permissions today;
 
     if (content->past->attr.kind == WIRE__KIND__KIND_SYMLINK) {
         return false;
     }
     if (is_new(content)) {
-        return content->node->passes_acl || rights_has_acl(&content->rights);
+        return content->node->passes_acl || permissions_has_acl(&content->permissions);
     }
-    rights_init(&today, content->today);
-    return !rights_has_same_acl(&today, &content->rights);
+    permissions_init(&today, content->today);
+    return !permissions_has_same_acl(&today, &content->permissions);
 }
 
 /* Call this after restore_xattrs, because the ACL can remove the write permission that `user.*` attributes need. */
 static void restore_acl(const struct content *content)
 {
-    const struct rights *rights = &content->rights;
-    const ProtobufCBinaryData acl = wire_bytes(rights->acl, rights->acl_len);
+    const struct permissions *permissions = &content->permissions;
+    const ProtobufCBinaryData acl = wire_bytes(permissions->acl, permissions->acl_len);
 
     if (!needs_acl(content)) {
         return;
     }
     (void)add_xattr(content, wire_text(POSIX_ACL_ACCESS), &acl);
     content->node->mode =
-        (content->node->mode & ~(uint32_t)ACCESSPERMS) | (rights->mode & ACCESSPERMS);
+        (content->node->mode & ~(uint32_t)ACCESSPERMS) | (permissions->mode & ACCESSPERMS);
     if (!is_new(content)) {
         plan_describe(content->plan, content->index, "ACL");
     }
@@ -584,7 +585,7 @@ static void restore_mode(const struct content *content)
         content->today->attr.kind == WIRE__KIND__KIND_DIR) {
         mode = subtree_shown_mode(content->past);
     }
-    mode &= content->rights.mode;
+    mode &= content->permissions.mode;
     bool is_uncertain =
         node->is_mode_uncertain || (content->loses_privileges && (mode & SET_ID_BITS) != 0);
     if (mode != node->mode || (is_uncertain && is_own(content))) {
@@ -624,7 +625,7 @@ void plan_content(struct plan *plan, size_t index)
         .today = index < plan->today->count ? &plan->today->nodes[index] : NULL,
     };
 
-    rights_init(&content.rights, content.past);
+    permissions_init(&content.permissions, content.past);
     restore_data(&content);
     restore_kind(&content);
     continue_displaced(&content);

@@ -279,20 +279,20 @@ static enum err match_all(const struct subtree *past, const struct subtree *toda
 
 /* ---- files that somebody might have open ---- */
 
-/* True if somebody loses access to a file, or to the contents of a directory, when `today` gets the rights of `past`. */
+/* True if somebody loses access to a file, or to the contents of a directory, when `today` gets the permissions of `past`. */
 static bool withdraws_access(const struct subtree_node *past, const struct subtree_node *today,
                              const struct restore_user *user)
 {
-    struct rights before;
-    struct rights after;
+    struct permissions before;
+    struct permissions after;
 
-    rights_init(&before, today);
-    rights_init(&after, past);
+    permissions_init(&before, today);
+    permissions_init(&after, past);
     if (!user->is_root) {
         after.uid = before.uid;
     }
     return (user->is_root || before.uid == user->uid) &&
-           rights_withdraws(&before, &after, subtree_is_dir(past) ? X_OK : R_OK | W_OK);
+           permissions_withdraws(&before, &after, subtree_is_dir(past) ? X_OK : R_OK | W_OK);
 }
 
 static bool gets_data(const struct subtree_node *past, const struct subtree_node *today)

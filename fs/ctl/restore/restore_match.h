@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "fs/ctl/core/rights.h"
+#include "fs/ctl/core/permissions.h"
 
 struct restore_match {
     size_t today; /* index of the current node to reuse; SUBTREE_NONE if one must be created */

@@ -7,7 +7,7 @@
  * Before the transaction writes, renames or removes an existing node, it checks that node's inode number and data
  * version. So the transaction fails if somebody has written such a node since it was read.
  *
- * For `quorumctl put`, a local directory takes the place of the past. Its nodes already have the rights that they are to
+ * For `quorumctl put`, a local directory takes the place of the past. Its nodes already have the permissions that they are to
  * get. They have no other extended attributes, so those in the tree stay.
  */
 #pragma once

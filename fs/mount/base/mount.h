@@ -107,7 +107,7 @@ struct mount {
     uint64_t root_ino;
     uint32_t feature_level;
     uint64_t level_due_ms; /* earliest time to ask for the feature level again */
-    bool names_callers;    /* replicas check the caller's rights (caller.h) */
+    bool names_callers;    /* replicas check the caller's permissions (caller.h) */
     uint64_t grant_seen;   /* newest grant number received on this connection */
     /* Number of changes seen so far (changes.c, stale.c). The counter serves as a logical clock. Code that handles an
      * answer with a delay uses the counter to detect changes since the answer arrived. */

@@ -265,11 +265,11 @@ static void link_count_changed(struct mount *mount, const Wire__Event *event)
 }
 
 /* Call before the attributes of the event are taken. */
-static void note_rights(struct mount *mount, const Wire__Attr *attr)
+static void note_permissions(struct mount *mount, const Wire__Attr *attr)
 {
     struct inode *inode = attr != NULL ? inode_find(mount, attr->ino) : NULL;
     if (inode != NULL && inode_may_lose_access(inode, attr)) {
-        inode->rights_mark = mount->change_count;
+        inode->permissions_mark = mount->change_count;
         /* The kernel goes by the old mode if a change overtakes its GETATTR, so a lookup must bring the new one. */
         name_cache_recall(mount, inode->ino, RECALL_KEEPING);
     }
@@ -281,8 +281,8 @@ void changes_event(struct mount *mount, const Wire__Event *event)
     opened_paths_note_event(mount, event);
     mount->change_count++;
     name_cache_note_event(mount, event);
-    note_rights(mount, event->attr);
-    note_rights(mount, event->parent_attr);
+    note_permissions(mount, event->attr);
+    note_permissions(mount, event->parent_attr);
     link_count_changed(mount, event);
     refill_note_event(mount, event);
     switch (event->kind) {

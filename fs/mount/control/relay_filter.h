@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Decides what a relay passes on to a replica (relay.c). The replica trusts the mount's key, and any user can write to
- * a relay. So this filter alone keeps a user within its own rights and within the directory. Does no I/O.
+ * a relay. So this filter alone keeps a user within its own permissions and within the directory. Does no I/O.
  */
 #pragma once
 

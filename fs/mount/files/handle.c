@@ -348,7 +348,7 @@ static bool has_other_writer(const struct mount *mount, const struct handle *han
 bool handle_flush_publishes(const struct mount *mount, const struct handle *handle, pid_t tid)
 {
     if (!handle_has_changes(handle)) {
-        return handle->has_rights;
+        return handle->has_permissions;
     }
     pid_t opener = handle->opener.tgid;
     pid_t flusher = tid == opener ? tid : process_tgid(tid);
@@ -393,8 +393,8 @@ void handle_changes_sent(struct inode *inode)
 {
     FOR_EACH_CHANGER(inode, handle)
     {
-        handle->sent = handle_has_changes(handle) || handle->has_rights;
-        handle->has_rights = false;
+        handle->sent = handle_has_changes(handle) || handle->has_permissions;
+        handle->has_permissions = false;
         handle->is_conditional = handle->is_conditional && !handle->sent;
         handle->unsent = UNSENT_NOTHING;
     }
@@ -425,11 +425,11 @@ void handle_changes_dropped(struct inode *inode, enum err err, enum err lost)
     {
         if (handle_has_changes(handle) && lost != ERR_OK) {
             handle->lost = lost;
-        } else if ((handle_has_changes(handle) || handle->has_rights) && !handle->dead) {
+        } else if ((handle_has_changes(handle) || handle->has_permissions) && !handle->dead) {
             /* A dead handle needs no stored error, because it always returns EIO. */
             handle->failed = err;
         }
-        handle->has_rights = false;
+        handle->has_permissions = false;
         handle->unsent = UNSENT_NOTHING;
     }
 }

@@ -87,8 +87,8 @@ struct handle {
     /* Writing. */
     struct writing writing;
     enum unsent unsent;
-    bool has_rights; /* this handle's owner or mode is not yet published (rights.h) */
-    bool sent;       /* this handle's changes are being published */
+    bool has_permissions; /* this handle's owner or mode is not yet published (permissions.h) */
+    bool sent;            /* this handle's changes are being published */
     enum owed owes;
     /* If not ERR_OK, this handle was replacing the file's content, and the new content was lost with this error.
      * Further writes would end up in the old content. So they fail with the same error until the program starts over

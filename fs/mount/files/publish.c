@@ -24,7 +24,7 @@
 #include "fs/mount/nodes/stale.h"
 #include "fs/mount/nodes/version.h"
 
-/* If a program keeps a file open, the lines it appends and the rights it sets are published after this delay. */
+/* If a program keeps a file open, the lines it appends and the permissions it sets are published after this delay. */
 #define SOON_MS 100u
 
 bool publish_is_pending(const struct inode *inode)

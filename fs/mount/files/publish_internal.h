@@ -6,8 +6,8 @@
 
 #include "fs/mount/base/process.h"
 #include "fs/mount/files/failed_writes.h"
+#include "fs/mount/files/permissions.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/rights.h"
 #include "fs/mount/files/unnamed.h"
 
 /* No chunk is sent ahead of its publish while the patches of all inodes are larger than this. */
@@ -38,7 +38,7 @@ struct change {
      * because the time of the log entry can be earlier. */
     bool are_times_seen;
     struct precondition precondition;
-    struct rights rights;
+    struct permissions permissions;
     /* The part of the new content that the mount refused to write. While a part is missing, a publish fails without
      * sending anything. The writer has already got the error. */
     struct refused refused;
@@ -78,7 +78,7 @@ struct publish {
 
 static inline bool change_is_empty(const struct change *change)
 {
-    return patch_is_empty(&change->patch) && !change->rights.are_set;
+    return patch_is_empty(&change->patch) && !change->permissions.are_set;
 }
 
 /* Returns NULL if memory runs out. The caller must add a change, or call publish_free_if_done. */

@@ -249,14 +249,14 @@ static void publish_finish(struct publish *publish, enum err err, const Wire__An
     if (err == ERR_OK && answer->attr == NULL) {
         err = ERR_STALE; /* The file was removed before the call was resent. */
     }
-    if (err == ERR_OK && patch_is_empty(&publish->sent.patch)) { /* only rights */
+    if (err == ERR_OK && patch_is_empty(&publish->sent.patch)) { /* only permissions */
         (void)inode_take(publish->mount, answer->attr, answer->grant, false /* make */);
     } else if (err == ERR_OK) {
         apply_success(publish, answer);
     } else if (publish->unnamed != NULL) {
         unnamed_refused(publish);
     } else if (err == ERR_STALE || err == ERR_NO_NODE) {
-        rights_apply_locally(publish->inode);
+        permissions_apply_locally(publish->inode);
         apply_to_removed(publish);
         err = ERR_OK;
     } else {
@@ -310,7 +310,7 @@ void publish_answered(void *arg, enum err err, const Wire__Answer *answer)
     struct publish *publish = arg;
     struct mount *mount = publish->mount;
     Wire__Answer last;
-    /* An answer with parts belongs to a transaction that set the rights and then wrote the data (send.c). The last part
+    /* An answer with parts belongs to a transaction that set the permissions and then wrote the data (send.c). The last part
      * has the resulting attributes. */
     if (answer != NULL && answer->n_parts > 0) {
         last = *answer;
@@ -329,7 +329,7 @@ void publish_progressed(struct publish *publish)
 {
     publish->progress_ms = uv_now(publish->mount->loop);
     publish->mount->publishes->progress_ms = publish->progress_ms;
-    rights_drop_if_outdated(publish);
+    permissions_drop_if_outdated(publish);
 }
 
 static void leave_queue(struct publish *publish)
@@ -499,7 +499,7 @@ static bool awaits_writer(const struct change *pending)
     return pending->precondition.is_set || pending->refused.err != ERR_OK;
 }
 
-/* True if the pending change may be published although its file is open. That is so for rights, and for the changes of a
+/* True if the pending change may be published although its file is open. That is so for permissions, and for the changes of a
  * logger, even if it has truncated its file. Any other content might be half written. */
 static bool is_whole(const struct publish *publish)
 {

@@ -27,14 +27,14 @@ static enum err call(struct publish *publish, Wire__Request *request, client_ans
 
 /* Sends a transaction that sets owner and mode first and then writes. This way no event shows the new content with the
  * old permissions. If another host has changed owner or mode meanwhile, that host's values are kept. */
-static enum err call_with_rights(struct publish *publish, Wire__Request *request,
-                                 client_answer_fn *done)
+static enum err call_with_permissions(struct publish *publish, Wire__Request *request,
+                                      client_answer_fn *done)
 {
     Wire__WriteOp *write = request->op->write;
-    struct rights_op rights;
-    rights_to_wire(&publish->sent.rights, write->at, &rights);
+    struct permissions_op permissions;
+    permissions_to_wire(&publish->sent.permissions, write->at, &permissions);
     Wire__Part *parts[] = {
-        WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = &rights.setattr),
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = &permissions.setattr),
         WIRE(Part, part, .body_case = WIRE__PART__BODY_WRITE, .write = write),
     };
     Wire__Op op = *request->op;
@@ -78,23 +78,26 @@ static enum err send_write(struct publish *publish, client_answer_fn *done)
         request->op->body_case = WIRE__OP__BODY_CREATE;
         request->op->create = &create;
     }
-    bool has_rights = naming == NULL && change->rights.are_set && !change->rights.are_ahead;
-    err = has_rights ? call_with_rights(publish, request, done) : call(publish, request, done);
+    bool has_permissions =
+        naming == NULL && change->permissions.are_set && !change->permissions.are_ahead;
+    err = has_permissions ? call_with_permissions(publish, request, done)
+                          : call(publish, request, done);
     free(write->ranges);
     return err;
 }
 
 /* Sends owner and mode of a file to which nothing has been written. */
-static enum err send_rights(struct publish *publish)
+static enum err send_permissions(struct publish *publish)
 {
     const struct change *change = &publish->sent;
-    struct rights_op rights;
-    rights_to_wire(&change->rights, AT_INO(publish->inode->ino), &rights);
-    if (!change->rights.are_set || change->rights.are_ahead) {
+    struct permissions_op permissions;
+    permissions_to_wire(&change->permissions, AT_INO(publish->inode->ino), &permissions);
+    if (!change->permissions.are_set || change->permissions.are_ahead) {
         /* Only ctime is left to change. */
-        rights.setattr.set_mode = rights.setattr.set_uid = rights.setattr.set_gid = false;
+        permissions.setattr.set_mode = permissions.setattr.set_uid = permissions.setattr.set_gid =
+            false;
     }
-    Wire__Request *request = REQUEST_OP(SETATTR, setattr, &rights.setattr);
+    Wire__Request *request = REQUEST_OP(SETATTR, setattr, &permissions.setattr);
     process_set_author(&change->author, request);
     return call(publish, request, publish_answered);
 }
@@ -138,7 +141,7 @@ enum err publish_send(struct publish *publish)
 {
     struct change *change = &publish->sent;
     if (patch_is_empty(&change->patch)) {
-        return send_rights(publish);
+        return send_permissions(publish);
     }
     if (!upload_is_needed(publish)) {
         upload_end(change, false /* is_used */);

@@ -7,8 +7,8 @@
 #include <sys/param.h>
 
 #include "fs/mount/base/timer.h"
+#include "fs/mount/files/permissions.h"
 #include "fs/mount/files/publish.h"
-#include "fs/mount/files/rights.h"
 #include "fs/mount/kernel/order.h"
 #include "fs/mount/nodes/name_cache.h"
 
@@ -19,9 +19,9 @@
 
 /* Permission bits. A plain node shown as a directory gets search permission where it has read permission. The data
  * file of a directory is never executable. */
-static mode_t mode_of(const Wire__Attr *attr, const struct rights *rights, enum face face)
+static mode_t mode_of(const Wire__Attr *attr, const struct permissions *permissions, enum face face)
 {
-    mode_t mode = rights->mode & 07777u;
+    mode_t mode = permissions->mode & 07777u;
     if (face == FACE_FILE) {
         return inode_face(attr) == FACE_DIR ? mode & 0666u : mode;
     }
@@ -33,15 +33,15 @@ void shown_stat(const struct mount *mount, const struct inode *inode, enum face 
 {
     const Wire__Attr *attr = &inode->attr;
     const struct publish_view view = publish_view(inode);
-    const struct rights rights = rights_of(inode);
+    const struct permissions permissions = permissions_of(inode);
     const struct mount_options *options = mount->options;
     *out = (struct stat){
         .st_ino = inode_nodeid(mount, inode->ino, face),
         .st_mode = inode_type(attr, face) |
-                   (options->show_mode ? options->mode : mode_of(attr, &rights, face)),
+                   (options->show_mode ? options->mode : mode_of(attr, &permissions, face)),
         .st_nlink = inode->gone ? 0 : (nlink_t)MAX(attr->links, 1),
-        .st_uid = options->show_uid ? options->uid : rights.uid,
-        .st_gid = options->show_gid ? options->gid : rights.gid,
+        .st_uid = options->show_uid ? options->uid : permissions.uid,
+        .st_gid = options->show_gid ? options->gid : permissions.gid,
         .st_rdev = attr->rdev,
         .st_size = (off_t)view.bytes,
         .st_blksize = BLOCK_BYTES,

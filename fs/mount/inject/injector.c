@@ -37,12 +37,12 @@ bool injector_send(int socket, int descriptor)
     union {
         char bytes[CMSG_SPACE(sizeof(int))];
         struct cmsghdr align;
-    } rights = {.bytes = {0}};
+    } permissions = {.bytes = {0}};
     struct iovec iov = {.iov_base = &byte, .iov_len = 1};
     struct msghdr message = {.msg_iov = &iov,
                              .msg_iovlen = 1,
-                             .msg_control = rights.bytes,
-                             .msg_controllen = sizeof rights.bytes};
+                             .msg_control = permissions.bytes,
+                             .msg_controllen = sizeof permissions.bytes};
     struct cmsghdr *header = CMSG_FIRSTHDR(&message);
     header->cmsg_level = SOL_SOCKET;
     header->cmsg_type = SCM_RIGHTS;

@@ -174,7 +174,7 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
         inode->gone = false;
     }
     bool missed = mount->events_missing && inode->attr.azxid != attr->azxid;
-    bool has_new_rights = inode_may_lose_access(inode, attr);
+    bool has_new_permissions = inode_may_lose_access(inode, attr);
     bool is_linked = attr->links > 1 || inode->attr.links > 1;
     uint64_t parent = inode->attr.parent;
     inode->attr = *attr;
@@ -187,8 +187,8 @@ static void update_attr(struct mount *mount, struct inode *inode, const Wire__At
     if (missed) {
         stale_all(mount, inode);
     }
-    if (missed && has_new_rights) {
-        inode->rights_mark = mount->change_count;
+    if (missed && has_new_permissions) {
+        inode->permissions_mark = mount->change_count;
     }
 }
 

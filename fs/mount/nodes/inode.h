@@ -47,8 +47,8 @@ struct inode {
     /* mount->change_count when another host last renamed the node or removed one of its names. A path that the kernel
      * has resolved before that may be out of date. */
     uint64_t moved_mark;
-    uint64_t rights_mark;   /* likewise, when another host may last have taken access away */
-    uint64_t quiet_from_ms; /* name_cache.c lends neither its name nor names in it earlier */
+    uint64_t permissions_mark; /* likewise, when another host may last have taken access away */
+    uint64_t quiet_from_ms;    /* name_cache.c lends neither its name nor names in it earlier */
     /* The dentry of a directory (ops_moved.c). */
     struct dentry {
         uint64_t parent;   /* the nodeid in which the kernel has it, or was last asked to put it */

@@ -79,7 +79,7 @@ struct kinode {
     uint64_t told_bytes;  /* the kernel's length after the last append or invalidation */
     uint64_t bytes_max;   /* the kernel's length is not greater while appends are unpublished */
     uint64_t changes;     /* counts the changes of the content that the kinode shows */
-    /* The link count and the version of the rights in the last reply, and how many more replies must repeat them. */
+    /* The link count and the version of the permissions in the last reply, and how many more replies must repeat them. */
     uint64_t links;
     uint32_t aversion;
     uint32_t repeats;
@@ -128,7 +128,7 @@ void kinodes_note_rename(struct inode *inode);
 void kinode_add_lookup(struct inode *inode, struct kinode *kinode);
 void kinode_forget(struct mount *mount, struct inode *inode, struct kinode *kinode, uint64_t count);
 bool kinode_has_lookups(const struct inode *inode, const struct kinode *kinode);
-/* Counts a reply with attributes. Returns true if the kernel may need it to learn new rights or a new link count. */
+/* Counts a reply with attributes. Returns true if the kernel may need it to learn new permissions or a new link count. */
 bool kinode_count_reply(const struct inode *inode, struct kinode *kinode);
 /* Frees the kinode if the kernel does not reference it and no program has it open. */
 void kinode_free_if_unused(struct mount *mount, struct inode *inode, struct kinode *kinode);

@@ -520,8 +520,8 @@ static bool follow_loan(struct mount *mount, struct loan *loan, const struct nam
     }
     /* A new mark would hide these changes from the requests that have relied on the old loan. */
     return offer->node->moved_mark <= loan->lent.mark &&
-           offer->node->rights_mark <= loan->lent.mark &&
-           offer->dir->rights_mark <= loan->lent.mark &&
+           offer->node->permissions_mark <= loan->lent.mark &&
+           offer->dir->permissions_mark <= loan->lent.mark &&
            offer->dir->names.lost_mark <= loan->lent.mark;
 }
 

@@ -7,14 +7,14 @@
  * exactly once, now or later.
  *
  * Terms: a "face" is the view of a node as a file or as a directory (inode.h). Referencing an entry raises its FUSE
- * lookup count. "Rights" are owner, group and mode (rights.h).
+ * lookup count. "Permissions" are owner, group and mode (permissions.h).
  */
 #pragma once
 
 #define FUSE_USE_VERSION 314
 #include <fuse_lowlevel.h>
 
-#include "fs/mount/files/rights.h"
+#include "fs/mount/files/permissions.h"
 #include "fs/mount/inject/injector.h"
 #include "fs/mount/tasks/task.h"
 
@@ -263,8 +263,8 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi);
 void ops_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *attr, int valid,
                  struct fuse_file_info *fi);
 /* Tries to defer a change of owner or mode. Returns true if the change will be published together with the file's
- * content (rights.h). */
-bool ops_rights_wait(struct task *task, const struct rights *wanted);
+ * content (permissions.h). */
+bool ops_permissions_wait(struct task *task, const struct permissions *wanted);
 
 /* ops_statfs.c: ops_refresh_statfs fetches mount->ops->statfs, which serves when no replica answers a STATFS in time. */
 void ops_statfs(fuse_req_t req, fuse_ino_t nodeid);

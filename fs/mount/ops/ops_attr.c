@@ -8,8 +8,8 @@
 #include "common/base/clock.h"
 #include "common/base/version.h"
 #include "fs/mount/files/mapped.h"
+#include "fs/mount/files/permissions.h"
 #include "fs/mount/files/reader.h"
-#include "fs/mount/files/rights.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/unnamed.h"
 #include "fs/mount/files/writer.h"
@@ -171,20 +171,20 @@ static void getattr_wait(struct task *task)
     }
 }
 
-static void rights_published(struct task *task, enum err err)
+static void permissions_published(struct task *task, enum err err)
 {
-    (void)err; /* The program that set the rights gets the error. */
+    (void)err; /* The program that set the permissions gets the error. */
     getattr_reply(task);
 }
 
 /* Only the log entry of a chmod(2) gives the file its new ctime, and a program must not see two. */
-static void getattr_after_rights(fuse_req_t req, struct inode *inode, uint64_t nodeid)
+static void getattr_after_permissions(fuse_req_t req, struct inode *inode, uint64_t nodeid)
 {
     struct attr_task *get = task_new(req, inode, sizeof *get);
     if (get != NULL) {
         get->nodeid = nodeid;
         get->task.publish.ignores_error = true;
-        task_publish(&get->task, rights_published);
+        task_publish(&get->task, permissions_published);
     }
 }
 
@@ -268,8 +268,8 @@ void ops_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         ops_version_getattr(req, inode, nodeid, fi);
         return;
     }
-    if (rights_are_alone(inode) && !mount_is_without_leader(mount)) {
-        getattr_after_rights(req, inode, nodeid);
+    if (permissions_are_alone(inode) && !mount_is_without_leader(mount)) {
+        getattr_after_permissions(req, inode, nodeid);
         return;
     }
     bool is_known = are_attrs_known(mount, inode);
@@ -409,7 +409,7 @@ static void setattr_gone(struct task *task)
         task_fail(task, ERR_BUSY); /* A link with the old attributes is in flight. */
         return;
     }
-    rights_apply_locally(task->inode);
+    permissions_apply_locally(task->inode);
     if (sets(set, FUSE_SET_ATTR_MODE)) {
         attr->mode = set->stat.st_mode & 07777u;
         publish_keep_suid_sgid(task->inode);
@@ -446,7 +446,7 @@ static void setattr_done(struct task *task, enum err err, const Wire__Answer *an
         return;
     }
     if (err != ERR_OK) {
-        rights_undo_send_first(task->inode);
+        permissions_undo_send_first(task->inode);
         task_fail_in_order(task, err);
         return;
     }
@@ -483,17 +483,17 @@ static void chown_mode(const struct attr_task *set, Wire__SetattrOp *setattr)
     }
 }
 
-/* Sends one log entry with two operations: first the deferred owner and mode (rights.h), then this change. The deferred
+/* Sends one log entry with two operations: first the deferred owner and mode (permissions.h), then this change. The deferred
  * values are not sent again with the content. */
-static void call_behind_rights(struct task *task, Wire__SetattrOp *setattr)
+static void call_behind_permissions(struct task *task, Wire__SetattrOp *setattr)
 {
-    struct rights_op rights;
-    rights_send_first(task->inode, setattr->at, &rights);
-    rights.setattr.set_mode = !setattr->set_mode;
-    rights.setattr.set_uid = !setattr->set_uid;
-    rights.setattr.set_gid = !setattr->set_gid;
+    struct permissions_op permissions;
+    permissions_send_first(task->inode, setattr->at, &permissions);
+    permissions.setattr.set_mode = !setattr->set_mode;
+    permissions.setattr.set_uid = !setattr->set_uid;
+    permissions.setattr.set_gid = !setattr->set_gid;
     Wire__Part *parts[] = {
-        WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = &rights.setattr),
+        WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = &permissions.setattr),
         WIRE(Part, part, .body_case = WIRE__PART__BODY_SETATTR, .setattr = setattr),
     };
     task_call(task, REQUEST_MULTI(parts, 2), setattr_done);
@@ -542,8 +542,8 @@ static void setattr_call(struct task *task, enum err published)
         chown_mode(set, setattr);
     }
     note_touch(set, setattr);
-    if (sets(set, OWNER_AND_MODE) && rights_are_deferred(task->inode)) {
-        call_behind_rights(task, setattr);
+    if (sets(set, OWNER_AND_MODE) && permissions_are_deferred(task->inode)) {
+        call_behind_permissions(task, setattr);
     } else if (set->is_at_once) {
         path_check_call(task, request, setattr_done);
     } else {
@@ -551,10 +551,10 @@ static void setattr_call(struct task *task, enum err published)
     }
 }
 
-bool ops_rights_wait(struct task *task, const struct rights *wanted)
+bool ops_permissions_wait(struct task *task, const struct permissions *wanted)
 {
-    if (!mount_has_level(task->mount, FEATURE_RIGHTS) ||
-        !rights_defer(task->mount, task->inode, ops_tid(task), wanted)) {
+    if (!mount_has_level(task->mount, FEATURE_PERMISSIONS) ||
+        !permissions_defer(task->mount, task->inode, ops_tid(task), wanted)) {
         return false;
     }
     publish_note_author(task->inode, task_caller(task), ops_tid(task),
@@ -563,18 +563,19 @@ bool ops_rights_wait(struct task *task, const struct rights *wanted)
 }
 
 /* Defers owner and mode of a new file until its content is published, if that is allowed. */
-static bool setattr_rights_wait(struct attr_task *set)
+static bool setattr_permissions_wait(struct attr_task *set)
 {
     struct task *task = &set->task;
     if (!sets(set, OWNER_AND_MODE) || sets(set, FUSE_SET_ATTR_SIZE) || set->face != FACE_FILE ||
         is_lock_lost(task)) {
         return false;
     }
-    struct rights rights = rights_of(task->inode);
-    rights.mode = sets(set, FUSE_SET_ATTR_MODE) ? set->stat.st_mode & 07777u : rights.mode;
-    rights.uid = sets(set, FUSE_SET_ATTR_UID) ? set->stat.st_uid : rights.uid;
-    rights.gid = sets(set, FUSE_SET_ATTR_GID) ? set->stat.st_gid : rights.gid;
-    return ops_rights_wait(task, &rights);
+    struct permissions permissions = permissions_of(task->inode);
+    permissions.mode =
+        sets(set, FUSE_SET_ATTR_MODE) ? set->stat.st_mode & 07777u : permissions.mode;
+    permissions.uid = sets(set, FUSE_SET_ATTR_UID) ? set->stat.st_uid : permissions.uid;
+    permissions.gid = sets(set, FUSE_SET_ATTR_GID) ? set->stat.st_gid : permissions.gid;
+    return ops_permissions_wait(task, &permissions);
 }
 
 /* Adds the times to the file's unpublished changes. They replace the times of earlier writes. */
@@ -611,7 +612,7 @@ static bool changes_nothing(const struct attr_task *set)
     const struct task *task = &set->task;
     const Wire__Attr *attr = &task->inode->attr;
     return set->face == FACE_FILE && task->caller == NULL && (set->valid & ~OWNER_AND_MODE) == 0 &&
-           is_just_made(task->mount, task->inode) && !rights_are_deferred(task->inode) &&
+           is_just_made(task->mount, task->inode) && !permissions_are_deferred(task->inode) &&
            (attr->mode & (S_ISUID | S_ISGID)) == 0 &&
            (!sets(set, FUSE_SET_ATTR_MODE) || (set->stat.st_mode & 07777u) == attr->mode) &&
            (!sets(set, FUSE_SET_ATTR_UID) || set->stat.st_uid == attr->uid) &&
@@ -628,7 +629,7 @@ static void setattr_begin(struct task *task)
         return;
     }
     bool kills = task->kills_privilege && !sets(set, FUSE_SET_ATTR_SIZE) && set->face == FACE_FILE;
-    if (setattr_rights_wait(set)) {
+    if (setattr_permissions_wait(set)) {
         set->valid &= ~OWNER_AND_MODE;
         kills = false; /* There are no suid or sgid bits to clear. */
     }

@@ -329,7 +329,7 @@ static bool is_shut_out(const struct open_task *open)
     const struct task *task = &open->task;
     const struct inode *inode = task->inode;
     int flags = task->fi.flags;
-    bool may_be_old = inode->rights_mark > (handle_has_changers(inode) ? 0 : open->mark);
+    bool may_be_old = inode->permissions_mark > (handle_has_changers(inode) ? 0 : open->mark);
     if (!may_be_old || !task->mount->options->default_permissions ||
         fuse_req_ctx(task->req)->uid == 0) {
         return false;

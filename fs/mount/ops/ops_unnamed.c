@@ -157,14 +157,14 @@ static void unnamed_listxattr(fuse_req_t req, fuse_ino_t nodeid, size_t size)
 /* Sets the mode from the ACL. If the ACL is equivalent to a mode, the ACL itself is not stored. */
 static enum err set_acl(fuse_req_t req, struct inode *inode, const char *acl, size_t len)
 {
-    struct rights rights = rights_of(inode);
-    bool is_mode = rights_take_acl(&rights, acl, len);
+    struct permissions permissions = permissions_of(inode);
+    bool is_mode = permissions_take_acl(&permissions, acl, len);
     enum err err = unnamed_set_xattr(inode, ACL_OF_USERS, is_mode ? NULL : acl, len);
     if (err != ERR_OK && err != ERR_XATTR_NONE) {
         return err;
     }
-    inode->attr.mode =
-        rights.mode & ~(device_kills_privilege(task_mount(req)->device) ? (uint32_t)S_ISGID : 0);
+    inode->attr.mode = permissions.mode &
+                       ~(device_kills_privilege(task_mount(req)->device) ? (uint32_t)S_ISGID : 0);
     return ERR_OK;
 }
 

@@ -20,7 +20,7 @@
 #include "common/node/word.h"
 #include "fs/mount/files/condition.h"
 #include "fs/mount/files/mapped.h"
-#include "fs/mount/files/rights.h"
+#include "fs/mount/files/permissions.h"
 #include "fs/mount/files/stat.h"
 #include "fs/mount/files/writer.h"
 #include "fs/mount/nodes/removed.h"
@@ -418,7 +418,7 @@ static void change(struct task *task, const struct new_value *value, int flags)
     task_call(task, request, value != NULL ? changed : removed);
 }
 
-/* ---- changes that wait for a publish or for deferred rights ---- */
+/* ---- changes that wait for a publish or for deferred permissions ---- */
 
 static void saved_ended(struct task *task)
 {
@@ -443,27 +443,27 @@ static void publish_first(struct task *task)
     task_publish(task, change_saved);
 }
 
-static void rights_are_set(struct task *task, enum err err, const Wire__Answer *answer)
+static void permissions_are_set(struct task *task, enum err err, const Wire__Answer *answer)
 {
     (void)ops_take_answer(task, answer);
     if (err != ERR_OK) {
-        rights_undo_send_first(task->inode);
+        permissions_undo_send_first(task->inode);
     }
     change_saved(task, err);
 }
 
-/* Sends deferred rights (rights.h) first, because an ACL may revoke some of them. */
-static void set_rights_first(struct task *task)
+/* Sends deferred permissions (permissions.h) first, because an ACL may revoke some of them. */
+static void set_permissions_first(struct task *task)
 {
-    struct rights_op rights;
-    rights_send_first(task->inode, AT_INO(task->inode->ino), &rights);
-    task_call(task, REQUEST_OP(SETATTR, setattr, &rights.setattr), rights_are_set);
+    struct permissions_op permissions;
+    permissions_send_first(task->inode, AT_INO(task->inode->ino), &permissions);
+    task_call(task, REQUEST_OP(SETATTR, setattr, &permissions.setattr), permissions_are_set);
 }
 
 static void change_later(struct task *task)
 {
     if (!is_capability(task)) {
-        set_rights_first(task);
+        set_permissions_first(task);
     } else if (mapped_write_back_of(task->mount, task->inode)) {
         task_reply(task, publish_first);
     } else {
@@ -471,21 +471,22 @@ static void change_later(struct task *task)
     }
 }
 
-/* True if the change must wait for a deferred change of owner or mode that is not committed yet (rights.h). */
-static bool is_behind_rights(struct task *task)
+/* True if the change must wait for a deferred change of owner or mode that is not committed yet (permissions.h). */
+static bool is_behind_permissions(struct task *task)
 {
     const char *name = xattr_of(task)->name;
-    return rights_are_deferred(task->inode) &&
+    return permissions_are_deferred(task->inode) &&
            (strcmp(name, ACL_OF_USERS) == 0 || strcmp(name, VIRTUAL_ACL) == 0);
 }
 
-/* If the ACL is equivalent to a mode, tries to defer the change as for chmod(2) (rights.h). cp(1) and install(1) set
+/* If the ACL is equivalent to a mode, tries to defer the change as for chmod(2) (permissions.h). cp(1) and install(1) set
  * the mode of a new file in this way. */
 static bool waits_as_mode(struct task *task, const struct new_value *value)
 {
-    struct rights rights = rights_of(task->inode);
+    struct permissions permissions = permissions_of(task->inode);
     return strcmp(xattr_of(task)->name, ACL_OF_USERS) == 0 && xattr_of(task)->face == FACE_FILE &&
-           rights_take_acl(&rights, value->bytes, value->len) && ops_rights_wait(task, &rights);
+           permissions_take_acl(&permissions, value->bytes, value->len) &&
+           ops_permissions_wait(task, &permissions);
 }
 
 /* ---- operations ---- */
@@ -497,7 +498,7 @@ static void change_checked(struct task *task)
     bool sets = xattr->value != NULL;
     if (sets && waits_as_mode(task, &value)) {
         task_reply(task, task_reply_ok);
-    } else if ((sets && is_capability(task)) || is_behind_rights(task)) {
+    } else if ((sets && is_capability(task)) || is_behind_permissions(task)) {
         /* Publishing a write removes the file's capabilities. So earlier writes must be published before capabilities
          * are set. This includes writes through mappings. cp(1) needs this, because it sets capabilities before it
          * closes the file. */

@@ -70,12 +70,12 @@ static bool has_moved(const struct task *task, const struct inode *node)
     return false;
 }
 
-/* True if the node has got rights since `mark` that are worth a second try. They are not for an owner who may do
+/* True if the node has got permissions since `mark` that are worth a second try. They are not for an owner who may do
  * everything. Root is spared if the ESTALE might reach the program. */
 static bool may_shut_out(const struct task *task, uint64_t ino, uint64_t mark)
 {
     const struct inode *node = inode_find(task->mount, ino);
-    if (node == NULL || node->rights_mark <= mark) {
+    if (node == NULL || node->permissions_mark <= mark) {
         return false;
     }
     uid_t uid = fuse_req_ctx(task->req)->uid;
@@ -84,8 +84,8 @@ static bool may_shut_out(const struct task *task, uint64_t ino, uint64_t mark)
            (uid != 0 || !task->walk->is_doubtful);
 }
 
-/* Like has_moved, for the rights of `node` and of the directories that lead to it. */
-static bool has_new_rights(const struct task *task, const struct inode *node)
+/* Like has_moved, for the permissions of `node` and of the directories that lead to it. */
+static bool has_new_permissions(const struct task *task, const struct inode *node)
 {
     const struct walk *walk = task->walk;
     if (walk == NULL || node == NULL) {
@@ -117,7 +117,7 @@ static bool has_new_last_name(const struct task *task, size_t end)
     const struct walk *walk = task->walk;
     const struct walk_step *last = last_step(walk, end);
     if (last == NULL ||
-        (!retry_has_moved(task->mount, last) && !retry_has_new_rights(task->mount, last))) {
+        (!retry_has_moved(task->mount, last) && !retry_has_new_permissions(task->mount, last))) {
         return false;
     }
     const struct inode *node = inode_find(task->mount, last->ino);
@@ -129,8 +129,8 @@ static bool is_outdated(struct task *task)
 {
     const struct walk *walk = task->walk;
     for (size_t i = 0; i < 2 && walk->change.ends[i] != NULL; i++) {
-        if (has_new_rights(task, walk->change.ends[i]) || has_moved(task, walk->change.ends[i]) ||
-            has_new_last_name(task, i)) {
+        if (has_new_permissions(task, walk->change.ends[i]) ||
+            has_moved(task, walk->change.ends[i]) || has_new_last_name(task, i)) {
             return true;
         }
     }
@@ -192,7 +192,7 @@ static bool has_lost_path(const struct task *task)
     if (retry_is_last(task)) {
         return false;
     }
-    if (writes && has_new_rights(task, inode)) {
+    if (writes && has_new_permissions(task, inode)) {
         return true;
     }
     if (task->walk == NULL || !task->walk->is_doubtful) {
@@ -426,7 +426,7 @@ static void require_node(Wire__Seen *seen, uint64_t ino)
     seen->ino = ino;
 }
 
-static void require_rights(struct conditions *all, const struct inode *node)
+static void require_permissions(struct conditions *all, const struct inode *node)
 {
     size_t i = 0;
     while (i < all->count && all->seen[i].ino != node->ino) {
@@ -434,13 +434,13 @@ static void require_rights(struct conditions *all, const struct inode *node)
     }
     Wire__Seen *seen = i < all->count ? &all->seen[i] : add(all, node->ino, "");
     seen->ino = node->ino;
-    seen->has_rights = true;
+    seen->has_permissions = true;
     seen->aversion = node->attr.aversion;
     seen->lifetime = wire_lifetime(&node->attr);
     seen->has_xattrs = node->attr.has_xattrs;
 }
 
-/* Adds the names and rights of the walk. Returns false if the cache no longer has them as the kernel saw them. */
+/* Adds the names and permissions of the walk. Returns false if the cache no longer has them as the kernel saw them. */
 static bool require_path(struct task *task, struct conditions *all)
 {
     const struct walk *walk = task->walk;
@@ -461,12 +461,12 @@ static bool require_path(struct task *task, struct conditions *all)
             retry_find_step(walk, dir->ino, node->name) != step) {
             return false;
         }
-        require_rights(all, dir);
+        require_permissions(all, dir);
         require_node(add(all, dir->ino, node->name), node->ino);
-        require_rights(all, node);
+        require_permissions(all, node);
     }
     for (size_t i = 0; i < 2 && ends[i] != NULL; i++) {
-        require_rights(all, ends[i]);
+        require_permissions(all, ends[i]);
     }
     return true;
 }

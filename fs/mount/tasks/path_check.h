@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Keeps a change from relying on names or rights that another host had changed before the system call began. The kernel
- * has resolved the path, and checked the caller's rights, from the mount's cache. There are two ways to confirm them:
+ * Keeps a change from relying on names or permissions that another host had changed before the system call began. The kernel
+ * has resolved the path, and checked the caller's permissions, from the mount's cache. There are two ways to confirm them:
  *
  * - A change of names, or of the attributes of a closed node, carries them as its condition (wire.proto, Seen). That costs
  *   no round trip.

@@ -253,7 +253,7 @@ void retry_note_lookup(const struct task *task, const struct inode *dir, const c
         walk->displaced = *former;
     }
     /* The kernel has checked the permissions of `dir` before it sent the lookup. */
-    uint64_t mark = dir->rights_mark > task->path.mark ? task->path.mark : task->mark;
+    uint64_t mark = dir->permissions_mark > task->path.mark ? task->path.mark : task->mark;
     add_step(walk, step_to(found, dir->ino, name, mark));
     walk->steps[walk->count - 1].ms = uv_now(task->mount->loop);
 }
@@ -297,17 +297,17 @@ bool retry_has_moved(struct mount *mount, const struct walk_step *step)
     return retry_is_unconfirmed(mount, step);
 }
 
-bool retry_has_new_rights(struct mount *mount, const struct walk_step *step)
+bool retry_has_new_permissions(struct mount *mount, const struct walk_step *step)
 {
     const struct inode *dir = inode_find(mount, step->dir);
     const struct inode *node = inode_find(mount, step->ino);
-    return (dir != NULL && dir->rights_mark > step->mark) ||
-           (node != NULL && node->rights_mark > step->mark);
+    return (dir != NULL && dir->permissions_mark > step->mark) ||
+           (node != NULL && node->permissions_mark > step->mark);
 }
 
 bool retry_is_outdated(struct mount *mount, const struct walk_step *step)
 {
-    return retry_has_moved(mount, step) || retry_has_new_rights(mount, step);
+    return retry_has_moved(mount, step) || retry_has_new_permissions(mount, step);
 }
 
 void retry_fail_lookup(struct task *task, const struct inode *dir, const char *name)
@@ -541,7 +541,7 @@ static void barrier_passed(struct task *task)
     const struct walk *walk = task->walk;
     const struct inode *dir = walk->change.ends[0];
     bool is_current = task->path.is_synced && !task->mount->events_missing;
-    if (dir->rights_mark > task->path.mark && find_node(walk, dir->ino) == NULL &&
+    if (dir->permissions_mark > task->path.mark && find_node(walk, dir->ino) == NULL &&
         fuse_req_ctx(task->req)->uid != 0) {
         is_current = false;
     }

@@ -97,8 +97,8 @@ bool retry_is_unconfirmed(struct mount *mount, const struct walk_step *step);
 /* True if another host may have taken the name of the step from its node since the lookup. */
 bool retry_has_moved(struct mount *mount, const struct walk_step *step);
 
-/* True if another host has changed the rights of the step's directory or node since the lookup. */
-bool retry_has_new_rights(struct mount *mount, const struct walk_step *step);
+/* True if another host has changed the permissions of the step's directory or node since the lookup. */
+bool retry_has_new_permissions(struct mount *mount, const struct walk_step *step);
 
 /* True if either holds. */
 bool retry_is_outdated(struct mount *mount, const struct walk_step *step);

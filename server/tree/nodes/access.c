@@ -35,7 +35,7 @@ static bool is_capable(const struct tree_identity *who, unsigned capability)
     return (who->capabilities >> capability & 1u) != 0;
 }
 
-/* The rights of a node, as the caller's mount shows them. */
+/* The permissions of a node, as the caller's mount shows them. */
 struct shown {
     uint32_t mode;
     uint32_t uid;
@@ -131,8 +131,8 @@ static bool acl_grants(const struct tree *tree, uint32_t gid, const struct tree_
     return posix_acl_grants(acl->data, acl->len, gid, &user, wanted);
 }
 
-static enum err check_rights(struct tree *tree, const struct node_attr *attr,
-                             const struct tree_identity *who, unsigned wanted)
+static enum err check_permissions(struct tree *tree, const struct node_attr *attr,
+                                  const struct tree_identity *who, unsigned wanted)
 {
     const struct shown shown = shown_to(who, attr);
     unsigned granted = shown.mode;
@@ -157,7 +157,7 @@ static enum err check_rights(struct tree *tree, const struct node_attr *attr,
 enum err access_check(struct tree *tree, const struct node_attr *attr,
                       const struct tree_identity *who, unsigned wanted)
 {
-    enum err err = check_rights(tree, attr, who, wanted);
+    enum err err = check_permissions(tree, attr, who, wanted);
     /* As in mounts, read permission on a PLAIN directory implies search permission. */
     uint32_t level = wanted == ACCESS_SEARCH ? FEATURE_GUARDS : FEATURE_CALLERS;
 
@@ -165,7 +165,7 @@ enum err access_check(struct tree *tree, const struct node_attr *attr,
         !shown_to(who, attr).has_own_mode || tree->feature_level < level) {
         return err;
     }
-    return check_rights(tree, attr, who, (wanted & ACCESS_WRITE) | ACCESS_READ);
+    return check_permissions(tree, attr, who, (wanted & ACCESS_WRITE) | ACCESS_READ);
 }
 
 enum err access_check_removal(struct tree *tree, const struct node_attr *parent,

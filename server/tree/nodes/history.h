@@ -64,7 +64,7 @@ struct tree_logged {
     uint32_t gid;
     bool replaced;
     bool exchanged;
-    bool rights;
+    bool permissions;
 };
 
 /* A read position in a history. A history is read from the newest log entry to the oldest. `zxid` is the entry to read

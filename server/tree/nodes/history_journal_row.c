@@ -74,7 +74,7 @@ bool journal_next_change(struct journal_part *part, struct tree_logged *out)
         .node_kind = (enum node_kind)record[JOURNAL_RECORD_NODE_KIND],
         .replaced = (record[JOURNAL_RECORD_FLAGS] & JOURNAL_FLAG_REPLACED) != 0,
         .exchanged = (record[JOURNAL_RECORD_FLAGS] & JOURNAL_FLAG_EXCHANGED) != 0,
-        .rights = (record[JOURNAL_RECORD_FLAGS] & JOURNAL_FLAG_RIGHTS) != 0,
+        .permissions = (record[JOURNAL_RECORD_FLAGS] & JOURNAL_FLAG_PERMISSIONS) != 0,
     };
     fields_decode(journal_record_fields, record + JOURNAL_RECORD_FIELDS,
                   JOURNAL_RECORD_PATHS - JOURNAL_RECORD_FIELDS, out);

@@ -34,7 +34,7 @@ enum journal_record_offset {
 enum journal_record_flag {
     JOURNAL_FLAG_REPLACED = 1,
     JOURNAL_FLAG_EXCHANGED = 2,
-    JOURNAL_FLAG_RIGHTS = 4,
+    JOURNAL_FLAG_PERMISSIONS = 4,
 };
 
 extern const struct row_field journal_record_fields[];

@@ -61,7 +61,7 @@ enum row_offset {
     ROW_AZXID = 104,
     ROW_CREATES = 112,
     ROW_CHILDREN = 120, /* the lower seven bytes of this word */
-    ROW_NEW_FILE = 120, /* one byte: rights_set and the NEW_ bits */
+    ROW_NEW_FILE = 120, /* one byte: permissions_set and the NEW_ bits */
     /* number of subdirectories; for a node that cannot have children, its link count minus 1 */
     ROW_SUBDIRS = 128,
     ROW_OWNER = 136,
@@ -270,7 +270,7 @@ static void attr_encode(const struct node_attr *attr, uint8_t *row)
     put_be64(row + ROW_AZXID, attr->azxid);
     put_be64(row + ROW_CREATES, attr->creates);
     put_be64(row + ROW_CHILDREN, attr->children);
-    row[ROW_NEW_FILE] = (uint8_t)(attr->rights_set | (attr->unfinished ? NEW_UNFINISHED : 0) |
+    row[ROW_NEW_FILE] = (uint8_t)(attr->permissions_set | (attr->unfinished ? NEW_UNFINISHED : 0) |
                                   (attr->in_place ? NEW_IN_PLACE : 0));
     put_be64(row + ROW_SUBDIRS, node_is_linked(attr) ? attr->links - 1 : attr->subdirs);
     put_be64(row + ROW_OWNER, owner_encode(attr));
@@ -319,7 +319,7 @@ void node_attr_decode(const uint8_t *row, size_t len, uint64_t parent, struct no
         .children = get_be64(row + ROW_CHILDREN) & CHILDREN_MASK,
         .unfinished = (row[ROW_NEW_FILE] & NEW_UNFINISHED) != 0,
         .in_place = (row[ROW_NEW_FILE] & NEW_IN_PLACE) != 0,
-        .rights_set = (uint8_t)(row[ROW_NEW_FILE] & ~(NEW_UNFINISHED | NEW_IN_PLACE)),
+        .permissions_set = (uint8_t)(row[ROW_NEW_FILE] & ~(NEW_UNFINISHED | NEW_IN_PLACE)),
         .links = 1,
         .within = (flags & FLAG_WITHIN) != 0 ? get_be64(row + ROW_EXTRA) : 0,
         .moved = (flags & FLAG_MOVED) != 0 ? get_be64(row + moved_at(flags)) : 0,

@@ -99,14 +99,14 @@ void write_set_times(const struct apply *apply, struct node_attr *attr, const Wi
 }
 
 /* True if the file gets the ctime that the writer's host has shown. A ctime never goes back, because backup programs
- * rely on it. But deferred rights may just have changed it, in the same entry. */
+ * rely on it. But deferred permissions may just have changed it, in the same entry. */
 static bool keeps_seen_ctime(const struct apply *apply, const struct node_attr *attr,
                              const Wire__WriteOp *op)
 {
-    bool is_behind_rights = apply->who.trusted && attr->azxid == apply->zxid;
+    bool is_behind_permissions = apply->who.trusted && attr->azxid == apply->zxid;
 
     return is_plausible(apply, op->seen_ctime_ns) &&
-           (op->seen_ctime_ns >= attr->ctime_ns || is_behind_rights);
+           (op->seen_ctime_ns >= attr->ctime_ns || is_behind_permissions);
 }
 
 /* True if a write by a user other than root clears set-group-ID (fs/attr.c of Linux, setattr_should_drop_sgid). */
@@ -137,7 +137,7 @@ static void change_attr(const struct apply *apply, struct node_attr *attr, const
     attr->version++;
     attr->null_data = op->null_data;
     attr->unfinished = false;
-    attr->rights_set = 0;
+    attr->permissions_set = 0;
     reapable_renew(apply->tree, attr);
     xattr_drop_capability(apply->tree, attr);
     if ((op->kill_suid_sgid || !apply->who.trusted) && attr->kind != NODE_DIR) {

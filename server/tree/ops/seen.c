@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Checks that the names and rights on which a mount's kernel has based a change are still those of the tree.
+ * Checks that the names and permissions on which a mount's kernel has based a change are still those of the tree.
  *
  * Invariant: a condition tells its sender nothing that a lookup would not. It fails wherever that lookup is refused.
  */
@@ -19,7 +19,7 @@ bool seen_is_valid(const Wire__Command *command)
     return true;
 }
 
-static bool has_rights(const struct node_attr *attr, const Wire__Seen *seen)
+static bool has_permissions(const struct node_attr *attr, const Wire__Seen *seen)
 {
     enum node_lifetime lifetime = (enum node_lifetime)seen->lifetime;
 
@@ -40,11 +40,11 @@ static bool holds(const struct apply *apply, const Wire__Seen *seen)
         return false;
     }
     if (!place->has_node) {
-        return !seen->has_node && !seen->has_rights;
+        return !seen->has_node && !seen->has_permissions;
     }
     const struct node_attr *attr = &place->node->attr;
     return !seen->is_missing && (!seen->has_node || attr->ino == seen->ino) &&
-           (!seen->has_rights || has_rights(attr, seen)) &&
+           (!seen->has_permissions || has_permissions(attr, seen)) &&
            (!seen->has_owner || attr->uid == seen->uid);
 }
 

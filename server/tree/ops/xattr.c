@@ -11,7 +11,7 @@ static void set_mode_from_acl(const struct apply *apply, struct node_attr *attr,
                               uint32_t permissions, bool kill_sgid)
 {
     attr->mode = (attr->mode & ~MODE_PERMISSIONS) | permissions;
-    attr_note_rights(apply->tree, attr, RIGHTS_SET_MODE);
+    attr_note_permissions(apply->tree, attr, PERMISSIONS_SET_MODE);
     if (kill_sgid || (!apply->who.trusted && !access_in_group(&apply->who, attr->gid))) {
         attr->mode &= ~MODE_SETGID;
     }
@@ -42,7 +42,7 @@ enum err tree_xattr_set(struct apply *apply, const void *message)
     if (effect.sets_mode) {
         set_mode_from_acl(apply, &at->node->attr, effect.permissions, op->kill_sgid);
     } else if (effect.is_acl && op->remove && tree->feature_level >= FEATURE_PATH_CHECKS) {
-        attr_note_rights(tree, &at->node->attr, 0); /* Seen.aversion must show the removal. */
+        attr_note_permissions(tree, &at->node->attr, 0); /* Seen.aversion must show the removal. */
     }
     size_t first_change = tree->output.change_count;
     at->node->attr.ctime_ns = apply->now_ns;

@@ -29,7 +29,7 @@ enum err attr_commit(struct apply *apply, struct node *node)
 }
 
 /* True if the operation sets the mode, owner, group or lifetime. */
-static bool sets_rights(const Wire__SetattrOp *op)
+static bool sets_permissions(const Wire__SetattrOp *op)
 {
     return op->set_mode || op->set_uid || op->set_gid || op->set_lifetime;
 }
@@ -42,7 +42,8 @@ static enum err check_owner(const struct apply *apply, const struct node_attr *a
     if (who->trusted) {
         return ERR_OK;
     }
-    if ((sets_rights(op) && !access_is_owner(attr, who)) || (op->set_uid && op->uid != attr->uid) ||
+    if ((sets_permissions(op) && !access_is_owner(attr, who)) ||
+        (op->set_uid && op->uid != attr->uid) ||
         (op->set_gid && op->gid != attr->gid && !access_in_group(who, op->gid))) {
         return ERR_PERM;
     }
@@ -66,11 +67,11 @@ static enum err check_times(const struct apply *apply, const struct node_attr *a
                : ERR_OK;
 }
 
-void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights)
+void attr_note_permissions(const struct tree *tree, struct node_attr *attr, unsigned permissions)
 {
     attr->aversion++;
     if (tree->feature_level >= FEATURE_NEW_FILES && attr->kind == NODE_FILE && attr->version == 0) {
-        attr->rights_set |= (uint8_t)rights;
+        attr->permissions_set |= (uint8_t)permissions;
     }
 }
 
@@ -80,9 +81,10 @@ static void change_mode_and_owner(const struct apply *apply, struct node_attr *a
     if (!op->set_mode && !op->set_uid && !op->set_gid) {
         return;
     }
-    attr_note_rights(apply->tree, attr,
-                     (op->set_mode ? RIGHTS_SET_MODE : 0) | (op->set_uid ? RIGHTS_SET_UID : 0) |
-                         (op->set_gid ? RIGHTS_SET_GID : 0));
+    attr_note_permissions(apply->tree, attr,
+                          (op->set_mode ? PERMISSIONS_SET_MODE : 0) |
+                              (op->set_uid ? PERMISSIONS_SET_UID : 0) |
+                              (op->set_gid ? PERMISSIONS_SET_GID : 0));
     if (op->set_uid) {
         attr->uid = op->uid;
     }
@@ -142,7 +144,7 @@ static enum err set_acl(struct apply *apply, struct node *node, const Wire__Seta
                       (!attr->has_acl || attr->mode_binds_too);
     acl_store(apply->tree, attr, op->acl.data, op->acl.len);
     attr->mode_binds_too = keeps_mode && attr->has_acl;
-    attr_note_rights(apply->tree, attr, RIGHTS_SET_MODE);
+    attr_note_permissions(apply->tree, attr, PERMISSIONS_SET_MODE);
     attr->ctime_ns = apply->now_ns;
     return attr_commit(apply, node);
 }
@@ -169,7 +171,7 @@ static enum err raise_creates(struct apply *apply, struct node *node, uint64_t c
 /* True if the operation has only one of set_acl, creates_min and `from`, and nothing else. */
 static bool is_alone(const Wire__SetattrOp *op)
 {
-    return !sets_rights(op) && !op->set_atime && !op->set_mtime && !op->of_data &&
+    return !sets_permissions(op) && !op->set_atime && !op->set_mtime && !op->of_data &&
            op->yields == NULL && !op->finishes && !op->closes &&
            op->set_acl + (op->creates_min != 0) + (op->from != NULL) == 1;
 }
@@ -187,7 +189,8 @@ bool setattr_is_valid(const void *message)
                (op->from == NULL || past_address_is_valid(op->from));
     }
     return address_is_valid(op->at) && (op->finishes || !op->closes) &&
-           (!op->set_mode || (op->mode & ~MODE_MASK) == 0) && !(op->of_data && sets_rights(op));
+           (!op->set_mode || (op->mode & ~MODE_MASK) == 0) &&
+           !(op->of_data && sets_permissions(op));
 }
 
 /* Drops a change of mode, owner or group from `op` if another client has set that value since the sender read it.
@@ -195,15 +198,15 @@ bool setattr_is_valid(const void *message)
  * even a chown to the same owner would clear a set-user-ID bit that another client has set. */
 static void yield_to_newer(const struct node_attr *attr, Wire__SetattrOp *op)
 {
-    const Wire__Rights *known = op->yields;
-    unsigned newer = known->none_set ? attr->rights_set : 0;
+    const Wire__Permissions *known = op->yields;
+    unsigned newer = known->none_set ? attr->permissions_set : 0;
 
     op->set_mode = op->set_mode && attr->mode == known->mode && op->mode != known->mode &&
-                   (newer & RIGHTS_SET_MODE) == 0;
+                   (newer & PERMISSIONS_SET_MODE) == 0;
     op->set_uid = op->set_uid && attr->uid == known->uid && op->uid != known->uid &&
-                  (newer & RIGHTS_SET_UID) == 0;
+                  (newer & PERMISSIONS_SET_UID) == 0;
     op->set_gid = op->set_gid && attr->gid == known->gid && op->gid != known->gid &&
-                  (newer & RIGHTS_SET_GID) == 0;
+                  (newer & PERMISSIONS_SET_GID) == 0;
 }
 
 /* Applies an operation that has passed all checks. */
@@ -211,7 +214,7 @@ static void change(struct apply *apply, struct node *node, const Wire__SetattrOp
 {
     struct tree *tree = apply->tree;
     size_t first_change = tree->output.change_count;
-    bool only_finishes = !sets_rights(op) && !op->set_atime && !op->set_mtime;
+    bool only_finishes = !sets_permissions(op) && !op->set_atime && !op->set_mtime;
 
     if (only_finishes && !op->closes && !(op->finishes && node->attr.unfinished)) {
         return;
@@ -226,7 +229,7 @@ static void change(struct apply *apply, struct node *node, const Wire__SetattrOp
     attr_commit(apply, node);
     for (size_t i = first_change; i < tree->output.change_count; i++) {
         tree->output.changes[i].only_finished = only_finishes;
-        tree->output.changes[i].only_times = !sets_rights(op);
+        tree->output.changes[i].only_times = !sets_permissions(op);
         tree->output.changes[i].closed = op->closes;
     }
 }

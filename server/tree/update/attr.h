@@ -12,5 +12,5 @@ void attr_touch(const struct apply *apply, struct node_attr *attr);
  * result. Returns ERR_OK. */
 enum err attr_commit(struct apply *apply, struct node *node);
 /* Call when the node's mode, owner, group or ACL is set. Increments aversion. If the node is a file that was never
- * written, also adds `rights` to attr->rights_set. `rights` is a sum of RIGHTS_SET_* bits. */
-void attr_note_rights(const struct tree *tree, struct node_attr *attr, unsigned rights);
+ * written, also adds `permissions` to attr->permissions_set. `permissions` is a sum of PERMISSIONS_SET_* bits. */
+void attr_note_permissions(const struct tree *tree, struct node_attr *attr, unsigned permissions);

@@ -269,7 +269,8 @@ static void write_change(struct writer *writer, const struct tree_change *change
     record[JOURNAL_RECORD_FLAGS] =
         (uint8_t)((change->replaced ? JOURNAL_FLAG_REPLACED : 0) |
                   (change->exchanged ? JOURNAL_FLAG_EXCHANGED : 0) |
-                  (change->kind == CHANGE_ATTR && !change->only_xattr ? JOURNAL_FLAG_RIGHTS : 0));
+                  (change->kind == CHANGE_ATTR && !change->only_xattr ? JOURNAL_FLAG_PERMISSIONS
+                                                                      : 0));
     const struct tree_logged fields = {.ino = attr->ino,
                                        .data_bytes = attr->data_bytes,
                                        .mode = attr->mode,

@@ -123,7 +123,7 @@ static void become(struct apply *apply, struct place *at, const struct node_attr
     attr->ttl_ms = from->ttl_ms;
     attr->lifetime = node_may_have_children(attr) ? attr->lifetime : LIFE_PERSISTENT;
     attr->unfinished = false;
-    attr->rights_set = 0;
+    attr->permissions_set = 0;
     reapable_added(apply->tree, attr);
 }
 

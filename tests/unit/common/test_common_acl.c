@@ -70,7 +70,7 @@ TEST(too_many_lines_are_refused)
     buffer_done(&text);
 }
 
-TEST(only_an_empty_acl_or_all_rights_for_anyone_is_open)
+TEST(only_an_empty_acl_or_all_permissions_for_anyone_is_open)
 {
     assert_true(acl_is_open(NULL, 0));
     assert_true(is_open("world:anyone:cdrwa"));

@@ -35,7 +35,7 @@ static Wire__LoggedChange *add(Wire__EventKind kind, const char *path, uint64_t 
 #define CREATE(path)       add(WIRE__EVENT_KIND__EVENT_CREATED, path, 0)
 #define WRITE(path, bytes) add(WIRE__EVENT_KIND__EVENT_DATA, path, bytes)
 #define REMOVE(path)       add(WIRE__EVENT_KIND__EVENT_REMOVED, path, 0)
-#define CHMOD(path)        (add(WIRE__EVENT_KIND__EVENT_ATTR, path, 0)->rights = true)
+#define CHMOD(path)        (add(WIRE__EVENT_KIND__EVENT_ATTR, path, 0)->permissions = true)
 
 static void move(const char *from, const char *to, bool replaces)
 {

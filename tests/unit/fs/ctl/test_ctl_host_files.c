@@ -6,19 +6,20 @@
 #include "fs/ctl/restore/submodule.h"
 #include "tests/lib/test.h"
 
-static struct permissions make(uint32_t mode, uint32_t uid, uint32_t gid)
+static struct file_permissions make(uint32_t mode, uint32_t uid, uint32_t gid)
 {
-    struct permissions made = {.type = mode & S_IFMT, .rights = {.uid = uid, .gid = gid}};
+    struct file_permissions made = {.type = mode & S_IFMT, .access = {.uid = uid, .gid = gid}};
 
-    rights_set_mode(&made.rights, mode & ALLPERMS);
+    permissions_set_mode(&made.access, mode & ALLPERMS);
     return made;
 }
 
 /* Installs one version over `host`, in a directory of 7:8. Returns the new mode. */
-static uint32_t install(struct permissions *host, struct permissions_case *name, uint32_t tree_mode)
+static uint32_t install(struct file_permissions *host, struct permissions_case *name,
+                        uint32_t tree_mode)
 {
-    const struct permissions parent = make(S_IFDIR | 0755, 7, 8);
-    const struct permissions before = *host;
+    const struct file_permissions parent = make(S_IFDIR | 0755, 7, 8);
+    const struct file_permissions before = *host;
     struct permissions_case whole = *name;
 
     whole.host = &before;
@@ -26,12 +27,12 @@ static uint32_t install(struct permissions *host, struct permissions_case *name,
     whole.tree_mode = tree_mode;
     name->share = permissions_choose(&whole, host);
     name->share.stamp = permissions_stamp(host);
-    return host->rights.mode;
+    return host->access.mode;
 }
 
 TEST(only_the_execute_bit_and_the_closing_follow_the_tree)
 {
-    struct permissions host = make(S_IFREG | 0664, 1, 2);
+    struct file_permissions host = make(S_IFREG | 0664, 1, 2);
     struct permissions_case name = {.type = S_IFREG};
 
     assert_int_equal(install(&host, &name, 0666), 0664);
@@ -39,38 +40,38 @@ TEST(only_the_execute_bit_and_the_closing_follow_the_tree)
     assert_int_equal(install(&host, &name, 0700), 0770);
     assert_int_equal(install(&host, &name, 0600), 0660);
     assert_int_equal(install(&host, &name, 0644), 0664);
-    assert_true(host.rights.uid == 1 && host.rights.gid == 2);
+    assert_true(host.access.uid == 1 && host.access.gid == 2);
 }
 
 TEST(no_mode_of_the_tree_widens_a_directory_of_the_host)
 {
     for (uint32_t mode = 0700; mode <= 0777; mode++) {
-        struct permissions host = make(S_IFDIR | mode, 1, 2);
+        struct file_permissions host = make(S_IFDIR | mode, 1, 2);
         struct permissions_case name = {.type = S_IFDIR};
         for (uint32_t tree_mode = 0700; tree_mode <= 0777; tree_mode++) {
             assert_int_equal(install(&host, &name, tree_mode) & ~mode, 0);
         }
-        assert_int_equal(host.rights.mode, mode);
+        assert_int_equal(host.access.mode, mode);
     }
 }
 
 TEST(a_chmod_on_the_host_keeps_a_name_closed)
 {
-    struct permissions host = make(S_IFREG | 0644, 1, 2);
+    struct file_permissions host = make(S_IFREG | 0644, 1, 2);
     struct permissions_case name = {.type = S_IFREG};
 
     assert_int_equal(install(&host, &name, 0600), 0640);
-    rights_chmod(&host.rights, 0600);
+    permissions_chmod(&host.access, 0600);
     assert_int_equal(install(&host, &name, 0644), 0600);
 }
 
 TEST(a_new_directory_opens_with_the_tree_unless_the_host_has_used_it)
 {
     for (int is_used = 0; is_used <= 1; is_used++) {
-        struct permissions host = {0};
+        struct file_permissions host = {0};
         struct permissions_case name = {.type = S_IFDIR};
         assert_int_equal(install(&host, &name, 0700), 0700);
-        assert_true(host.rights.uid == 7 && host.rights.gid == 8);
+        assert_true(host.access.uid == 7 && host.access.gid == 8);
         name.holds_host_files = is_used;
         assert_int_equal(install(&host, &name, 0755), is_used ? 0700 : 0755);
     }
@@ -78,23 +79,23 @@ TEST(a_new_directory_opens_with_the_tree_unless_the_host_has_used_it)
 
 TEST(another_owner_ends_set_user_id)
 {
-    struct permissions host = make(S_IFREG | 04755, 1, 2);
+    struct file_permissions host = make(S_IFREG | 04755, 1, 2);
     struct permissions_case name = {.type = S_IFREG};
 
     assert_int_equal(install(&host, &name, 0755), 04755);
     name.owner = &(struct owner){0, PERMISSIONS_NO_ID};
     assert_int_equal(install(&host, &name, 0755), 0755);
-    assert_true(host.rights.uid == 0 && host.rights.gid == 2);
+    assert_true(host.access.uid == 0 && host.access.gid == 2);
 }
 
 TEST(a_rendered_file_is_no_wider_than_the_original_and_its_service_can_read_it)
 {
-    const struct permissions original = make(S_IFREG | 0640, 1, 2);
-    struct permissions rendered = make(S_IFREG | 0644, 0, 9);
+    const struct file_permissions original = make(S_IFREG | 0640, 1, 2);
+    struct file_permissions rendered = make(S_IFREG | 0644, 0, 9);
 
     permissions_limit(&rendered, &original, (struct owner){0, 0});
-    assert_int_equal(rendered.rights.mode, 0640);
-    assert_true(rendered.rights.uid == 1 && rendered.rights.gid == 9);
+    assert_int_equal(rendered.access.mode, 0640);
+    assert_true(rendered.access.uid == 1 && rendered.access.gid == 9);
 }
 
 TEST(an_original_returns_for_a_rollback_but_not_for_a_removal)

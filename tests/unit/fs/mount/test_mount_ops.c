@@ -154,8 +154,8 @@ static void expect_lookups_count_for_a_while(void)
     assert_in_range(accepted, 20, 999);
 }
 
-TEST_WITH(lookups_bring_a_followed_file_a_shorter_length_new_rights_and_links, mount_setup_tree,
-          mount_teardown)
+TEST_WITH(lookups_bring_a_followed_file_a_shorter_length_new_permissions_and_links,
+          mount_setup_tree, mount_teardown)
 {
     follow_file();
     append_line(3000);

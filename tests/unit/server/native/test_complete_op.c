@@ -77,7 +77,7 @@ TEST_F(uploaded_parts_of_a_transaction_are_completed_too)
     assert_text(op->stage->changes[0]->create->acl, "default");
 }
 
-TEST_F(parts_of_a_transaction_have_no_more_rights_than_the_client)
+TEST_F(parts_of_a_transaction_have_no_more_permissions_than_the_client)
 {
     Wire__WriteOp *claimed =
         WRITE_OP(.bytes_max = FILE_BYTES_LIMIT, .keeps_face = true, .fence = 7);

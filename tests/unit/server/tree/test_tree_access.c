@@ -175,22 +175,22 @@ TEST_F(only_the_owner_may_change_the_mode_and_the_group)
 }
 
 /* Sets the mode 0644 and this owner, as a mount does that last saw the owner 0 and `known_mode`. */
-static enum err set_delayed_rights(uint32_t uid, uint32_t known_mode)
+static enum err set_delayed_permissions(uint32_t uid, uint32_t known_mode)
 {
     return set_attr("/f", .set_mode = true, .set_uid = true, .set_gid = true, .mode = 0644,
-                    .uid = uid, .yields = WIRE(Rights, rights, .mode = known_mode));
+                    .uid = uid, .yields = WIRE(Permissions, permissions, .mode = known_mode));
 }
 
 TEST_F(a_delayed_change_of_mode_or_owner_yields_to_newer_changes)
 {
-    raise_level(FEATURE_RIGHTS);
+    raise_level(FEATURE_PERMISSIONS);
     make_owned("/f", NODE_FILE, 0640, 0);
     change_mode("/f", 04600);
-    assert_ok(set_delayed_rights(0, 0640));
+    assert_ok(set_delayed_permissions(0, 0640));
     expect_attr("/f", .mode == 04600); /* The owner has not changed, so the setuid bit stays. */
-    assert_ok(set_delayed_rights(7, 0640));
+    assert_ok(set_delayed_permissions(7, 0640));
     expect_attr("/f", .mode == 0600, .uid == 7);
-    assert_ok(set_delayed_rights(8, 0600));
+    assert_ok(set_delayed_permissions(8, 0600));
     expect_attr("/f", .mode == 0644, .uid == 7);
 }
 

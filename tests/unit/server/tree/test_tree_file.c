@@ -28,7 +28,7 @@ TEST_F(only_emptying_and_refilling_a_file_with_content_is_not_in_place)
     raise_level(FEATURE_IN_PLACE);
     assert_ok(write_with("/f", .truncate = true, .truncate_bytes = 1, .append = wire_text("!")));
     reopen();
-    expect_attr("/f", .in_place, .rights_set == 0);
+    expect_attr("/f", .in_place, .permissions_set == 0);
     assert_ok(write_text("/f", "anew"));
     expect_attr("/f", .in_place == false);
     assert_ok(write_text("/f", ""));

@@ -164,7 +164,7 @@ TEST_F(a_past_state_is_guarded_by_the_permissions_that_it_had)
  * Returns false, so that each page has only one change. */
 static bool add_change(void *arg, const struct tree_logged *change)
 {
-    const int letter = change->rights ? 'p' : " cwxdr"[change->kind];
+    const int letter = change->permissions ? 'p' : " cwxdr"[change->kind];
     const struct node_name from = change->path;
     const struct node_name to = change->to_path;
 

@@ -122,9 +122,9 @@ TEST_F(each_new_operation_and_field_needs_its_level)
                      TRANSACTION(PART_CREATE("/c", NODE_DIR, .container = true)));
     expect_only_from(FEATURE_POSIX, "umask",
                      REQUEST_CREATE(AT("/a"), .kind = WIRE__KIND__KIND_DIR, .umasked = 022));
-    expect_only_from(
-        FEATURE_RIGHTS, "delayed chmod",
-        REQUEST_SETATTR(AT_ROOT, .set_mode = true, .mode = 0700, .yields = WIRE(Rights, rights, )));
+    expect_only_from(FEATURE_PERMISSIONS, "delayed chmod",
+                     REQUEST_SETATTR(AT_ROOT, .set_mode = true, .mode = 0700,
+                                     .yields = WIRE(Permissions, permissions, )));
 
     make_with("/e", NODE_FILE, .ephemeral = true);
     expect_only_from(FEATURE_ZOOKEEPER, "owned removal",

@@ -165,7 +165,7 @@ TEST_F(a_transaction_needs_its_level)
     assert_err(apply(TRANSACTION(PART_CHECK("/"))), ERR_MALFORMED);
 }
 
-TEST_F(each_part_is_checked_against_the_rights_of_the_caller)
+TEST_F(each_part_is_checked_against_the_permissions_of_the_caller)
 {
     become_user(1000);
     assert_err(apply(TRANSACTION(PART_CHECK("/d"), PART_CREATE("/d/x", NODE_FILE))), ERR_ACCESS);

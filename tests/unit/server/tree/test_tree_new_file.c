@@ -68,10 +68,10 @@ static void make_and_chmod(void)
 }
 
 /* Applies the mode and group that the file's creator has set, which arrive with the content. */
-static enum err set_delayed_rights(bool none_set)
+static enum err set_delayed_permissions(bool none_set)
 {
     return set_attr("/f", .set_mode = true, .mode = 0644, .set_gid = true, .gid = 7,
-                    .yields = WIRE(Rights, rights, .mode = 0600, .none_set = none_set));
+                    .yields = WIRE(Permissions, permissions, .mode = 0600, .none_set = none_set));
 }
 
 TEST_F(the_first_content_finishes_a_file)
@@ -80,7 +80,7 @@ TEST_F(the_first_content_finishes_a_file)
     reopen();
     expect_attr("/f", .unfinished, .children == 0);
     assert_ok(write_text("/f", "text"));
-    expect_attr("/f", .unfinished == false, .rights_set == 0);
+    expect_attr("/f", .unfinished == false, .permissions_set == 0);
 }
 
 TEST_F(finishing_changes_no_version_and_no_time)
@@ -107,7 +107,7 @@ TEST_F(another_user_cannot_finish_a_file)
 TEST_F(a_chmod_to_the_same_mode_overrides_the_delayed_mode_of_the_creator)
 {
     make_and_chmod();
-    assert_ok(set_delayed_rights(/* none_set */ true));
+    assert_ok(set_delayed_permissions(/* none_set */ true));
     expect_attr("/f", .mode == 0600, .gid == 7);
 }
 
@@ -116,6 +116,6 @@ TEST_F(a_chmod_to_the_same_mode_overrides_the_delayed_mode_of_the_creator)
 TEST_F(the_delayed_mode_of_an_older_mount_yields_only_to_another_value)
 {
     make_and_chmod();
-    assert_ok(set_delayed_rights(/* none_set */ false));
+    assert_ok(set_delayed_permissions(/* none_set */ false));
     expect_attr("/f", .mode == 0644);
 }

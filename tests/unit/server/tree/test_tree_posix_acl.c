@@ -206,7 +206,7 @@ TEST_F(setting_an_acl_clears_the_setgid_bit_when_asked)
 }
 
 /* Checks the user's read and write permission on /f against `text`, such as "r-". */
-static void expect_rights(uint32_t uid, uint32_t group, const char *text)
+static void expect_permissions(uint32_t uid, uint32_t group, const char *text)
 {
     become_user(uid);
     tested->identity.groups = &group;
@@ -221,19 +221,19 @@ TEST_F(untrusted_users_get_the_permissions_of_the_acl)
 {
     assert_ok(set_acl("/f", ACCESS_ACL,
                       "u::rw- u:1001:rw- u:1002:--- g::--- g:50:r-- g:51:-w- m::rw- o::rw-"));
-    expect_rights(ALICE, 0, "rw");
-    expect_rights(BOB, STAFF, "--");   /* A user's entry takes precedence over its groups. */
-    expect_rights(CAROL, STAFF, "r-"); /* Groups take precedence over others. */
-    expect_rights(CAROL, 51, "-w");
-    expect_rights(CAROL, 99, "rw");
+    expect_permissions(ALICE, 0, "rw");
+    expect_permissions(BOB, STAFF, "--");   /* A user's entry takes precedence over its groups. */
+    expect_permissions(CAROL, STAFF, "r-"); /* Groups take precedence over others. */
+    expect_permissions(CAROL, 51, "-w");
+    expect_permissions(CAROL, 99, "rw");
 
     change_mode("/f", 0646); /* The group bits set the mask. */
-    expect_rights(ALICE, 0, "r-");
-    expect_rights(CAROL, 51, "--");
+    expect_permissions(ALICE, 0, "r-");
+    expect_permissions(CAROL, 51, "--");
     change_mode("/f", 0606);
-    expect_rights(ALICE, 0, "--");
-    expect_rights(CAROL, STAFF, "--");
-    expect_rights(CAROL, 99, "rw");
+    expect_permissions(ALICE, 0, "--");
+    expect_permissions(CAROL, STAFF, "--");
+    expect_permissions(CAROL, 99, "rw");
 }
 
 #define INHERITED "u::rwx u:1001:rwx g::r-x m::rwx o::r--"

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * A change is applied only while the names and rights that its sender has seen are still those of the tree.
+ * A change is applied only while the names and permissions that its sender has seen are still those of the tree.
  */
 #include "tests/lib/tree_steps.h"
 
 #define SEEN(...)    WIRE(Seen, seen, __VA_ARGS__)
 #define IN_DIR(name) AT_NAME(attr_of("/dir").ino, name, strlen(name))
-#define RIGHTS_OF(attr)                                                             \
-    SEEN(.at = AT_INO((attr).ino), .has_rights = true, .aversion = (attr).aversion, \
+#define PERMISSIONS_OF(attr)                                                             \
+    SEEN(.at = AT_INO((attr).ino), .has_permissions = true, .aversion = (attr).aversion, \
          .lifetime = (Wire__Lifetime)(attr).lifetime, .has_xattrs = (attr).has_xattrs)
 
 static void prepare(void)
@@ -70,17 +70,17 @@ TEST_F(an_owner_counts_only_while_the_name_exists)
     assert_err(create_if(seen), ERR_SUPERSEDED);
 }
 
-/* Checks that the rights of /dir count as changed by this step, and not by a new child. */
-#define expect_new_rights(step)                                   \
-    do {                                                          \
-        const struct node_attr before = attr_of("/dir");          \
-        make_with("/dir/n", NODE_DIR, .sequential = true);        \
-        assert_ok(create_if(RIGHTS_OF(before)));                  \
-        assert_ok(step);                                          \
-        assert_err(create_if(RIGHTS_OF(before)), ERR_SUPERSEDED); \
+/* Checks that the permissions of /dir count as changed by this step, and not by a new child. */
+#define expect_new_permissions(step)                                   \
+    do {                                                               \
+        const struct node_attr before = attr_of("/dir");               \
+        make_with("/dir/n", NODE_DIR, .sequential = true);             \
+        assert_ok(create_if(PERMISSIONS_OF(before)));                  \
+        assert_ok(step);                                               \
+        assert_err(create_if(PERMISSIONS_OF(before)), ERR_SUPERSEDED); \
     } while (0)
 
-TEST_F(every_change_of_rights_fails_the_condition)
+TEST_F(every_change_of_permissions_fails_the_condition)
 {
     /* user::rwx user:7:r-x group::r-x mask::r-x other::--- */
     const ProtobufCBinaryData acl = BYTES("\2\0\0\0\1\0\7\0\xff\xff\xff\xff\2\0\5\0\7\0\0\0"
@@ -88,12 +88,12 @@ TEST_F(every_change_of_rights_fails_the_condition)
                                           "\x20\0\0\0\xff\xff\xff\xff");
     const ProtobufCBinaryData name = wire_text("system.posix_acl_access");
 
-    expect_new_rights(set_attr("/dir", .set_mode = true, .mode = 0700));
-    expect_new_rights(set_attr("/dir", .set_uid = true, .uid = 7));
-    expect_new_rights(set_xattr("/dir", "user.a", "b"));
-    expect_new_rights(xattr_with("/dir", .name = name, .value = acl, .beyond_user = true));
-    expect_new_rights(xattr_with("/dir", .name = name, .remove = true, .beyond_user = true));
-    expect_new_rights(set_lifetime("/dir", LIFE_JOB));
+    expect_new_permissions(set_attr("/dir", .set_mode = true, .mode = 0700));
+    expect_new_permissions(set_attr("/dir", .set_uid = true, .uid = 7));
+    expect_new_permissions(set_xattr("/dir", "user.a", "b"));
+    expect_new_permissions(xattr_with("/dir", .name = name, .value = acl, .beyond_user = true));
+    expect_new_permissions(xattr_with("/dir", .name = name, .remove = true, .beyond_user = true));
+    expect_new_permissions(set_lifetime("/dir", LIFE_JOB));
 }
 
 TEST_F(a_condition_reveals_nothing_below_a_closed_directory)

@@ -115,7 +115,7 @@ TEST_F(the_tree_reports_the_node_whose_mode_refused_a_client)
     assert_false(tree_refused_by_mode(TREE, &refused_by));
 }
 
-/* As in ZooKeeper, a client can restrict the root with an ACL. But it cannot use that ACL to gain rights that the
+/* As in ZooKeeper, a client can restrict the root with an ACL. But it cannot use that ACL to gain permissions that the
  * root's mode denies. */
 TEST_F(an_acl_that_a_client_sets_on_the_root_does_not_override_the_mode)
 {

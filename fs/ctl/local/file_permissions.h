@@ -4,13 +4,13 @@
  */
 #pragma once
 
-#include "fs/ctl/core/rights.h"
+#include "fs/ctl/core/permissions.h"
 
 #define PERMISSIONS_NO_ID UINT32_MAX
 
-struct permissions {
+struct file_permissions {
     uint32_t type; /* the S_IFMT bits; 0 for a missing name, whose other fields mean nothing */
-    struct rights rights;
+    struct permissions access;
     size_t default_acl_len;
     uint8_t default_acl[POSIX_ACL_BYTES_MAX];
 };
@@ -33,30 +33,31 @@ struct tree_share {
 struct permissions_case {
     uint32_t type;
     uint32_t tree_mode;
-    const struct permissions
+    const struct file_permissions
         *host; /* what the name has, or had last; counts only with the same type */
-    const struct permissions *parent;
+    const struct file_permissions *parent;
     const struct owner *owner; /* may be NULL */
     struct tree_share share;   /* from the previous install */
     bool holds_host_files;     /* matters only if share.is_closed */
     bool is_rendered_over_original;
 };
 
-uint64_t permissions_stamp(const struct permissions *permissions);
+uint64_t permissions_stamp(const struct file_permissions *permissions);
 
 /* True if others can neither read this file nor enter this directory. */
 bool permissions_are_closed(uint32_t type, uint32_t mode);
 
 /* Takes the tree's share out of installed permissions. Returns false if the host has never had a part in them. */
-bool permissions_of_host(struct permissions *permissions, struct tree_share share);
+bool permissions_of_host(struct file_permissions *permissions, struct tree_share share);
 
 /* Returns the tree's share in `out`. The caller sets its stamp, from what the filesystem has made of `out`. */
-struct tree_share permissions_choose(const struct permissions_case *name, struct permissions *out);
+struct tree_share permissions_choose(const struct permissions_case *name,
+                                     struct file_permissions *out);
 
 /* True if `after` has a permission that `before` lacks, whoever owns them. */
-bool permissions_widen(const struct permissions *before, const struct permissions *after);
+bool permissions_widen(const struct file_permissions *before, const struct file_permissions *after);
 
 /* Narrows a rendered file that is wider than the host's original. It then also gets the original's owner and group in
  * place of the agent's, so that the service can still read it. */
-void permissions_limit(struct permissions *rendered, const struct permissions *original,
+void permissions_limit(struct file_permissions *rendered, const struct file_permissions *original,
                        struct owner agent);

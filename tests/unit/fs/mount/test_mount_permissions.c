@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of fs/mount/files/rights. Owner and mode of a new file are published with its content or not at all. Until
+ * Tests of fs/mount/files/permissions. Owner and mode of a new file are published with its content or not at all. Until
  * then other hosts have no more access than the program has asked for.
  */
-#include "fs/mount/files/rights.h"
+#include "fs/mount/files/permissions.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -20,7 +20,7 @@ static int setup(void **state)
 {
     (void)mount_setup_file(state);
     env.status.trusted = true;
-    mount->feature_level = FEATURE_RIGHTS;
+    mount->feature_level = FEATURE_PERMISSIONS;
     file->attr.mode = 0600;
     file_cache("");
     handle = file_open(O_CREAT | O_WRONLY, getpid());
@@ -37,8 +37,8 @@ static void write_text(const char *text)
 
 static bool defer(uint32_t mode, uint32_t uid, uint32_t gid)
 {
-    const struct rights rights = {.mode = mode, .uid = uid, .gid = gid};
-    return rights_defer(mount, file, getpid(), &rights);
+    const struct permissions permissions = {.mode = mode, .uid = uid, .gid = gid};
+    return permissions_defer(mount, file, getpid(), &permissions);
 }
 
 static void expect_shown(uint32_t mode, uint32_t uid, uint32_t gid)
@@ -61,7 +61,7 @@ static void change_elsewhere(uint32_t mode, uint32_t uid)
     changes_event(mount, EVENT(ATTR, .ino = FILE_INO, .parent = attr.parent, .attr = &attr));
 }
 
-/* Writes "text", and sets rights that must wait for its publish. */
+/* Writes "text", and sets permissions that must wait for its publish. */
 static void write_and_defer(uint32_t mode, uint32_t uid, uint32_t gid)
 {
     write_text("text");
@@ -70,7 +70,7 @@ static void write_and_defer(uint32_t mode, uint32_t uid, uint32_t gid)
 
 #define expect_publish(text) (assert_true(publish_now(file, NULL)), expect_events(text))
 
-TEST_F(rights_and_content_are_one_entry)
+TEST_F(permissions_and_content_are_one_entry)
 {
     write_and_defer(0600, 1000, 100);
     assert_true(defer(0644, 1000, 100));
@@ -89,11 +89,11 @@ TEST_F(rights_and_content_are_one_entry)
     assert_int_equal(file->content->mzxid, 5); /* The mount needs no read. */
     expect_shown(0644, 1000, 100);
     write_text("more");
-    /* The rights can no longer be deferred, because other hosts already see the file's content. */
+    /* The permissions can no longer be deferred, because other hosts already see the file's content. */
     assert_false(defer(0666, 1000, 100));
 }
 
-TEST_F(rights_that_are_set_before_the_first_write_come_with_the_content)
+TEST_F(permissions_that_are_set_before_the_first_write_come_with_the_content)
 {
     assert_true(defer(0600, 1000, 100));
     assert_true(defer(0644, 1000, 100));
@@ -102,7 +102,7 @@ TEST_F(rights_that_are_set_before_the_first_write_come_with_the_content)
     expect_publish("rights 644 1000:100, write 0:text");
 }
 
-TEST_F(rights_without_content_are_soon_sent_alone)
+TEST_F(permissions_without_content_are_soon_sent_alone)
 {
     assert_true(defer(0644, 1000, 100));
     RUN_UNTIL(env.call_count > 0);
@@ -113,7 +113,7 @@ TEST_F(rights_without_content_are_soon_sent_alone)
     expect_shown(0644, 1000, 100);
 }
 
-TEST_F(the_program_learns_that_rights_without_content_have_failed)
+TEST_F(the_program_learns_that_permissions_without_content_have_failed)
 {
     assert_true(defer(0644, 1000, 100));
     expect_publish("setattr");
@@ -122,7 +122,7 @@ TEST_F(the_program_learns_that_rights_without_content_have_failed)
     assert_int_equal(handle_take_error(handle), ERR_NO_LEADER);
 }
 
-TEST_F(a_failure_leaves_the_old_rights_and_no_content)
+TEST_F(a_failure_leaves_the_old_permissions_and_no_content)
 {
     write_and_defer(0644, 1000, 1000);
     assert_non_null(file_publish("close"));
@@ -130,7 +130,7 @@ TEST_F(a_failure_leaves_the_old_rights_and_no_content)
     expect_events("rights 644 1000:1000, write 0:text; close -> QUOTA");
     expect_shown(0600, 0, 0);
     assert_int_equal(publish_length(file, NULL), 0);
-    assert_false(rights_are_deferred(file));
+    assert_false(permissions_are_deferred(file));
 }
 
 /* If such a change were deferred, a program on another host could open the file meanwhile, and later read the content
@@ -163,7 +163,7 @@ TEST_F(a_change_that_takes_a_right_away_does_not_wait)
 }
 
 /* The mode 0666 never takes effect, so no other host can have used it. */
-TEST_F(rights_that_wait_can_be_taken_away_again)
+TEST_F(permissions_that_wait_can_be_taken_away_again)
 {
     write_and_defer(0666, 0, 0);
     assert_true(defer(0600, 0, 0));
@@ -171,12 +171,12 @@ TEST_F(rights_that_wait_can_be_taken_away_again)
     expect_publish("write 0:text");
 }
 
-TEST_F(rights_that_another_host_has_set_since_are_kept)
+TEST_F(permissions_that_another_host_has_set_since_are_kept)
 {
     write_and_defer(0644, 0, 0);
     change_elsewhere(0400, 0);
     expect_shown(0400, 0, 0);
-    assert_false(rights_are_deferred(file));
+    assert_false(permissions_are_deferred(file));
     expect_publish("write 0:text");
 }
 
@@ -191,12 +191,12 @@ TEST_F(a_mode_is_not_lost_to_a_new_owner)
     expect_shown(0644, 1000, 0);
 }
 
-/* The rights are sent first, and a later change sets the old mode again. The content must not undo that change. */
-TEST_F(rights_that_were_sent_first_do_not_come_with_the_content)
+/* The permissions are sent first, and a later change sets the old mode again. The content must not undo that change. */
+TEST_F(permissions_that_were_sent_first_do_not_come_with_the_content)
 {
-    struct rights_op op;
+    struct permissions_op op;
     write_and_defer(0644, 0, 0);
-    rights_send_first(file, NULL, &op);
+    permissions_send_first(file, NULL, &op);
     assert_int_equal(op.setattr.mode, 0644);
     assert_int_equal(op.setattr.yields->mode, 0600);
     expect_shown(0644, 0, 0);
@@ -206,24 +206,24 @@ TEST_F(rights_that_were_sent_first_do_not_come_with_the_content)
     expect_publish("write 0:text");
 }
 
-TEST_F(rights_that_could_not_be_sent_first_wait_again)
+TEST_F(permissions_that_could_not_be_sent_first_wait_again)
 {
-    struct rights_op op;
+    struct permissions_op op;
     write_and_defer(0644, 0, 0);
-    rights_send_first(file, NULL, &op);
-    rights_undo_send_first(file);
+    permissions_send_first(file, NULL, &op);
+    permissions_undo_send_first(file);
     expect_publish("rights 644 0:0, write 0:text");
 }
 
-TEST_F(only_the_maker_of_a_new_file_can_defer_its_rights)
+TEST_F(only_the_maker_of_a_new_file_can_defer_its_permissions)
 {
-    const struct rights rights = {.mode = 0644};
+    const struct permissions permissions = {.mode = 0644};
     write_text("text");
-    assert_false(rights_defer(mount, file, getppid(), &rights));
-    /* Below this feature level, deferred rights would undo the changes that other hosts make meanwhile. */
-    mount->feature_level = FEATURE_RIGHTS - 1;
+    assert_false(permissions_defer(mount, file, getppid(), &permissions));
+    /* Below this feature level, deferred permissions would undo the changes that other hosts make meanwhile. */
+    mount->feature_level = FEATURE_PERMISSIONS - 1;
     assert_false(defer(0644, 0, 0));
-    mount->feature_level = FEATURE_RIGHTS;
+    mount->feature_level = FEATURE_PERMISSIONS;
     struct handle *other = file_open(O_RDONLY, getpid());
     assert_false(defer(0644, 0, 0));
     handle_close(mount, other);
@@ -240,10 +240,10 @@ TEST_F(only_the_maker_of_a_new_file_can_defer_its_rights)
     assert_true(defer(0644, 0, 0));
     assert_true(publish_now(file, NULL));
     assert_false(defer(0666, 0, 0)); /* The publish is in flight. */
-    assert_true(rights_are_deferred(file));
+    assert_true(permissions_are_deferred(file));
 }
 
-TEST_F(a_file_that_is_removed_meanwhile_still_gets_its_rights)
+TEST_F(a_file_that_is_removed_meanwhile_still_gets_its_permissions)
 {
     write_and_defer(0644, 1000, 1000);
     assert_non_null(file_publish("close"));
@@ -255,12 +255,12 @@ TEST_F(a_file_that_is_removed_meanwhile_still_gets_its_rights)
 
 TEST_F(an_acl_that_says_no_more_than_a_mode_is_a_mode)
 {
-    struct rights rights = {.mode = 01600};
+    struct permissions permissions = {.mode = 01600};
     uint8_t acl[] = {2, 0, 0,    0,    1,    0,    6,    0, 0xff, 0xff, 0xff, 0xff, 4,    0,
                      4, 0, 0xff, 0xff, 0xff, 0xff, 0x20, 0, 4,    0,    0xff, 0xff, 0xff, 0xff};
-    assert_true(rights_take_acl(&rights, acl, sizeof acl));
-    assert_int_equal(rights.mode, 01644);
-    assert_false(rights_take_acl(&rights, acl, sizeof acl - 1));
+    assert_true(permissions_take_acl(&permissions, acl, sizeof acl));
+    assert_int_equal(permissions.mode, 01644);
+    assert_false(permissions_take_acl(&permissions, acl, sizeof acl - 1));
     acl[12] = 2; /* the permissions of a user */
-    assert_false(rights_take_acl(&rights, acl, sizeof acl));
+    assert_false(permissions_take_acl(&permissions, acl, sizeof acl));
 }
